@@ -78,6 +78,12 @@ impl DeviceClient {
         self.context.cluster.lateness().recent()
     }
 
+    /// Returns whether this node has every change of the hub's settings that was made before it started.
+    #[doc(hidden)]
+    pub fn has_caught_up(&self) -> bool {
+        self.context.cluster.has_caught_up()
+    }
+
     /// Returns the current time on this node's clock.
     pub fn now(&self) -> Timestamp {
         self.context.cluster.clock().now()

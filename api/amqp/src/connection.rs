@@ -45,6 +45,7 @@ use std::time::{Duration, Instant};
 use bytes::{Buf as _, Bytes, BytesMut};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
+use roost_edge::client_exceptions::amqp::AmqpClient;
 use roost_edge::client_exceptions::readers::ReaderClient;
 use roost_edge::{Edge, Protocol, Session, TimeSlice};
 use roost_model::{CertificateChain, Identity};
@@ -104,6 +105,8 @@ pub(crate) struct Connection {
     host: String,
     /// The client's SDK, if it reads events.
     reader_client: ReaderClient,
+    /// The client's SDK, if its links name it.
+    client: AmqpClient,
     grants: Grants,
     renewals: Renewals<Arc<Session>>,
     /// The time since which the connection has been unauthenticated, if it is.
@@ -172,6 +175,7 @@ impl Connection {
             is_bound: false,
             host: String::new(),
             reader_client: ReaderClient::default(),
+            client: AmqpClient::default(),
             grants: Grants::new(peer.certificates),
             renewals: Renewals::new(),
             unauthenticated_since: Some(now),

@@ -1,6 +1,5 @@
 //! Encodes refusals as AMQP errors. The edge's table of answers chooses their conditions.
 
-use roost_edge::client_exceptions::readers::ReaderClient;
 use roost_edge::{Answer, Cause, Place, Refusal};
 use roost_model::ErrorCode;
 
@@ -20,11 +19,10 @@ pub(crate) fn device_detach(refusal: &Refusal) -> AmqpError {
     }
 }
 
-/// Returns the error with which a reader is refused or ended. If `client` needs another condition, the description
-/// names the usual one.
-pub(crate) fn reader(client: ReaderClient, refusal: &Refusal) -> AmqpError {
+/// Returns the error with the `condition` that a particular client needs. If that is not the usual one, the description
+/// names the latter.
+pub(crate) fn adapted(refusal: &Refusal, condition: &'static str) -> AmqpError {
     let usual = refusal.cause().condition();
-    let condition = client.condition(refusal);
     let mut error = with_condition(refusal, condition);
     if condition != usual {
         error.description = error.description.map(|text| format!("{text} ({usual})"));
@@ -75,16 +73,12 @@ mod tests {
 
     #[test]
     fn a_replaced_condition_is_named_in_the_description() {
-        let describe = |client, code| {
-            let error = reader(client, &Refusal::new(code, "why"));
-            error.description.unwrap()
-        };
+        let refusal = Refusal::new(ErrorCode::ArgumentInvalid, "why");
+        let describe = |condition| adapted(&refusal, condition).description.unwrap();
         assert_eq!(
-            describe(ReaderClient::Python, ErrorCode::ArgumentInvalid),
+            describe("amqp:link:stolen"),
             "ErrorCode:ArgumentInvalid;why (com.microsoft:argument-error)"
         );
-        let stolen = ErrorCode::ConnectionForcefullyClosedOnNewConnection;
-        assert!(describe(ReaderClient::Python, stolen).ends_with(";why"));
-        assert!(describe(ReaderClient::Ordinary, ErrorCode::ArgumentInvalid).ends_with(";why"));
+        assert!(describe("com.microsoft:argument-error").ends_with(";why"));
     }
 }

@@ -29,7 +29,7 @@ pub fn describe() {
     describe_counter!(
         DROPS,
         Unit::Count,
-        "connections dropped because a token or an attach could not wait any longer for the hub"
+        "connections dropped because the client could not wait any longer for the hub"
     );
     describe_gauge!(LINKS, Unit::Count, "attached links, by kind");
     describe_counter!(

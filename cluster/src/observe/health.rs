@@ -68,6 +68,12 @@ impl Cluster {
         expiries
     }
 
+    /// Returns whether this node has applied every change of the hubs' settings that was made before it started.
+    #[doc(hidden)]
+    pub fn has_caught_up(&self) -> bool {
+        announced(self.shared())
+    }
+
     /// Whether this node serves: it is in the cluster, and every replica that it should hold is
     /// open, has a leader and a majority.
     pub fn readiness(&self) -> Readiness {

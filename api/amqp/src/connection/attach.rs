@@ -1,6 +1,7 @@
 //! Attaching and detaching links.
 
 use roost_actors::client::HubClient;
+use roost_edge::client_exceptions::amqp::AmqpClient;
 use roost_edge::{Answer, Place, Refusal};
 use roost_model::{Action, ErrorCode};
 use roost_provisioning::DeviceAddress;
@@ -17,8 +18,11 @@ use crate::{address, entity, error, limits, metrics};
 
 impl Connection {
     pub(super) fn on_attaching(&mut self, attaching: Attaching) {
+        if let Some(version) = string_property(&attaching, "com.microsoft:client-version") {
+            self.client = AmqpClient::of(version);
+        }
         if let Err(refusal) = self.try_attach(attaching.clone()) {
-            self.refuse(&attaching, &refusal);
+            self.refuse(&attaching, &self.edge.unless_outdated(refusal));
         }
     }
 
@@ -218,7 +222,9 @@ impl Connection {
                 }
                 _ => return self.give_up_waiting(refusal),
             },
-            Some(Address::Events(_)) => error::reader(self.reader_client, refusal),
+            Some(Address::Events(_)) => {
+                error::adapted(refusal, self.reader_client.condition(refusal))
+            }
             _ => error::error(refusal),
         };
         let _ = self.engine.refuse(attaching.link, amqp_error);
@@ -270,7 +276,7 @@ impl Connection {
     pub(super) fn end_link(&mut self, id: LinkId, refusal: &Refusal) {
         let is_reader = |link: &Link| matches!(link.kind, Kind::Events(_));
         let amqp_error = if self.links.get(&id).is_some_and(is_reader) {
-            error::reader(self.reader_client, refusal)
+            error::adapted(refusal, self.reader_client.condition(refusal))
         } else {
             error::error(refusal)
         };
@@ -284,6 +290,12 @@ pub(super) fn address_of(attaching: &Attaching) -> Option<&str> {
         Role::Sender => attaching.target.as_ref()?.address(),
         Role::Receiver => attaching.source.as_ref()?.address(),
     }
+}
+
+/// Returns a link property as a string. An empty one counts as absent.
+pub(super) fn string_property<'a>(attaching: &'a Attaching, name: &str) -> Option<&'a str> {
+    let text = attaching.properties.as_ref()?.get(name)?.as_text()?;
+    (!text.is_empty()).then_some(text)
 }
 
 /// Returns the target address of a client's receiver, which requests may name in `reply-to`. An overlong address is

@@ -68,9 +68,13 @@ impl Connection {
             }
             Ok((Subject::Policy(scope), token)) => {
                 let stored = self.put_policy_token(scope, token);
+                let stored = stored.map_err(|refusal| self.edge.unless_outdated(refusal));
                 self.send_token_response(to, success_status, stored);
             }
-            Err(refusal) => self.send_token_response(to, success_status, Err(refusal)),
+            Err(refusal) => {
+                let refusal = self.edge.unless_outdated(refusal);
+                self.send_token_response(to, success_status, Err(refusal));
+            }
         }
     }
 

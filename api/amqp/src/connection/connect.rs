@@ -8,7 +8,7 @@ use roost_edge::{
 };
 use roost_model::{ErrorCode, Identity, PartitionId, partition_of};
 
-use super::attach::address_of;
+use super::attach::{address_of, string_property};
 use super::outage::{
     LEADER_TIMEOUT, MIN_DELAY, RETRY_INTERVAL, expired_while_waiting, within_leader_timeout,
 };
@@ -247,10 +247,4 @@ fn no_credential() -> Refusal {
         ErrorCode::IotHubUnauthorized,
         "no token for this identity was put on $cbs, and no certificate was presented",
     )
-}
-
-/// Returns a link property as a string. An empty one counts as absent.
-pub(super) fn string_property<'a>(attaching: &'a Attaching, name: &str) -> Option<&'a str> {
-    let text = attaching.properties.as_ref()?.get(name)?.as_text()?;
-    (!text.is_empty()).then_some(text)
 }

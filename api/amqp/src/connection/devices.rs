@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use roost_actors::client::HubClient;
 use roost_edge::{CloseReason, Departure, Refusal, Session};
 use roost_model::{Channel, Channels, ConnectionEpoch, ErrorCode, Identity};
 use tokio::sync::oneshot;
 
-use super::attach::address_of;
-use super::connect::string_property;
+use super::attach::{address_of, string_property};
 use super::outage::{expired_while_waiting, within_leader_timeout};
 use super::{Connection, Done};
 use crate::address::{DeviceNode, device_node};
@@ -64,6 +64,7 @@ impl Connection {
         session: Arc<Session>,
         room: Option<oneshot::Receiver<()>>,
     ) {
+        let hub = self.edge.client().clone();
         self.start_work(async move {
             let next = async {
                 if let Some(room) = room {
@@ -76,6 +77,7 @@ impl Connection {
                 biased;
                 reason = session.closed() => {
                     let epoch = session.epoch();
+                    let reason = Box::pin(confirm_takeover(&hub, &identity, reason)).await;
                     Done::Ended { identity, epoch, reason }
                 }
                 delivery = next => {
@@ -202,7 +204,9 @@ impl Connection {
             } else {
                 no_link_token()
             };
-            self.detach(link, error::device_detach(&refusal));
+            if !self.drops_instead_of_detaching(&refusal) {
+                self.detach(link, error::device_detach(&refusal));
+            }
         }
     }
 
@@ -302,6 +306,9 @@ impl Connection {
             }
             _ => Refusal::from(reason),
         };
+        if self.drops_instead_of_detaching(&refusal) {
+            return;
+        }
         let Some(device) = self.remove_device(identity) else {
             return;
         };
@@ -323,6 +330,24 @@ impl Connection {
             });
         }
     }
+}
+
+/// Returns why a session has really ended. The log refuses the writes of any ended session as superseded, also if it
+/// gave up on an unreachable node, and some SDKs do not reconnect after a takeover.
+async fn confirm_takeover(
+    hub: &HubClient,
+    identity: &Identity,
+    reason: CloseReason,
+) -> CloseReason {
+    if reason == CloseReason::Superseded
+        && hub
+            .identity(identity)
+            .await
+            .is_ok_and(|view| !view.connected)
+    {
+        return CloseReason::Unreachable;
+    }
+    reason
 }
 
 /// Returns the channel to which attaching a link subscribes its device.

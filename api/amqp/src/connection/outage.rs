@@ -81,7 +81,7 @@ impl Connection {
         }
     }
 
-    /// Drops the connection because a token or an attach cannot wait any longer for `refusal` to pass.
+    /// Drops the connection because the client cannot wait any longer for `refusal` to pass.
     pub(super) fn give_up_waiting(&mut self, refusal: &Refusal) {
         if !self.is_dropped {
             let peer = &self.peer;
@@ -89,6 +89,15 @@ impl Connection {
             metrics::dropped();
         }
         self.drop_connection(refusal);
+    }
+
+    /// Drops the connection and returns `true` if the client would not recover from links that end with `refusal`.
+    pub(super) fn drops_instead_of_detaching(&mut self, refusal: &Refusal) -> bool {
+        let drops = refusal.cause().is_transient() && self.client.needs_drop_instead_of_detach();
+        if drops {
+            self.give_up_waiting(refusal);
+        }
+        drops
     }
 
     /// Returns whether the hub may have kept a device from renewing its token.

@@ -88,7 +88,7 @@ impl Connection {
             Err(refusal) => {
                 let peer = &self.peer;
                 tracing::debug!(%peer, code = %refusal.code(), "message refused: {refusal}");
-                DeliveryState::rejected(error::error(&refusal))
+                DeliveryState::rejected(error::adapted(&refusal, self.client.rejection(&refusal)))
             }
         };
         // Fails only if the link is gone.

@@ -13,6 +13,7 @@ use roost_model::{
 use super::principal::Principal;
 use super::{ClientKind, Edge};
 use crate::refusal::Refusal;
+use crate::refusal::answer::Cause;
 
 impl Edge {
     /// Returns how long after its expiry the hub still accepts a token.
@@ -25,6 +26,20 @@ impl Edge {
     #[doc(hidden)]
     pub fn recent_pause(&self) -> Duration {
         self.scope.devices.recent_pause()
+    }
+
+    /// Returns a transient refusal in place of a missing hub, key or consumer group while this node may not know of it
+    /// yet. A node that has restarted lacks the last changes until it hears from a leader.
+    #[doc(hidden)]
+    pub fn unless_outdated(&self, refusal: Refusal) -> Refusal {
+        let depends_on_settings = matches!(
+            refusal.cause(),
+            Cause::UnknownHub | Cause::Unauthorized | Cause::NotFound
+        );
+        if depends_on_settings && !self.scope.devices.has_caught_up() {
+            return Refusal::starting();
+        }
+        refusal
     }
 
     /// Returns the policy, if any, and the key that signed a token which [`Edge::prove`] has accepted for `identity`.

@@ -1,7 +1,7 @@
 //! Receives device telemetry, as single messages or batches.
 
 use futures::future::try_join_all;
-use roost_edge::{Receipt, Refusal, Session};
+use roost_edge::{Cause, Receipt, Refusal, Session};
 use roost_model::{ErrorCode, Event, Identity};
 use tokio::sync::oneshot;
 
@@ -52,10 +52,14 @@ impl Connection {
                 queued => queued.map(drop),
             };
             drop(guard);
-            Done::Outcome {
-                link,
-                delivery: id,
-                result,
+            match result {
+                // The link is about to be detached. Unlike a rejection, that lets the SDKs send the message again.
+                Err(refusal) if refusal.cause() == Cause::Superseded => Done::Nothing,
+                result => Done::Outcome {
+                    link,
+                    delivery: id,
+                    result,
+                },
             }
         });
     }

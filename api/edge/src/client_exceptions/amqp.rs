@@ -1,0 +1,102 @@
+//! Exceptions for devices and back ends on AMQP.
+
+use crate::refusal::Refusal;
+use crate::refusal::answer::condition;
+
+/// The SDK of an AMQP connection.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum AmqpClient {
+    /// The device SDK for C.
+    CDevice,
+    /// The device SDK for Java.
+    JavaDevice,
+    /// Version 1 of the service SDK for Java.
+    JavaService1,
+    /// Any other client.
+    #[default]
+    Other,
+}
+
+impl AmqpClient {
+    /// Recognizes the SDK by the link property `com.microsoft:client-version`.
+    pub fn of(client_version: &str) -> AmqpClient {
+        let is = |prefix| client_version.starts_with(prefix);
+        if is("com.microsoft.azure.sdk.iot.iot-device-client/") {
+            AmqpClient::JavaDevice
+        } else if is("com.microsoft.azure.sdk.iot.iot-service-client/1.") {
+            AmqpClient::JavaService1
+        } else if is("iothubclient/") {
+            AmqpClient::CDevice
+        } else {
+            AmqpClient::Other
+        }
+    }
+
+    /// Returns whether a transient state drops the connection, instead of detaching a device's open links.
+    ///
+    /// A multiplexed Java client reconnects a device once for each detached link, and the attempts disrupt each other.
+    /// The C SDK never attaches its method links again. Both recover from the loss of the connection.
+    ///
+    /// Source: azure-iot-sdk-java, `AmqpsSessionHandler.java` (`onLinkClosedUnexpectedly`); azure-iot-sdk-c before
+    /// commit `9ebe87a8d`, `iothubtransport_amqp_common.c` (`on_methods_error`).
+    pub fn needs_drop_instead_of_detach(self) -> bool {
+        matches!(self, AmqpClient::JavaDevice | AmqpClient::CDevice)
+    }
+
+    /// Returns the condition with which this client's message is rejected.
+    ///
+    /// Version 1 of the Java service SDK reports a message as sent unless it knows the condition.
+    ///
+    /// Source: azure-iot-sdk-java at `abae2c8`, `AmqpResponseVerification.java` (`amqpResponseVerifier`).
+    pub fn rejection(self, refusal: &Refusal) -> &'static str {
+        use condition::{LIMIT_EXCEEDED, NOT_ALLOWED, NOT_FOUND, UNAUTHORIZED};
+        let usual = refusal.cause().condition();
+        match usual {
+            _ if self != AmqpClient::JavaService1 => usual,
+            NOT_FOUND | UNAUTHORIZED | LIMIT_EXCEEDED => usual,
+            _ if refusal.is_transient() => LIMIT_EXCEEDED,
+            _ => NOT_ALLOWED,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_model::ErrorCode;
+
+    use super::*;
+
+    #[test]
+    fn clients_are_recognized_by_their_version() {
+        let java = "com.microsoft.azure.sdk.iot.iot-";
+        for (version, client) in [
+            (format!("{java}device-client/2.5.0"), AmqpClient::JavaDevice),
+            (
+                format!("{java}service-client/1.33.1"),
+                AmqpClient::JavaService1,
+            ),
+            (format!("{java}service-client/2.1.9"), AmqpClient::Other),
+            ("iothubclient/1.13.0".into(), AmqpClient::CDevice),
+            (".NET/1.42.3".into(), AmqpClient::Other),
+        ] {
+            assert_eq!(AmqpClient::of(&version), client, "{version}");
+        }
+    }
+
+    #[test]
+    fn the_first_java_service_sdk_knows_every_rejection_that_it_gets() {
+        let known = [
+            "amqp:not-found",
+            "amqp:not-allowed",
+            "amqp:unauthorized-access",
+            "amqp:resource-limit-exceeded",
+        ];
+        for &code in ErrorCode::ALL {
+            let refusal = Refusal::new(code, "why");
+            let rejection = AmqpClient::JavaService1.rejection(&refusal);
+            assert!(known.contains(&rejection), "{code}: {rejection}");
+            let usual = refusal.cause().condition();
+            assert_eq!(AmqpClient::Other.rejection(&refusal), usual);
+        }
+    }
+}
