@@ -142,7 +142,9 @@ impl Subject {
         // An own token of `$edgeHub` never authenticates a module that is named `%24edgeHub`.
         let is_gateway = parsed.policy().is_none() && parsed.id_at(3) == EDGE_HUB;
         let token_identity = match (written.parse(), other) {
-            (Ok(_), Some(decoded)) if is_gateway && path[3] != EDGE_HUB => decoded.into(),
+            (Ok(_), Some(decoded)) if is_gateway && path[3] != EDGE_HUB => {
+                TokenIdentity::from(decoded)
+            }
             (Ok(written), decoded) => TokenIdentity { written, decoded },
             (Err(_), Some(written)) => TokenIdentity {
                 written,
