@@ -7,23 +7,23 @@
 use roost_model::ErrorCode;
 
 /// AMQP error conditions.
-pub mod condition {
-    pub const ALREADY_EXISTS: &str = "com.microsoft:device-already-exists";
-    pub const ARGUMENT: &str = "com.microsoft:argument-error";
-    pub const DETACH_FORCED: &str = "amqp:link:detach-forced";
-    pub const HUB_NOT_FOUND: &str = "com.microsoft:iot-hub-not-found-error";
-    pub const INTERNAL_ERROR: &str = "amqp:internal-error";
-    pub const LIMIT_EXCEEDED: &str = "amqp:resource-limit-exceeded";
-    pub const LOCK_LOST: &str = "com.microsoft:message-lock-lost";
-    pub const NOT_ALLOWED: &str = "amqp:not-allowed";
-    pub const NOT_FOUND: &str = "amqp:not-found";
-    pub const PRECONDITION: &str = "com.microsoft:precondition-failed";
-    pub const STOLEN: &str = "amqp:link:stolen";
-    pub const THROTTLED: &str = "com.microsoft:device-container-throttled";
+pub(crate) mod condition {
+    pub(crate) const ALREADY_EXISTS: &str = "com.microsoft:device-already-exists";
+    pub(crate) const ARGUMENT: &str = "com.microsoft:argument-error";
+    pub(crate) const DETACH_FORCED: &str = "amqp:link:detach-forced";
+    pub(crate) const HUB_NOT_FOUND: &str = "com.microsoft:iot-hub-not-found-error";
+    pub(crate) const INTERNAL_ERROR: &str = "amqp:internal-error";
+    pub(crate) const LIMIT_EXCEEDED: &str = "amqp:resource-limit-exceeded";
+    pub(crate) const LOCK_LOST: &str = "com.microsoft:message-lock-lost";
+    pub(crate) const NOT_ALLOWED: &str = "amqp:not-allowed";
+    pub(crate) const NOT_FOUND: &str = "amqp:not-found";
+    pub(crate) const PRECONDITION: &str = "com.microsoft:precondition-failed";
+    pub(crate) const STOLEN: &str = "amqp:link:stolen";
+    pub(crate) const THROTTLED: &str = "com.microsoft:device-container-throttled";
     /// Used instead of `com.microsoft:server-busy`, which the Node.js device SDK does not retry.
-    pub const TIMEOUT: &str = "com.microsoft:timeout";
-    pub const TOO_LARGE: &str = "amqp:link:message-size-exceeded";
-    pub const UNAUTHORIZED: &str = "amqp:unauthorized-access";
+    pub(crate) const TIMEOUT: &str = "com.microsoft:timeout";
+    pub(crate) const TOO_LARGE: &str = "amqp:link:message-size-exceeded";
+    pub(crate) const UNAUTHORIZED: &str = "amqp:unauthorized-access";
 }
 
 /// CONNACK "server unavailable".
