@@ -42,8 +42,9 @@ def on_method(request: MethodRequest) -> None:
 
 
 def main() -> None:
-    client.connect()
+    # Queued messages arrive at once, and the SDK can drop them if it has no handler yet.
     client.on_message_received = on_message
+    client.connect()
     client.on_method_request_received = on_method
     # Subscribe before reading the twin, so that no change falls between the two.
     client.on_twin_desired_properties_patch_received = changes.put
