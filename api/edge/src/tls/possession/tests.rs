@@ -41,7 +41,11 @@ fn server() -> Server {
     let chain = vec![certificate.der().clone()];
     let key = rustls::sign::CertifiedKey::from_der(chain, key, &provider).unwrap();
     Server {
-        config: server_config(Arc::new(FixedServerCert(Arc::new(key)))).unwrap(),
+        config: server_config(
+            Arc::new(FixedServerCert(Arc::new(key))),
+            rustls::DEFAULT_VERSIONS,
+        )
+        .unwrap(),
         roots,
     }
 }
