@@ -50,6 +50,8 @@ PUBLIC_MODULES = [
 ]
 # The exceptions to that rule.
 REEXPORTS = {
+    "rustls::ServerCertVerifier": "rustls::client::danger::ServerCertVerifier",
+    "rustls::VerifierBuilderError": "rustls::client::VerifierBuilderError",
     "serde_json::RawValue": "serde_json::value::RawValue",
     "tokio::runtime::JoinHandle": "tokio::task::JoinHandle",
 }
