@@ -13,7 +13,12 @@ from syntax import Generics, Printer, angled, identifier, named_parameters, tupl
 # Unstable traits, and traits that only reflect a type's private fields.
 IGNORED_TRAITS = {"Drop", "Freeze", "RefUnwindSafe", "StructuralPartialEq", "TrivialClone", "UnsafeUnpin", "UnwindSafe"}
 # Async functions whose futures are not `Send`, which rustdoc does not report.
-LOCAL_FUTURES = {"roost_chaos::nemesis::run", "roost_chaos::upgrade::run", "roost_chaos::upgrade::run_short"}
+LOCAL_FUTURES = {
+    "roost_chaos::nemesis::run",
+    "roost_chaos::nemesis::run_until",
+    "roost_chaos::upgrade::run",
+    "roost_chaos::upgrade::run_short",
+}
 # Names for the elided lifetimes of an impl's header and of a function's result.
 IMPL_LIFETIME = "'imp"
 RESULT_LIFETIME = "'ret"
