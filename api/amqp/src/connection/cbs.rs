@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use roost_edge::{Answer, Place, Refusal};
 use roost_model::{ErrorCode, Identity, SasToken};
 
+use super::done::CheckedToken;
 use super::outage::{LEADER_TIMEOUT, MIN_DELAY, expired_while_waiting, no_leader};
 use super::{Connection, Done};
 use crate::backlog::DeliveryGuard;
@@ -26,23 +27,6 @@ use verify::{Candidate, check_signer, verify_candidates};
 
 /// The lifetime that a first token needs to have left after a wait, so that the device can attach with it.
 const MIN_REMAINING_LIFETIME: Duration = Duration::from_secs(2);
-
-/// A device's token and the result of its verification.
-#[derive(Debug)]
-pub(crate) struct CheckedToken {
-    to: ReplyTo,
-    /// The status to return on success.
-    success_status: i32,
-    /// The likelier of the identities that the token may be for.
-    claimed: Identity,
-    identity: Identity,
-    token: String,
-    /// How long the verification took.
-    waited: Duration,
-    /// Whether the token may have waited in the socket of a paused node.
-    was_paused: bool,
-    result: Result<Verified, Refusal>,
-}
 
 impl Connection {
     /// Handles a `put-token` request. It is settled before the response is sent, as uamqp requires.

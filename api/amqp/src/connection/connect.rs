@@ -3,12 +3,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use roost_edge::{
-    Answer, Cause, ConnectOptions, ConnectRequest, Credential, Place, Refusal, Session,
-};
+use roost_edge::{Answer, Cause, ConnectOptions, ConnectRequest, Credential, Place, Refusal};
 use roost_model::{ErrorCode, Identity, PartitionId, partition_of};
 
 use super::attach::{address_of, string_property};
+use super::done::ConnectAttempt;
 use super::outage::{
     LEADER_TIMEOUT, MIN_DELAY, RETRY_INTERVAL, expired_while_waiting, within_leader_timeout,
 };
@@ -16,15 +15,6 @@ use super::{Connection, Done};
 use crate::address::{DeviceNode, device_node};
 use crate::engine::Attaching;
 use crate::link::device::{Connecting, Device};
-
-/// A finished attempt to connect a device.
-#[derive(Debug)]
-pub(crate) struct ConnectAttempt {
-    identity: Identity,
-    partition: PartitionId,
-    started_at: Instant,
-    result: Result<Session, Refusal>,
-}
 
 impl Connection {
     /// Queues the device of a first link for connecting.

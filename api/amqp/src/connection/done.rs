@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use roost_actors::client::{EventFollower, EventPage, HubError};
@@ -11,8 +12,6 @@ use roost_model::{Channels, ConnectionEpoch, Identity, PartitionId};
 use roost_provisioning::{Applicant, Reply};
 
 use super::Connection;
-use super::cbs::CheckedToken;
-use super::connect::ConnectAttempt;
 use crate::backlog::DeliveryGuard;
 use crate::engine::{Attaching, DeliveryId, LinkId};
 use crate::error;
@@ -113,6 +112,32 @@ pub(crate) enum Done {
     HubDeleted(Refusal),
     /// The operation needs no follow-up.
     Nothing,
+}
+
+/// A device's token and the result of its verification.
+#[derive(Debug)]
+pub(crate) struct CheckedToken {
+    pub(super) to: ReplyTo,
+    /// The status to return on success.
+    pub(super) success_status: i32,
+    /// The likelier of the identities that the token may be for.
+    pub(super) claimed: Identity,
+    pub(super) identity: Identity,
+    pub(super) token: String,
+    /// How long the verification took.
+    pub(super) waited: Duration,
+    /// Whether the token may have waited in the socket of a paused node.
+    pub(super) was_paused: bool,
+    pub(super) result: Result<Verified, Refusal>,
+}
+
+/// A finished attempt to connect a device.
+#[derive(Debug)]
+pub(crate) struct ConnectAttempt {
+    pub(super) identity: Identity,
+    pub(super) partition: PartitionId,
+    pub(super) started_at: Instant,
+    pub(super) result: Result<Session, Refusal>,
 }
 
 /// A request on `$cbs` or `$management` that waits for the key of its JWT.

@@ -93,6 +93,19 @@ impl Device {
         self.receiver(node).is_none() && !self.waiting.is_empty()
     }
 
+    /// Takes the next place in the order of the device's events. The future resolves when all earlier places are
+    /// released, and dropping its output releases this one.
+    pub(crate) fn next_turn(&mut self) -> impl Future<Output = oneshot::Sender<()>> + use<> {
+        let (queued, next) = oneshot::channel();
+        let previous = self.events_queued.replace(next);
+        async move {
+            if let Some(previous) = previous {
+                let _ = previous.await;
+            }
+            queued
+        }
+    }
+
     /// Allocates a delivery token.
     pub(crate) fn token(&mut self) -> u64 {
         self.next_token += 1;

@@ -11,7 +11,7 @@ use roost_chaos::harness::{from_now, now, until};
 use super::twin::{attach_twin, next_body, queue, set_interval};
 use crate::fixture::{
     RawAmqp, TELEMETRY, TestCluster, TestDevice, WAIT_TIMEOUT, assert_dropped, assert_ended_with,
-    detach_link, send_telemetry, telemetry_address,
+    detach_link, leader_of, send_telemetry, telemetry_address,
 };
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -29,19 +29,11 @@ struct Client {
 }
 
 impl Client {
-    /// Connects, and attaches `$cbs`.
-    async fn new(hub: &TestCluster, name: &str) -> Client {
-        let mut peer = RawAmqp::open_at(hub, 1);
-        peer.attach_cbs().unwrap();
-        let device = hub.device(name).await;
-        Client { device, peer }
-    }
-
     async fn with_token(hub: &TestCluster, name: &str, lifetime: Duration) -> Client {
-        let mut client = Client::new(hub, name).await;
-        client.send_token(lifetime);
-        assert_eq!(token_status(&mut client.peer), 200);
-        client
+        let device = hub.device(name).await;
+        let mut peer = send_tokens(hub, std::slice::from_ref(&device), lifetime);
+        assert_eq!(token_status(&mut peer), 200);
+        Client { device, peer }
     }
 
     async fn attached(hub: &TestCluster, name: &str, lifetime: Duration) -> Client {
@@ -52,10 +44,6 @@ impl Client {
 
     fn attach(&self) -> Attach {
         frames::attach(TELEMETRY, Role::Sender, &telemetry_address(&self.device))
-    }
-
-    fn send_token(&mut self, lifetime: Duration) {
-        send_token(&mut self.peer, &self.device, lifetime);
     }
 }
 
@@ -71,7 +59,11 @@ fn await_frame(peer: &mut Peer, name: &str) -> bytes::Bytes {
 }
 
 fn token_status(peer: &mut Peer) -> i128 {
-    let response = Message::decode(&await_frame(peer, "transfer")).unwrap();
+    status_of(&await_frame(peer, "transfer"))
+}
+
+fn status_of(response: &bytes::Bytes) -> i128 {
+    let response = Message::decode(response).unwrap();
     let properties = response.application_properties.unwrap();
     properties.get("status-code").unwrap().as_integer().unwrap()
 }
@@ -91,12 +83,43 @@ fn reader(hub: &TestCluster, device: &TestDevice, level: i64) -> (Peer, Attach) 
     (peer, attach)
 }
 
-/// Sends a token and an attach, and waits until the hub has given up on both.
-fn assert_long_waits_are_dropped(token: &mut Client, attach: &mut Client) {
-    token.send_token(HOUR);
-    attach.peer.say(&attach.attach()).unwrap();
-    assert_dropped(&mut token.peer, "a token that waits too long");
-    assert_dropped(&mut attach.peer, "an attach that waits too long");
+/// Devices of all partitions. A leader can accept a first token even without a quorum, so only some of theirs wait.
+async fn create_pool(hub: &TestCluster) -> Vec<TestDevice> {
+    let mut pool = Vec::new();
+    for number in 0..POOL {
+        pool.push(hub.device(&format!("pooled-{number}")).await);
+    }
+    let spread = until("a leader at another node", WAIT_TIMEOUT, async || {
+        for device in &pool {
+            if leader_of(&hub.owner(), device.partition).await != 1 {
+                return Ok(());
+            }
+        }
+        Err("node 1 leads all partitions")
+    });
+    spread.await.unwrap();
+    pool
+}
+
+/// Opens a connection, and puts a token for each device without waiting for the responses.
+fn send_tokens(hub: &TestCluster, devices: &[TestDevice], lifetime: Duration) -> Peer {
+    let mut peer = RawAmqp::open_at(hub, 1);
+    peer.attach_cbs().unwrap();
+    for device in devices {
+        send_token(&mut peer, device, lifetime);
+    }
+    peer
+}
+
+/// Asserts that the hub refuses no token, and drops the connection.
+fn assert_dropped_without_refusal(peer: &mut Peer) {
+    while let Some(frame) = peer.hear().unwrap() {
+        match frame.performative.name() {
+            "transfer" => assert_eq!(status_of(&frame.payload), 200),
+            name => assert!(["flow", "disposition"].contains(&name), "{frame:?}"),
+        }
+    }
+    assert!(!peer.wire.has_close_notify());
 }
 
 #[tokio::test]
@@ -105,15 +128,9 @@ async fn without_a_quorum_tokens_and_attaches_wait_and_nothing_is_refused() {
     let mut idle = Client::attached(&hub, "idle", HOUR).await;
     let mut subscriber = Client::attached(&hub, "subscriber", HOUR).await;
     attach_twin(&mut subscriber.peer, &subscriber.device, None);
-    let mut long_token = Client::new(&hub, "long-token").await;
     let mut long_attach = Client::with_token(&hub, "long-attach", HOUR).await;
     let mut short_attach = Client::with_token(&hub, "short-attach", HOUR).await;
-    let mut expiring = Client::new(&hub, "expiring").await;
-    let mut pool = Client::new(&hub, "pool").await.peer;
-    let mut pooled = Vec::new();
-    for number in 0..POOL {
-        pooled.push(hub.device(&format!("pooled-{number}")).await);
-    }
+    let pooled = create_pool(&hub).await;
     let (mut owner, attach) = reader(&hub, &idle.device, 0);
     owner.attached(&attach).unwrap();
     let (mut rival, rival_attach) = reader(&hub, &idle.device, 1);
@@ -123,22 +140,22 @@ async fn without_a_quorum_tokens_and_attaches_wait_and_nothing_is_refused() {
     // The quorum is away for longer than a token or an attach may wait.
     hub.pause(2);
     hub.pause(3);
-    renewing.send_token(HOUR);
+    send_token(&mut renewing.peer, &renewing.device, HOUR);
     let subscription = queue(&mut subscriber.peer, "PUT");
     subscriber.peer.wire.flush().unwrap();
-    assert_long_waits_are_dropped(&mut long_token, &mut long_attach);
+    long_attach.peer.say(&long_attach.attach()).unwrap();
+    assert_dropped_without_refusal(&mut send_tokens(&hub, &pooled, HOUR));
+    assert_dropped(&mut long_attach.peer, "an attach that waits too long");
     let forced = "amqp:link:detach-forced";
     assert_ended_with(&mut renewing.peer, "a waiting renewal", "detach", forced);
     let unauthorized = "amqp:unauthorized-access";
     assert_ended_with(&mut unrenewed.peer, "no renewal", "detach", unauthorized);
 
     // These requests wait only for a moment.
-    for device in &pooled {
-        send_token(&mut pool, device, HOUR);
-    }
+    let mut pool = send_tokens(&hub, &pooled, HOUR);
     short_attach.peer.say(&short_attach.attach()).unwrap();
-    let lifetime = Duration::from_secs(3);
-    expiring.send_token(lifetime);
+    let lifetime = Duration::from_secs(5);
+    let mut expiring = send_tokens(&hub, &pooled, lifetime);
     let expiry = from_now(lifetime);
     let expired = async || (now() > expiry).then_some(()).ok_or("still valid");
     until("a token's expiry", WAIT_TIMEOUT, expired)
@@ -149,7 +166,7 @@ async fn without_a_quorum_tokens_and_attaches_wait_and_nothing_is_refused() {
     hub.resume(2);
     hub.resume(3);
 
-    assert_dropped(&mut expiring.peer, "a token that expires while it waits");
+    assert_dropped_without_refusal(&mut expiring);
     for _ in 0..POOL {
         assert_eq!(token_status(&mut pool), 200);
     }

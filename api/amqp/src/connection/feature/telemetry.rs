@@ -3,7 +3,6 @@
 use futures::future::try_join_all;
 use roost_edge::{Cause, Receipt, Refusal, Session};
 use roost_model::{ErrorCode, Event, Identity};
-use tokio::sync::oneshot;
 
 use crate::backlog::DeliveryGuard;
 use crate::connection::{Connection, Done};
@@ -38,13 +37,9 @@ impl Connection {
             let session_ended = Refusal::new(code, "the session has ended");
             return self.send_outcome(link, id, Err(session_ended));
         };
-        let (queued, next) = oneshot::channel();
-        let previous = device.events_queued.replace(next);
+        let turn = device.next_turn();
         self.start_work(async move {
-            if let Some(previous) = previous {
-                // The previous delivery drops its sender once it is queued.
-                let _ = previous.await;
-            }
+            let queued = turn.await;
             let receipts = queue(&session, events).await;
             drop(queued);
             let result = match receipts {

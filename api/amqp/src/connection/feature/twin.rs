@@ -60,8 +60,12 @@ impl Connection {
         // The C# and Java SDKs take the outcome of a subscription for its completion, and ignore the response.
         let unsettled =
             matches!(request, Ok(Request::Notify(_))).then_some((delivery.link, delivery.delivery));
+        // Later telemetry waits for it, because the Java SDK takes the next outcome on any link for the subscription's.
+        let mut telemetry_turn = None;
         if unsettled.is_none() {
             self.send_outcome(delivery.link, delivery.delivery, Ok(()));
+        } else if let Some(device) = self.devices.get_mut(identity) {
+            telemetry_turn = Some(device.next_turn());
         }
         let identity = identity.clone();
         self.start_work(async move {
@@ -71,6 +75,9 @@ impl Connection {
             };
             let twin_response = result.unwrap_or_else(|refusal| error_response(&session, &refusal));
             let response = encode(correlation, twin_response);
+            if let Some(turn) = telemetry_turn {
+                drop(turn.await);
+            }
             Done::Twin {
                 identity,
                 response,
