@@ -26,7 +26,7 @@ pub enum HttpClient {
 impl HttpClient {
     /// Recognizes a back end by its `User-Agent`.
     ///
-    /// Evidence: `Azure/azure-iot-cli-extension`, `constants.py`, `USER_AGENT`; `Azure/azure-iot-sdk-csharp`,
+    /// Evidence: `Azure/azure-iot-cli-extension`, `azext_iot.constants`, `USER_AGENT`; `Azure/azure-iot-sdk-csharp`,
     /// `Utils.cs`, `GetClientVersion`; `Azure/azure-iot-service-sdk-java`, `TransportUtils.java`, `USER_AGENT_STRING`.
     pub fn of_back_end(user_agent: &str) -> Self {
         if user_agent.contains("IoTPlatformCliExtension/") {
@@ -44,7 +44,7 @@ impl HttpClient {
 
     /// Recognizes a device that manages its modules with its own credential by its `api-version`.
     ///
-    /// Evidence: `Azure/iot-identity-service`, `aziot-cloud-client-async/src/hub/mod.rs`, `API_VERSION`.
+    /// Evidence: `Azure/iot-identity-service`, `aziot_cloud_client_async::hub`, `API_VERSION`.
     pub fn of_module_owner(api_version: Option<&str>) -> Self {
         match api_version {
             Some("2017-11-08-preview") => Self::EdgeIdentityService,
@@ -55,7 +55,7 @@ impl HttpClient {
     /// Returns whether an update with two empty keys asks for new keys. The Node.js SDK sends the same body when its
     /// caller omits `authentication`, and then the keys must stay.
     ///
-    /// Evidence: `Azure/azure-iot-cli-extension`, `operations/hub.py`, `_assemble_auth`.
+    /// Evidence: `Azure/azure-iot-cli-extension`, `azext_iot.operations.hub`, `_assemble_auth`.
     pub fn regenerates_empty_keys(self) -> bool {
         self == Self::AzureCli
     }
@@ -63,7 +63,7 @@ impl HttpClient {
     /// Returns whether an update of a device without `parentScopes` keeps the parent. The Azure CLI omits the field
     /// from every update that is not about the parent.
     ///
-    /// Evidence: `Azure/azure-iot-cli-extension`, `operations/hub.py`, `_assemble_device`.
+    /// Evidence: `Azure/azure-iot-cli-extension`, `azext_iot.operations.hub`, `_assemble_device`.
     pub fn omits_unchanged_parent(self) -> bool {
         self == Self::AzureCli
     }
@@ -88,7 +88,7 @@ impl HttpClient {
     /// Returns the status that the client gets in place of `status`. IoT Edge's identity service accepts only 200 as
     /// success, and starts from its stored identities only after 500. After 503 it exits.
     ///
-    /// Evidence: `Azure/iot-identity-service`, `aziot-cloud-client-async/src/hub/mod.rs`, `parse_hub_response`.
+    /// Evidence: `Azure/iot-identity-service`, `aziot_cloud_client_async::hub`, `parse_hub_response`.
     pub fn status_for(self, status: u16) -> u16 {
         match (self, status) {
             (Self::EdgeIdentityService, 201) => 200,
