@@ -22,10 +22,6 @@ const EXTERNAL_FILES: &[&str] = &[
     "common/management.rs",
     "consumer/mod.rs",
     "fe2o3-amqp-cbs/src/put_token.rs",
-    // Public sources of the Azure CLI's IoT extension, and of IoT Edge's identity service.
-    "constants.py",
-    "operations/hub.py",
-    "aziot-cloud-client-async/src/hub/mod.rs",
     // Example file names in the descriptions of these checks.
     "foo.rs",
     "mod.rs",
