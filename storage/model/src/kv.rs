@@ -65,8 +65,8 @@ pub enum Keyspace {
     LastMessage,
     /// Open [alarms](crate::alarm::Alarm), by device and rule. Written only from level 7.
     Alarm,
-    /// The IoT Edge runtime modules that an import created with their device, and that may still take an imported
-    /// generation. Deleted with the module. Written only from level 8.
+    /// The IoT Edge devices that an import has restored, and those of their modules that may still take an imported
+    /// generation. Deleted with the identity. Written only from level 8.
     #[doc(hidden)]
     PendingModule,
 }

@@ -126,10 +126,10 @@ impl Context<'_> {
         self.delete_entry(&entry::key_of_identity(Keyspace::CloseCauses, identity));
         self.delete_entry(&entry::key_of_identity(Keyspace::RetainedRefusal, identity));
         self.delete_entry(&entry::key_of_identity(Keyspace::LinkCredentials, identity));
+        if self.level >= Level::V0_5 {
+            self.delete_entry(&entry::key_of_identity(Keyspace::PendingModule, identity));
+        }
         if identity.is_module() {
-            if self.level >= Level::V0_5 {
-                self.delete_entry(&entry::key_of_identity(Keyspace::PendingModule, identity));
-            }
             return Ok(());
         }
         self.reparent(device, &record.parent_scopes, &[])?;

@@ -3,14 +3,15 @@
 //! IoT Edge derives a module's key from its generation, so a module with its old key and a new generation cannot
 //! connect.
 //!
-//! The runtime modules of an Edge device are created together with the device, before their own lines are read. Until
-//! then they are *pending*: the module's line replaces the generation that was allocated for it. A module that has been
-//! changed or used meanwhile keeps its generation, like any other existing identity.
+//! The hub creates some modules of an Edge device before their own lines are read: the runtime modules together with the
+//! device, and those of a matching deployment soon after. They are *pending*: the module's line replaces the generation
+//! that was allocated for it. A module that has been changed or used meanwhile keeps its generation, like any other
+//! existing identity.
 
 use roost_model::kv::Keyspace;
-use roost_model::{ETag, Generation, Identity, Timestamp, identity_key};
+use roost_model::{ETag, Generation, Identity, IdentityRecord, Level, Timestamp, identity_key};
 
-use super::edge::{is_runtime_module, runtime_modules};
+use super::edge::runtime_modules;
 use super::put_identity::{IdentityPut, PutIdentity};
 use crate::context::{Context, Stop};
 use crate::error::PartitionError;
@@ -32,7 +33,7 @@ impl RestoreIdentity {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<IdentityPut, Stop> {
         let Self { put, generation } = self;
         let identity = put.draft.identity.clone();
-        let was_pending = is_runtime_module(&identity) && is_pending(&identity, context)?;
+        let was_pending = identity.is_module() && is_pending(&identity, context)?;
         let mut added_modules = Vec::new();
         if put.draft.edge.is_some() {
             for module in runtime_modules(&identity.device) {
@@ -42,12 +43,9 @@ impl RestoreIdentity {
             }
         }
         let mut result = put.apply(generation, context)?;
-        for module in added_modules {
-            if let Some(record) = context.identity(&module)? {
-                context.put_entry(
-                    &key_of_identity(Keyspace::PendingModule, &module),
-                    &record.etag,
-                );
+        if !added_modules.is_empty() {
+            for added in added_modules.iter().chain([&identity]) {
+                mark(added, context)?;
             }
         }
         if was_pending {
@@ -61,13 +59,49 @@ impl RestoreIdentity {
     }
 }
 
+/// Makes a module that a deployment has just created pending, if its device is unchanged since it was restored.
+pub(super) fn mark_deployed_module(
+    module: &Identity,
+    context: &mut Context<'_>,
+) -> Result<(), PartitionError> {
+    let device = Identity::device(module.device.clone());
+    if context.level >= Level::V0_5 && unchanged_since_mark(&device, context)?.is_some() {
+        mark(module, context)?;
+    }
+    Ok(())
+}
+
+/// Stores an identity's entity tag in [`Keyspace::PendingModule`].
+fn mark(identity: &Identity, context: &mut Context<'_>) -> Result<(), PartitionError> {
+    if let Some(record) = context.identity(identity)? {
+        context.put_entry(
+            &key_of_identity(Keyspace::PendingModule, identity),
+            &record.etag,
+        );
+    }
+    Ok(())
+}
+
+/// Returns an identity's record, if it still has the entity tag that [`mark`] stored.
+fn unchanged_since_mark(
+    identity: &Identity,
+    context: &Context<'_>,
+) -> Result<Option<IdentityRecord>, PartitionError> {
+    let Some(etag) = context.entry::<ETag>(&key_of_identity(Keyspace::PendingModule, identity))?
+    else {
+        return Ok(None);
+    };
+    Ok(context
+        .identity(identity)?
+        .filter(|record| record.etag == etag))
+}
+
 /// Returns whether a module is pending, and has not been updated, connected or sent a message since it was created.
 fn is_pending(module: &Identity, context: &Context<'_>) -> Result<bool, PartitionError> {
-    let created_with: Option<ETag> =
-        context.entry(&key_of_identity(Keyspace::PendingModule, module))?;
-    let is_unchanged = context.identity(module)?.is_some_and(|record| {
-        Some(record.etag) == created_with && record.connection_state_updated_at == Timestamp::NEVER
-    });
-    let is_connected = context.sessions.read().get(&identity_key(module)).is_some();
-    Ok(is_unchanged && !is_connected && context.is_queue_empty(module)?)
+    let Some(record) = unchanged_since_mark(module, context)? else {
+        return Ok(false);
+    };
+    let has_connected = record.connection_state_updated_at != Timestamp::NEVER
+        || context.sessions.read().get(&identity_key(module)).is_some();
+    Ok(!has_connected && context.is_queue_empty(module)?)
 }

@@ -23,7 +23,7 @@
 //! | `RetainedRefusal` | identity key | [`RefusedRecords`] |
 //! | `LastMessage` | device | [`Timestamp`] |
 //! | `Alarm` | device, 0, rule | [`Alarm`] |
-//! | `PendingModule` | identity key | the [`ETag`] with which the module was created |
+//! | `PendingModule` | identity key | the [`ETag`] of the module, or of its device, when it was created or restored |
 
 use bincode::{Decode, Encode};
 use roost_model::alarm::Alarm;

@@ -1,7 +1,11 @@
-use roost_model::{DetachReason, Generation, IdentityRecord, Level, Precondition};
+use roost_model::twin::TwinLimits;
+use roost_model::{DetachReason, Generation, IdentityRecord, Level, Limits, Precondition};
 
-use super::support::{Replica, attach, create, edge, id, record, update};
-use crate::{Command, DeleteIdentity, Outcome, PutIdentity, PutMode, Rejection, RestoreIdentity};
+use super::support::{Replica, attach, create, edge, id, patch, record, update};
+use crate::{
+    Command, DeleteIdentity, DeployModules, JobCommand, Outcome, PutIdentity, PutMode,
+    RegistryLimits, Rejection, RestoreIdentity,
+};
 
 const AGENT: &str = "gate/$edgeAgent";
 
@@ -122,6 +126,34 @@ fn a_runtime_module_takes_the_generation_of_its_first_line() {
     replica.run(restore(AGENT, 11));
     assert_eq!(stored(&replica, AGENT).generation, Generation(11));
     assert_agent_keeps_its_generation(&mut replica);
+}
+
+#[test]
+fn a_deployed_module_takes_its_generation_only_while_its_device_is_being_restored() {
+    let mut replica = replica();
+    replica.run(restore_gateway());
+    let deploy_and_restore = |replica: &mut Replica, module: &str| {
+        replica.run(JobCommand::Deploy(DeployModules {
+            device: id("gate").device,
+            generation: Generation(10),
+            modules: vec![(module.parse().unwrap(), patch(r#"{"a":1}"#))],
+            limits: (
+                RegistryLimits::default(),
+                TwinLimits::from(&Limits::default()),
+            ),
+        }));
+        let name = format!("gate/{module}");
+        assert!(matches!(
+            replica.run(restore(&name, 12)),
+            Outcome::Updated(_)
+        ));
+        stored(replica, &name).generation
+    };
+    assert_eq!(deploy_and_restore(&mut replica, "early"), Generation(12));
+    // The last step of a restore updates the device.
+    replica.run(restore_gateway());
+    assert_ne!(deploy_and_restore(&mut replica, "late"), Generation(12));
+    replica.assert_invariants();
 }
 
 #[test]

@@ -10,6 +10,7 @@ use roost_model::{
 use crate::context::{Context, Stop};
 use crate::desired_change::DesiredChange;
 use crate::op::create_identity::{CreateIdentity, NewIdentity, RegistryLimits};
+use crate::op::restore_identity::mark_deployed_module;
 use crate::op::update_twin::{UpdateTwin, map_update_error};
 use crate::rejection::Rejection;
 
@@ -62,6 +63,7 @@ impl DeployModules {
                     limits: registry,
                 }
                 .apply(context)?;
+                mark_deployed_module(&identity, context)?;
             }
             let update = UpdateTwin {
                 identity: identity.clone(),

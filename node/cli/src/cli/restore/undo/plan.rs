@@ -91,23 +91,10 @@ pub(super) fn plan(step: Step, policy: Policy, saved: &[Value], current: &[Value
     let is_unfinished =
         may_create && existing["status"] == "disabled" && existing["statusReason"] == UNFINISHED;
     let plan_module = |module: &Value| match find(module) {
-        // The hub creates the modules of the Edge runtime itself, with new keys.
-        Some(in_hub) if is_unfinished => {
-            let policy = Policy {
-                scope: Scope::Everything,
-                force: true,
-                ..policy
-            };
-            Change {
-                warnings: Vec::new(),
-                ..update(policy, module, in_hub)
-            }
-        }
+        in_hub if is_unfinished => finish_module(policy, module, in_hub),
         Some(in_hub) => update(policy, module, in_hub),
         None if !may_create => Change::deleted(module),
-        None if policy.force || is_unfinished || credentials_match(device, existing) => {
-            Change::create(module)
-        }
+        None if policy.force || credentials_match(device, existing) => Change::create(module),
         None => Change::skip(
             module,
             "stays deleted, because its device has new credentials; --force restores it",
@@ -169,6 +156,25 @@ pub(super) fn overwrite(saved: &Value, current: Option<&Value>) -> Change {
             .warnings
             .push("gets the MQTT login of the backup, even if it was replaced");
     }
+    change
+}
+
+/// Plans a module of a device that the restore has created. The hub creates the modules of the Edge runtime and of
+/// deployments itself, and may do so at any moment, so the line is unconditional.
+fn finish_module(policy: Policy, saved: &Value, current: Option<&Value>) -> Change {
+    let mut change = Change::new(saved);
+    if let Some(current) = current {
+        let policy = Policy {
+            scope: Scope::Everything,
+            force: true,
+            ..policy
+        };
+        change.parts = update(policy, saved, current).parts;
+        if change.parts.is_empty() && saved["generationId"] == current["generationId"] {
+            return change;
+        }
+    }
+    change.line = Some(saved.clone());
     change
 }
 
@@ -309,7 +315,7 @@ impl Change {
         }
         if force {
             self.warnings.push(OLD_CREDENTIALS);
-            // The hub uses the generation only for a runtime module that this restore has created.
+            // The hub uses the generation only for a module that it has itself created during this restore.
             let fields = ["authentication", "mqtt", "generationId"];
             self.copy_fields(saved, current, "credentials", &fields);
         } else {
