@@ -403,6 +403,7 @@ def an_archive_continues_across_the_upgrade(hub):
         catch_up(earlier)
     hub.binary = hub.next_binary
     with follow(hub, "upgraded", target=earlier.target) as follower:
+        catch_up(follower)
         restart_all(hub)
         finish_upgrade(hub)
         hub.run("import", "-", "--keep-generations", stdin='{"id": "imported", "generationId": "7"}')

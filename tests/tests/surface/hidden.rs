@@ -24,15 +24,40 @@ pub(crate) fn is_hidden(code: &str, start: usize) -> bool {
 
 /// Returns the paths, without an extension, of the hidden modules that `file` declares and that have their own files.
 pub(crate) fn hidden_files(file: &Path, code: &str) -> Vec<PathBuf> {
-    let folder = if file.ends_with("lib.rs") {
-        file.with_file_name("")
-    } else {
-        file.with_extension("")
-    };
+    let folder = folder_of(file);
     hidden_modules(code)
         .filter(|(_, end)| code[*end..].starts_with(';'))
         .map(|(name, _)| folder.join(name))
         .collect()
+}
+
+/// Returns the names that `file` exports with a hidden `pub use`, each with the path of the child module that it is from.
+pub(crate) fn hidden_exports(file: &Path, code: &str) -> Vec<(PathBuf, String)> {
+    let mut exports = Vec::new();
+    for (start, keyword) in code.match_indices("pub use ") {
+        let statement = code[start + keyword.len()..]
+            .split(';')
+            .next()
+            .unwrap_or_default();
+        let mut words = statement
+            .split(|c: char| !c.is_alphanumeric() && c != '_')
+            .filter(|word| !["", "self"].contains(word));
+        if let Some(child) = words.next()
+            && attributes(code, start).contains(HIDDEN)
+        {
+            exports.extend(words.map(|name| (folder_of(file).join(child), name.to_owned())));
+        }
+    }
+    exports
+}
+
+/// Returns the folder of the files of a module's children.
+fn folder_of(file: &Path) -> PathBuf {
+    if file.ends_with("lib.rs") {
+        file.with_file_name("")
+    } else {
+        file.with_extension("")
+    }
 }
 
 /// Returns the name of each hidden module, and the position of the `;` or `{` after it.

@@ -1,13 +1,14 @@
 //! New public types must be able to grow, because an exhaustive type is frozen once it is released.
 //!
-//! Types that are `#[doc(hidden)]`, or defined in a hidden module, are not offered and may be exhaustive.
+//! Types that are `#[doc(hidden)]`, defined in a hidden module or exported by a hidden `pub use`
+//! are not offered and may be exhaustive.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use roost_house::{lexer, tree};
 
-use crate::hidden::{attributes, hidden_files, is_hidden};
+use crate::hidden::{attributes, hidden_exports, hidden_files, is_hidden};
 
 /// Folders whose crates have no stable API.
 const INTERNAL: [&str; 4] = ["api/amqp/fuzz", "benches", "node", "tests"];
@@ -31,21 +32,30 @@ fn new_public_enums_and_structs_are_non_exhaustive() {
         .retain(|name, files| files.len() > RELEASED.lines().filter(|line| line == name).count());
     assert!(
         files_by_name.is_empty(),
-        "these new public types need #[non_exhaustive], #[doc(hidden)] on their definition, a private field or pub(crate): {files_by_name:#?}"
+        "these new public types need #[non_exhaustive], #[doc(hidden)], a private field or pub(crate): {files_by_name:#?}"
     );
 }
 
 /// Returns the files that define an offered exhaustive type, by its name. `sources` has each file's path and text.
 fn files_by_exhaustive_type(sources: &[(PathBuf, String)]) -> BTreeMap<String, Vec<&PathBuf>> {
-    let hidden: Vec<PathBuf> = sources
-        .iter()
-        .flat_map(|(path, source)| hidden_files(path, &lexer::blank(source)))
-        .collect();
+    let mut modules = Vec::new();
+    let mut exports = Vec::new();
+    for (path, source) in sources {
+        let code = lexer::blank(source);
+        modules.extend(hidden_files(path, &code));
+        exports.extend(hidden_exports(path, &code));
+    }
     let mut files_by_name: BTreeMap<String, Vec<_>> = BTreeMap::new();
     for (path, source) in sources {
         let module = path.with_extension("");
-        if !hidden.iter().any(|parent| module.starts_with(parent)) {
-            for name in exhaustive_types(source) {
+        if modules.iter().any(|parent| module.starts_with(parent)) {
+            continue;
+        }
+        for name in exhaustive_types(source) {
+            let is_exported_hidden = exports
+                .iter()
+                .any(|(parent, export)| *export == name && module.starts_with(parent));
+            if !is_exported_hidden {
                 files_by_name.entry(name).or_default().push(path);
             }
         }
@@ -144,7 +154,7 @@ fn the_scan_skips_only_the_types_that_are_hidden() {
 }
 
 #[test]
-fn the_scan_skips_the_files_of_hidden_modules() {
+fn the_scan_skips_hidden_modules_and_hidden_exports() {
     let sources = [
         ("one/src/lib.rs", "#[doc(hidden)] pub mod a; pub mod ab;"),
         ("one/src/a.rs", "pub struct Hidden;"),
@@ -155,10 +165,15 @@ fn the_scan_skips_the_files_of_hidden_modules() {
         ),
         ("one/src/ab/c.rs", "pub struct Hidden;"),
         ("two/src/a.rs", "pub struct InAnotherCrate;"),
+        (
+            "two/src/lib.rs",
+            "#[doc(hidden)] pub use b::c::{Hidden, InAnotherCrate}; pub use b::c::Shown;",
+        ),
+        ("two/src/b/c.rs", "pub struct Hidden; pub struct Shown;"),
     ];
     let sources = sources.map(|(path, source)| (PathBuf::from(path), source.to_owned()));
     let names = Vec::from_iter(files_by_exhaustive_type(&sources).into_keys());
-    assert_eq!(names, ["InAnotherCrate", "Sibling"]);
+    assert_eq!(names, ["InAnotherCrate", "Shown", "Sibling"]);
 }
 
 #[test]

@@ -40,8 +40,9 @@ pub use private::{HiddenDefinition, offered_function};
 const FORMAT_VERSION: u64 = 57;
 
 fn run(command: &mut Command) {
-    let output = command.output().unwrap();
-    assert!(output.status.success(), "{command:?}: {output:?}");
+    let output = command.output();
+    let has_succeeded = output.as_ref().is_ok_and(|output| output.status.success());
+    assert!(has_succeeded, "{command:?}: {output:?}");
 }
 
 #[test]
