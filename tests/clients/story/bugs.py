@@ -41,6 +41,15 @@ BUGS = [
         "to reconnect fails, through a race between two threads. Use 2.x, or create a new client after a lost "
         "connection.",
     ),
+    # Azure/azure-iot-sdk-python, issue 989: the exception ends paho's thread, so the SDK never learns of the loss.
+    Bug(
+        "python-paho-thread",
+        clients=r"python-device-.*",
+        steps=r"",
+        log=r"(?s)Exception in thread.*paho/mqtt/client.*ssl\.SSLEOFError",
+        description="Python device 2.14.0 can hang after a lost connection, because `paho-mqtt` 1.6.1 does not catch "
+        "`SSLEOFError`. Restart the program when a thread ends with that exception.",
+    ),
     # azure-iothub, `translateError` in `amqp_service_errors.js` makes a `NotConnectedError` its own `amqpError`,
     # which `getErrorName` follows without end.
     Bug(

@@ -16,6 +16,9 @@ SEND_INTERVAL = 3
 RETRY_DELAY = 2
 # A device that is reconnecting misses a patch, so the story sends another after this many seconds.
 PATCH_TIMEOUT = 10
+# The Java SDK can mistake the first acknowledgement after a reconnection for that of its twin subscription, and then
+# never completes that send (`AmqpsSessionHandler.onMessageAcknowledged`).
+SEND_TIMEOUT = 30
 
 text_numbers = itertools.count()
 
@@ -154,15 +157,25 @@ class Devices(Client):
         await run_all(*(repeat(self.send, device) for device in self.members[:GROUP_SENDERS]))
 
     async def check(self) -> None:
-        first, *others = (device for device in self.members if device not in self.shared.disabled)
-        # The others wait for the first, so that a group that is still away causes little traffic.
-        await self.check_device(first)
-        await run_all(*map(self.check_device, others))
+        if self.multiplexed:
+            # A group that is still away would cause hundreds of failing calls.
+            await self.check_telemetry(self.members[0])
+        await run_all(*(self.check_device(device) for device in self.members if device not in self.shared.disabled))
 
     async def check_device(self, device: str) -> None:
         ops = ["message"] if self.row.transport == "HTTPS" else ["method", "patch", "message"]
         deliveries = [self.deliver(op, device, getattr(self.backend, op), self.adapter) for op in ops]
-        await run_all(self.retry(f"telemetry of {device}", lambda: self.send(device)), *deliveries)
+        await run_all(self.check_telemetry(device), *deliveries)
+
+    async def check_telemetry(self, device: str) -> None:
+        async def attempt() -> None:
+            try:
+                await asyncio.wait_for(self.send(device), SEND_TIMEOUT)
+            except TimeoutError:
+                self.adapter.log(f"{device}: send timed out")
+                raise Failure("timed out") from None
+
+        await self.retry(f"telemetry of {device}", attempt)
 
 
 class Service(Client):
