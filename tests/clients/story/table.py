@@ -7,6 +7,7 @@ from clients import GROUP_SIZE, Row
 from situations import SITUATIONS
 
 PAGE = Path(__file__).resolve().parents[3] / "docs/reference/compatibility.md"
+README = "tests/clients/story/README.md"
 BEGIN, END = "<!-- story:begin -->", "<!-- story:end -->"
 PASSED, REOPENED, FAILED = "yes", "reopen", "FAILED"
 
@@ -55,7 +56,7 @@ in Java or Rust, start a new one after the last sequence number.
 **bug**: the client failed through a bug of its own, listed below. Some are races, so their cells differ between runs.
 
 Options are the defaults, except for the CA, TLS 1.2 in Java 1.x, Java's polling interval over HTTPS, and the lifetime
-of devices' tokens in the last column. [The story's page](../../tests/clients/story/README.md) describes each situation.
+of devices' tokens in the last column. [The story's page](../../{README}) describes each situation.
 """
 
 # The result of each cell, by row and situation: `PASSED`, `REOPENED`, `FAILED` or the name of a client's bug.
