@@ -16,8 +16,9 @@ use super::import_twin::ImportTwin;
 use super::{AuthenticationRequest, Capabilities, ImportMode, ImportProperties};
 use crate::error::ApiError;
 
-/// The highest generation that can be imported. Later identities get higher ones, so the counter needs room above it.
-const MAX_GENERATION: u64 = i64::MAX as u64;
+/// The highest generation that can be imported. Later identities get higher ones, and a backup takes a counter above
+/// 2^62 for damage. IoT Hub's generations are below 10^18.
+const MAX_GENERATION: u64 = 1 << 61;
 
 /// One operation of a bulk call, or one line of `devices.txt`.
 #[derive(Debug, Default, Deserialize)]

@@ -97,6 +97,8 @@ async fn an_invalid_generation_fails_its_line_and_a_missing_one_is_reported() {
         json!("x"),
         json!(7),
         json!(u64::MAX.to_string()),
+        // Near 2^62, the partition could no longer be backed up.
+        json!(((1_u64 << 61) + 1).to_string()),
     ];
     let mut lines = Vec::from(
         invalid.map(|value| json!({"id": "cli-generations-invalid", "generationId": value})),
@@ -106,7 +108,7 @@ async fn an_invalid_generation_fails_its_line_and_a_missing_one_is_reported() {
     let output = run(&[&KEEP[..], &["--errors", &errors]].concat(), &text(&lines)).await;
     let stderr = String::from_utf8_lossy(&output.stderr);
     for expected in [
-        "5 of 6 lines failed",
+        "6 of 7 lines failed",
         "generationId is ",
         "1 line had no generationId",
     ] {
