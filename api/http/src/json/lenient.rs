@@ -36,6 +36,8 @@ pub(crate) fn payload_fields(text: &str) -> Cow<'_, str> {
             {
                 json.push(':');
                 rest = skip_blanks(push_value(&mut json, value)?)?;
+                // Without the blanks, `1 2` would become `12`.
+                rest.strip_prefix([',', '}'])?;
             }
         }
         Some(json + rest)
@@ -200,6 +202,8 @@ mod tests {
             "[,]",
             "'a' 'b'",
             "1 /* open",
+            "1 2",
+            "tr/**/ue",
         ] {
             assert_eq!(payload(text), text);
             assert_eq!(payload_fields(&request(text)), request(text));
