@@ -27,8 +27,7 @@ impl Connection {
     }
 
     fn try_attach(&mut self, attaching: Attaching) -> Result<(), Refusal> {
-        if self.unauthenticated_since.is_some() && self.engine.links() > limits::MAX_UNPROVEN_LINKS
-        {
+        if self.is_anonymous() && self.engine.links() > limits::MAX_UNPROVEN_LINKS {
             let reason = "there are too many links for an unauthenticated client";
             return Err(Refusal::new(ErrorCode::IotHubUnauthorized, reason));
         }

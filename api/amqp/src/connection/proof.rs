@@ -173,19 +173,26 @@ impl Connection {
         }
     }
 
+    /// Returns whether the client has shown no authentic token. That of a disabled device lifts the limits on sessions
+    /// and links, because a group may begin with such devices, but not the deadline.
+    pub(super) fn is_anonymous(&self) -> bool {
+        self.unauthenticated_since.is_some() && self.grants.is_empty()
+    }
+
     /// Defers the sessions of an unauthenticated client beyond its limit, and begins them once it has authenticated.
     /// Multiplexing clients begin a session for each device before they put the first token.
     pub(super) fn limit_sessions(&mut self) {
-        let limit = self
-            .unauthenticated_since
-            .map_or(usize::MAX, |_| limits::MAX_UNPROVEN_SESSIONS);
+        let limit = if self.is_anonymous() {
+            limits::MAX_UNPROVEN_SESSIONS
+        } else {
+            usize::MAX
+        };
         self.engine.limit_sessions(limit);
     }
 
     /// Closes the connection of an unauthenticated client that uses too many of its deferred sessions.
     pub(super) fn on_session_begun(&mut self) {
-        let is_unauthenticated = self.unauthenticated_since.is_some();
-        if is_unauthenticated && self.engine.sessions() > 2 * limits::MAX_UNPROVEN_SESSIONS {
+        if self.is_anonymous() && self.engine.sessions() > 2 * limits::MAX_UNPROVEN_SESSIONS {
             let description = "there are too many sessions for an unauthenticated client";
             self.close(AmqpError::new(
                 condition::RESOURCE_LIMIT_EXCEEDED,

@@ -4,6 +4,7 @@ use reqwest::Method;
 use roost_amqp::codec::message::Message;
 use roost_amqp::codec::performative::Performative;
 use roost_amqp::codec::{Encode as _, Map, Role};
+use roost_amqp::limits::MAX_UNPROVEN_LINKS;
 use roost_chaos::harness::amqp::frames;
 use roost_model::SymmetricKey;
 use serde_json::json;
@@ -60,6 +61,30 @@ async fn the_links_of_a_disabled_device_attach_without_credit_and_are_then_detac
     send_telemetry(&mut peer, b"the neighbour goes on");
     let record = owner(0).device(&device.id).await.unwrap();
     assert_eq!(record["connectionState"], "Disconnected");
+}
+
+#[tokio::test]
+async fn a_group_may_begin_with_more_disabled_links_than_an_anonymous_client_may_have() {
+    let mut peer = RawAmqp::open(node(1));
+    let mut handles = DISABLED..;
+    let mut attaches = Vec::new();
+    for number in 0..MAX_UNPROVEN_LINKS / 4 + 1 {
+        let device = TestDevice::create(&format!("amqp-disabled-first-{number}")).await;
+        disable(&device).await;
+        assert_eq!(peer.put_token(&device.credential.token()).unwrap(), 200);
+        for node in ["twin", "methods/devicebound"] {
+            let address = format!("/devices/{}/{node}", device.id);
+            for (role, handle) in [Role::Sender, Role::Receiver].into_iter().zip(&mut handles) {
+                attaches.push(frames::attach(handle, role, &address));
+            }
+        }
+    }
+    for attach in &attaches {
+        peer.say(attach).unwrap();
+    }
+    for attach in &attaches {
+        assert_ended_with(&mut peer, &attach.name, "detach", "amqp:not-found");
+    }
 }
 
 #[tokio::test]
