@@ -84,6 +84,13 @@ impl Refusal {
         Refusal::new(ErrorCode::ServiceUnavailable, "the node is stopping")
     }
 
+    /// Returns the refusal for a token that the hub's own delay has made expire.
+    #[doc(hidden)]
+    pub fn expired_while_waiting() -> Refusal {
+        let reason = "the token expired while the hub was unavailable";
+        Refusal::new(ErrorCode::ServiceUnavailable, reason)
+    }
+
     pub(crate) fn starting() -> Refusal {
         Refusal::new(ErrorCode::ServiceUnavailable, "the hub is starting")
     }

@@ -10,7 +10,7 @@ use roost_edge::{Answer, Place, Refusal};
 use roost_model::{ErrorCode, Identity, SasToken};
 
 use super::done::CheckedToken;
-use super::outage::{LEADER_TIMEOUT, MIN_DELAY, expired_while_waiting, no_leader};
+use super::outage::{LEADER_TIMEOUT, MIN_DELAY, no_leader};
 use super::{Connection, Done};
 use crate::backlog::DeliveryGuard;
 use crate::codec::Value;
@@ -186,7 +186,7 @@ impl Connection {
         let device = self.devices.get(&checked.identity);
         let is_renewal = device.is_some_and(|device| device.session.is_some());
         if self.expired_during_wait(&checked, is_renewal) {
-            return self.give_up_waiting(&expired_while_waiting());
+            return self.give_up_waiting(&Refusal::expired_while_waiting());
         }
         let CheckedToken {
             to,

@@ -8,9 +8,7 @@ use roost_model::{ErrorCode, Identity, PartitionId, partition_of};
 
 use super::attach::{address_of, string_property};
 use super::done::ConnectAttempt;
-use super::outage::{
-    LEADER_TIMEOUT, MIN_DELAY, RETRY_INTERVAL, expired_while_waiting, within_leader_timeout,
-};
+use super::outage::{LEADER_TIMEOUT, MIN_DELAY, RETRY_INTERVAL, within_leader_timeout};
 use super::{Connection, Done};
 use crate::address::{DeviceNode, device_node};
 use crate::engine::Attaching;
@@ -212,7 +210,7 @@ impl Connection {
             && since.elapsed() >= MIN_DELAY
             && self.expiry_of(token).is_some_and(|expiry| expiry <= soon)
         {
-            return expired_while_waiting();
+            return Refusal::expired_while_waiting();
         }
         refusal.for_token(token, identity)
     }

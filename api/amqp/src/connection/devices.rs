@@ -9,7 +9,7 @@ use roost_model::{Channel, Channels, ConnectionEpoch, ErrorCode, Identity};
 use tokio::sync::oneshot;
 
 use super::attach::{address_of, string_property};
-use super::outage::{expired_while_waiting, within_leader_timeout};
+use super::outage::within_leader_timeout;
 use super::{Connection, Done};
 use crate::address::{DeviceNode, device_node};
 use crate::codec::{Role, Value};
@@ -200,7 +200,7 @@ impl Connection {
         }
         for (link, is_delayed) in ended {
             let refusal = if is_delayed {
-                expired_while_waiting()
+                Refusal::expired_while_waiting()
             } else {
                 no_link_token()
             };
@@ -302,7 +302,7 @@ impl Connection {
         };
         let refusal = match reason {
             CloseReason::TokenExpired if self.is_renewal_delayed(identity, device) => {
-                expired_while_waiting()
+                Refusal::expired_while_waiting()
             }
             _ => Refusal::from(reason),
         };

@@ -145,10 +145,3 @@ pub(super) fn no_leader() -> Refusal {
     let reason = format!("the device's partition has had no leader for {seconds} s");
     Refusal::new(ErrorCode::ServiceUnavailable, reason)
 }
-
-pub(super) fn expired_while_waiting() -> Refusal {
-    Refusal::new(
-        ErrorCode::ServiceUnavailable,
-        "the token expired while the hub was unavailable",
-    )
-}

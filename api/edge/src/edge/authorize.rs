@@ -28,6 +28,16 @@ impl Edge {
         self.scope.devices.recent_pause()
     }
 
+    /// Returns whether `token` was still accepted at `time`, and has expired since.
+    #[doc(hidden)]
+    pub fn has_expired_since(&self, token: &str, time: Timestamp) -> bool {
+        let skew = self.token_clock_skew();
+        SasToken::parse(token).is_ok_and(|token| {
+            token.is_expired(self.now().saturating_sub(skew))
+                && !token.is_expired(time.saturating_sub(skew))
+        })
+    }
+
     /// Returns a transient refusal in place of a missing hub, key or consumer group while this node may not know of it
     /// yet. A node that has restarted lacks the last changes until it hears from a leader.
     #[doc(hidden)]

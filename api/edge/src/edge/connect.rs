@@ -32,7 +32,8 @@ impl Edge {
     ///
     /// # Errors
     /// 401001 for an unknown hub, 401003 for an invalid credential, 404001 or 404010 for an unknown identity, 403012
-    /// for a disabled one, 429001 above a limit, 503001 if the leader is missing or busy.
+    /// for a disabled one, 429001 above a limit, 503001 if the leader is missing or busy, or if the token expires
+    /// meanwhile.
     pub async fn connect(&self, request: ConnectRequest) -> Result<Session, Refusal> {
         self.connect_with(request, ConnectOptions::default()).await
     }
@@ -55,6 +56,11 @@ impl Edge {
             protocol,
             checked.inspect_err(|refusal| edge.note_claim(&request.identity, refusal)),
         )?;
+        let arrived_at = edge.now();
+        let token = match &request.credential {
+            Credential::Sas(token) => Some(token.clone()),
+            _ => None,
+        };
         let pending = PendingSession {
             options: AttachOptions {
                 identity: request.identity,
@@ -72,7 +78,17 @@ impl Edge {
             peer: request.peer,
             is_multiplexed: options.is_multiplexed,
         };
-        edge.open_session(pending).await
+        let opened = edge.open_session(pending).await;
+        opened.map_err(|refusal| match token {
+            // Some SDKs stop reconnecting when their credential is refused.
+            Some(token)
+                if refusal.code() == ErrorCode::IotHubUnauthorized
+                    && edge.has_expired_since(&token, arrived_at) =>
+            {
+                Refusal::expired_while_waiting()
+            }
+            _ => refusal,
+        })
     }
 
     /// Checks the secret of a plain MQTT device of this handle's hub.

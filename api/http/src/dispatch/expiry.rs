@@ -21,9 +21,8 @@ impl PresentedToken {
 
     /// Returns the token if it has expired since the request arrived.
     pub(super) fn expired_since_arrival(&self, edge: &Edge) -> Option<&str> {
-        let has_expired_since = self.expiry_before(edge.now(), edge).is_some()
-            && self.expiry_before(self.arrived_at, edge).is_none();
-        self.text.as_deref().filter(|_| has_expired_since)
+        let token = self.text.as_deref();
+        token.filter(|token| edge.has_expired_since(token, self.arrived_at))
     }
 
     /// Turns 401 into 503 if the token has expired since the request arrived.

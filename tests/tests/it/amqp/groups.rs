@@ -1,15 +1,13 @@
 //! Connections of many devices, which begin all their sessions before they put the first token.
 
-use reqwest::Method;
 use roost_amqp::codec::Role;
 use roost_amqp::codec::performative::{Flow, Performative};
 use roost_amqp::limits::MAX_UNPROVEN_SESSIONS;
 use roost_chaos::harness::amqp::{Peer, frames};
-use roost_chaos::harness::until;
 
 use crate::fixture::{
-    RawAmqp, TELEMETRY, TestCluster, TestDevice, WAIT_TIMEOUT, assert_ended_with, node,
-    send_telemetry, telemetry_address,
+    RawAmqp, TELEMETRY, TestCluster, TestDevice, assert_ended_with, node, send_telemetry,
+    telemetry_address,
 };
 
 const SESSIONS: u16 = 1_000;
@@ -79,15 +77,7 @@ async fn attaches_wait_for_the_connect_rate_and_are_refused_at_the_connection_li
         devices.push(hub.device(&format!("member-{number}")).await);
     }
     let limit = format!("throttle.max_connections={DEVICES}");
-    let arguments = ["hub", "set", "throttle.connects_per_second=1", &limit];
-    hub.operator(1).run(&arguments).await.unwrap();
-    let applied = until("the limits", WAIT_TIMEOUT, async || {
-        let overview = hub.call(Method::GET, "/admin/overview", None).await;
-        let mut throttles = overview["throttles"].as_array().unwrap().iter();
-        let is_applied = throttles.any(|throttle| throttle["limit"] == 1);
-        is_applied.then_some(()).ok_or(overview.to_string())
-    });
-    applied.await.unwrap();
+    hub.allow_one_connect_a_second(&[&limit]).await;
     let mut peer = RawAmqp::open_at(&hub, 1);
     for device in &devices {
         assert_eq!(peer.put_token(&device.credential.token()).unwrap(), 200);

@@ -1,12 +1,16 @@
-//! Requests over MQTT while the cluster has no quorum.
+//! Requests over MQTT that have to wait for the hub.
 
 use std::time::Duration;
 
 use reqwest::Method;
+use roost_chaos::harness::{from_now, now, until};
 use roost_model::ErrorCode;
 use serde_json::{Value, json};
 
-use crate::fixture::{ACCEPTED, Connect, Publish, RawMqtt, TestCluster, TestDevice, refused};
+use crate::fixture::{
+    ACCEPTED, Connect, NOT_AUTHORIZED, Publish, RawMqtt, TestCluster, TestDevice, WAIT_TIMEOUT,
+    refused,
+};
 
 const RESPONSES: (&str, u8) = ("$iothub/twin/res/#", 0);
 const PINGREQ: [u8; 2] = [0xc0, 0];
@@ -107,4 +111,36 @@ async fn twin_requests_wait_for_a_quorum_and_are_applied_once_and_in_order() {
         assert_eq!(connection.expect_publish().0, stored(1), "{}", device.id);
         assert_last_report(&hub, device, 1).await;
     }
+}
+
+#[tokio::test]
+async fn a_token_that_expires_while_its_connect_waits_is_no_bad_credential() {
+    let hub = TestCluster::start("mqtt-expiring", 1, &[]).await;
+    let device = hub.device("expiring").await;
+    let other = hub.device("ahead").await;
+    hub.allow_one_connect_a_second(&[]).await;
+    let open = || RawMqtt::open_with(&hub.node(1), hub.trust().config()).unwrap();
+    let mut ahead = [open(), open(), open(), open()];
+    for connection in &mut ahead {
+        connection.send(&other.connect_packet().bytes());
+    }
+    let lifetime = Duration::from_secs(3);
+    let connect = Connect {
+        password: Some(device.password(&device.credential.key, lifetime)),
+        ..device.connect_packet()
+    };
+    let expiry = from_now(lifetime);
+    assert_ne!(hub.connack_to(1, &connect).1, Some(NOT_AUTHORIZED));
+
+    let refused = until(
+        "the refusal of the expired token",
+        WAIT_TIMEOUT,
+        async || {
+            let code = (now() > expiry).then(|| hub.connack_to(1, &connect).1);
+            (code == Some(Some(NOT_AUTHORIZED)))
+                .then_some(())
+                .ok_or(format!("{code:?}"))
+        },
+    );
+    refused.await.unwrap();
 }
