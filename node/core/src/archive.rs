@@ -10,6 +10,7 @@
 mod object;
 mod options;
 mod plan;
+mod prune;
 mod store;
 #[cfg(test)]
 mod tests;

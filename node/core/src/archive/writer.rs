@@ -1,5 +1,4 @@
-//! Appends log segments and bases (full backups) to a timeline, and prunes it. A timeline is a hub's history between
-//! two restores.
+//! Appends log segments and bases (full backups) to a timeline. A timeline is a hub's history between two restores.
 
 use std::io;
 
@@ -59,7 +58,7 @@ pub struct SecondWriter(String);
 // === impl TimelineWriter ===
 
 impl TimelineWriter {
-    async fn scan(&self) -> anyhow::Result<Timeline> {
+    pub(super) async fn scan(&self) -> anyhow::Result<Timeline> {
         let id = self.timeline.clone();
         self.archive
             .run(move |archive| Ok(archive.scan(Some(&id))?.pop().unwrap_or_default()))
@@ -188,44 +187,6 @@ impl TimelineWriter {
                 Err(io::ErrorKind::AlreadyExists.into())
             }
         })
-    }
-
-    /// Deletes everything before the newest restorable base that ended by `cutoff`. Returns the number of deleted
-    /// objects.
-    ///
-    /// # Errors
-    /// The store fails, or that base is damaged.
-    pub async fn prune(&self, cutoff: Timestamp) -> anyhow::Result<u64> {
-        let timeline = self.scan().await?;
-        self.archive
-            .run(move |archive| {
-                let Some((kept, base)) = timeline
-                    .chains
-                    .iter()
-                    .rev()
-                    .find_map(|chain| chain.base_before(cutoff))
-                else {
-                    return Ok(0);
-                };
-                if timeline.bases.range(..kept).next().is_some() {
-                    io::copy(&mut base.body(), &mut io::sink())
-                        .with_context(|| format!("cannot use {}", base.footer.key))?;
-                }
-                let mut deleted = 0;
-                // Delete in this order, so that an interruption leaves neither a base without its log nor a gap in the
-                // log.
-                for (kind, sizes) in [(BASE, &timeline.bases), (LOG, &timeline.segments)] {
-                    for (&number, _) in sizes.range(..kept) {
-                        let name = key(&timeline.id, kind, number);
-                        archive
-                            .delete(&name)
-                            .with_context(|| format!("cannot delete {name}"))?;
-                        deleted += 1;
-                    }
-                }
-                Ok(deleted)
-            })
-            .await
     }
 
     fn footer(&self) -> Footer {
