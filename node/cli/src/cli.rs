@@ -10,6 +10,7 @@ mod cluster;
 mod completions;
 mod config;
 mod configuration;
+mod confirm;
 mod consumer_group;
 mod dashboard;
 mod dev;

@@ -1,0 +1,41 @@
+//! Asks for confirmation on a terminal before a command destroys something.
+
+use std::io::{self, IsTerminal as _};
+
+use anyhow::ensure;
+use clap::Args;
+
+/// The option `--yes` of a command that asks on a terminal, and proceeds without asking in a script.
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct Confirm {
+    /// Do not ask for confirmation on a terminal
+    #[arg(long)]
+    yes: bool,
+}
+
+impl Confirm {
+    /// Returns `true` if [`Self::ask`] would prompt: `--yes` is absent, and standard input and standard error are terminals.
+    pub(crate) fn is_interactive(self) -> bool {
+        !self.yes && !cfg!(test) && io::stdin().is_terminal() && io::stderr().is_terminal()
+    }
+
+    /// Asks `question`, which ends with a question mark. Prints nothing and succeeds unless [interactive](Self::is_interactive).
+    ///
+    /// # Errors
+    /// The answer is neither `y` nor `yes`, or standard input has ended.
+    pub(crate) fn ask(self, question: &str) -> anyhow::Result<()> {
+        if !self.is_interactive() {
+            return Ok(());
+        }
+        eprint!("{question} [y/N] ");
+        let mut answer = String::new();
+        if io::stdin().read_line(&mut answer)? == 0 {
+            eprintln!();
+        }
+        ensure!(
+            matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"),
+            "not confirmed; nothing has changed. --yes skips the question"
+        );
+        Ok(())
+    }
+}
