@@ -15,6 +15,7 @@ mod files;
 mod former_partitions;
 mod history;
 mod jobs;
+mod lineage;
 mod mqtt;
 mod mqtt_limits;
 mod original_name;
@@ -51,6 +52,7 @@ pub use self::tunnels::TunnelSettings;
 use crate::codec::{self, CodecError, Version};
 use crate::etag::ETag;
 use crate::level::Level;
+use crate::lineage::HubLineage;
 use crate::oidc::UserDirectory;
 
 /// The content of one kind of document.
@@ -190,4 +192,5 @@ kinds! {
     AlarmRules "alarm rules", since Level::V0_4;
     BackupSettings "settings of backup", since Level::V0_4;
     FormerPartitions "former partitions", since Level::V0_4;
+    HubLineage "lineage", since Level::V0_5;
 }

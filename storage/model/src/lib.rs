@@ -6,6 +6,7 @@
 //! | module | holds |
 //! |---|---|
 //! | [`id`] | device, module, hub, node and partition ids, and fencing counters |
+//! | `lineage` | the identity and ancestry of hubs and clusters |
 //! | [`time`], [`etag`], [`sequence`] | timestamps, entity tags and preconditions, event positions |
 //! | [`event`] | an event's content, and the record that is replicated, stored and read as the same bytes |
 //! | [`channel`] | a device's subscriptions |
@@ -67,6 +68,8 @@ pub mod key;
 pub mod kv;
 pub mod level;
 pub mod limits;
+#[doc(hidden)]
+pub mod lineage;
 pub mod nearest;
 pub mod network;
 pub mod oidc;

@@ -126,6 +126,7 @@ impl DocumentKind {
             | Self::FileStoreSettings
             | Self::FormerPartitions
             | Self::HistorySettings
+            | Self::HubLineage
             | Self::JobSettings
             | Self::MqttLimits
             | Self::MqttSettings
