@@ -11,6 +11,7 @@ mod object;
 mod options;
 mod plan;
 mod prune;
+mod select;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -19,7 +20,8 @@ mod verify;
 mod writer;
 
 pub use options::{StoreArgs, is_archive, is_bucket};
-pub use plan::{LogItem, RestorePlan, RestoreTime};
+pub use plan::{LogItem, RestorePlan};
+pub use select::RestoreTime;
 pub use store::{Archive, WriteLock};
 pub use timeline::{RestorableRange, Timeline, format_time};
 pub use verify::Verification;

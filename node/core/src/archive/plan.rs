@@ -4,25 +4,18 @@ use std::cell::Cell;
 use std::io::{self, Read};
 use std::path::Path;
 use std::rc::Rc;
-use std::str::FromStr;
 
-use anyhow::{Context, anyhow, bail, ensure};
+use anyhow::{Context, bail, ensure};
 use roost_cluster::{HubRecord, HubRecordReader};
 use roost_model::file::FilePiece;
 use roost_model::{PartitionId, Timestamp};
 use roost_partition::LogPage;
 
 use super::object::{self, Damaged, LOG, Object, decode};
+use super::select::{RestoreTime, select};
 use super::store::Archive;
 use super::timeline::{Chain, Timeline, format_time};
 use crate::backup::{Backup, Found, FrameReader, Kind, read_frames};
-
-/// The value of `--at`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RestoreTime {
-    Latest,
-    At(Timestamp),
-}
 
 /// The objects that a restore to one time reads.
 #[derive(Debug, Clone)]
@@ -59,24 +52,6 @@ struct CountingReader {
     count: Rc<Cell<u64>>,
 }
 
-impl FromStr for RestoreTime {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        if text == "latest" {
-            return Ok(Self::Latest);
-        }
-        let at = Timestamp::parse_iso(text)
-            .map_err(|_| "expected `latest`, or a time with a zone such as 2026-03-01T08:15:00Z")?;
-        let has_zone = text
-            .split_once(':')
-            .is_some_and(|(_, rest)| rest.contains(['Z', 'z', '+', '-']));
-        has_zone
-            .then_some(Self::At(at))
-            .ok_or("the time has no zone: append Z for UTC, or an offset such as +01:00")
-    }
-}
-
 impl Archive {
     /// Plans a restore.
     ///
@@ -90,84 +65,11 @@ impl Archive {
         let timelines = self.timelines().await?;
         let timeline_id = timeline.map(str::to_owned);
         self.run(move |archive| {
-            let (timeline, chain) =
-                select(&timelines, at, timeline_id.as_deref()).map_err(|reason| {
-                    anyhow!(
-                        "cannot restore from {archive}: {reason}{}",
-                        describe(&timelines)
-                    )
-                })?;
+            let (timeline, chain) = select(archive, &timelines, at, timeline_id.as_deref())?;
             RestorePlan::new(archive, timeline, chain, at)
         })
         .await
     }
-}
-
-fn select<'a>(
-    timelines: &'a [Timeline],
-    at: RestoreTime,
-    timeline_id: Option<&str>,
-) -> anyhow::Result<(&'a Timeline, &'a Chain)> {
-    let candidates = Vec::from_iter(
-        timelines
-            .iter()
-            .filter(|timeline| timeline_id.is_none_or(|id| id == timeline.id)),
-    );
-    ensure!(
-        !candidates.is_empty(),
-        "it has no timeline {}",
-        timeline_id.unwrap_or_default()
-    );
-    let time = match at {
-        RestoreTime::At(time) => time,
-        RestoreTime::Latest => {
-            let ranges = candidates.iter().flat_map(|timeline| &timeline.ranges);
-            ranges
-                .map(|range| range.to)
-                .max()
-                .context("it has no complete base with its log")?
-        }
-    };
-    let covers = |chain: &&Chain| {
-        chain
-            .range()
-            .is_some_and(|range| (range.from..=range.to).contains(&time))
-    };
-    let mut found = candidates
-        .iter()
-        .filter_map(|&timeline| Some((timeline, timeline.chains.iter().rfind(covers)?)));
-    let time_text = format_time(time);
-    let (timeline, chain) = found
-        .next()
-        .with_context(|| format!("{time_text} is in no restorable range"))?;
-    ensure!(
-        found.next().is_none(),
-        "several timelines have {time_text}: choose one with --timeline"
-    );
-    let is_complete = timeline.last_damaged <= *chain.numbers.end()
-        && candidates
-            .last()
-            .is_some_and(|newest| newest.id == timeline.id || newest.damage.is_empty());
-    ensure!(
-        at != RestoreTime::Latest || is_complete,
-        "its end is damaged, and the last restorable time is {time_text}"
-    );
-    Ok((timeline, chain))
-}
-
-fn describe(timelines: &[Timeline]) -> String {
-    let mut parts = Vec::new();
-    for timeline in timelines {
-        parts.extend(
-            timeline
-                .ranges
-                .iter()
-                .map(|range| format!("; timeline {} is restorable from {range}", timeline.id)),
-        );
-        parts.extend(timeline.gaps.iter().map(|gap| format!("; gap {gap}")));
-        parts.extend(timeline.damage.iter().map(|damage| format!("; {damage}")));
-    }
-    parts.concat()
 }
 
 impl RestorePlan {

@@ -1,0 +1,116 @@
+//! Selects the timeline and the chain of segments that a restore reads.
+
+use std::str::FromStr;
+
+use anyhow::{Context, anyhow, ensure};
+use roost_model::Timestamp;
+
+use super::store::Archive;
+use super::timeline::{Chain, Timeline, format_time};
+
+/// The value of `--at`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RestoreTime {
+    Latest,
+    At(Timestamp),
+}
+
+impl FromStr for RestoreTime {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if text == "latest" {
+            return Ok(Self::Latest);
+        }
+        let at = Timestamp::parse_iso(text)
+            .map_err(|_| "expected `latest`, or a time with a zone such as 2026-03-01T08:15:00Z")?;
+        let has_zone = text
+            .split_once(':')
+            .is_some_and(|(_, rest)| rest.contains(['Z', 'z', '+', '-']));
+        has_zone
+            .then_some(Self::At(at))
+            .ok_or("the time has no zone: append Z for UTC, or an offset such as +01:00")
+    }
+}
+
+/// Selects what to restore. The error lists the restorable ranges.
+pub(super) fn select<'a>(
+    archive: &Archive,
+    timelines: &'a [Timeline],
+    at: RestoreTime,
+    timeline_id: Option<&str>,
+) -> anyhow::Result<(&'a Timeline, &'a Chain)> {
+    find_chain(timelines, at, timeline_id).map_err(|reason| {
+        anyhow!(
+            "cannot restore from {archive}: {reason}{}",
+            describe(timelines)
+        )
+    })
+}
+
+fn find_chain<'a>(
+    timelines: &'a [Timeline],
+    at: RestoreTime,
+    timeline_id: Option<&str>,
+) -> anyhow::Result<(&'a Timeline, &'a Chain)> {
+    let candidates = Vec::from_iter(
+        timelines
+            .iter()
+            .filter(|timeline| timeline_id.is_none_or(|id| id == timeline.id)),
+    );
+    ensure!(
+        !candidates.is_empty(),
+        "it has no timeline {}",
+        timeline_id.unwrap_or_default()
+    );
+    let time = match at {
+        RestoreTime::At(time) => time,
+        RestoreTime::Latest => {
+            let ranges = candidates.iter().flat_map(|timeline| &timeline.ranges);
+            ranges
+                .map(|range| range.to)
+                .max()
+                .context("it has no complete base with its log")?
+        }
+    };
+    let covers = |chain: &&Chain| {
+        chain
+            .range()
+            .is_some_and(|range| (range.from..=range.to).contains(&time))
+    };
+    let mut found = candidates
+        .iter()
+        .filter_map(|&timeline| Some((timeline, timeline.chains.iter().rfind(covers)?)));
+    let time_text = format_time(time);
+    let (timeline, chain) = found
+        .next()
+        .with_context(|| format!("{time_text} is in no restorable range"))?;
+    ensure!(
+        found.next().is_none(),
+        "several timelines have {time_text}: choose one with --timeline"
+    );
+    let is_complete = timeline.last_damaged <= *chain.numbers.end()
+        && candidates
+            .last()
+            .is_some_and(|newest| newest.id == timeline.id || newest.damage.is_empty());
+    ensure!(
+        at != RestoreTime::Latest || is_complete,
+        "its end is damaged, and the last restorable time is {time_text}"
+    );
+    Ok((timeline, chain))
+}
+
+fn describe(timelines: &[Timeline]) -> String {
+    let mut parts = Vec::new();
+    for timeline in timelines {
+        parts.extend(
+            timeline
+                .ranges
+                .iter()
+                .map(|range| format!("; timeline {} is restorable from {range}", timeline.id)),
+        );
+        parts.extend(timeline.gaps.iter().map(|gap| format!("; gap {gap}")));
+        parts.extend(timeline.damage.iter().map(|damage| format!("; {damage}")));
+    }
+    parts.concat()
+}
