@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
+use roost_model::document::DocumentKind;
 use roost_model::{Level, NodeId, PartitionId, SequenceNumber, codec};
 use roost_partition::{Export, PartitionError, Reader};
 use tokio::sync::mpsc;
@@ -148,6 +149,8 @@ impl Hub {
                 // Omit the grace period that follows a restore: release 0.3 cannot read it, and each restore starts a
                 // new one.
                 Arc::make_mut(&mut record.documents).set_grace(None);
+                // Commands of release 0.4 cannot read this document.
+                Arc::make_mut(&mut record.documents).remove_kind(DocumentKind::ContinuousBackup);
                 if *part == BackupPart::Hub {
                     (record.documents, record.home, record.addresses) = Default::default();
                     record.remove_roles();

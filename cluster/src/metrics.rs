@@ -324,6 +324,14 @@ fn describe_slots() {
         "roost_slot_lost",
         "1 if the log is no longer retained for a slot"
     );
+    describe_gauge!(
+        "roost_slot_missing",
+        "1 if a hub has no slot, although it had a continuous backup or was restored from an archive"
+    );
+}
+
+pub(crate) fn slot_missing(hub: &str, is_missing: bool) {
+    gauge!("roost_slot_missing", "hub" => hub.to_owned()).set(u8::from(is_missing));
 }
 
 pub(crate) fn slot(hub: &str, slot: &str, lag_seconds: u64, is_lost: bool) {

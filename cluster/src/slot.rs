@@ -5,22 +5,29 @@
 pub(crate) mod backlog;
 pub(crate) mod leader;
 pub(crate) mod log;
+pub(crate) mod missing;
 pub(crate) mod move_wait;
 pub(crate) mod status;
+
+use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use futures::future::join_all;
 use roost_model::document::{BackupSettings, Ceilings, Document, DocumentKey};
 use roost_model::{Level, PartitionId, Timestamp};
 use roost_partition::{SlotChange, SlotRefusal};
+use tokio::time::{Instant, sleep};
 
 use self::leader::PartitionSlots;
-use self::status::{SlotStatus, summarize};
+use self::status::{SlotStatus, is_being_created, summarize};
 use crate::hub::Hub;
 use crate::meta::UPGRADE_UNFINISHED;
 
 const MAX_NAME_BYTES: usize = 64;
 const MAX_HOLDER_BYTES: usize = 128;
+/// How long an acquisition waits for a concurrent one that starts the hub's timeline.
+const CONTENTION_TIMEOUT: Duration = Duration::from_secs(3);
+const CONTENTION_DELAY: Duration = Duration::from_millis(50);
 
 /// Why an operation on a slot failed. The order of variants is the encoding: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, thiserror::Error)]
@@ -67,14 +74,34 @@ impl Hub {
     /// [`SlotError`], for example if the slot is in use or the hub has too many.
     pub async fn acquire_slot(&self, name: &str, holder: &str) -> Result<SlotStatus, SlotError> {
         check_names(name, holder)?;
-        let before = self.read_slots().await?;
-        let timeline = common_timeline(&before).unwrap_or_else(rand::random);
+        let deadline = Instant::now() + CONTENTION_TIMEOUT;
+        loop {
+            let before = self.read_slots().await?;
+            let may_retry = Instant::now() < deadline;
+            // A timeline that has reached only some partitions would be replaced, along with its slot.
+            if !(may_retry && is_being_created(&before, self.cluster().clock().now())) {
+                match self.try_acquire_slot(name, holder, &before).await {
+                    Err(SlotError::Refused(SlotRefusal::OtherTimeline)) if may_retry => {}
+                    result => return result,
+                }
+            }
+            sleep(CONTENTION_DELAY).await;
+        }
+    }
+
+    async fn try_acquire_slot(
+        &self,
+        name: &str,
+        holder: &str,
+        before: &[PartitionSlots],
+    ) -> Result<SlotStatus, SlotError> {
+        let timeline = common_timeline(before).unwrap_or_else(rand::random);
         let restart = before
             .iter()
             .any(|state| state.slots.live(name, timeline).is_err());
         let max_slots = self.backup_settings().max_slots;
         let mut changes = Vec::new();
-        for state in &before {
+        for state in before {
             let change = SlotChange::Acquire {
                 holder: holder.to_owned(),
                 timeline,
@@ -95,6 +122,7 @@ impl Hub {
             restart,
             "a slot was acquired"
         );
+        self.try_expect_slot().await;
         self.find_slot(name, &after)
     }
 
@@ -134,7 +162,9 @@ impl Hub {
                 .changed(name, change.clone(), state.applied, now)?;
             changes.push((state.partition, change));
         }
-        self.find_slot(name, &self.change_slot(name, changes).await?)
+        let after = self.change_slot(name, changes).await?;
+        self.try_expect_slot().await;
+        self.find_slot(name, &after)
     }
 
     /// Deletes a slot, which frees the entries and files that it retains.

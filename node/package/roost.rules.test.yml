@@ -398,6 +398,20 @@ tests:
           - exp_labels: { severity: critical, hub: h, slot: a }
             exp_annotations:
               summary: "the slot a of h is lost; `roost backup slot list` says why"
+  - name: a restored hub stays without a slot, and another gets one soon
+    interval: 1m
+    input_series:
+      - { series: 'roost_slot_missing{instance="n1",hub="h"}', values: 1+0x20 }
+      - { series: 'roost_slot_missing{instance="n2",hub="h"}', values: 1+0x20 }
+      - { series: 'roost_slot_missing{instance="n1",hub="g"}', values: 1+0x9 0+0x10 }
+    alert_rule_test:
+      - { alertname: RoostBackupStopped, eval_time: 9m }
+      - alertname: RoostBackupStopped
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: h }
+            exp_annotations:
+              summary: "the continuous backup of h has stopped: run `roost backup --follow`, or `roost backup slot dismiss`"
   - name: silent devices are counted once when their leader changes
     interval: 1m
     input_series:

@@ -215,6 +215,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "the slot {{ $labels.slot }} of {{ $labels.hub }} is lost; `roost backup slot list` says why"
+      - alert: RoostBackupStopped
+        expr: max by (job, hub) (roost_slot_missing) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "the continuous backup of {{ $labels.hub }} has stopped: run `roost backup --follow`, or `roost backup slot dismiss`"
       - alert: RoostDevicesSilent
         # The range bridges the time in which a new leader counts its alarms.
         expr: sum by (job, hub, rule) (max by (job, hub, rule, partition) (max_over_time(roost_alarms_open[2m]))) > 0

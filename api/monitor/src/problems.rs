@@ -86,6 +86,12 @@ impl Cached {
             self.alarms = alarms;
         }
         self.slots = slots.iter().filter_map(slot_problem).collect();
+        if slots.is_empty() && hub.unit().expects_slot() {
+            let title = "The continuous backup has stopped".to_owned();
+            let remedy = "The hub has no slot. Run `roost backup --follow`, or `roost backup slot dismiss` if it needs none.";
+            let problem = Problem::warning(ProblemKind::Backup, title);
+            self.slots.push(problem.with_detail(remedy.to_owned()));
+        }
         self.read_at = Some(Instant::now());
     }
 }

@@ -43,11 +43,15 @@ impl Documents {
 
     /// Replaces or removes the grace period that follows a restore.
     pub(crate) fn set_grace(&mut self, grace: Option<RestoreGrace>) {
-        self.0
-            .retain(|key, _| key.kind != DocumentKind::RestoreGrace);
+        self.remove_kind(DocumentKind::RestoreGrace);
         if let Some(grace) = grace {
             self.set(&grace);
         }
+    }
+
+    /// Removes all documents of one kind.
+    pub(crate) fn remove_kind(&mut self, kind: DocumentKind) {
+        self.0.retain(|key, _| key.kind != kind);
     }
 
     /// Stores the only document of its kind, regardless of the budget.

@@ -88,6 +88,9 @@ impl Hub {
         status.notes.extend(stores.warnings());
         nodes::add_reports(&mut status, &meta, &reports);
         for (unit, slots) in slots {
+            if slots.is_empty() {
+                status.notes.extend(slot::missing::note(&meta, unit));
+            }
             for slot in slots {
                 let line = slot.line(&meta.hub_label(unit));
                 match slot.lost {

@@ -60,13 +60,19 @@ type Backlogs = BTreeMap<PartitionId, Backlog>;
 pub(crate) async fn run(cluster: Cluster) {
     let mut backlogs: BTreeMap<UnitId, Backlogs> = BTreeMap::new();
     let mut published: BTreeSet<(String, String)> = BTreeSet::new();
+    let mut expecting: BTreeSet<String> = BTreeSet::new();
     loop {
         tokio::time::sleep(cluster.shared().config.raft.flush_interval).await;
         let mut previous_backlogs = std::mem::take(&mut backlogs);
         let stale = std::mem::take(&mut published);
+        let were_expecting = std::mem::take(&mut expecting);
         for hub in cluster.hubs() {
             let partitions = Vec::from_iter(hub.partitions().iter().filter_map(PartitionSlots::of));
             let slots = summarize(&partitions, cluster.clock().now());
+            if !partitions.is_empty() && hub.expects_slot() {
+                metrics::slot_missing(&hub.label(), slots.is_empty());
+                expecting.insert(hub.label());
+            }
             if slots.is_empty() {
                 continue;
             }
@@ -86,6 +92,9 @@ pub(crate) async fn run(cluster: Cluster) {
         }
         for (hub, slot) in stale.difference(&published) {
             metrics::slot(hub, slot, 0, false);
+        }
+        for hub in were_expecting.difference(&expecting) {
+            metrics::slot_missing(hub, false);
         }
     }
 }

@@ -161,6 +161,18 @@ pub(super) fn summarize(partitions: &[PartitionSlots], now: Timestamp) -> Vec<Sl
     statuses.collect()
 }
 
+/// Returns whether a slot is still being added to the partitions after the first.
+pub(super) fn is_being_created(partitions: &[PartitionSlots], now: Timestamp) -> bool {
+    let Some((first, others)) = partitions.split_first() else {
+        return false;
+    };
+    let mut slots = first.slots.by_name.values();
+    slots.any(|slot| now.since(slot.created_at) < CREATION_PERIOD)
+        && others
+            .iter()
+            .any(|other| other.slots.timeline != first.slots.timeline)
+}
+
 #[cfg(test)]
 mod tests {
     use roost_model::PartitionId;
@@ -190,9 +202,12 @@ mod tests {
             "backup slot a of h: the newest restorable time is 6s old"
         );
         assert_eq!(common_timeline(&partitions), Some(7));
+        assert!(!is_being_created(&partitions, Timestamp::from_secs(1)));
 
         partitions[1].slots = Slots::default();
         assert!(summarize(&partitions, now)[0].lost.is_some());
         assert_eq!(common_timeline(&partitions), None);
+        assert!(is_being_created(&partitions, Timestamp::from_secs(1)));
+        assert!(!is_being_created(&partitions, now));
     }
 }

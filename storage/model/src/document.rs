@@ -10,6 +10,7 @@ mod access;
 mod alarms;
 mod backup;
 mod ceilings;
+mod continuous_backup;
 mod device_configuration;
 mod files;
 mod former_partitions;
@@ -34,6 +35,8 @@ pub use self::access::{AccessSettings, NetworkList, PolicyList};
 pub use self::alarms::{AlarmRule, AlarmRules, AlarmSettings};
 pub use self::backup::BackupSettings;
 pub use self::ceilings::Ceilings;
+#[doc(hidden)]
+pub use self::continuous_backup::ContinuousBackup;
 pub use self::device_configuration::{
     AppliedConfiguration, ConfigurationCounts, ConfigurationRemovals, ConfigurationStatus,
     ContentKind, Deployment, DeviceConfiguration, Layer, Layering, ModulesContent, PathOwner,
@@ -193,4 +196,5 @@ kinds! {
     BackupSettings "settings of backup", since Level::V0_4;
     FormerPartitions "former partitions", since Level::V0_4;
     HubLineage "lineage", since Level::V0_5;
+    ContinuousBackup "continuous backup", since Level::V0_5;
 }

@@ -123,6 +123,7 @@ impl DocumentKind {
             | Self::AlarmSettings
             | Self::BackupSettings
             | Self::Ceilings
+            | Self::ContinuousBackup
             | Self::FileStoreSettings
             | Self::FormerPartitions
             | Self::HistorySettings

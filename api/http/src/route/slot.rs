@@ -101,6 +101,19 @@ pub(crate) async fn delete(call: Call) -> HandlerResult {
     respond::no_content()
 }
 
+/// Stops reporting that the hub has no slot, until it has had one again. Roost extension.
+///
+/// Refused with 400 while the hub has a slot.
+#[cfg_attr(test, utoipa::path(delete, path = "/admin/backup/warning", tag = "admin", operation_id = "dismissMissingSlot",
+    responses((status = 204),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 503, body = ErrorBody))))]
+pub(crate) async fn dismiss(call: Call) -> HandlerResult {
+    let hub = call.edge().unit().clone();
+    call.on_cluster(|_| async move { hub.dismiss_missing_slot().await })
+        .await??;
+    respond::no_content()
+}
+
 /// Reads a page of a partition's log, for `roost backup --follow`. Roost extension.
 ///
 /// The body is framed like that of `/admin/backup/hub`.

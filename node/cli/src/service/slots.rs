@@ -34,4 +34,9 @@ impl ServiceClient {
             .await
             .map(drop)
     }
+
+    /// Stops the hub from reporting that it has no slot.
+    pub(crate) async fn dismiss_missing_slot(&self) -> Result<(), ServiceError> {
+        self.delete(&["admin", "backup", "warning"]).await.map(drop)
+    }
 }

@@ -126,6 +126,7 @@ GET    /admin/backup/slots                                             O
 GET    /admin/backup/slots/{name}                                      O
 PUT    /admin/backup/slots/{name}                                      O
 DELETE /admin/backup/slots/{name}                                      O
+DELETE /admin/backup/warning                                           O
 POST   /admin/backup/hold                                              O
 GET    /admin/backup/record                                            O
 POST   /admin/restore                                                  O

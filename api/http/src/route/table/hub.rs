@@ -47,6 +47,8 @@ routes! {
         {extension, audit("put backup slot"), bounds(Buffered, Exempt, Slots)},
     DELETE "/admin/backup/slots/{name}"                ManageHub      => slot::delete
         {extension, audit("delete backup slot"), bounds(Empty, Exempt, Nothing)},
+    DELETE "/admin/backup/warning"                     ManageHub      => slot::dismiss
+        {extension, audit("dismiss missing backup slot"), bounds(Empty, Exempt, Nothing)},
     GET    "/admin/backup/partitions/{p}/events"       ManageHub      => backup::events
         ["from" "to"] {extension, audit("back up events"), bounds(Empty, Exempt, Nothing)},
     GET    "/admin/hub"                                ManageHub      => hub::get

@@ -33,6 +33,14 @@ enum SlotCommand {
         #[command(flatten)]
         target: TargetArgs,
     },
+    /// Dismiss the warning that the hub's continuous backup has stopped
+    ///
+    /// A hub that had a slot, or was restored from an archive, is reported while it has no slot. The warning returns
+    /// once the hub has had a slot again.
+    Dismiss {
+        #[command(flatten)]
+        target: TargetArgs,
+    },
 }
 
 impl SlotArgs {
@@ -44,6 +52,14 @@ impl SlotArgs {
                     .delete_slot(&name)
                     .await?;
                 outln!("{} {name}", Paint::stdout().good("deleted"));
+                Ok(())
+            }
+            SlotCommand::Dismiss { target } => {
+                ServiceClient::new(&target.resolve()?)?
+                    .dismiss_missing_slot()
+                    .await?;
+                let dismissed = Paint::stdout().good("dismissed");
+                outln!("{dismissed} the warning; the hub has no continuous backup");
                 Ok(())
             }
         }
