@@ -88,13 +88,18 @@ async fn follow_replicas(context: &Arc<Context>, store: &FileStore) {
     }
 }
 
+/// Waits until this node closes the replica.
+async fn closed(replica: &PartitionHandle) {
+    let mut role = replica.role();
+    while role.changed().await.is_ok() {}
+}
+
 impl Replica {
     /// Ends when the replica is closed.
     async fn run(self) {
-        let mut role = self.handle.role();
         tokio::select! {
             biased;
-            () = async { while role.changed().await.is_ok() {} } => {}
+            () = closed(&self.handle) => {}
             () = self.maintain() => {}
             () = repair::scrub(&self) => {}
         }

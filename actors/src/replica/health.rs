@@ -8,7 +8,7 @@ use roost_cluster::{Check, Defect, PartitionHandle, blocking};
 use roost_model::{ETag, PartitionId};
 use tokio::time::timeout;
 
-use super::PAGE_FILES;
+use super::{PAGE_FILES, closed};
 use crate::node::Context;
 use crate::node::files::RepairProgress;
 
@@ -23,10 +23,24 @@ pub(crate) async fn defects(context: &Context, check: Check) -> Vec<Defect> {
     let defects = join_all(
         replicas
             .iter()
-            .map(|replica| defect(context, replica, check)),
+            .map(|replica| defect_while_open(context, replica, check)),
     )
     .await;
     defects.into_iter().flatten().collect()
+}
+
+/// Returns `None` if the replica closes during the check, as when it moves to another node. Its repair task ends with
+/// it, so the pass that the check waits for would never finish.
+async fn defect_while_open(
+    context: &Context,
+    replica: &PartitionHandle,
+    check: Check,
+) -> Option<Defect> {
+    tokio::select! {
+        biased;
+        () = closed(replica) => None,
+        defect = defect(context, replica, check) => defect,
+    }
 }
 
 async fn defect(context: &Context, replica: &PartitionHandle, check: Check) -> Option<Defect> {
