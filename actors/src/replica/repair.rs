@@ -18,6 +18,8 @@ use crate::wire::files::MissingFiles;
 const MAX_LOST_LISTED: usize = 1000;
 /// A health check rechecks all files of a partition only if there are at most this many.
 const MAX_FILES_PER_CHECK: u64 = 1000;
+/// How many files are rechecked between two looks for new files.
+const RECHECK_PAGE_FILES: usize = 32;
 const CONCURRENT_FETCHES: usize = 4;
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// Between retries, wait at least this multiple of the time that the last retry took.
@@ -37,8 +39,8 @@ const SCRUB_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 pub(super) struct Repair {
     /// The newest commit whose content has been checked.
     checked: ETag,
-    /// The position of the current pass. It is behind `checked` while all files are checked again.
-    cursor: ETag,
+    /// The commits that remain to be checked again: those after the first, up to and including the second.
+    recheck: Option<(ETag, ETag)>,
     /// The values of the request counters when the last finished repair pass began.
     served: RepairRequests,
     /// The missing file contents, each with whether a reachable node has it.
@@ -54,11 +56,6 @@ impl Repair {
         collector: &mut Collector,
     ) -> io::Result<()> {
         let requests = replica.context.files.requests.borrow().clone();
-        let marks = replica
-            .handle
-            .reader()
-            .file_marks()
-            .map_err(io::Error::other)?;
         let is_new_folder =
             self.has_lost_folder(replica).await? || requests.adoptions != self.served.adoptions;
         if is_new_folder {
@@ -71,22 +68,18 @@ impl Repair {
             || self.next_recheck.is_none_or(|due| due <= Instant::now())
             || (requests.checks != self.served.checks && self.is_recheck_cheap(replica))
         {
-            self.cursor = ETag(0);
+            self.recheck = Some((ETag(0), self.checked));
             self.next_recheck = Some(Instant::now() + RECHECK_INTERVAL);
         }
         self.repair_failed_reads(replica).await?;
-        while self.cursor < marks.last_etag {
-            let after = self.cursor;
-            let page = replica
-                .read(move |reader| reader.files_after(after, PAGE_FILES))
+        self.check_new_files(replica, collector).await?;
+        while let Some((after, last)) = self.recheck.filter(|(after, last)| after < last) {
+            let reached = self
+                .check_page(replica, collector, after, RECHECK_PAGE_FILES)
                 .await?;
-            let local = page.iter().filter(|file| file.object.is_none());
-            let contents = Vec::from_iter(local.map(|file| file.content));
-            self.fetch(replica, &contents).await;
-            collector.trim_later(replica, contents).await?;
-            self.cursor = page.last().map_or(marks.last_etag, |file| file.etag);
-            self.checked = self.checked.max(self.cursor);
-            self.publish(replica);
+            self.recheck = reached.map(|reached| (reached, last));
+            // A recheck can take long, and must not make the replica fall behind.
+            self.check_new_files(replica, collector).await?;
         }
         if requests.checks != self.served.checks {
             self.prune_deleted(replica).await?;
@@ -103,6 +96,46 @@ impl Repair {
         }
         self.publish(replica);
         Ok(())
+    }
+
+    /// Checks the files that were committed before the call and have not been checked yet.
+    async fn check_new_files(
+        &mut self,
+        replica: &Replica,
+        collector: &mut Collector,
+    ) -> io::Result<()> {
+        let marks = replica.handle.reader().file_marks();
+        let newest = marks.map_err(io::Error::other)?.last_etag;
+        while self.checked < newest {
+            let reached = self
+                .check_page(replica, collector, self.checked, PAGE_FILES)
+                .await?;
+            self.checked = reached.unwrap_or(newest);
+            self.publish(replica);
+        }
+        Ok(())
+    }
+
+    /// Fetches what is missing of up to `count` files that were committed after `after`. Returns the last one's ETag.
+    async fn check_page(
+        &mut self,
+        replica: &Replica,
+        collector: &mut Collector,
+        after: ETag,
+        count: usize,
+    ) -> io::Result<Option<ETag>> {
+        let page = replica
+            .read(move |reader| reader.files_after(after, count))
+            .await?;
+        let local = page.iter().filter(|file| file.object.is_none());
+        let contents = Vec::from_iter(local.map(|file| file.content));
+        let was_missing = self.missing.len();
+        self.fetch(replica, &contents).await;
+        if self.missing.len() != was_missing {
+            self.publish(replica);
+        }
+        collector.trim_later(replica, contents).await?;
+        Ok(page.last().map(|file| file.etag))
     }
 
     /// Whether the partition's folder was removed while the node was running.
