@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
-use roost_model::document::DocumentKind;
+use roost_model::lineage::HubLineage;
 use roost_model::{Level, NodeId, PartitionId, SequenceNumber, codec};
 use roost_partition::{Export, PartitionError, Reader};
 use tokio::sync::mpsc;
@@ -28,6 +28,8 @@ use crate::slot::SlotError;
 const VERSION: u8 = 1;
 /// The request version for the base of a continuous backup: it asks for the rows with their indexes. Since level 7.
 const BASE_VERSION: u8 = 2;
+/// The request version for a hub's record with its lineage, which commands of release 0.4 cannot read. Since level 8.
+const LINEAGE_VERSION: u8 = 3;
 /// How long a replica may take to confirm that it is up to date.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 const PAGE_BYTES: usize = 512 << 10;
@@ -100,6 +102,27 @@ impl Hub {
         chunks.map_err(|_| SlotError::NoLeader(partition))
     }
 
+    /// Like [`Hub::backup`] of [`BackupPart::HubWithDocuments`], with the hub's lineage.
+    ///
+    /// # Errors
+    /// Fails if the meta group has no leader, or the cluster is below level 8.
+    #[doc(hidden)]
+    pub async fn record_with_lineage(&self) -> Result<mpsc::Receiver<Bytes>, SlotError> {
+        if self.shared().meta_state().level < Level::V0_5 {
+            return Err(SlotError::UpgradeUnfinished);
+        }
+        let chunks = self
+            .backup_any_replica(BackupPart::HubWithDocuments, LINEAGE_VERSION)
+            .await;
+        chunks.map_err(|_| SlotError::NoMetaLeader)
+    }
+
+    /// Returns the hub's id and ancestry, or `None` once it is deleted.
+    #[doc(hidden)]
+    pub fn lineage(&self) -> Option<HubLineage> {
+        self.shared().meta_state().hub_lineage(self.id())
+    }
+
     async fn backup_any_replica(
         &self,
         part: BackupPart,
@@ -149,8 +172,9 @@ impl Hub {
                 // Omit the grace period that follows a restore: release 0.3 cannot read it, and each restore starts a
                 // new one.
                 Arc::make_mut(&mut record.documents).set_grace(None);
-                // Commands of release 0.4 cannot read this document.
-                Arc::make_mut(&mut record.documents).remove_kind(DocumentKind::ContinuousBackup);
+                if version != LINEAGE_VERSION {
+                    Arc::make_mut(&mut record.documents).remove_optional();
+                }
                 if *part == BackupPart::Hub {
                     (record.documents, record.home, record.addresses) = Default::default();
                     record.remove_roles();
@@ -205,13 +229,15 @@ impl Hub {
             .ok()?
             .ok()?;
         let meta = shared.meta_state();
+        let mut documents = meta.documents.get(&self.id()).cloned().unwrap_or_default();
+        Arc::make_mut(&mut documents).set(&meta.hub_lineage(self.id())?);
         Some(HubRecord {
             cluster: meta.cluster?,
             at: self.cluster().clock().now(),
             unit: meta.units.get(&self.id())?.without_placement(),
             certificate: meta.certificates.get(&self.id()).cloned(),
             routing: meta.routing.get(&self.id()).cloned(),
-            documents: meta.documents.get(&self.id()).cloned().unwrap_or_default(),
+            documents,
             home: meta.homes.get(&self.id()).cloned().unwrap_or_default(),
             addresses: meta.addresses_of(self.id()).map(|(ip, _)| ip).collect(),
         })
@@ -220,7 +246,7 @@ impl Hub {
 
 /// Serves [`message_kinds::BACKUP`]. Drops the stream on failure, so that the peer tries another node.
 pub(crate) async fn serve_peer(hub: Hub, header: Bytes, mut stream: Stream) -> Option<()> {
-    let (version, part) = codec::decode::<BackupPart>(BASE_VERSION, &header).ok()?;
+    let (version, part) = codec::decode::<BackupPart>(LINEAGE_VERSION, &header).ok()?;
     let mut chunks = hub.backup_local(&part, version).await?;
     while let Some(chunk) = chunks.recv().await {
         stream.send(chunk).await.ok()?;

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Other nodes start with empty folders and are sent snapshots, as any new node is. The cluster has a new identity, so
-//! no node of the old one links with it.
+//! no node of the old one links with it. Each hub gets a new id too, and lists its former one as an ancestor.
 //!
 //! A single hub is restored ([`HubRestore`]) or rescued ([`HubRescue`]) in the same way while its cluster runs.
 

@@ -1,5 +1,6 @@
 //! The response of `/admin/whoami`.
 
+use roost_model::lineage::HubLineage;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -31,4 +32,10 @@ pub struct WhoAmI {
     pub actions: Vec<String>,
     /// When the hub stops accepting the token, in ISO 8601.
     pub expires_at: String,
+    /// The hub's identity. `id` survives a rename and a move. `ancestors` lists the ids of the hubs that it was restored
+    /// from, newest first. `hasRoot` is false if the oldest of them was restored from an unrecorded hub.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Object>)]
+    pub lineage: Option<HubLineage>,
 }

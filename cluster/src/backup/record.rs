@@ -20,6 +20,7 @@ use roost_model::document::{Ceilings, DocumentKey, FormerPartitions, StoredDocum
 use roost_model::limits::{
     MAX_AUTHORITIES, MAX_CONSUMER_GROUP_CHARS, MAX_PARTITIONS, MAX_REPLICATION,
 };
+use roost_model::lineage::HubLineage;
 use roost_model::routing::HubRouting;
 use roost_model::{
     CertificateAuthority, ETag, Level, NodeId, Permissions, SequenceNumber, Timestamp,
@@ -100,6 +101,13 @@ impl HubRecord {
         former.push(ends);
         Arc::make_mut(&mut self.documents).set(&former);
         self.unit.partitions = count;
+    }
+
+    /// Returns the id and ancestry of the hub. Backups that were taken below level 8, or by a command of an earlier
+    /// release, have none.
+    #[doc(hidden)]
+    pub fn lineage(&self) -> Option<HubLineage> {
+        self.documents.lineage()
     }
 
     fn needs_nesting(&self) -> bool {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bincode::{Decode, Encode};
 use roost_model::document::{Document, DocumentKey, DocumentKind, RestoreGrace, StoredDocument};
 use roost_model::limits::MAX_HUB_DOCUMENTS_BYTES;
+use roost_model::lineage::{HubId, HubLineage};
 use roost_model::quota::Quota;
 use roost_model::{ETag, Level, codec};
 
@@ -18,6 +19,11 @@ const OVERHEAD_BYTES: usize = 128;
 pub struct Documents(pub(super) BTreeMap<DocumentKey, StoredDocument>);
 
 impl Documents {
+    /// The kinds of level 8 that a hub works without. They are left out for commands and clusters that cannot read
+    /// them.
+    pub(crate) const OPTIONAL_KINDS: [DocumentKind; 2] =
+        [DocumentKind::HubLineage, DocumentKind::ContinuousBackup];
+
     /// Returns a set of one document, regardless of the budget.
     pub(crate) fn single(key: DocumentKey, document: StoredDocument) -> Self {
         Self(BTreeMap::from([(key, document)]))
@@ -52,6 +58,27 @@ impl Documents {
     /// Removes all documents of one kind.
     pub(crate) fn remove_kind(&mut self, kind: DocumentKind) {
         self.0.retain(|key, _| key.kind != kind);
+    }
+
+    /// Removes the documents of [`Self::OPTIONAL_KINDS`].
+    pub(crate) fn remove_optional(&mut self) {
+        for kind in Self::OPTIONAL_KINDS {
+            self.remove_kind(kind);
+        }
+    }
+
+    /// Returns the stored lineage.
+    pub(crate) fn lineage(&self) -> Option<HubLineage> {
+        self.get(&DocumentKey::of::<HubLineage>(""))?.read().ok()
+    }
+
+    /// Replaces the lineage with that of a restored copy, whose id is `id`.
+    pub(crate) fn inherit_lineage(&mut self, id: HubId) {
+        let lineage = match self.lineage() {
+            Some(parent) => parent.child(id),
+            None => HubLineage::with_unknown_parent(id),
+        };
+        self.set(&lineage);
     }
 
     /// Stores the only document of its kind, regardless of the budget.

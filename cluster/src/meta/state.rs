@@ -5,6 +5,7 @@ mod budget;
 mod documents;
 mod hubs;
 mod layout;
+mod lineages;
 mod moves;
 mod restores;
 mod routing;

@@ -131,6 +131,7 @@ fn meta_state(hubs: MetaState, cluster_nodes: ClusterNodes) -> MetaState {
         // Leave no initial members: the Raft groups already exist, so no node may initialize an empty one.
         unit.initial.clear();
     }
+    state.inherit_lineages();
     state.place();
     state
 }

@@ -23,7 +23,9 @@ use crate::blocking;
 use crate::control::hosting;
 use crate::control::hub_admin::{FIRST_ELECTION_TIMEOUT, HubAdminError};
 use crate::ids::partition_group;
-use crate::meta::{MetaCommand, MetaRejection, Reservation, RestoreCommand, RestoredUnit};
+use crate::meta::{
+    Documents, MetaCommand, MetaRejection, Reservation, RestoreCommand, RestoredUnit,
+};
 use crate::replica::raft::encoding::voters_bytes;
 use crate::shared::{Cluster, Shared};
 
@@ -49,6 +51,7 @@ impl HubRestore {
         let level = hub
             .documents
             .iter()
+            .filter(|(key, _)| !Documents::OPTIONAL_KINDS.contains(&key.kind))
             .map(|(key, _)| key.kind.level())
             .fold(Level::DOCUMENTS, Level::max);
         cluster
@@ -129,8 +132,14 @@ impl HubRestore {
             log.continue_after(fork, shared.me).await?;
         }
         let grace = RestoreGrace::starting_at(shared.time.now());
-        let has_grace = shared.meta_state().level >= Level::V0_4;
-        Arc::make_mut(&mut hub.documents).set_grace(has_grace.then_some(grace));
+        let level = shared.meta_state().level;
+        let id = shared.meta_state().hub_id(unit);
+        let documents = Arc::make_mut(&mut hub.documents);
+        documents.set_grace((level >= Level::V0_4).then_some(grace));
+        match id.filter(|_| level >= Level::V0_5) {
+            Some(id) => documents.inherit_lineage(id),
+            None => documents.remove_optional(),
+        }
         for (key, document) in hub.documents.iter() {
             let stage = RestoreCommand::Stage(unit, key.clone(), document.clone());
             cluster.change_hubs(MetaCommand::Restore(stage)).await?;

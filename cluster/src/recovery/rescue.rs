@@ -205,6 +205,7 @@ impl Rescue {
         };
         // The nodes to which hubs were confined are now retired.
         self.state.homes.clear();
+        self.state.store_lineages();
         // Close the survivors' databases before this node's are moved.
         drop(self.survivors);
         builder.commit(self.state, cluster_nodes, now).await?;

@@ -13,7 +13,7 @@ use roost_actors::HubClient;
 use roost_cluster::BackupPart;
 use roost_model::feed::{Category, Operation, Severity};
 use roost_model::file::{FileContent, FilePiece};
-use roost_model::{PartitionId, SequenceNumber};
+use roost_model::{Level, PartitionId, SequenceNumber};
 
 use crate::call::Call;
 #[cfg(test)]
@@ -49,12 +49,23 @@ pub(crate) async fn hub(call: Call) -> HandlerResult {
 ///
 /// The body is framed like that of `/admin/backup/hub`.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/record", tag = "admin", operation_id = "backUpRecord",
+    params(("lineage" = Option<bool>, Query,
+        description = "Include the hub's id and ancestry, which release 0.4 cannot read. Ignored below level 8")),
     responses(
         (status = 200, content_type = OCTET_STREAM), (status = 400, body = ErrorBody),
         (status = 401, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
 pub(crate) async fn record(call: Call) -> HandlerResult {
-    stream_part(&call, BackupPart::HubWithDocuments).await
+    if !call.query.flag("lineage")? || call.hub().level() < Level::V0_5 {
+        return stream_part(&call, BackupPart::HubWithDocuments).await;
+    }
+    let hub = call.edge().unit().clone();
+    let read = Box::pin(async move { hub.record_with_lineage().await });
+    let mut pieces = call.on_cluster(|_| read).await??;
+    Ok(respond(
+        &call,
+        stream::poll_fn(move |context| pieces.poll_recv(context)),
+    ))
 }
 
 /// Reads a consistent snapshot of a partition without its events, for `roost backup`. Roost extension.

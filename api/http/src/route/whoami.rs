@@ -8,7 +8,7 @@ use crate::dto::ErrorBody;
 use crate::error::ApiError;
 use crate::respond::{self, HandlerResult};
 
-/// Describes the calling policy or user, with its roles and actions. Needs no permission. Roost extension.
+/// Describes the calling policy or user, with its roles and actions, and identifies the hub. Needs no permission. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/whoami", tag = "admin", operation_id = "whoAmI",
     responses(
         (status = 200, body = WhoAmI),
@@ -19,6 +19,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     let permissions = principal.permissions;
     let mut caller = WhoAmI::default();
     caller.hub = call.edge().hub().to_string();
+    caller.lineage = call.edge().unit().lineage();
     caller.rights = permissions.to_string();
     caller.roles = permissions.roles().names();
     caller.actions = permissions

@@ -30,7 +30,7 @@ routes! {
     GET    "/admin/backup/hub"                         ManageHub      => backup::hub
         {extension, audit("back up settings"), bounds(Empty, Exempt, Nothing)},
     GET    "/admin/backup/record"                      ManageHub      => backup::record
-        {extension, audit("back up settings"), bounds(Empty, Exempt, Nothing)},
+        ["lineage"] {extension, audit("back up settings"), bounds(Empty, Exempt, Nothing)},
     POST   "/admin/backup/hold"                        ManageHub      => backup::hold
         ["id" "seconds"] {extension, audit("hold files for a backup"), bounds(Buffered, Exempt, Nothing)},
     GET    "/admin/backup/partitions/{p}/files"        ManageHub      => backup::files
