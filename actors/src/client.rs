@@ -85,7 +85,7 @@ pub use registry::keys::Regenerated;
 pub use report::ReaderProgress;
 #[expect(deprecated, reason = "the path was released")]
 pub use roost_partition::KeptLetter;
-pub use roost_partition::{DeadLetterView, PutMode, WaitingMessage, WhichKey};
+pub use roost_partition::{DeadLetterView, OmittedFields, PutMode, WaitingMessage, WhichKey};
 pub use routing::EndpointHealth;
 pub use twin::TwinView;
 

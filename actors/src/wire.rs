@@ -121,6 +121,7 @@ request::requests! {
             -> [8, 1] Vec<Result<SymmetricKeys, ItemFailure>>, AtLeader, IfNotStarted, 1;
         ReadConnection [18, 2] -> [8, 2] registry::ConnectionView, AtLeader, Always, 1;
         RestoreBulk [18, 3] -> [8, 0] Vec<(u32, ItemFailure)>, AtLeader, If(Self::is_idempotent), 8;
+        MergeBulk [18, 4] -> [8, 0] Vec<(u32, ItemFailure)>, AtLeader, If(Self::is_idempotent), 8;
     }
     query {
         RunQuerySlice [20] -> [9] query::QueryAnswer, AtLeader, Always, 1;

@@ -10,6 +10,7 @@
 //! A lane is the queue and worker task of one partition. Memory is bounded, because `push` waits while a lane is full.
 
 mod lane;
+mod merge;
 mod progress;
 
 use std::sync::Arc;
@@ -18,6 +19,7 @@ use futures::future::join_all;
 use roost_cluster::BackgroundBudget;
 use roost_model::throttle::OperationClass;
 use roost_model::{ErrorCode, Generation, Identity, Level, partition_of};
+use roost_partition::OmittedFields;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
 
@@ -71,6 +73,7 @@ struct Group {
     lines: Vec<u64>,
     operations: Vec<BulkOperation>,
     generations: Vec<Option<Generation>>,
+    omitted: Vec<OmittedFields>,
     bytes: usize,
 }
 
@@ -83,7 +86,7 @@ impl HubClient {
         self.start_importer(on_failure, false)
     }
 
-    /// Begins an import in which new identities get the generations passed to [`Importer::push_with_generation`].
+    /// Begins an import in which new identities get the generations passed to [`Importer::push_line`].
     ///
     /// # Errors
     /// 409000 below cluster level 8, and 503001 before the cluster is formed.
@@ -147,16 +150,18 @@ impl Importer {
     /// Queues an operation, waiting if the queue is full. `line` must increase with each call; `bytes` estimates the
     /// operation's memory use. Operations on a device and its modules run in the order pushed.
     pub async fn push(&mut self, line: u64, operation: BulkOperation, bytes: usize) {
-        self.push_with_generation(line, operation, None, bytes)
+        self.push_line(line, operation, OmittedFields::default(), None, bytes)
             .await;
     }
 
-    /// Like [`Importer::push`], with the identity's former generation. It is used only if the import keeps generations.
+    /// Like [`Importer::push`], but an existing identity keeps the `omitted` fields. A new one gets `generation` if the
+    /// import keeps generations.
     #[doc(hidden)]
-    pub async fn push_with_generation(
+    pub async fn push_line(
         &mut self,
         line: u64,
         operation: BulkOperation,
+        omitted: OmittedFields,
         generation: Option<Generation>,
         bytes: usize,
     ) {
@@ -176,6 +181,7 @@ impl Importer {
         worker.group.lines.push(line);
         worker.group.operations.push(operation);
         worker.group.generations.push(generation);
+        worker.group.omitted.push(omitted);
         worker.group.bytes += bytes;
         if worker.group.lines.len() >= self.budget.batch_size(GROUP_OPERATIONS)
             || worker.group.bytes >= self.budget.batch_size(GROUP_BYTES)
@@ -192,6 +198,12 @@ impl Importer {
     /// Records an invalid line as failed.
     pub fn refuse(&self, line: u64) {
         self.tracker.record_skipped(line, 1);
+    }
+
+    /// Makes the operations that have not started fail, because the credential of the import has been revoked.
+    #[doc(hidden)]
+    pub fn revoke(&self) {
+        self.tracker.revoke();
     }
 
     /// Returns the progress so far.

@@ -8,7 +8,7 @@ use roost_model::{
     AuthMethod, Authentication, DeviceId, Ending, Generation, Identity, IdentityRecord, NodeId,
     Precondition, Status, Timestamp,
 };
-use roost_partition::{PutMode, WhichKey};
+use roost_partition::{OmittedFields, PutMode, WhichKey};
 
 /// Creates an identity.
 #[derive(Debug, Clone, Encode, Decode)]
@@ -65,6 +65,16 @@ pub(crate) struct RestoreBulk {
     pub(crate) bulk: ApplyBulk,
     /// The former generation of each operation's identity, if it is known.
     pub(crate) generations: Vec<Option<Generation>>,
+}
+
+/// Like [`ApplyBulk`], but existing identities keep the fields that their operations omit.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct MergeBulk {
+    pub(crate) bulk: ApplyBulk,
+    /// The omitted fields of each operation.
+    pub(crate) omitted: Vec<OmittedFields>,
+    /// As in [`RestoreBulk`], if generations are kept.
+    pub(crate) generations: Option<Vec<Option<Generation>>>,
 }
 
 /// Regenerates or swaps keys. The answer has one entry for each identity, in order.
@@ -224,6 +234,12 @@ impl ApplyBulk {
 }
 
 impl RestoreBulk {
+    pub(crate) fn is_idempotent(&self) -> bool {
+        self.bulk.is_idempotent()
+    }
+}
+
+impl MergeBulk {
     pub(crate) fn is_idempotent(&self) -> bool {
         self.bulk.is_idempotent()
     }

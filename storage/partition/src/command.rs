@@ -155,7 +155,12 @@ impl Command {
             Self::EntryCommand(op) if matches!(**op, EntryCommand::ChangeSlot { .. }) => {
                 Level::V0_4
             }
-            Self::EntryCommand(op) if matches!(**op, EntryCommand::RestoreIdentity(_)) => {
+            Self::EntryCommand(op)
+                if matches!(
+                    **op,
+                    EntryCommand::RestoreIdentity(_) | EntryCommand::MergeIdentity(_)
+                ) =>
+            {
                 Level::V0_5
             }
             Self::FileCommand(op) => op.level(),
@@ -232,6 +237,12 @@ from_operation! {
 impl From<op::RestoreIdentity> for Command {
     fn from(operation: op::RestoreIdentity) -> Self {
         EntryCommand::RestoreIdentity(Box::new(operation)).into()
+    }
+}
+
+impl From<op::MergeIdentity> for Command {
+    fn from(operation: op::MergeIdentity) -> Self {
+        EntryCommand::MergeIdentity(Box::new(operation)).into()
     }
 }
 

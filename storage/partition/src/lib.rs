@@ -94,13 +94,14 @@ pub use op::{
     DeleteFile, DeleteIdentity, DeleteLane, Deleted, DeployModules, Detach, Detached, DirectShare,
     DropShare, EdgeKeys, EnqueueMessage, Enqueued, EntryCommand, ExpireUploads, FileCommand,
     FileOutcome, FinishUpload, Hold, ImportedTwin, IndexStep, JobCommand, JobOutcome, JobRequest,
-    LockFeedback, LockFileNotification, LockMessages, Locked, MarkFileCopied, NewIdentity,
-    NotificationLimits, PurgeQueue, Purged, PutIdentity, PutMode, QueueCommand, QueueOutcome,
-    ReconcileTwins, ReconciledTwin, RegenerateKeys, RegistryLimits, Renew, Renewed, ReportTwin,
-    RestoreIdentity, ResubmitDeadLetter, SaveLane, SaveLaneDeadLetters, SetCheckpoint, SetLogin,
-    SettleFeedback, SettleFileNotification, SettleMessage, SlotChange, SlotRefusal, StartUpload,
-    StepAction, StepTargets, Subscribe, Subscribed, SweepQueues, Swept, TargetStep, TrimEvents,
-    Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin, Updated, WhichKey,
+    LockFeedback, LockFileNotification, LockMessages, Locked, MarkFileCopied, MergeIdentity,
+    NewIdentity, NotificationLimits, OmittedFields, PurgeQueue, Purged, PutIdentity, PutMode,
+    QueueCommand, QueueOutcome, ReconcileTwins, ReconciledTwin, RegenerateKeys, RegistryLimits,
+    Renew, Renewed, ReportTwin, RestoreIdentity, ResubmitDeadLetter, SaveLane, SaveLaneDeadLetters,
+    SetCheckpoint, SetLogin, SettleFeedback, SettleFileNotification, SettleMessage, SlotChange,
+    SlotRefusal, StartUpload, StepAction, StepTargets, Subscribe, Subscribed, SweepQueues, Swept,
+    TargetStep, TrimEvents, Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin, Updated, WhichKey,
+    WritableFields,
 };
 pub use outcome::{Answer, Outcome};
 pub use partition::Partition;

@@ -18,6 +18,8 @@ mod entries;
 mod file;
 mod imported_twin;
 mod job;
+mod merge_identity;
+mod omitted_fields;
 mod put_identity;
 mod queue;
 mod regenerate_keys;
@@ -57,6 +59,8 @@ pub use job::{
     AddTargets, CatalogCommand, DeployModules, DirectShare, DropShare, JobCommand, JobOutcome,
     JobRequest, ReconcileTwins, ReconciledTwin, StepAction, StepTargets, TargetStep,
 };
+pub use merge_identity::MergeIdentity;
+pub use omitted_fields::{OmittedFields, WritableFields};
 pub(crate) use put_identity::IdentityPut;
 pub use put_identity::{PutIdentity, PutMode};
 pub use queue::{

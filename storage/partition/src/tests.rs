@@ -17,6 +17,7 @@ mod jobs;
 mod keys;
 mod lanes;
 mod lifecycle;
+mod merges;
 mod plain;
 mod queries;
 mod queues;

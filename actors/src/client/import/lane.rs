@@ -3,15 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_model::PartitionId;
+use roost_model::{ErrorCode, Level, PartitionId};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
 
+use super::merge::import_under_etags;
 use super::progress::Tracker;
 use super::{FailureHook, Group, ImportFailure};
 use crate::client::HubClient;
 use crate::wire::error::HubError;
-use crate::wire::registry::{ApplyBulk, RestoreBulk};
+use crate::wire::registry::{ApplyBulk, MergeBulk, RestoreBulk};
 use crate::wire::request::Request;
 
 /// How long a group is tried while its partition has no leader.
@@ -27,28 +28,27 @@ pub(super) async fn run(
     keeps_generations: bool,
 ) {
     let partition_index = usize::from(partition.get());
-    while let Some(group) = groups.recv().await {
+    while let Some(mut group) = groups.recv().await {
         // The semaphore is never closed.
         let _permit = in_flight.acquire().await;
         let started_at = Instant::now();
-        let operations = Arc::new(group.operations);
+        let operations = Arc::new(std::mem::take(&mut group.operations));
         let bulk = ApplyBulk {
             operations: Arc::clone(&operations),
         };
-        let outcome = if keeps_generations {
-            let generations = group.generations;
-            import_with_retries(&hub, partition, RestoreBulk { bulk, generations }).await
+        let failures = if tracker.is_revoked() {
+            let reason = "the import's credential lost a permission before this line was applied";
+            let error = HubError::new(ErrorCode::IotHubUnauthorized, reason);
+            fail_all(operations.len(), &error)
         } else {
-            import_with_retries(&hub, partition, bulk).await
-        };
-        let failures: Vec<(usize, HubError)> = match outcome {
-            Ok(failures) => failures
-                .into_iter()
-                .map(|(index, failure)| (index as usize, failure.into()))
-                .collect(),
-            Err(error) => (0..operations.len())
-                .map(|index| (index, error.clone()))
-                .collect(),
+            Box::pin(import_group(
+                &hub,
+                partition,
+                bulk,
+                &group,
+                keeps_generations,
+            ))
+            .await
         };
         let failed = failures.len();
         for (index, error) in failures {
@@ -67,6 +67,47 @@ pub(super) async fn run(
             .spend(started_at.elapsed())
             .await;
     }
+}
+
+/// Runs `bulk`, which holds the operations of `group`. Returns the failures by position.
+async fn import_group(
+    hub: &HubClient,
+    partition: PartitionId,
+    bulk: ApplyBulk,
+    group: &Group,
+    keeps_generations: bool,
+) -> Vec<(usize, HubError)> {
+    let count = bulk.operations.len();
+    let merges = group.omitted.iter().any(|omitted| !omitted.is_empty());
+    if merges && hub.level() < Level::V0_5 {
+        let deadline = Instant::now() + RETRY_TIMEOUT;
+        return import_under_etags(hub, partition, &bulk.operations, &group.omitted, deadline)
+            .await;
+    }
+    let generations = keeps_generations.then(|| group.generations.clone());
+    let outcome = if merges {
+        let request = MergeBulk {
+            bulk,
+            omitted: group.omitted.clone(),
+            generations,
+        };
+        import_with_retries(hub, partition, request).await
+    } else if let Some(generations) = generations {
+        import_with_retries(hub, partition, RestoreBulk { bulk, generations }).await
+    } else {
+        import_with_retries(hub, partition, bulk).await
+    };
+    match outcome {
+        Ok(failures) => failures
+            .into_iter()
+            .map(|(index, failure)| (index as usize, failure.into()))
+            .collect(),
+        Err(error) => fail_all(count, &error),
+    }
+}
+
+fn fail_all(count: usize, error: &HubError) -> Vec<(usize, HubError)> {
+    (0..count).map(|index| (index, error.clone())).collect()
 }
 
 /// Imports a group, retrying transient errors if all its operations are idempotent.

@@ -28,9 +28,18 @@ struct State {
     pending: BTreeMap<usize, VecDeque<u64>>,
     succeeded: u64,
     failed: u64,
+    is_revoked: bool,
 }
 
 impl Tracker {
+    pub(super) fn revoke(&self) {
+        self.state.lock().is_revoked = true;
+    }
+
+    pub(super) fn is_revoked(&self) -> bool {
+        self.state.lock().is_revoked
+    }
+
     pub(super) fn record_queued(&self, partition_index: usize, line: u64) {
         let mut state = self.state.lock();
         state.last = line;

@@ -7,8 +7,9 @@ use std::time::Duration;
 use roost_model::twin::TwinLimits;
 use roost_model::{Authentication, ErrorCode, Generation, Identity, NoNewId, Status};
 use roost_partition::{
-    Command, DeleteIdentity, Deleted, DesiredChange, ImportedTwin, Outcome, PutIdentity, PutMode,
-    RegistryLimits, RestoreIdentity, TwinUpdated, UpdateTwin, Updated,
+    Command, DeleteIdentity, Deleted, DesiredChange, ImportedTwin, MergeIdentity, OmittedFields,
+    Outcome, PutIdentity, PutMode, RegistryLimits, RestoreIdentity, TwinUpdated, UpdateTwin,
+    Updated,
 };
 
 use super::identity::{edge_keys, new_identity};
@@ -24,7 +25,7 @@ use crate::leader::{Leadership, ServeAtLeader};
 use crate::node::offload;
 use crate::node::random::symmetric_keys;
 use crate::wire::error::{ItemFailure, Refused, storage_error};
-use crate::wire::registry::{ApplyBulk, BulkOperation, IdentityDraft, RestoreBulk};
+use crate::wire::registry::{ApplyBulk, BulkOperation, IdentityDraft, MergeBulk, RestoreBulk};
 use crate::wire::request::Answer;
 
 /// The cost of reading one twin, in the items that `offload` counts.
@@ -47,22 +48,38 @@ enum BulkOutcome {
     Deleted(Box<Deleted>),
 }
 
+/// What the operations of a request keep, by their index.
+#[derive(Debug, Clone, Copy, Default)]
+struct Kept<'a> {
+    /// The generations for new identities, or `None` if none are kept.
+    generations: Option<&'a [Option<Generation>]>,
+    /// The fields of existing identities. May be empty.
+    omitted: &'a [OmittedFields],
+}
+
 impl BulkCommand {
     /// Wraps the command of the request's operation number `index`.
-    fn new(command: Command, index: u32, generations: Option<&[Option<Generation>]>) -> Self {
-        match (command, generations) {
-            (Command::PutIdentity(put), Some(generations)) => {
-                let generation = generations.get(index as usize).copied().flatten();
-                Self(
-                    RestoreIdentity {
-                        put: *put,
-                        generation,
-                    }
-                    .into(),
-                )
-            }
-            (command, _) => Self(command),
-        }
+    fn new(command: Command, index: u32, kept: Kept<'_>) -> Self {
+        let Command::PutIdentity(put) = command else {
+            return Self(command);
+        };
+        let index = index as usize;
+        let omitted = kept.omitted.get(index).copied();
+        let omitted = omitted.filter(|omitted| !omitted.is_empty());
+        let Some(generations) = kept.generations else {
+            return Self(match omitted {
+                Some(omitted) => MergeIdentity::Put(*put, omitted).into(),
+                None => Command::PutIdentity(put),
+            });
+        };
+        let restore = RestoreIdentity {
+            put: *put,
+            generation: generations.get(index).copied().flatten(),
+        };
+        Self(match omitted {
+            Some(omitted) => MergeIdentity::Restore(restore, omitted).into(),
+            None => restore.into(),
+        })
     }
 }
 
@@ -89,22 +106,31 @@ impl Proposal for BulkCommand {
 /// Sessions that the operations revoke are closed before the response is sent.
 impl ServeAtLeader for ApplyBulk {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        apply_bulk(leadership, self, None).await
+        apply_bulk(leadership, self, Kept::default()).await
     }
 }
 
 impl ServeAtLeader for RestoreBulk {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        apply_bulk(leadership, self.bulk, Some(&self.generations)).await
+        let kept = Kept {
+            generations: Some(&self.generations),
+            omitted: &[],
+        };
+        apply_bulk(leadership, self.bulk, kept).await
     }
 }
 
-/// Runs the operations. `generations` holds the generation to keep for each, or is `None` if none are kept.
-async fn apply_bulk(
-    leadership: &Leadership,
-    bulk: ApplyBulk,
-    generations: Option<&[Option<Generation>]>,
-) -> Answer<ApplyBulk> {
+impl ServeAtLeader for MergeBulk {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let kept = Kept {
+            generations: self.generations.as_deref(),
+            omitted: &self.omitted,
+        };
+        apply_bulk(leadership, self.bulk, kept).await
+    }
+}
+
+async fn apply_bulk(leadership: &Leadership, bulk: ApplyBulk, kept: Kept<'_>) -> Answer<ApplyBulk> {
     let operations = Arc::unwrap_or_clone(bulk.operations);
     let CheckedIds {
         indexes,
@@ -127,7 +153,7 @@ async fn apply_bulk(
         .map(|operation| command(operation, limits))
         .collect::<Result<Vec<_>, _>>()?;
     let (commands, mut costs) = prepare(leadership, commands).await?;
-    if generations.is_some() {
+    if kept.generations.is_some() {
         isolate_recreations(&commands, &mut costs);
     }
     let mut items = commands.into_iter().zip(indexes.into_iter().zip(disables));
@@ -136,7 +162,7 @@ async fn apply_bulk(
             tokio::time::sleep(ENTRY_DELAY).await;
         }
         let (commands, items): (Vec<_>, Vec<_>) = items.by_ref().take(length).unzip();
-        match apply_entry(leadership, commands, items, generations).await {
+        match apply_entry(leadership, commands, items, kept).await {
             Ok(failed) => failures.extend(failed),
             // Earlier entries are already applied, so the caller must not treat the request as unstarted.
             Err(_) if number > 0 => return Err(Refused::Unknown),
@@ -170,7 +196,7 @@ async fn apply_entry(
     leadership: &Leadership,
     commands: Vec<Command>,
     items: Vec<(u32, bool)>,
-    generations: Option<&[Option<Generation>]>,
+    kept: Kept<'_>,
 ) -> Result<Vec<(u32, ItemFailure)>, Refused> {
     let deleted = commands.iter().filter_map(|command| match command {
         Command::DeleteIdentity(delete) => Some(delete.identity.device.clone()),
@@ -187,7 +213,7 @@ async fn apply_entry(
     let proposals: Vec<_> = commands
         .into_iter()
         .zip(&items)
-        .map(|(command, (index, _))| BulkCommand::new(command, *index, generations))
+        .map(|(command, (index, _))| BulkCommand::new(command, *index, kept))
         .collect();
     let outcomes = leadership.propose_many(proposals).await?;
     let mut ended = Vec::new();

@@ -263,7 +263,7 @@ impl ImportTask {
                     self.importer.push(line, probe, 0).await;
                 }
                 self.importer
-                    .push_with_generation(line, operation, generation, size)
+                    .push_line(line, operation, Default::default(), generation, size)
                     .await;
             }
             Err(error) => self.refuse(line, &name, &error),

@@ -3,6 +3,7 @@
 
 use roost_actors::client::{BulkOperation, IdentityDraft, PutMode, TwinDraft};
 use roost_edge::Edge;
+use roost_model::identity::{MOVING_REASON, PENDING_REASON_PREFIX};
 use roost_model::kv::{Entry, MoveLock, Transaction};
 use roost_model::twin::{Object, ObjectRef, SectionChange, SectionJson, StoredSection};
 use roost_model::{
@@ -20,11 +21,6 @@ use crate::registration::{Operation, PlacedIdentity, Registration, Substatus};
 use crate::settings::Settings;
 use crate::store::{Row, Store};
 
-/// The status reason of an identity that an operation has disabled.
-pub(super) const MOVING_REASON: &str = "provisioning: moving to another hub";
-/// The start of the status reason of an identity that an operation has created and not yet enabled.
-const PENDING_REASON_PREFIX: &str = "provisioning: not yet assigned by operation ";
-
 /// An operation, with the registration row that must be unchanged for its writes to succeed.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Placement<'a> {
@@ -39,7 +35,7 @@ pub(crate) struct Placement<'a> {
 /// operator's write must not keep such a reason. Otherwise, if the operator disabled a device by editing its current
 /// document, the operation would enable the device again.
 pub fn is_reserved_status_reason(reason: &str) -> bool {
-    reason == MOVING_REASON || reason.starts_with(PENDING_REASON_PREFIX)
+    roost_model::identity::is_reserved_status_reason(reason)
 }
 
 pub(super) fn pending_reason(number: u64) -> String {

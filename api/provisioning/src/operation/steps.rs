@@ -1,11 +1,10 @@
 //! The steps of an operation. Each step returns the updated registration row.
 
+use roost_model::identity::MOVING_REASON;
 use roost_model::kv::MoveLock;
 use roost_model::{IdentityRecord, Status};
 
-use super::identity::{
-    MOVING_REASON, Placement, copy_of_twin, is_locked, is_pending, pending_reason,
-};
+use super::identity::{Placement, copy_of_twin, is_locked, is_pending, pending_reason};
 use crate::assignment::Assignment;
 use crate::error::Error;
 use crate::registration::{Operation, PlacedIdentity, Progress, Registration, Step, Substatus};

@@ -31,7 +31,7 @@ impl Command {
                 .map(|updated| Outcome::TwinUpdated(Box::new(updated))),
             Self::ReportTwin(op) => op.apply(context).map(Outcome::TwinReported),
             Self::Queue(op) => op.apply(context).map(Outcome::Queue),
-            Self::PutIdentity(op) => op.apply(None, context).map(put_outcome),
+            Self::PutIdentity(op) => op.apply(context).map(put_outcome),
             Self::RegenerateKeys(op) => op
                 .apply(context)
                 .map(|updated| Outcome::Updated(Box::new(updated))),
@@ -50,7 +50,7 @@ impl Command {
                 .map(|updated| Outcome::Updated(Box::new(updated))),
             Self::EntryCommand(op) => op.apply(context).map(|outcome| match outcome {
                 EntryOutcome::Written(etag) => Outcome::EntriesWritten(etag),
-                EntryOutcome::Restored(put) => put_outcome(put),
+                EntryOutcome::Identity(put) => put_outcome(put),
             }),
             Self::BuildIndex(op) => op.apply(context).map(Outcome::IndexStep),
         };

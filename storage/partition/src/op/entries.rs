@@ -7,6 +7,7 @@ use roost_model::plain::{Retained, RetainedLimits};
 use roost_model::{ConnectionEpoch, ETag, Identity, SequenceNumber};
 
 use super::alarm::AlarmChange;
+use super::merge_identity::MergeIdentity;
 use super::put_identity::IdentityPut;
 use super::restore_identity::RestoreIdentity;
 use super::slot::SlotChange;
@@ -55,13 +56,16 @@ pub enum EntryCommand {
     /// exhaustive. Since level 8.
     #[doc(hidden)]
     RestoreIdentity(Box<RestoreIdentity>),
+    /// Has the outcomes of [`crate::PutIdentity`] too. Since level 8.
+    #[doc(hidden)]
+    MergeIdentity(Box<MergeIdentity>),
 }
 
 /// The result of an [`EntryCommand`].
 #[derive(Debug)]
 pub(crate) enum EntryOutcome {
     Written(ETag),
-    Restored(IdentityPut),
+    Identity(IdentityPut),
 }
 
 impl EntryCommand {
@@ -70,6 +74,7 @@ impl EntryCommand {
             Self::Commit(transaction) => transaction.size(),
             Self::ChangeSlot { name, .. } => name.len(),
             Self::RestoreIdentity(restore) => restore.put.size_hint(),
+            Self::MergeIdentity(merge) => merge.size_hint(),
             Self::RecordCloseCause { cause, .. } => cause.len(),
             Self::ChangeAlarms { changes, .. } => changes.len() * AlarmChange::MAX_BYTES,
             Self::RemoveRetained(topics) => topics.iter().map(|(topic, _)| topic.len()).sum(),
@@ -83,8 +88,9 @@ impl EntryCommand {
                 return commit(transaction, context).map(EntryOutcome::Written);
             }
             Self::RestoreIdentity(restore) => {
-                return restore.apply(context).map(EntryOutcome::Restored);
+                return restore.apply(context).map(EntryOutcome::Identity);
             }
+            Self::MergeIdentity(merge) => return merge.apply(context).map(EntryOutcome::Identity),
             Self::RemoveRetained(topics) => {
                 for (topic, sequence) in topics {
                     let row: Option<Retained> =

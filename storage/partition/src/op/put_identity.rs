@@ -4,6 +4,7 @@ use roost_model::{Generation, IdentityRecord, Precondition, Twin, TwinRef};
 
 use super::create_identity::{CreateIdentity, NewIdentity, RegistryLimits};
 use super::imported_twin::{ImportedTwin, Prepared, check_etag};
+use super::omitted_fields::OmittedFields;
 use super::update_identity::{UpdateIdentity, Updated};
 use crate::context::{Context, Stop};
 
@@ -45,10 +46,15 @@ impl PutIdentity {
         self.twin.as_ref().map_or(0, ImportedTwin::size_hint)
     }
 
-    /// Applies the command. If it creates the identity, that gets `generation`, or a new one.
-    pub(crate) fn apply(
+    pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<IdentityPut, Stop> {
+        self.merge(None, OmittedFields::default(), context)
+    }
+
+    /// Applies the command. A new identity gets `generation`, or a new one. An existing one keeps the `omitted` fields.
+    pub(super) fn merge(
         mut self,
         generation: Option<Generation>,
+        omitted: OmittedFields,
         context: &mut Context<'_>,
     ) -> Result<IdentityPut, Stop> {
         let twin = self.twin.take();
@@ -74,7 +80,7 @@ impl PutIdentity {
             check_etag(twin, before.view())?;
             context.check_not_moving(&record)?;
         }
-        let mut updated = self.update(context)?;
+        let mut updated = self.update(omitted, context)?;
         if let Some(prepared) = prepared {
             updated.desired = prepared.store(&updated.record, context)?;
         }
@@ -103,7 +109,7 @@ impl PutIdentity {
         Ok(IdentityPut::Created(Box::new(record)))
     }
 
-    fn update(self, context: &mut Context<'_>) -> Result<Updated, Stop> {
+    fn update(self, omitted: OmittedFields, context: &mut Context<'_>) -> Result<Updated, Stop> {
         let draft = self.draft;
         let update = UpdateIdentity {
             identity: draft.identity,
@@ -116,6 +122,6 @@ impl PutIdentity {
             parent_scopes: draft.parent_scopes,
             managed_by: draft.managed_by,
         };
-        update.apply(context)
+        update.merge(omitted, context)
     }
 }

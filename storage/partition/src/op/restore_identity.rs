@@ -12,6 +12,7 @@ use roost_model::kv::Keyspace;
 use roost_model::{ETag, Generation, Identity, IdentityRecord, Level, Timestamp, identity_key};
 
 use super::edge::runtime_modules;
+use super::omitted_fields::OmittedFields;
 use super::put_identity::{IdentityPut, PutIdentity};
 use crate::context::{Context, Stop};
 use crate::error::PartitionError;
@@ -31,6 +32,15 @@ pub struct RestoreIdentity {
 
 impl RestoreIdentity {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<IdentityPut, Stop> {
+        self.merge(OmittedFields::default(), context)
+    }
+
+    /// Like `apply`, but an existing identity keeps the `omitted` fields.
+    pub(super) fn merge(
+        self,
+        omitted: OmittedFields,
+        context: &mut Context<'_>,
+    ) -> Result<IdentityPut, Stop> {
         let Self { put, generation } = self;
         let identity = put.draft.identity.clone();
         let was_pending = identity.is_module() && is_pending(&identity, context)?;
@@ -42,7 +52,7 @@ impl RestoreIdentity {
                 }
             }
         }
-        let mut result = put.apply(generation, context)?;
+        let mut result = put.merge(generation, omitted, context)?;
         if !added_modules.is_empty() {
             for added in added_modules.iter().chain([&identity]) {
                 mark(added, context)?;

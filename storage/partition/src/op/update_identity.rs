@@ -8,6 +8,7 @@ use roost_model::{
 use super::create_identity::check_field_lengths;
 use super::detach::end_and_store;
 use super::edge::{self, EdgeKeys};
+use super::omitted_fields::{OmittedFields, WritableFields};
 use super::scopes::Scopes;
 use crate::context::{Context, Stop};
 use crate::desired_change::DesiredChange;
@@ -54,6 +55,15 @@ pub struct Updated {
 
 impl UpdateIdentity {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<Updated, Stop> {
+        self.merge(OmittedFields::default(), context)
+    }
+
+    /// Like `apply`, but keeps the `omitted` fields.
+    pub(super) fn merge(
+        mut self,
+        omitted: OmittedFields,
+        context: &mut Context<'_>,
+    ) -> Result<Updated, Stop> {
         check_field_lengths(self.status_reason.as_deref(), self.managed_by.as_deref())?;
         let before = context.existing(&self.identity)?;
         if !self.precondition.allows(Some(before.etag)) {
@@ -62,12 +72,13 @@ impl UpdateIdentity {
         if before.identity.is_module() {
             context.check_not_moving(&before)?;
         }
-        let scopes = self.scopes(&before, context.level)?;
+        let iot_edge = self.fill(omitted, &before);
+        let scopes = self.scopes(&before, iot_edge, context.level)?;
         let mut record = IdentityRecord {
             etag: context.row.next_etag(),
             status: self.status,
             status_reason: self.status_reason,
-            iot_edge: self.edge.is_some(),
+            iot_edge,
             device_scope: scopes.own,
             parent_scopes: scopes.parents,
             managed_by: self.managed_by,
@@ -99,7 +110,9 @@ impl UpdateIdentity {
         context.record_change(&record.identity);
         match self.edge {
             Some(keys) => keys.add_modules(&record, context)?,
-            None if before.iot_edge => ended.extend(edge::remove_modules(&record, context)?),
+            None if before.iot_edge && !iot_edge => {
+                ended.extend(edge::remove_modules(&record, context)?)
+            }
             None => {}
         }
         if disables {
@@ -119,12 +132,33 @@ impl UpdateIdentity {
         })
     }
 
+    /// Sets the omitted fields to their stored values. Returns whether the identity will be an Edge device.
+    fn fill(&mut self, omitted: OmittedFields, before: &IdentityRecord) -> bool {
+        let mut iot_edge = self.edge.is_some();
+        let mut fields = WritableFields {
+            status: &mut self.status,
+            status_reason: &mut self.status_reason,
+            authentication: &mut self.authentication,
+            iot_edge: &mut iot_edge,
+            device_scope: &mut self.device_scope,
+            parent_scopes: &mut self.parent_scopes,
+            managed_by: &mut self.managed_by,
+        };
+        fields.fill(omitted, before);
+        iot_edge
+    }
+
     /// Returns the updated scopes. An Edge device keeps its own.
-    fn scopes(&self, before: &IdentityRecord, level: Level) -> Result<Scopes, Rejection> {
+    fn scopes(
+        &self,
+        before: &IdentityRecord,
+        iot_edge: bool,
+        level: Level,
+    ) -> Result<Scopes, Rejection> {
         let requested = self.device_scope.clone();
         if self.identity.is_module() {
             let is_valid = self.status == Status::Enabled
-                && self.edge.is_none()
+                && !iot_edge
                 && requested.is_none()
                 && self.parent_scopes.is_empty();
             return if is_valid {
@@ -134,7 +168,7 @@ impl UpdateIdentity {
             };
         }
         let device = &self.identity.device;
-        if self.edge.is_none() {
+        if !iot_edge {
             return Scopes::of_leaf(device, requested, level);
         }
         let existing_scope = before.device_scope.as_deref().filter(|_| before.iot_edge);

@@ -93,7 +93,8 @@ struct Properties<'a> {
     desired: Option<&'a RawValue>,
 }
 
-/// A device or module in the format of `devices.txt`.
+/// A device or module in the format of `devices.txt`. A reason, parent or manager that it lacks is written as empty,
+/// because an import keeps the stored value of an omitted field.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Line<'a> {
@@ -104,17 +105,13 @@ struct Line<'a> {
     generation_id: Option<&'a RawValue>,
     #[serde(skip_serializing_if = "Option::is_none")]
     status: Option<&'a RawValue>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     status_reason: Option<&'a RawValue>,
     #[serde(skip_serializing_if = "Option::is_none")]
     authentication: Option<&'a RawValue>,
     #[serde(skip_serializing_if = "Option::is_none")]
     capabilities: Option<Capabilities>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     managed_by: Option<&'a RawValue>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     device_scope: Option<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     parent_scopes: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     tags: Option<&'a RawValue>,

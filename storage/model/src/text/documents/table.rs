@@ -186,7 +186,29 @@ impl Table {
                 None => return Some((bytes, Err(NotJson::MoreCells))),
             }
         }
+        self.clear_empty_companions(&mut document);
         Some((bytes, Ok(Value::Object(document).to_string())))
+    }
+
+    /// An empty cell names no field, so an import keeps the stored value. The exceptions are the reason beside a status
+    /// and one thumbprint beside the other, which become null.
+    fn clear_empty_companions(&self, document: &mut Map<String, Value>) {
+        for path in self.columns.iter().flatten() {
+            let (section, name) = match *path {
+                [name @ "statusReason"] if document.contains_key("status") => {
+                    (Some(&mut *document), name)
+                }
+                [outer, inner @ "x509Thumbprint", name] => {
+                    let outer = document.get_mut(*outer);
+                    let inner = outer.and_then(|outer| outer.get_mut(*inner));
+                    (inner.and_then(Value::as_object_mut), name)
+                }
+                _ => continue,
+            };
+            if let Some(section) = section {
+                section.entry(*name).or_insert(Value::Null);
+            }
+        }
     }
 }
 

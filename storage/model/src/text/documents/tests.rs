@@ -157,6 +157,23 @@ fn a_table_with_a_header_is_a_list_of_devices() {
 }
 
 #[test]
+fn an_empty_cell_is_omitted_unless_its_companion_has_a_value() {
+    let mut documents = Documents::default();
+    documents.push(
+        "id,status,statusReason,primaryThumbprint,secondaryThumbprint\na,,,,\nb,enabled,,T,\n",
+    );
+    documents.end();
+    let mut lines = Vec::new();
+    while let Some(Found::Document(document)) = documents.next_found().unwrap() {
+        lines.push(serde_json::from_str::<Value>(&document.text).unwrap());
+    }
+    let thumbprints =
+        json!({"x509Thumbprint": {"primaryThumbprint": "T", "secondaryThumbprint": null}});
+    let second = json!({"id": "b", "status": "enabled", "statusReason": null, "authentication": thumbprints});
+    assert_eq!(lines, [json!({"id": "a"}), second]);
+}
+
+#[test]
 fn input_without_documents_yields_one_error() {
     for (text, expected) in [
         (
