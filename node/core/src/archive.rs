@@ -11,6 +11,7 @@ mod object;
 mod options;
 mod plan;
 mod prune;
+mod read_ahead;
 mod select;
 mod store;
 #[cfg(test)]

@@ -22,6 +22,7 @@ pub(crate) use encryption::{decrypt, encrypt};
 pub use file_restore::FileRestore;
 pub use frames::{Frame, Kind};
 pub(crate) use frames::{FrameReader, FrameWriter};
+pub(crate) use input::read_frames_with_context;
 pub use input::{InputArgs, is_backup, read_frames};
 pub use output::Output;
 pub use repartition::repartition;

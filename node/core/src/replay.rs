@@ -11,6 +11,7 @@
 mod spool;
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
@@ -51,6 +52,8 @@ struct Replay<'a> {
 
 /// Replays `plan` in the empty folder `work`, and passes the frames of the resulting backup to `emit`. Blocks.
 ///
+/// If the base is damaged, starts over with an older one. No frame is emitted before all input has been read.
+///
 /// # Errors
 /// The archive is unreadable, damaged or of a later release; `work` is full; or `emit` fails.
 pub fn replay(
@@ -60,19 +63,11 @@ pub fn replay(
     work: &Path,
     mut emit: impl FnMut(Frame) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let options = StateOptions {
-        disposable: true,
-        ..StateOptions::default()
-    };
-    let mut replay = Replay {
-        scope,
-        store: StateStore::open(&work.join("state"), &roost_partition::tables(), options)?,
-        spool: Spool::create(work.join("files"))?,
-        partition_count: 0,
-        unfinished: BTreeMap::new(),
-        unflushed_bytes: 0,
-    };
-    let hub = replay.load(plan, key)?;
+    let (replay, hub) = plan.try_bases(key, |plan| {
+        let mut replay = Replay::create(scope, &work.join("replay"))?;
+        let hub = replay.load(plan, key)?;
+        Ok((replay, hub))
+    })?;
     let bar = Bar::bytes(None);
     bar.say("collecting the result");
     let mut bytes = 0;
@@ -101,7 +96,27 @@ impl Scope {
     };
 }
 
-impl Replay<'_> {
+impl<'a> Replay<'a> {
+    /// Starts with an empty `folder`, from which it removes what an attempt with another base has left.
+    fn create(scope: &'a Scope, folder: &Path) -> anyhow::Result<Self> {
+        if folder.exists() {
+            fs::remove_dir_all(folder)?;
+        }
+        fs::create_dir(folder)?;
+        let options = StateOptions {
+            disposable: true,
+            ..StateOptions::default()
+        };
+        Ok(Self {
+            scope,
+            store: StateStore::open(&folder.join("state"), &roost_partition::tables(), options)?,
+            spool: Spool::create(folder.join("files"))?,
+            partition_count: 0,
+            unfinished: BTreeMap::new(),
+            unflushed_bytes: 0,
+        })
+    }
+
     /// Loads the base (a full backup) and applies the log. Returns the hub's record at the plan's time.
     fn load(&mut self, plan: &RestorePlan, key: Option<&Path>) -> anyhow::Result<HubRecord> {
         let bar = Bar::bytes(Some(plan.bytes));

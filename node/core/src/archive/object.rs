@@ -7,7 +7,6 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
-use std::ops::Range;
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
@@ -16,7 +15,8 @@ use lz4_flex::frame::{BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 use ring::digest::{Context, SHA256, digest};
 use serde::{Deserialize, Serialize};
 
-use super::store::Archive;
+use super::read_ahead::ReadAhead;
+use super::store::{Archive, MAX_READ_BYTES};
 use crate::backup::{Frame, FrameWriter, Kind, Recipient, decrypt, encrypt};
 
 const MAGIC: &[u8] = b"roost-archive";
@@ -57,9 +57,10 @@ pub(super) struct Object {
     /// The SHA-256 of the footer, which includes the body's hash.
     pub(super) digest: String,
     pub(super) size: u64,
-    body_bytes: u64,
-    /// The whole body, if it was read with the footer.
-    small_body: Option<Bytes>,
+    /// The number of bytes that precede `body_tail`.
+    unread_bytes: u64,
+    /// The end of the body, which was read with the footer.
+    body_tail: Bytes,
 }
 
 /// The error for an object that is readable but corrupt.
@@ -70,10 +71,17 @@ pub(super) struct Damaged {
     reason: &'static str,
 }
 
+/// The error for an object whose format byte is unknown.
+#[derive(Debug, thiserror::Error)]
+#[error("{0} has an unknown format: it is from a later release, or damaged")]
+pub(super) struct UnknownFormat(String);
+
 /// Reads a body, and fails instead of returning the last part if the checksum is wrong.
 struct BodyReader {
-    object: Object,
-    unread: Range<u64>,
+    parts: ReadAhead<Bytes, io::Error>,
+    /// The last part, until it is read.
+    tail: Option<Bytes>,
+    sha256: String,
     buffer: Bytes,
     hash: Context,
 }
@@ -137,7 +145,31 @@ impl Footer {
 impl Object {
     /// Reads the footer. The error is [`Damaged`] unless the read itself failed or the object has a newer format.
     pub(super) fn open(archive: &Archive, key: &str, size: u64) -> anyhow::Result<Self> {
-        let start = size.saturating_sub(TAIL_BYTES);
+        Self::open_with_tail(archive, key, size, TAIL_BYTES)
+    }
+
+    /// Opens segments, given by number and size, ahead of their use. One of up to 2 MiB takes a single request.
+    pub(super) fn read_ahead(
+        archive: &Archive,
+        timeline: &str,
+        segments: impl IntoIterator<Item = (u64, u64)>,
+    ) -> ReadAhead<Self, anyhow::Error> {
+        let (archive, timeline) = (archive.clone(), timeline.to_owned());
+        let segments = Vec::from_iter(segments);
+        ReadAhead::new(segments.into_iter().map(move |(number, size)| {
+            let (archive, name) = (archive.clone(), key(&timeline, LOG, number));
+            let open = move || Self::open_with_tail(&archive, &name, size, MAX_READ_BYTES);
+            (size.min(MAX_READ_BYTES), open)
+        }))
+    }
+
+    fn open_with_tail(
+        archive: &Archive,
+        key: &str,
+        size: u64,
+        tail_bytes: u64,
+    ) -> anyhow::Result<Self> {
+        let start = size.saturating_sub(tail_bytes);
         let tail = archive
             .read(key, start..size)
             .with_context(|| format!("cannot read {key}"))?;
@@ -146,10 +178,7 @@ impl Object {
             reason,
         };
         let (body, json) = split_tail(&tail).ok_or_else(|| damaged("is damaged or cut off"))?;
-        ensure!(
-            tail.last() == Some(&FORMAT),
-            "{key} has an unknown format: it is from a later release, or damaged"
-        );
+        ensure!(tail.last() == Some(&FORMAT), UnknownFormat(key.to_owned()));
         let footer: Footer =
             serde_json::from_slice(json).map_err(|_| damaged("has a malformed footer"))?;
         if footer.key != key {
@@ -160,8 +189,8 @@ impl Object {
             footer,
             digest: hex(digest(&SHA256, json)),
             size,
-            body_bytes: start + body.len() as u64,
-            small_body: (start == 0).then(|| tail.slice(..body.len())),
+            unread_bytes: start,
+            body_tail: tail.slice(..body.len()),
         })
     }
 
@@ -178,9 +207,16 @@ impl Object {
 
     /// Returns the body as it is stored.
     pub(super) fn body(&self) -> Box<dyn Read> {
+        let (archive, name) = (self.archive.clone(), self.footer.key.clone());
+        let end = self.unread_bytes;
+        let reads = (0..end).step_by(MAX_READ_BYTES as usize).map(move |start| {
+            let (archive, name) = (archive.clone(), name.clone());
+            (MAX_READ_BYTES, move || archive.read(&name, start..end))
+        });
         Box::new(BodyReader {
-            object: self.clone(),
-            unread: 0..self.body_bytes,
+            parts: ReadAhead::new(reads),
+            tail: Some(self.body_tail.clone()),
+            sha256: self.footer.body_sha256.clone(),
             buffer: Bytes::new(),
             hash: Context::new(&SHA256),
         })
@@ -214,19 +250,14 @@ fn split_tail(tail: &[u8]) -> Option<(&[u8], &[u8])> {
 impl Read for BodyReader {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         if self.buffer.is_empty() {
-            let object = &mut self.object;
-            let part = match object.small_body.take() {
-                Some(body) => body,
-                None => object
-                    .archive
-                    .read(&object.footer.key, self.unread.clone())?,
+            let part = match self.parts.next() {
+                Some(part) => part?,
+                None => self.tail.take().unwrap_or_default(),
             };
-            self.unread.start += part.len() as u64;
             self.hash.update(&part);
-            if self.unread.is_empty()
-                && hex(self.hash.clone().finish()) != object.footer.body_sha256
-            {
-                return Err(io::Error::other("it is damaged: its SHA-256 has changed"));
+            if self.tail.is_none() && hex(self.hash.clone().finish()) != self.sha256 {
+                let reason = "it is damaged: its SHA-256 has changed";
+                return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
             }
             self.buffer = part;
         }

@@ -15,7 +15,8 @@ use super::object::{self, Damaged, LOG, Object, decode};
 use super::select::{RestoreTime, select};
 use super::store::Archive;
 use super::timeline::{Chain, Timeline, format_time};
-use crate::backup::{Backup, Found, FrameReader, Kind, read_frames};
+use crate::backup::{Backup, Found, FrameReader, Kind, read_frames_with_context};
+use crate::output::{Bar, reasons};
 
 /// The objects that a restore to one time reads.
 #[derive(Debug, Clone)]
@@ -30,7 +31,18 @@ pub struct RestorePlan {
     segments: Vec<(u64, u64)>,
     /// Hub records that were captured after this time are not restored.
     records_until: Timestamp,
+    /// The bases that can replace `base`, with their numbers. Oldest first.
+    older_bases: Vec<(u64, Object)>,
+    /// The number and size of each segment from the oldest of those bases up to `base`.
+    older_segments: Vec<(u64, u64)>,
+    /// Why each newer base was passed over.
+    skipped_bases: Vec<String>,
 }
+
+/// The context of an error that is caused by a base, rather than by the code that consumes it.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot use {0}")]
+struct UnusableBase(String);
 
 /// An item read from an archive's log segments.
 #[derive(Debug)]
@@ -99,6 +111,10 @@ impl RestorePlan {
                 _ => low = middle + 1,
             }
         }
+        let older_bases = chain.bases.range(..first);
+        let older_segments = timeline.segments.range(*chain.numbers.start()..first);
+        let last = segments.last().map_or(first, |(number, _)| *number);
+        let skipped_bases = timeline.unusable_bases.range(first..=last);
         Ok(Self {
             at,
             timeline: timeline.id.clone(),
@@ -107,7 +123,66 @@ impl RestorePlan {
             base: base.clone(),
             segments,
             records_until,
+            older_bases: Vec::from_iter(older_bases.map(|(number, base)| (*number, base.clone()))),
+            older_segments: Vec::from_iter(older_segments.map(|(number, size)| (*number, *size))),
+            skipped_bases: Vec::from_iter(skipped_bases.map(|(_, reason)| reason.clone())),
         })
+    }
+
+    /// Calls `attempt` with this plan. Whenever it fails because [`RestorePlan::read_base`] cannot use the base, prints
+    /// a warning and calls it again with the plan for the next older base. Blocks.
+    ///
+    /// Damage may be found at the very end of a base, so `attempt` must discard what an earlier call has read.
+    ///
+    /// # Errors
+    /// The last error of `attempt`.
+    pub fn try_bases<T>(
+        &self,
+        key: Option<&Path>,
+        mut attempt: impl FnMut(&Self) -> anyhow::Result<T>,
+    ) -> anyhow::Result<T> {
+        let mut plan = self.clone();
+        loop {
+            for reason in std::mem::take(&mut plan.skipped_bases) {
+                Bar::bytes(None).note(&format!(
+                    "warning: {reason}; falling back on the older {}",
+                    plan.base.footer.key
+                ));
+            }
+            let error = match attempt(&plan) {
+                Err(error) if error.is::<UnusableBase>() => error,
+                result => return result,
+            };
+            // With a wrong key or an unreachable store, every other base would fail too.
+            if !plan.can_read_last_segment(key) || !plan.use_older_base() {
+                return Err(error);
+            }
+            plan.skipped_bases.push(reasons(&error));
+        }
+    }
+
+    fn can_read_last_segment(&self, key: Option<&Path>) -> bool {
+        self.segments.last().is_some_and(|&(number, size)| {
+            let name = object::key(&self.timeline, LOG, number);
+            Object::open(&self.archive, &name, size)
+                .is_ok_and(|segment| decode(segment.body(), key).is_ok())
+        })
+    }
+
+    /// Switches to the next older base. Returns `false` if there is none.
+    fn use_older_base(&mut self) -> bool {
+        let Some((first, base)) = self.older_bases.pop() else {
+            return false;
+        };
+        let start = self
+            .older_segments
+            .partition_point(|(number, _)| *number < first);
+        let mut segments = self.older_segments.split_off(start);
+        segments.append(&mut self.segments);
+        self.bytes = base.size + segments.iter().map(|(_, size)| size).sum::<u64>();
+        self.base = base;
+        self.segments = segments;
+        true
     }
 
     /// Passes everything in the base to `visit`, and the number of stored bytes read to `progress`. Blocks.
@@ -120,14 +195,14 @@ impl RestorePlan {
         progress: impl Fn(u64),
         visit: impl FnMut(Found) -> anyhow::Result<()>,
     ) -> anyhow::Result<Backup> {
-        let error_context = format!("cannot use {}", self.base.footer.key);
+        let unusable = || UnusableBase(self.base.footer.key.clone());
         let count = Rc::new(Cell::new(0));
         let body = CountingReader {
             input: self.base.body(),
             count: Rc::clone(&count),
         };
-        let input = decode(body, key).context(error_context.clone())?;
-        read_frames(input, &error_context, |_| progress(count.get()), visit)
+        let input = decode(body, key).with_context(unusable)?;
+        read_frames_with_context(input, unusable, |_| progress(count.get()), visit)
     }
 
     /// Passes the log to `visit`. Its entries may begin before the base and end after the planned time. Blocks.
@@ -165,7 +240,8 @@ impl RestorePlan {
         };
         let mut position = self.base.size;
         let mut previous: Option<Object> = None;
-        for &(number, size) in &self.segments {
+        let opened = Object::read_ahead(&self.archive, &self.timeline, self.segments.clone());
+        for (&(number, size), segment) in self.segments.iter().zip(opened) {
             let name = object::key(&self.timeline, LOG, number);
             let error_context = || match previous.as_ref().map(|segment| segment.footer.time) {
                 Some(time) if time >= base_time => format!(
@@ -177,7 +253,7 @@ impl RestorePlan {
                     format_time(Timestamp(base_time))
                 ),
             };
-            let segment = Object::open(&self.archive, &name, size).with_context(error_context)?;
+            let segment = segment.with_context(error_context)?;
             if let Some(previous) = &previous {
                 segment
                     .require_follows(previous)

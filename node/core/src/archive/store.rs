@@ -21,7 +21,7 @@ use crate::files::{self, PartFile};
 const MARKER: &str = "roost-archive";
 /// The prefix of the files in a folder that are still being written.
 const STAGING_PREFIX: &str = ".roost-staging-";
-const MAX_READ_BYTES: u64 = 2 << 20;
+pub(super) const MAX_READ_BYTES: u64 = 2 << 20;
 const MIN_BACKOFF: Duration = Duration::from_millis(750);
 const MAX_BACKOFF: Duration = Duration::from_secs(2);
 

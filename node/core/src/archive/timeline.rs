@@ -6,10 +6,12 @@ use std::ops::RangeInclusive;
 
 use anyhow::{Context, ensure};
 use roost_model::Timestamp;
+use rustix::io::Errno;
 
-use super::object::{BASE, Damaged, LOG, Object, key};
+use super::object::{BASE, Damaged, LOG, Object, UnknownFormat, key};
+use super::read_ahead::ReadAhead;
 use super::store::Archive;
-use crate::output::one_line;
+use crate::output::{one_line, reasons};
 
 /// The history of a hub between two restores. Displays as a multi-line summary.
 #[derive(Debug, Clone, Default)]
@@ -24,6 +26,8 @@ pub struct Timeline {
     pub damage: Vec<String>,
     /// The highest object number in `damage`.
     pub(super) last_damaged: u64,
+    /// Maps the number of each base whose footer is unusable to the reason.
+    pub(super) unusable_bases: BTreeMap<u64, String>,
     /// Maps each object's number to its size.
     pub(super) bases: BTreeMap<u64, u64>,
     /// Maps each object's number to its size.
@@ -50,6 +54,12 @@ pub(super) struct Chain {
 /// Formats a time to the millisecond: `2026-03-01T08:15:00.250Z`.
 pub fn format_time(at: Timestamp) -> String {
     at.to_iso().replace("0000Z", "Z")
+}
+
+/// Returns whether the disk has reported an I/O error, as for a bad sector.
+fn is_lost(error: &anyhow::Error) -> bool {
+    let code = error.downcast_ref().and_then(Errno::from_io_error);
+    code == Some(Errno::IO)
 }
 
 impl Archive {
@@ -138,7 +148,7 @@ impl Timeline {
                 .last()
                 .is_some_and(|next| next.last.footer.chain_start == number + 1);
             first = number;
-            let Some(last) = self.open(archive, LOG, number, size)? else {
+            let Some(last) = self.open_segment(archive, number, size)? else {
                 continue;
             };
             if precedes_gap {
@@ -162,17 +172,30 @@ impl Timeline {
     }
 
     fn find_bases(&mut self, archive: &Archive) -> anyhow::Result<()> {
-        for (number, size) in self.bases.clone() {
+        let reads = Vec::from_iter(self.bases.iter().map(|(&number, &size)| {
+            let (archive, name) = (archive.clone(), key(&self.id, BASE, number));
+            // A footer is small, so only the number of reads is limited.
+            (0, move || Object::open(&archive, &name, size))
+        }));
+        let opened = ReadAhead::new(reads.into_iter());
+        for (number, base) in self.bases.clone().into_keys().zip(opened) {
             if !self.segments.contains_key(&number) {
                 self.add_damage(number, format!("{} is missing", key(&self.id, LOG, number)));
             }
-            if let Some(base) = self.open(archive, BASE, number, size)?
-                && let Some(chain) = self
-                    .chains
-                    .iter_mut()
-                    .find(|chain| chain.numbers.contains(&number))
-            {
-                chain.bases.insert(number, base);
+            let mut chains = self.chains.iter_mut();
+            match base {
+                Ok(base) => {
+                    if let Some(chain) = chains.find(|chain| chain.numbers.contains(&number)) {
+                        chain.bases.insert(number, base);
+                    }
+                }
+                Err(error)
+                    if error.is::<Damaged>() || error.is::<UnknownFormat>() || is_lost(&error) =>
+                {
+                    self.add_damage(number, reasons(&error));
+                    self.unusable_bases.insert(number, reasons(&error));
+                }
+                Err(error) => return Err(error),
             }
         }
         self.damage.sort();
@@ -181,15 +204,14 @@ impl Timeline {
         Ok(())
     }
 
-    /// Opens an object, or records that it is damaged.
-    fn open(
+    /// Opens a segment, or records that it is damaged.
+    fn open_segment(
         &mut self,
         archive: &Archive,
-        kind: &str,
         number: u64,
         size: u64,
     ) -> anyhow::Result<Option<Object>> {
-        match Object::open(archive, &key(&self.id, kind, number), size) {
+        match Object::open(archive, &key(&self.id, LOG, number), size) {
             Err(error) if error.is::<Damaged>() => {
                 self.add_damage(number, error.to_string());
                 Ok(None)

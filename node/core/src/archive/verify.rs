@@ -69,7 +69,10 @@ impl Verifier<'_> {
         let mut previous = None;
         // The end time of the oldest intact base (full backup) since the last problem.
         let mut base_time: Option<u64> = None;
-        for (number, &size) in timeline.segments.range(chain.numbers.clone()) {
+        let sizes = timeline.segments.range(chain.numbers.clone());
+        let listed = sizes.clone().map(|(number, size)| (*number, *size));
+        let opened = Object::read_ahead(self.archive, &timeline.id, listed);
+        for ((number, &size), segment) in sizes.zip(opened) {
             if let Some(base) = chain.bases.get(number) {
                 self.bytes += base.size;
                 match self.check_base(base) {
@@ -82,7 +85,7 @@ impl Verifier<'_> {
                 }
             }
             let name = object::key(&timeline.id, LOG, *number);
-            match self.check_segment(&name, size, previous.as_ref()) {
+            match segment.and_then(|segment| self.check_segment(segment, previous.as_ref())) {
                 Ok(segment) => previous = Some(segment),
                 Err(error) => {
                     let mut problem = if error.is::<Damaged>() {
@@ -128,11 +131,9 @@ impl Verifier<'_> {
 
     fn check_segment(
         &mut self,
-        name: &str,
-        size: u64,
+        segment: Object,
         previous: Option<&Object>,
     ) -> anyhow::Result<Object> {
-        let segment = Object::open(self.archive, name, size)?;
         if let Some(previous) = previous {
             segment.require_follows(previous)?;
         }

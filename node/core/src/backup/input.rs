@@ -1,5 +1,6 @@
 //! Reads a backup from its beginning to its end.
 
+use std::fmt::Display;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
@@ -64,9 +65,18 @@ pub fn read_frames(
     input: impl Read,
     error_context: &str,
     progress: impl Fn(u64),
+    visit: impl FnMut(Found) -> anyhow::Result<()>,
+) -> anyhow::Result<Backup> {
+    read_frames_with_context(input, || error_context.to_owned(), progress, visit)
+}
+
+/// Like [`read_frames`], with a typed context, by which a caller can tell errors in the backup from those of `visit`.
+pub(crate) fn read_frames_with_context<C: Display + Send + Sync + 'static>(
+    input: impl Read,
+    error_context: impl Fn() -> C + Copy,
+    progress: impl Fn(u64),
     mut visit: impl FnMut(Found) -> anyhow::Result<()>,
 ) -> anyhow::Result<Backup> {
-    let error_context = || error_context.to_owned();
     let mut frames = FrameReader::new(input).with_context(error_context)?;
     let mut contents = Contents::default();
     while let Some(frame) = frames.next().with_context(error_context)? {
