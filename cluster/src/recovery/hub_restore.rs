@@ -42,21 +42,23 @@ pub struct HubRestore {
 }
 
 impl HubRestore {
+    /// Returns the lowest level of a cluster that can take the hub.
+    #[doc(hidden)]
+    pub fn required_level(hub: &HubRecord) -> Level {
+        hub.documents
+            .iter()
+            .filter(|(key, _)| !Documents::OPTIONAL_KINDS.contains(&key.kind))
+            .map(|(key, _)| key.kind.level())
+            .fold(Level::DOCUMENTS.max(hub.unit.policy_level()), Level::max)
+    }
+
     /// Checks that the cluster can host the hub, and reserves an id for it.
     ///
     /// # Errors
     /// [`HubAdminError`], for example if another hub has one of its names or no cluster key has been created.
     pub async fn begin(cluster: &Cluster, hub: &HubRecord) -> Result<HubRestore, HubAdminError> {
         let shared = cluster.shared();
-        let level = hub
-            .documents
-            .iter()
-            .filter(|(key, _)| !Documents::OPTIONAL_KINDS.contains(&key.kind))
-            .map(|(key, _)| key.kind.level())
-            .fold(Level::DOCUMENTS, Level::max);
-        cluster
-            .require_level(hub.unit.policy_level().max(level))
-            .await?;
+        cluster.require_level(Self::required_level(hub)).await?;
         plan(shared, hub)?;
         let reservation = Reservation {
             node: shared.me,

@@ -118,13 +118,24 @@ impl MetaState {
         if !(1..=MAX_PARTITIONS).contains(&unit.partitions) || unit.replication == 0 {
             return Err(MetaRejection::InvalidShape);
         }
-        if self.units.len() >= MAX_HUBS {
+        let partitions = self.placements().count() + usize::from(unit.partitions);
+        Self::check_capacity(self.units.len() + 1, partitions)?;
+        self.check_home(home, unit.replication)
+    }
+
+    /// Checks that one cluster can have this many hubs, with this many partitions in total.
+    ///
+    /// # Errors
+    /// Names the limit that is exceeded.
+    #[doc(hidden)]
+    pub fn check_capacity(hubs: usize, partitions: usize) -> Result<(), MetaRejection> {
+        if hubs > MAX_HUBS {
             return Err(MetaRejection::TooManyHubs(MAX_HUBS));
         }
-        if self.placements().count() + usize::from(unit.partitions) > MAX_CLUSTER_PARTITIONS {
+        if partitions > MAX_CLUSTER_PARTITIONS {
             return Err(MetaRejection::TooManyPartitions(MAX_CLUSTER_PARTITIONS));
         }
-        self.check_home(home, unit.replication)
+        Ok(())
     }
 
     pub(super) fn next_unit(&self) -> Result<UnitId, MetaRejection> {
