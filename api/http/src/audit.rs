@@ -10,6 +10,7 @@
 mod items;
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
 
 use actix_web::{HttpMessage, HttpRequest, web};
 use roost_actors::client::HubClient;
@@ -51,6 +52,8 @@ pub(crate) struct Record {
     /// The items of a bulk change, which are logged as the record's details.
     items: Vec<ChangedItem>,
     is_operator_route: bool,
+    /// When the request arrived. `None` for the changes of an import job.
+    started: Option<Instant>,
     /// Set by [`Record::take`].
     feed: Option<Feed>,
 }
@@ -132,6 +135,7 @@ impl JobAudit {
             counts: None,
             items: Vec::new(),
             is_operator_route: false,
+            started: None,
             feed: edge.map(|edge| Feed {
                 monitor: self.monitor.clone(),
                 edge,
@@ -161,6 +165,7 @@ impl Record {
             counts: None,
             items: Vec::new(),
             is_operator_route: false,
+            started: Some(Instant::now()),
             feed: None,
         };
         request.extensions_mut().insert(record);
@@ -316,7 +321,8 @@ impl Record {
             reason: reason.map(str::to_owned),
             of_cluster: feed.of_cluster,
         };
-        feed.monitor.record_change(&feed.edge, change);
+        feed.monitor
+            .record_change_since(&feed.edge, change, self.started);
     }
 }
 

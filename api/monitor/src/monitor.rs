@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
 use std::sync::Arc;
+use std::time::Instant;
 
 use parking_lot::Mutex;
 use roost_admin::monitor::{ConsumerLag, HubProblems, Overview};
@@ -118,7 +119,16 @@ impl Monitor {
 
     /// Records a change in the feed, and queues it for the audit log if an operator made it. Never waits.
     pub fn record_change(&self, edge: &Edge, change: Change) {
-        if let Some((kind, operation)) = change.record(edge) {
+        self.record_change_since(edge, change, None);
+    }
+
+    /// Like [`Monitor::record_change`]. The audit log also stores how long ago the request `started`.
+    #[doc(hidden)]
+    pub fn record_change_since(&self, edge: &Edge, change: Change, started: Option<Instant>) {
+        if let Some((kind, mut operation)) = change.record(edge) {
+            // Measured after the record's time and rounded up, so that subtracting it never gives a time within the
+            // request. `roost restore --before-change` relies on that.
+            operation.duration_ms = started.map(|started| started.elapsed().as_millis() as u64 + 1);
             self.hub(edge).audit.push(kind, operation);
         }
     }

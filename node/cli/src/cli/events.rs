@@ -249,10 +249,14 @@ fn line(operation: &Operation, paint: Paint) -> String {
 }
 
 fn detail_fields(operation: &Operation) -> impl Iterator<Item = (&str, String)> {
+    // Piped audit records keep the fields that earlier releases print.
+    let duration_ms = operation
+        .duration_ms
+        .filter(|_| operation.category != "Administrative" || style::is_terminal());
     let fields = [
         ("protocol", operation.protocol.clone()),
         ("peer", operation.peer.clone()),
-        ("durationMs", operation.duration_ms.map(|ms| ms.to_string())),
+        ("durationMs", duration_ms.map(|ms| ms.to_string())),
         ("trackingId", operation.tracking_id.clone()),
         (
             "suppressed",
