@@ -241,8 +241,8 @@ impl Edge {
                 reason,
             ));
         }
-        let reason = "this needs the cluster key, not a policy of a hub (if it is lost, run \
-            `roost policy recover --cluster` on a node)";
+        let reason = "this needs the cluster key, not a policy of a hub: use the connection string that \
+            `roost cluster key` wrote (if it is lost, run `roost policy recover --cluster` on a node)";
         Err(Refusal::misdirected(
             ErrorCode::IotHubUnauthorizedAccess,
             reason,

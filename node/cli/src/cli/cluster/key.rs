@@ -16,7 +16,7 @@ use crate::service::{ServiceClient, TargetArgs};
 /// Create the cluster key, which replaces the hub owner's key for managing nodes and hubs
 ///
 /// From then on `roost cluster …` and `roost hub create|list|delete` need its connection string. It grants no access to
-/// a hub's data. A cluster needs it before it gets a second hub.
+/// a hub's data. A cluster needs it before it gets a second hub. It can be replaced, but not removed.
 #[derive(Debug, Args)]
 pub(super) struct KeyArgs {
     /// Write its connection string to this file, readable only by its owner; `-` is standard output
