@@ -215,7 +215,13 @@ pub(super) fn watch_edges(leadership: Leadership) -> impl Future<Output = ()> {
         loop {
             match events.recv().await {
                 Ok(LinkEvent::Down(node)) => leadership.cast(PartitionMessage::EdgeLost(node)),
-                Ok(LinkEvent::Up(_)) | Err(RecvError::Lagged(_)) => {}
+                Ok(LinkEvent::Up(_)) => {}
+                // Any link may have broken in the events that were missed.
+                Err(RecvError::Lagged(_)) => {
+                    for node in leadership.reader().session_nodes() {
+                        leadership.cast(PartitionMessage::EdgeLost(node));
+                    }
+                }
                 Err(RecvError::Closed) => return,
             }
         }

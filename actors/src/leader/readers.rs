@@ -106,7 +106,16 @@ pub(super) fn collect_leases(leadership: Leadership) -> impl Future<Output = ()>
                     leadership.state.leases.registry.lock().drop_node(node)
                 }
                 Ok(LinkEvent::Up(node)) => prompt_renewal(&leadership, node),
-                Err(RecvError::Lagged(_)) => {}
+                // Any link may have broken or returned in the events that were missed.
+                Err(RecvError::Lagged(_)) => {
+                    for node in leadership.context.nodes() {
+                        if leadership.context.is_reachable(node) {
+                            prompt_renewal(&leadership, node);
+                        } else {
+                            leadership.state.leases.registry.lock().drop_node(node);
+                        }
+                    }
+                }
                 Err(RecvError::Closed) => return,
             }
         }

@@ -63,7 +63,13 @@ pub(crate) async fn watch_links(shared: Arc<Shared>) {
                 tokio::spawn(on_link_down(shared.clone(), node));
             }
             Ok(LinkEvent::Up(_)) => {}
-            Err(tokio::sync::broadcast::error::RecvError::Lagged(_)) => {}
+            // Any link may have broken in the events that were missed.
+            Err(tokio::sync::broadcast::error::RecvError::Lagged(_)) => {
+                let meta = shared.meta_state();
+                for node in meta.nodes.keys().filter(|node| !shared.reaches(**node)) {
+                    tokio::spawn(on_link_down(shared.clone(), *node));
+                }
+            }
             Err(tokio::sync::broadcast::error::RecvError::Closed) => return,
         }
     }
