@@ -1,5 +1,6 @@
 //! A node's state for a hub's files: the content store, and the repair progress of its replicas.
 
+mod holds;
 mod metrics;
 pub(crate) mod ownership;
 mod peers;
@@ -21,15 +22,13 @@ use roost_partition::NotificationLimits;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use self::holds::Holds;
 pub(crate) use self::metrics::{FileMetrics, describe_metrics};
+use super::Context;
 use super::sink::{Confinement, Destination, ObjectStore};
-use super::{Context, ServeAtNode};
 use crate::wire::error::HubError;
-use crate::wire::files::{FileUsage, HoldFiles, MissingFiles};
-use crate::wire::reply::ReplyPort;
+use crate::wire::files::{FileUsage, MissingFiles};
 
-/// The maximum number of backups that may suspend a hub's garbage collection at once.
-const MAX_HOLDS: usize = 64;
 /// The name of the file store in health reports.
 pub(crate) const STORE_NAME: &str = "files";
 /// The maximum number of queued file notifications per partition.
@@ -54,8 +53,7 @@ pub(crate) struct Files {
     last_stamp: Mutex<u64>,
     /// The repair progress of each hosted replica.
     pub(crate) progress: watch::Sender<BTreeMap<PartitionId, RepairProgress>>,
-    /// The expiry of each hold, by id. A hold suspends garbage collection during a backup.
-    holds: Mutex<BTreeMap<u64, Instant>>,
+    pub(crate) holds: Holds,
     /// The partition leaders' latest usage reports, and when they were requested.
     pub(crate) usage: tokio::sync::Mutex<Option<(Instant, UsageReports)>>,
     /// The size of the bodies that this node is receiving.
@@ -116,7 +114,7 @@ impl Files {
             progress: watch::Sender::default(),
             folder: storage.map(|storage| storage.hub_folder(hub.id())),
             requests: watch::Sender::default(),
-            holds: Mutex::default(),
+            holds: Holds::default(),
             last_stamp: Mutex::default(),
             usage: Default::default(),
             reserved_bytes: AtomicU64::new(0),
@@ -141,8 +139,7 @@ impl Files {
 
     /// Whether a backup needs the bytes of files that have been deleted or replaced since it began.
     pub(crate) fn is_held(&self) -> bool {
-        let now = Instant::now();
-        self.holds.lock().values().any(|until| now < *until)
+        self.holds.is_active()
     }
 }
 
@@ -219,18 +216,5 @@ pub(crate) fn notification_limits(settings: &FileStoreSettings) -> NotificationL
 pub(crate) async fn serve_stream(context: Arc<Context>, from: NodeId, stream: Stream) {
     if let Ok(store) = context.files.store() {
         store.serve(from, peers::pipe(stream)).await;
-    }
-}
-
-impl ServeAtNode for HoldFiles {
-    fn serve(self, context: &Arc<Context>, reply: ReplyPort<()>) {
-        let mut holds = context.files.holds.lock();
-        let now = Instant::now();
-        holds.retain(|id, until| now < *until && *id != self.id);
-        if holds.len() < MAX_HOLDS {
-            holds.insert(self.id, now + self.duration);
-        }
-        drop(holds);
-        reply.send(());
     }
 }

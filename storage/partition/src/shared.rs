@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::RwLock;
+use roost_model::memory::Buffer;
 
 use crate::change_feed::ChangeFeeds;
 use crate::desired_change_buffer::DesiredChangeBuffer;
@@ -28,6 +29,8 @@ pub(crate) struct Shared {
     pub(crate) index_waiters: IndexWaiters,
     /// The number of messages that have expired. It is ahead of the store while entries are applied.
     expired_messages: AtomicU64,
+    /// The size of the file content that was recorded since the replica was opened. It is ahead of the store too.
+    pub(crate) file_bytes_written: AtomicU64,
     exports: AtomicUsize,
     /// The value of `trimmed_bytes` at the last compaction.
     reclaimed: AtomicU64,
@@ -47,8 +50,12 @@ pub(crate) struct ExportGuard {
 }
 
 impl Shared {
-    pub(crate) fn new(published: Published, sessions: Sessions, open_window: OpenWindow) -> Self {
-        Self {
+    pub(crate) fn new(
+        published: Published,
+        sessions: Sessions,
+        open_window: OpenWindow,
+    ) -> Arc<Self> {
+        let shared = Arc::new(Self {
             published: RwLock::new(published),
             sessions: RwLock::new(sessions),
             open_window: RwLock::new(open_window),
@@ -56,9 +63,12 @@ impl Shared {
             change_feeds: ChangeFeeds::default(),
             index_waiters: IndexWaiters::default(),
             expired_messages: AtomicU64::new(0),
+            file_bytes_written: AtomicU64::new(0),
             exports: AtomicUsize::new(0),
             reclaimed: AtomicU64::new(published.row.trimmed_bytes),
-        }
+        });
+        Buffer::DesiredChanges.track(&shared, |shared| shared.desired_changes.read().bytes());
+        shared
     }
 
     pub(crate) fn published(&self) -> Published {

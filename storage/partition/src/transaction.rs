@@ -19,6 +19,8 @@ pub(crate) struct Transaction<'a> {
     written: BTreeMap<(usize, Vec<u8>), Option<Bytes>>,
     /// The ranges that [`Transaction::delete_range`] has emptied.
     cleared: Vec<(TableId, Range<Vec<u8>>)>,
+    /// The size of the file content that these writes record. It is not stored.
+    pub(crate) file_bytes_written: u64,
 }
 
 impl<'a> Transaction<'a> {
@@ -28,6 +30,7 @@ impl<'a> Transaction<'a> {
             batch: Batch::default(),
             written: BTreeMap::new(),
             cleared: Vec::new(),
+            file_bytes_written: 0,
         }
     }
 

@@ -35,7 +35,7 @@ pub enum FileRefusal {
     ConditionNotMet,
     #[error("the file is larger than {}, the limit files.max_file_size", ByteSize::new(*.0))]
     TooLarge(u64),
-    #[error("the hub's files would take more than {}, the limit files.max_total_size", ByteSize::new(*.0))]
+    #[error("the hub's files would take more than {}, the limit files.max_total_size; deleted files count while a backup runs", ByteSize::new(*.0))]
     QuotaExceeded(u64),
     #[error("the file's content type and metadata must have at most {MAX_FILE_HEADER_BYTES} bytes")]
     HeadersTooLarge,

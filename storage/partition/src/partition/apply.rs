@@ -114,6 +114,10 @@ impl Partition {
             .tally
             .publish(&mut self.counters, hub, results.len());
         self.shared.add_expired_messages(context.tally.expired);
+        self.shared.file_bytes_written.fetch_add(
+            context.tx.file_bytes_written,
+            std::sync::atomic::Ordering::Relaxed,
+        );
         let row = context.row;
         let batch = context.tx.into_batch();
         Ok(Prepared {

@@ -50,7 +50,8 @@ impl HubClient {
             .footprint()
             .saturating_add(reserved)
             .saturating_sub(allowed);
-        if (1..=usage.unlisted_bytes()).contains(&excess) {
+        // An eviction frees nothing while a backup runs.
+        if (1..=usage.unlisted_bytes()).contains(&excess) && !self.context.files.is_held() {
             let evictions = usage
                 .partitions_with_unlisted_blocks()
                 .into_iter()
