@@ -163,6 +163,7 @@ request::requests! {
         ListLostFiles [27, 7] -> [0] Vec<FileName>, AtLeader, Always, 7;
         ListStagedUploads [27, 8] -> [0] StagedUploads, AtLeader, Always, 7;
         ReadFileFootprint [27, 12] -> [0] (files::FileUsage, FileOverhead), AtLeader, Always, 7;
+        HasDroppedBlocks [27, 13] -> [0] bool, AtLeader, Always, 8;
         CheckFileReplica [20, 0] -> [0] Option<files::MissingFiles>, AtNode, Always, 6;
         HoldFiles [20, 1] -> [0] (), AtNode, Always, 6;
     }
@@ -199,6 +200,8 @@ request::requests! {
         CheckJobQuota [28, 14] -> [0] (), AtLeader, Always, 7;
         RenewBoundLink [28, 20] -> [0] (LinkToken, JobFile), AtLeader, Always, 7;
         PreviewWindow [28, 12] -> [0] (jobs::Preview, Option<Vec<u8>>), AtLeader, Always, 7;
+        CheckSoakEnd [28, 21] -> [0] bool, AtLeader, Always, 8;
+        ListLatestFailures [28, 22] -> [0] Vec<jobs::TargetFailure>, AtLeader, Always, 8;
     }
     entries {
         ReadEntries [30, 0] -> [0] Vec<Option<Entry>>, AtLeader, Always, 6;

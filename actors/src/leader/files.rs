@@ -12,8 +12,9 @@ use super::{Leadership, ServeAtLeader};
 use crate::node::files::FileMetrics;
 use crate::wire::error::{Refused, storage_error};
 use crate::wire::files::{
-    ChangeFiles, FileUsage, FilterOpenUploads, ListFiles, ListLostFiles, ListStagedUploads,
-    ReadAppliedIndex, ReadFile, ReadFileFootprint, ReadFileUsage, ReadUpload, UploadView,
+    ChangeFiles, FileUsage, FilterOpenUploads, HasDroppedBlocks, ListFiles, ListLostFiles,
+    ListStagedUploads, ReadAppliedIndex, ReadFile, ReadFileFootprint, ReadFileUsage, ReadUpload,
+    UploadView,
 };
 use crate::wire::request::Answer;
 
@@ -104,6 +105,14 @@ impl ServeAtLeader for ListStagedUploads {
     }
 }
 
+impl ServeAtLeader for HasDroppedBlocks {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        let found = leadership.reader().has_dropped_blocks(&self.0);
+        found.map_err(storage_error)
+    }
+}
+
 impl ServeAtLeader for ReadFile {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
@@ -154,10 +163,12 @@ impl ServeAtLeader for ReadAppliedIndex {
 impl ServeAtLeader for ReadFileFootprint {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         let usage = ReadFileUsage.serve(leadership).await?;
-        Ok((
-            usage,
-            leadership.reader().file_overhead().map_err(storage_error)?,
-        ))
+        let reader = leadership.reader();
+        let mut overhead = reader.file_overhead().map_err(storage_error)?;
+        let holds = &leadership.context.files.holds;
+        let held = holds.held_bytes(leadership.partition(), reader);
+        overhead.block_bytes = overhead.block_bytes.saturating_add(held);
+        Ok((usage, overhead))
     }
 }
 

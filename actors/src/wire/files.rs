@@ -27,6 +27,10 @@ pub(crate) struct UploadView {
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ListStagedUploads(pub(crate) UploadId);
 
+/// Asks whether uncommitted blocks for this name have expired or were evicted since its file was committed.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct HasDroppedBlocks(pub(crate) FileName);
+
 /// Asks which of these uploads have blocks that may still be committed.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct FilterOpenUploads(pub(crate) Vec<UploadId>);

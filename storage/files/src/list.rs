@@ -29,6 +29,9 @@ pub struct BlockSources {
     pub staged: StagedUploads,
     /// The file's current content.
     pub committed: Option<FileContent>,
+    /// Whether `staged` is known to record every block that was written since `committed` was committed.
+    #[doc(hidden)]
+    pub is_staged_complete: bool,
 }
 
 /// The ids and sizes of the blocks that a list may name.
@@ -132,10 +135,14 @@ async fn resolve(
         return Ok(blocks);
     }
     let committed = committed_blocks(shared, key, sources).await?;
-    // Fall back only to this upload's committed blocks. Those of another upload may have been replaced, and after a
-    // restore the log does not record every replacement.
+    // A committed block stands in for an uncommitted one only if no newer block has replaced it, even a lost one.
     for (upload, block) in &committed {
-        if *upload == key.upload && sources.staged.allows_own(block.record(0)) {
+        let is_latest = if *upload == key.upload {
+            sources.staged.allows_own(block.record(0))
+        } else {
+            sources.is_staged_complete && sources.staged.allows_committed(block.record(0))
+        };
+        if is_latest {
             uploaded
                 .entry(block.id.clone())
                 .or_insert_with(|| (*upload, block.clone()));

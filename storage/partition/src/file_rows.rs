@@ -3,11 +3,11 @@
 mod charge;
 
 use bincode::Decode;
-use roost_model::Timestamp;
 use roost_model::credential::DeviceCredential;
 use roost_model::file::{
     BlockRecord, FileName, FileNotification, StoredFile, Upload, UploadId, Uploader,
 };
+use roost_model::{Level, Timestamp};
 
 use crate::error::PartitionError;
 use crate::table::PARTITION;
@@ -168,6 +168,29 @@ impl<'t, 'a> FileRows<'t, 'a> {
         Ok(())
     }
 
+    /// Removes staged blocks that their device may still count on. They may have replaced blocks of the stored file, so
+    /// the file is marked until its next commit.
+    pub(crate) fn drop_staged(
+        &mut self,
+        staged: &StagedBlocks,
+        level: Level,
+    ) -> Result<(), PartitionError> {
+        if level >= Level::V0_5 && self.file(&staged.name)?.is_some() {
+            let suffix = file::dropped_blocks_suffix(&staged.name);
+            self.tx.put(PARTITION, &suffix, Vec::new());
+        }
+        self.remove_staged(staged)
+    }
+
+    /// Removes the mark of [`FileRows::drop_staged`].
+    pub(crate) fn forget_dropped_blocks(&mut self, name: &FileName) -> Result<(), PartitionError> {
+        let suffix = file::dropped_blocks_suffix(name);
+        if self.tx.get(PARTITION, &suffix)?.is_some() {
+            self.tx.delete(PARTITION, &suffix);
+        }
+        Ok(())
+    }
+
     pub(crate) fn remove_staged(&mut self, staged: &StagedBlocks) -> Result<(), PartitionError> {
         // An open upload keeps its blocks.
         let has_ended = self
@@ -228,6 +251,7 @@ impl<'t, 'a> FileRows<'t, 'a> {
 
     pub(crate) fn remove_file(&mut self, stored: &StoredFile) -> Result<(), PartitionError> {
         self.counters.releases += 1;
+        self.forget_dropped_blocks(&stored.name)?;
         self.index_file(stored, false)?;
         self.update_charge(stored.content.upload)
     }

@@ -150,6 +150,7 @@ async fn a_content_keeps_the_blocks_of_earlier_uploads_after_those_are_freed() {
     let sources = BlockSources {
         staged: stage(&store, 4, &blocks).await,
         committed: Some(put_list(&store, &["a"]).await.unwrap()),
+        ..BlockSources::default()
     };
     network.set(1, State::Up);
     network.set(2, State::Dead);
@@ -199,6 +200,7 @@ async fn an_older_version_is_never_substituted_for_a_lost_block() {
     let sources = BlockSources {
         staged: stage(&store, 4, &blocks).await,
         committed: Some(put_list(&store, &["c"]).await.unwrap()),
+        is_staged_complete: false,
     };
     for (node, number) in [(1, 3), (1, 4), (2, 3), (2, 4)] {
         let replica = network.store(node);
@@ -218,6 +220,36 @@ async fn an_older_version_is_never_substituted_for_a_lost_block() {
             "{name}"
         );
     }
+}
+
+#[tokio::test]
+async fn a_committed_block_is_the_latest_unless_a_lost_block_has_replaced_it() {
+    let network = Network::new();
+    let store = network.store(4);
+    for name in ["a", "b"] {
+        put_block(&store, name, &"old ".into(), expect(UNLIMITED, 1))
+            .await
+            .unwrap();
+    }
+    let sources = BlockSources {
+        committed: Some(put_list(&store, &["a", "b"]).await.unwrap()),
+        staged: stage(&store, 4, &[(3, "b", "lost"), (4, "c", "new")]).await,
+        is_staged_complete: true,
+    };
+    for node in 1..=3 {
+        let replica = network.store(node);
+        replica.remove_upload(PARTITION, upload(3)).await.unwrap();
+    }
+    let put = async |names: [&str; 2]| {
+        let entries = names.map(|name| ListEntry::Latest(id(name)));
+        let put = store.put_list_from(PARTITION, upload(4), &entries, &sources, UNLIMITED);
+        put.await
+    };
+    assert!(matches!(
+        put(["b", "c"]).await,
+        Err(ListError::UnknownBlock(_))
+    ));
+    assert_reads(&store, put(["a", "c"]).await.unwrap(), b"old new").await;
 }
 
 /// Writes blocks, each stamped with the number of its upload, and returns their records as seen from upload `own`.

@@ -25,6 +25,12 @@ impl RestoreGrace {
             until: now.saturating_add(GRACE_PERIOD),
         }
     }
+
+    /// Returns whether the hub was restored at or after `at`.
+    #[doc(hidden)]
+    pub fn began_since(self, at: Timestamp) -> bool {
+        self.until >= at.saturating_add(GRACE_PERIOD)
+    }
 }
 
 impl Document for RestoreGrace {

@@ -77,6 +77,16 @@ impl StagedUploads {
         known.is_none_or(|known| block.is_current(*known))
     }
 
+    /// Returns whether no upload has replaced a block of the stored file with other bytes.
+    #[doc(hidden)]
+    pub fn allows_committed(&self, block: BlockRecord) -> bool {
+        let known = [&self.own, &self.others].map(|records| records.get(&block.id_hash));
+        known
+            .into_iter()
+            .flatten()
+            .all(|known| block.is_current(*known))
+    }
+
     /// Returns whether a block of another upload is the latest write to a block id that the upload being committed has
     /// not written.
     pub fn allows_other(&self, block: BlockRecord) -> bool {

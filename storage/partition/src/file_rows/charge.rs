@@ -1,5 +1,6 @@
 //! Accounts for the [`FileOverhead`] of each upload and its file. Uploads from before level 7 have no [`Charge`].
 
+use roost_model::Level;
 use roost_model::file::{FileOverhead, Upload, UploadId};
 
 use super::{FileRows, adjust};
@@ -29,13 +30,18 @@ impl FileRows<'_, '_> {
         });
         if let Some(size) = block {
             adjust(&mut charge.written, size, true);
+            self.tx.file_bytes_written += size;
             adjust(&mut charge.padding, PAGE_BYTES.saturating_sub(size), true);
         }
         self.put_charge(upload.id, charge)
     }
 
     /// Frees the uncommitted blocks of ended uploads, oldest first, until at least `bytes` bytes are freed.
-    pub(crate) fn evict_staged(&mut self, mut bytes: u64) -> Result<(), PartitionError> {
+    pub(crate) fn evict_staged(
+        &mut self,
+        mut bytes: u64,
+        level: Level,
+    ) -> Result<(), PartitionError> {
         let from = Kind::Staged.suffix(&[]);
         let mut candidates: Vec<StagedBlocks> = Vec::new();
         for row in self
@@ -58,7 +64,7 @@ impl FileRows<'_, '_> {
                     charge.map_or(0, |charge| charge.overhead.block_bytes),
                     false,
                 );
-                self.remove_staged(&staged)?;
+                self.drop_staged(&staged, level)?;
             }
         }
         Ok(())
@@ -81,6 +87,7 @@ impl FileRows<'_, '_> {
             .filter(|stored| stored.content.upload == id);
         let local = stored.as_ref().filter(|stored| stored.object.is_none());
         let listed = local.map_or(0, |stored| stored.content.size);
+        self.tx.file_bytes_written += listed.saturating_sub(charge.written);
         charge.written = charge.written.max(listed);
 
         let is_staged = self.staged(id)?.is_some();

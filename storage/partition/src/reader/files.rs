@@ -1,5 +1,7 @@
 //! Files, uploads and file notifications.
 
+use std::sync::atomic::Ordering;
+
 use bincode::Decode;
 use roost_model::credential::DeviceCredential;
 use roost_model::file::{
@@ -33,6 +35,23 @@ impl Reader {
         let sum: Option<FileOverhead> =
             self.read(|rows, _| get(rows, &Kind::Overhead.suffix(&[])))?;
         Ok(sum.unwrap_or_default())
+    }
+
+    /// Returns a counter that rises by the size of all file content that becomes unreferenced. Only the difference
+    /// between two calls on one open replica has a meaning.
+    #[doc(hidden)]
+    pub fn released_file_bytes(&self) -> Result<i128, PartitionError> {
+        let written = self.shared.file_bytes_written.load(Ordering::Relaxed);
+        let listed = self.file_totals()?.local_bytes;
+        let unlisted = self.file_overhead()?.block_bytes;
+        Ok(i128::from(written) - i128::from(listed) - i128::from(unlisted))
+    }
+
+    /// Returns whether uncommitted blocks for this name have expired or were evicted since its file was committed.
+    #[doc(hidden)]
+    pub fn has_dropped_blocks(&self, name: &FileName) -> Result<bool, PartitionError> {
+        let suffix = file::dropped_blocks_suffix(name);
+        self.read(|rows, _| Ok(rows.get(PARTITION, &suffix)?.is_some()))
     }
 
     pub fn file_marks(&self) -> Result<FileMarks, PartitionError> {

@@ -53,7 +53,7 @@ pub(super) fn owner(
             // Files, with their indexes, charges and counters.
             0 | 4..=7 | 13 | 14 => Owner::Rebuilt,
             // Uploads, whose tokens name a partition.
-            1..=3 | 9..=12 | 20 => Owner::Dropped,
+            1..=3 | 9..=12 | 15 | 20 => Owner::Dropped,
             _ => return Err(unknown()),
         },
         (PARTITION, [job::TAG, kind, key @ ..]) => match kind {

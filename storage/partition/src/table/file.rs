@@ -20,6 +20,7 @@
 //! 5, 20, upload id                              DeviceCredential: the credential that started the upload
 //! 5, 13, upload id                              Charge
 //! 5, 14                                         FileOverhead: the sum of all Charges
+//! 5, 15, name                                   nothing: staged blocks were dropped since the file's commit (level 8)
 //! ```
 //!
 //! Numbers are u64, big-endian.
@@ -58,6 +59,7 @@ pub(crate) enum Kind {
     Credential = 20,
     Charge = 13,
     Overhead = 14,
+    DroppedBlocks = 15,
 }
 
 /// Records that an upload has uncommitted blocks. They are kept as long as this row, which outlives the upload, and the
@@ -113,6 +115,10 @@ impl Kind {
 
 pub(crate) fn name_suffix(name: &FileName) -> Vec<u8> {
     Kind::File.suffix(name.as_str().as_bytes())
+}
+
+pub(crate) fn dropped_blocks_suffix(name: &FileName) -> Vec<u8> {
+    Kind::DroppedBlocks.suffix(name.as_str().as_bytes())
 }
 
 /// Returns the start of the key suffix that a device's rows share in an upload index.
@@ -211,6 +217,7 @@ pub(crate) fn check(suffix: &[u8], value: &[u8], max_counter: u64) -> Result<(),
         Some(11) => decode::<Timestamp>(value).is_ok() && id_of(suffix).is_ok(),
         Some(13) => is_valid_name(&decode::<Charge>(value)?.name) && id_of(suffix).is_ok(),
         Some(14) => decode::<FileOverhead>(value).is_ok(),
+        Some(15) => value.is_empty(),
         Some(20) => decode::<DeviceCredential>(value).is_ok() && id_of(suffix).is_ok(),
         _ => false,
     };

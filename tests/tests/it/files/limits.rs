@@ -115,6 +115,67 @@ async fn uncommitted_blocks_count_toward_the_total_size() {
     expect(third.put_list(&["a"]), 201).await;
 }
 
+#[tokio::test]
+async fn deleted_files_count_toward_the_total_size_while_a_backup_keeps_them() {
+    let hub = TestCluster::start("file-holds", 1, &[]).await;
+    set(&hub, json!({ "max_total_size": "1 MB" })).await;
+    let put = || {
+        hub.request(Method::PUT, "/admin/files/a")
+            .body(data(900_000))
+    };
+    let hold = |seconds| {
+        hub.request(
+            Method::POST,
+            &format!("/admin/backup/hold?id=1&seconds={seconds}"),
+        )
+    };
+    let put_and_delete = async |count| {
+        for _ in 0..count {
+            put().send().await.unwrap().error_for_status().unwrap();
+            delete(&hub.owner(), "a").await;
+        }
+    };
+    put_and_delete(4).await;
+
+    expect(hold(600), 204).await;
+    put_and_delete(2).await;
+    refused("a third file", put(), ErrorCode::IotHubQuotaExceeded).await;
+    let status = hub.call(Method::GET, "/admin/files-status", None).await;
+    assert_eq!(status["localBytes"], 1_800_000);
+
+    expect(hold(0), 204).await;
+    put_and_delete(4).await;
+}
+
+#[tokio::test]
+async fn a_committed_block_never_stands_in_for_an_evicted_one() {
+    let hub = TestCluster::start("file-evicted", 1, &[]).await;
+    set(&hub, json!({ "max_total_size": "1 MB" })).await;
+    let device = hub.device("camera").await;
+    let first = Upload::start(hub.owner(), &device, "log").await;
+    expect(first.put_block("a", "old"), 201).await;
+    expect(first.put_list(&["a"]), 201).await;
+    expect(first.report(&device, true), 204).await;
+    let failed = Upload::start(hub.owner(), &device, "log").await;
+    expect(failed.put_block("a", data(900_000)), 201).await;
+    expect(failed.report(&device, false), 204).await;
+    for name in ["b", "c"] {
+        let other = Upload::start(hub.owner(), &device, name).await;
+        expect(other.put_block("a", data(900_000)), 201).await;
+    }
+
+    let resumed = Upload::start(hub.owner(), &device, "log").await;
+    expect(resumed.put_block("b", " end"), 201).await;
+    blob_error(resumed.put_list(&["a", "b"]), 400, "InvalidBlockList").await;
+    expect(resumed.put_block("a", "new"), 201).await;
+    expect(resumed.put_list(&["a", "b"]), 201).await;
+
+    println!("after the next commit, appending works again");
+    let next = Upload::start(hub.owner(), &device, "log").await;
+    expect(next.put_list(&["b", "a"]), 201).await;
+    assert_stored(&hub.owner(), "camera/log", b" endnew").await;
+}
+
 /// Writes a file in one request that takes longer than a URL's lifetime of a second.
 async fn outlast_url(hub: &TestCluster, device: &TestDevice) -> Result<Upload, reqwest::Error> {
     let upload = Upload::start(hub.owner(), device, "slow").await;

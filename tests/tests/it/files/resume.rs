@@ -48,3 +48,27 @@ async fn an_upload_resumes_after_a_reboot_or_a_reported_failure() {
     expect(empty.report(&device, true), 204).await;
     assert_stored(&owner(1), "files-resume/log", b"one two three").await;
 }
+
+#[tokio::test]
+async fn a_later_upload_appends_to_the_committed_blocks_of_a_file() {
+    let device = TestDevice::create("files-append").await;
+    let mut ids = Vec::new();
+    for (node, (id, text)) in [("a", "one "), ("b", "two "), ("c", "three")]
+        .into_iter()
+        .enumerate()
+    {
+        let upload = Upload::start(owner(node), &device, "log").await;
+        expect(upload.put_block(id, text), 201).await;
+        blob_error(upload.put_list(&[id, "z"]), 400, "InvalidBlockList").await;
+        ids.push(id);
+        expect(upload.put_list(&ids), 201).await;
+        expect(upload.report(&device, true), 204).await;
+    }
+    assert_stored(&owner(0), "files-append/log", b"one two three").await;
+
+    println!("an uncommitted block takes precedence");
+    let upload = Upload::start(owner(0), &device, "log").await;
+    expect(upload.put_block("b", "2 "), 201).await;
+    expect(upload.put_list(&ids), 201).await;
+    assert_stored(&owner(1), "files-append/log", b"one 2 three").await;
+}

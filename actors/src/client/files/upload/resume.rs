@@ -4,14 +4,16 @@ use std::time::Duration;
 
 use roost_files::{BlockList, BlockSources};
 use roost_model::Level;
-use roost_model::file::BlockRecord;
+use roost_model::document::RestoreGrace;
+use roost_model::file::{BlockRecord, StoredFile};
 use roost_partition::{FileCommand, FileOutcome};
 use tokio::time::{Instant, sleep};
 
 use super::OpenUpload;
 use crate::client::HubClient;
 use crate::client::files::{ELECTION_TIMEOUT, FileError, RETRY_BACKOFF};
-use crate::wire::files::ListStagedUploads;
+use crate::wire::error::HubError;
+use crate::wire::files::{HasDroppedBlocks, ListStagedUploads};
 
 /// Uncommitted blocks outlive their upload by this multiple of `files.upload_ttl`.
 const RETENTION_FACTOR: u32 = 24;
@@ -79,20 +81,27 @@ impl OpenUpload {
         }
         let local = self.file().filter(|file| file.object.is_none());
         sources.committed = local.map(|file| file.content).or(self.upload.content);
-        let deadline = Instant::now() + ELECTION_TIMEOUT;
-        sources.staged = loop {
-            match self
-                .hub
+        sources.staged = retry(|| {
+            self.hub
                 .ask(self.partition, ListStagedUploads(self.upload.id))
-                .await
-            {
-                Err(error) if error.is_transient() && Instant::now() < deadline => {
-                    sleep(RETRY_BACKOFF).await
-                }
-                staged => break staged?,
-            }
-        };
+        })
+        .await?;
+        // Asked after the records, so that records that are dropped in between are not missed.
+        if let Some(file) = local.filter(|file| file.content.upload != self.upload.id) {
+            sources.is_staged_complete = self.are_staged_blocks_recorded(file).await?;
+        }
         Ok(sources)
+    }
+
+    /// Returns whether every block that was written since the commit of `file` is still recorded.
+    async fn are_staged_blocks_recorded(&self, file: &StoredFile) -> Result<bool, HubError> {
+        // A restore loses the records that were written after its backup.
+        let restore = self.hub.context.stored::<RestoreGrace>();
+        if self.hub.level() < Level::V0_5 || restore.began_since(file.modified_at) {
+            return Ok(false);
+        }
+        let request = HasDroppedBlocks(file.name.clone());
+        Ok(!retry(|| self.hub.ask(self.partition, request.clone())).await?)
     }
 
     async fn extend_until_refused(&self) {
@@ -124,5 +133,21 @@ impl OpenUpload {
     fn retention(&self) -> Duration {
         let ttl = self.hub.file_settings().upload_ttl;
         ttl.saturating_mul(RETENTION_FACTOR).min(MAX_RETENTION)
+    }
+}
+
+/// Repeats a read that fails during an election.
+async fn retry<T, F>(read: impl Fn() -> F) -> Result<T, HubError>
+where
+    F: Future<Output = Result<T, HubError>>,
+{
+    let deadline = Instant::now() + ELECTION_TIMEOUT;
+    loop {
+        match read().await {
+            Err(error) if error.is_transient() && Instant::now() < deadline => {
+                sleep(RETRY_BACKOFF).await
+            }
+            result => return result,
+        }
     }
 }

@@ -26,7 +26,7 @@ impl ExpireUploads {
                 .staged(id)?
                 .filter(|staged| staged.expires_at <= context.at)
             {
-                rows.remove_staged(&staged)?;
+                rows.drop_staged(&staged, context.level)?;
             }
             let found = rows.upload(id)?;
             let Some(upload) =

@@ -36,7 +36,7 @@ pub(super) fn stage(
             .iter()
             .min_by_key(|other| (other.expires_at, other.staged_at))
     {
-        rows.remove_staged(oldest)?;
+        rows.drop_staged(oldest, context.level)?;
     }
     rows.put_staged(&StagedBlocks {
         upload: id,
@@ -79,7 +79,7 @@ pub(super) fn charge(
 /// Applies [`FileCommand::EvictStaged`](super::FileCommand::EvictStaged).
 pub(super) fn evict(context: &mut Context<'_>, bytes: u64) -> Result<FileOutcome, FileOpError> {
     let mut rows = FileRows::open(&mut context.tx)?;
-    rows.evict_staged(bytes)?;
+    rows.evict_staged(bytes, context.level)?;
     rows.save();
     Ok(FileOutcome::Done)
 }
@@ -92,7 +92,7 @@ pub(super) fn discard_blocks(
     for staged in staged_for(rows, upload)? {
         rows.remove_staged(&staged)?;
     }
-    Ok(())
+    rows.forget_dropped_blocks(&upload.name)
 }
 
 /// Keeps the staged blocks for an upload's file name until `retention` after the upload's expiry.
