@@ -19,6 +19,7 @@ use std::sync::{Arc, OnceLock};
 
 use futures::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
+use roost_model::memory::Buffer;
 use roost_model::x509::is_within_authority;
 use roost_model::{Incarnation, NodeId};
 use tokio::runtime::Handle;
@@ -31,7 +32,7 @@ use crate::budget::BackgroundBudget;
 use crate::clock::Clock;
 use crate::config::{ClusterSettings, NodeSettings, StorageConfig};
 use crate::control::{
-    addresses, bootstrap, clock_sync, disk_probe, divergence, failover, healing, hosting,
+    addresses, bootstrap, clock_sync, disk_probe, divergence, drain, failover, healing, hosting,
     maintenance, membership, moves, watchdog,
 };
 use crate::ids::{FIRST_UNIT, META_GROUP};
@@ -333,6 +334,7 @@ impl Shared {
                 first_unit,
                 last_unit_at_start: OnceLock::new(),
                 leaving: Mutex::default(),
+                drains: Default::default(),
                 leader_last_seen: Mutex::default(),
                 server_certificates: Mutex::default(),
                 addresses: Default::default(),
@@ -351,9 +353,20 @@ impl Shared {
                 storage,
             }
         });
+        shared.track_memory();
         shared.update_peers();
         shared.open_meta(machine).await.map_err(StartError::Meta)?;
         Ok(shared)
+    }
+
+    fn track_memory(self: &Arc<Shared>) {
+        Buffer::LogMemtables.track(self, |node| node.storage.log.memtable_bytes());
+        Buffer::LogBlockCache.track(self, |node| node.storage.log.block_cache_bytes());
+        Buffer::LogTableReaders.track(self, |node| node.storage.log.table_reader_bytes());
+        Buffer::LogEntries.track(self, |node| node.storage.log.cached_entry_bytes());
+        Buffer::StateMemtables.track(self, |node| node.storage.state.memtable_bytes());
+        Buffer::StateBlockCache.track(self, |node| node.storage.state.block_cache_bytes());
+        Buffer::StateTableReaders.track(self, |node| node.storage.state.table_reader_bytes());
     }
 
     async fn open_meta(self: &Arc<Shared>, machine: MetaMachine) -> std::io::Result<()> {
@@ -396,6 +409,7 @@ impl Shared {
         self.spawn_on(&self.serving, scrub::run(self.clone()));
         self.spawn_on(&self.serving, moves::run(self.clone()));
         self.spawn_on(&self.serving, self.lateness.clone().measure());
+        self.spawn(drain::run(self.clone()));
         if let Some(consensus) = &self.consensus {
             self.spawn_on(&self.serving, wake_idle_thread(consensus.handle().clone()));
         }

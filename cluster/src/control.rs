@@ -6,6 +6,7 @@ pub(crate) mod bootstrap;
 pub(crate) mod clock_sync;
 pub(crate) mod disk_probe;
 pub(crate) mod divergence;
+pub(crate) mod drain;
 pub(crate) mod failover;
 pub(crate) mod healing;
 pub(crate) mod hosting;

@@ -13,8 +13,8 @@ use tokio::runtime::Handle;
 use self::hub_queue::{HubQueue, catch_panic};
 use crate::backup;
 use crate::control::{
-    addresses, bootstrap, clock_sync, divergence, failover, hosting, hub_admin, membership, moves,
-    removal, report, server_certificates, store_reports, usage,
+    addresses, bootstrap, clock_sync, divergence, drain, failover, hosting, hub_admin, membership,
+    moves, removal, report, server_certificates, store_reports, usage,
 };
 use crate::hub::reading::barrier;
 use crate::net::message_kinds;
@@ -205,6 +205,9 @@ async fn handle_slow_call(
         }
         message_kinds::LED_SLOTS => {
             serve(payload, |call| slot::status::handle_request(shared, call)).await
+        }
+        message_kinds::DRAIN => {
+            serve(payload, |call| drain::handle_request(shared, from, call)).await
         }
         message_kinds::SCRUB => serve(payload, |call| scrub::handle_request(shared, call)).await,
         message_kinds::FORK => {

@@ -32,6 +32,7 @@ mod clock;
 mod cluster;
 mod config;
 mod control;
+mod drains;
 mod hub;
 mod ids;
 mod inbound;
@@ -61,6 +62,8 @@ pub use clock::{Clock, SystemClock};
 pub use cluster::{LaunchOptions, StartError};
 pub use config::{ClusterSettings, NodeSettings, PeerConfig, RaftTimings, StorageConfig};
 pub use control::addresses::{ADDRESS_RIGHT, AddressStatus};
+#[doc(hidden)]
+pub use control::drain::DrainProgress;
 pub use control::hub_admin::{CLUSTER_KEY_NAME, HubAdminError, new_cluster_key};
 pub use control::joining::JoinError;
 pub use control::moves::{DEFAULT_MOVE_RATE, MoveProgress};

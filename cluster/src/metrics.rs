@@ -124,6 +124,11 @@ fn describe_healing() {
         "longest delay of a runtime's timers in the last one to two seconds"
     );
     describe_gauge!(
+        "roost_node_drained",
+        Unit::Count,
+        "1 while an operator has drained this node"
+    );
+    describe_gauge!(
         "roost_nodes_evacuated",
         Unit::Count,
         "nodes that stayed down for the healing delay and have not been readmitted"
@@ -212,6 +217,10 @@ pub(crate) fn redundancy(evacuated: usize, unhealed: usize, sharing_zone: usize)
     gauge!("roost_nodes_evacuated").set(evacuated as f64);
     gauge!("roost_replicas_unhealed").set(unhealed as f64);
     gauge!("roost_partitions_sharing_zone").set(sharing_zone as f64);
+}
+
+pub(crate) fn drained(is_drained: bool) {
+    gauge!("roost_node_drained").set(f64::from(u8::from(is_drained)));
 }
 
 pub(crate) fn replicas_healed(count: usize) {

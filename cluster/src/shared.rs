@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use crate::budget::BackgroundBudget;
 use crate::clock::Clock;
 use crate::config::ClusterSettings;
+use crate::drains::Drains;
 use crate::ids::partition_of_group;
 use crate::lateness::Lateness;
 use crate::local_addresses::LocalAddresses;
@@ -75,6 +76,7 @@ pub(crate) struct Shared {
     pub(crate) last_unit_at_start: OnceLock<UnitId>,
     /// The incarnations that have announced their shutdown, by node.
     pub(crate) leaving: Mutex<BTreeMap<NodeId, Incarnation>>,
+    pub(crate) drains: Drains,
     /// When each group was last seen with a leader.
     pub(crate) leader_last_seen: Mutex<BTreeMap<GroupId, Instant>>,
     /// The subject and expiry time of each certificate that this node presents to clients.

@@ -1,9 +1,8 @@
-//! Spreads the disconnects over time while a node shuts down.
+//! Spreads the disconnects over time while a node shuts down or is drained.
 
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The longest pause between two disconnects: fifty reconnects a second are a small load for the
@@ -13,25 +12,33 @@ const MAX_INTERVAL: Duration = Duration::from_millis(20);
 /// Spreads disconnects over time. Devices that all reconnect at once would queue for handshakes at the other nodes, and
 /// delay the devices already there.
 #[derive(Debug, Default)]
-pub(crate) struct DrainPacer {
-    /// When the drain began, and the interval between disconnects.
-    schedule: OnceLock<(Instant, Duration)>,
-    next_index: AtomicU32,
+pub(crate) struct DrainPacer(Mutex<Option<Schedule>>);
+
+#[derive(Debug)]
+struct Schedule {
+    start: Instant,
+    /// The pause between two disconnects.
+    interval: Duration,
+    next_index: u32,
 }
 
 impl DrainPacer {
-    /// Returns the delay before the next connection closes, such that all `sessions` close within `drain_time`.
+    /// Returns the delay before the next connection closes, such that all `sessions` close within `drain_time`. A call
+    /// after that time begins the next drain.
     pub(crate) fn next_delay(&self, sessions: usize, drain_time: Duration) -> Duration {
-        let (start, interval) = *self.schedule.get_or_init(|| {
+        let mut schedule = self.0.lock();
+        schedule.take_if(|schedule| schedule.start.elapsed() > drain_time);
+        let schedule = schedule.get_or_insert_with(|| {
             let sessions = u32::try_from(sessions).unwrap_or(u32::MAX);
-            (
-                Instant::now(),
-                MAX_INTERVAL.min(drain_time / sessions.max(1)),
-            )
+            Schedule {
+                start: Instant::now(),
+                interval: MAX_INTERVAL.min(drain_time / sessions.max(1)),
+                next_index: 0,
+            }
         });
-        let index = self.next_index.fetch_add(1, Ordering::Relaxed);
-        let at = interval.saturating_mul(index).min(drain_time);
-        at.saturating_sub(start.elapsed())
+        let at = schedule.interval.saturating_mul(schedule.next_index);
+        schedule.next_index = schedule.next_index.saturating_add(1);
+        at.min(drain_time).saturating_sub(schedule.start.elapsed())
     }
 }
 
@@ -62,5 +69,15 @@ mod tests {
         // More calls than the initial session count, as happens when connections come and go.
         let delays = (0..10_000).map(|_| drain.next_delay(100, DRAIN_TIME));
         assert!(delays.max() <= Some(DRAIN_TIME));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_later_drain_is_paced_like_the_first() {
+        let drain = DrainPacer::default();
+        for _ in 0..2 {
+            let delays = [0; 2].map(|_| drain.next_delay(2, DRAIN_TIME));
+            assert_eq!(delays, [Duration::ZERO, MAX_INTERVAL]);
+            tokio::time::advance(2 * DRAIN_TIME).await;
+        }
     }
 }

@@ -30,6 +30,21 @@ pub struct JoinNode {
     pub address: Option<String>,
 }
 
+/// What a node still has to give up before it is idle.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct NodeDrain {
+    /// Whether the node was told to drain.
+    pub drained: bool,
+    /// Whether its MQTT and AMQP listeners, or connections to them, are open.
+    pub serves_devices: bool,
+    /// The Raft groups that it leads, other than those of which it has the only replica.
+    pub leaderships: u32,
+    /// The floating IPs that are assigned to it.
+    pub addresses: u32,
+}
+
 /// The result of an upgrade.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, ToSchema)]
 pub struct ClusterLevel {

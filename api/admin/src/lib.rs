@@ -35,6 +35,8 @@ mod whoami;
 
 pub use address::{AddressMove, AddressStatus};
 pub use certificate::{CertificateAuthority, HubCertificate, NewHubCertificate, RevocationList};
+#[doc(hidden)]
+pub use cluster::NodeDrain;
 pub use cluster::{
     ClusterKey, ClusterLevel, Healing, HealingChange, JoinNode, ReplicaChecksums, Verification,
 };

@@ -249,6 +249,7 @@ fn could_lead(shared: &Shared, group: &Group, voter: NodeId) -> bool {
     ack_and_link_time.is_some_and(|(last_ack, up)| last_ack.elapsed() < up.elapsed())
         && caught_up(group, voter.get())
         && !is_leaving(shared, voter)
+        && !shared.is_drained(voter)
 }
 
 /// Returns whether the node's current incarnation has announced its shutdown.
@@ -299,12 +300,15 @@ async fn transfer(group: &Group, to: NodeId) -> bool {
 /// Transfers all leaderships before shutdown. Waits until the successors lead, since they may need this node's vote.
 pub(crate) async fn hand_over(shared: &Shared) {
     announce_leaving(shared).await;
-    if timeout(HAND_OVER_TIMEOUT, hand_over_sequentially(shared))
-        .await
-        .is_err()
-    {
+    if !hand_over_leaderships(shared).await {
         tracing::warn!("stopping before every leadership was transferred");
     }
+}
+
+/// Transfers each leadership that another voter can take. Returns `false` if that takes too long.
+pub(crate) async fn hand_over_leaderships(shared: &Shared) -> bool {
+    let handed_over = timeout(HAND_OVER_TIMEOUT, hand_over_sequentially(shared));
+    handed_over.await.is_ok()
 }
 
 /// Transfers one group at a time, as in [`run`], so that a partition's writes wait only for its own election. A group

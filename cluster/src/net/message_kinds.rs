@@ -54,6 +54,8 @@ pub(crate) const STORES: u8 = 25;
 pub(crate) const SLOT: u8 = 26;
 /// Call: fetches the backup slots of all partitions that the peer leads.
 pub(crate) const LED_SLOTS: u8 = 27;
+/// Call: drains the peer or reads its progress, or tells it that the caller is drained. Since level 8.
+pub(crate) const DRAIN: u8 = 40;
 
 /// Stream: append requests of a group and their responses, in order.
 pub(crate) const APPEND_STREAM: u8 = 1;

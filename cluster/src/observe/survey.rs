@@ -86,6 +86,7 @@ impl Hub {
         status.problems.extend(findings.problems);
         status.notes.extend(findings.notes);
         status.notes.extend(stores.warnings());
+        status.notes.extend(shared.describe_drains());
         nodes::add_reports(&mut status, &meta, &reports);
         for (unit, slots) in slots {
             if slots.is_empty() {

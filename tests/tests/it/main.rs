@@ -1,7 +1,7 @@
 //! Integration tests with real nodes, sockets and SDKs.
 //!
 //! `fixture` starts one cluster for all tests of this binary. Each test has devices of its own, so they
-//! run side by side. Tests that kill nodes have clusters of their own, in `chaos`.
+//! run side by side. Tests that kill nodes or change settings start clusters of their own.
 
 #![expect(clippy::unwrap_used, reason = "test helpers panic on failure")]
 
@@ -10,6 +10,7 @@ mod c2d;
 mod cli;
 mod dashboard;
 mod dev;
+mod drain;
 mod edge;
 mod errors;
 mod examples;

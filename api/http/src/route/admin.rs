@@ -2,6 +2,7 @@
 
 mod address;
 mod cluster;
+mod drain;
 mod healing;
 mod hub_move;
 mod hub_recovery;
@@ -19,6 +20,12 @@ routes! {
         {extension, audit("join node"), bounds(Buffered, Exempt, Cluster)},
     DELETE "/admin/cluster/nodes/{id}"                 Operator       => cluster::remove
         {extension, audit("remove node"), bounds(Empty, Exempt, Nothing)},
+    GET    "/admin/cluster/nodes/{id}/drain"           Operator       => drain::get
+        {extension, bounds(Empty, Exempt, Nothing)},
+    PUT    "/admin/cluster/nodes/{id}/drain"           Operator       => drain::put
+        {extension, audit("drain node"), bounds(Buffered, Exempt, Nothing)},
+    DELETE "/admin/cluster/nodes/{id}/drain"           Operator       => drain::delete
+        {extension, audit("resume node"), bounds(Empty, Exempt, Nothing)},
     POST   "/admin/cluster/upgrade"                    Operator       => cluster::upgrade
         {extension, audit("finish upgrade"), bounds(Buffered, Exempt, Nothing)},
     POST   "/admin/cluster/key"                        Operator       => cluster::replace_key

@@ -35,9 +35,15 @@ impl Cluster {
     /// that no new connection is refused.
     pub async fn hand_over_addresses(&self) {
         let shared = self.shared();
-        if shared.addresses.is_stopping.swap(true, Ordering::Relaxed) {
-            return;
+        if !shared.addresses.is_stopping.swap(true, Ordering::Relaxed) {
+            self.move_addresses_away("it is stopping").await;
         }
+    }
+
+    /// Assigns this node's addresses to other nodes, where possible, and waits for them to take over.
+    #[doc(hidden)]
+    pub async fn move_addresses_away(&self, cause: &str) {
+        let shared = self.shared();
         let handed_over = async {
             let meta = shared.meta_state();
             for (ip, record) in meta
@@ -47,7 +53,7 @@ impl Cluster {
             {
                 let lease = shared.addresses.lease(*ip);
                 // The meta leader may have reassigned it already.
-                let _ = shared.replace_holder(*ip, *record, "it is stopping").await;
+                let _ = shared.replace_holder(*ip, *record, cause).await;
                 let has_moved = shared.meta_state().addresses.get(ip) != Some(record);
                 if let Some(lease) = lease.filter(|_| has_moved) {
                     lease.ended().await;
@@ -55,7 +61,7 @@ impl Cluster {
             }
         };
         if timeout(HAND_OVER_TIMEOUT, handed_over).await.is_err() {
-            tracing::warn!("stopping before every floating IP was handed over");
+            tracing::warn!("not every floating IP was handed over in time");
         }
     }
 }

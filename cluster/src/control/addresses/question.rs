@@ -129,6 +129,9 @@ impl Shared {
         if self.addresses.is_stopping.load(Ordering::Relaxed) {
             return Err(KeeperError("the node is stopping".to_owned()));
         }
+        if self.is_drained(self.me) {
+            return Err(KeeperError("the node is drained".to_owned()));
+        }
         let daemon = self.addresses.daemon.get().filter(|_| announced(self));
         daemon.ok_or_else(|| KeeperError("the node is starting".to_owned()))
     }

@@ -1,8 +1,11 @@
 //! `roost node`
 
-use std::path::PathBuf;
+mod drain;
 
-use clap::Args;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use clap::{Args, Subcommand};
 use roost::daemon::config::{LogConfig, NodeConfig, unknown_variables};
 use roost::daemon::log::Log;
 use roost::daemon::run;
@@ -12,26 +15,44 @@ Examples:
   roost config example > node.toml     a commented configuration to start from
   roost node --config node.toml
   ROOST_LOG__FILTER=debug roost node --config node.toml
+  roost node drain --id 2              move devices and leaderships away from node 2
 
 The node logs to standard output and stops cleanly on SIGTERM and Ctrl-C. It is ready when
 GET /readyz of its metrics listener answers 200. After a crash start it again the same way.";
 
-/// Run one node of a cluster
+/// Run one node of a cluster, or drain one
 #[derive(Debug, Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub(super) struct NodeArgs {
     /// Configuration of the node (TOML)
-    #[arg(long, value_name = "FILE", env = "ROOST_CONFIG")]
-    config: PathBuf,
+    #[arg(long, value_name = "FILE", env = "ROOST_CONFIG", required = true)]
+    config: Option<PathBuf>,
+
+    #[command(subcommand)]
+    command: Option<NodeCommand>,
+}
+
+#[derive(Debug, Subcommand)]
+enum NodeCommand {
+    Drain(drain::DrainArgs),
+    Resume(drain::ResumeArgs),
 }
 
 impl NodeArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
-        let config = NodeConfig::load(&self.config);
+        match self.command {
+            Some(NodeCommand::Drain(args)) => args.execute().await,
+            Some(NodeCommand::Resume(args)) => args.execute().await,
+            None => Self::run(&self.config.context("--config is required")?).await,
+        }
+    }
+
+    async fn run(file: &Path) -> anyhow::Result<()> {
+        let config = NodeConfig::load(file);
         let log_config = match &config {
             Ok(config) => config.log.clone(),
             Err(_) => LogConfig {
-                format: NodeConfig::log_format(&self.config),
+                format: NodeConfig::log_format(file),
                 ..LogConfig::default()
             },
         };

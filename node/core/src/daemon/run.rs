@@ -10,6 +10,7 @@
 mod admin;
 mod certificates;
 mod deleted_hubs;
+mod device_listeners;
 mod files;
 mod folders;
 mod full_disk;
@@ -30,7 +31,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::daemon::config::NodeConfig;
 use crate::daemon::instance::Instance;
-use crate::daemon::{scheduling, telemetry};
+use crate::daemon::{memory, scheduling, telemetry};
 use crate::policies::Policies;
 use crate::signals::Signals;
 
@@ -73,6 +74,11 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
     let last_used = config.storage.last_used();
     let cluster = start_cluster(&config).await?;
     state.started(cluster.clone());
+    tokio::spawn(
+        shutdown
+            .clone()
+            .run_until_cancelled_owned(memory::sample_periodically()),
+    );
     hub::warn_of_ignored_settings(&cluster, config.hub_configuration());
     let started = folders::protect_files(&config, &cluster, last_used)
         .and_then(|()| Listeners::start(&config, &cluster, files, &shutdown));

@@ -109,6 +109,9 @@ GET    /admin/cluster                                                  O
 GET    /admin/cluster/partitions/{p}/checksums                         O
 POST   /admin/cluster/nodes                                            O
 DELETE /admin/cluster/nodes/{id}                                       O
+GET    /admin/cluster/nodes/{id}/drain                                 O
+PUT    /admin/cluster/nodes/{id}/drain                                 O
+DELETE /admin/cluster/nodes/{id}/drain                                 O
 POST   /admin/cluster/upgrade                                          O
 POST   /admin/cluster/key                                              O
 GET    /admin/hubs                                                     O

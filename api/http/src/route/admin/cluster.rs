@@ -81,12 +81,16 @@ pub(crate) async fn join(mut call: Call) -> HandlerResult {
         (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
 pub(crate) async fn remove(call: Call) -> HandlerResult {
-    let text = call.params.get("id");
-    let id = text
-        .parse()
-        .map_err(|_| ApiError::invalid(format!("{text} is not a valid node id")))?;
-    call.admin()?.remove(NodeId(id)).await?;
+    let node = node_id(&call)?;
+    call.admin()?.remove(node).await?;
     respond::no_content()
+}
+
+/// Returns the node that the request's path names.
+pub(super) fn node_id(call: &Call) -> Result<NodeId, ApiError> {
+    let text = call.params.get("id");
+    let id = text.parse().map(NodeId);
+    id.map_err(|_| ApiError::invalid(format!("{text} is not a valid node id")))
 }
 
 /// Finishes an upgrade; returns the cluster's new level. Roost extension.

@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::admin::NodeAdmin;
 use super::certificates::{self, Certificates};
+use super::device_listeners::DeviceListeners;
 use super::files::FileLimit;
 use crate::daemon::address_daemon::AddressDaemonClient;
 use crate::daemon::config::NodeConfig;
@@ -19,8 +20,7 @@ use crate::daemon::owner_socket;
 
 /// The listeners of a node; each resolves when it has ended.
 pub(super) struct Listeners {
-    mqtt: roost_mqtt::ServerHandle,
-    amqp: roost_amqp::ServerHandle,
+    devices: DeviceListeners,
     https: roost_http::ServerHandle,
     dashboard: Option<roost_http::ServerHandle>,
 }
@@ -43,21 +43,8 @@ impl Listeners {
         owner_socket::serve_with(dir, cluster, Some(edge.clone()), shutdown.child_token());
         start_background_tasks(config, &hubs, &edge, shutdown)?;
 
-        let (mqtt_config, mqtt_options) = config.mqtt.for_listener();
-        let mqtt = roost_mqtt::serve_with(
-            mqtt_config,
-            mqtt_options,
-            Arc::clone(tls.config()),
-            edge.clone(),
-            shutdown.child_token(),
-        )?;
-        let amqp = roost_amqp::serve(
-            config.amqp.clone(),
-            Arc::clone(tls.config()),
-            edge.clone(),
-            hubs.first().hub(),
-            shutdown.child_token(),
-        )?;
+        let devices =
+            DeviceListeners::start(config, cluster, tls.config(), edge.clone(), &hubs, shutdown)?;
         let admin = NodeAdmin::new(cluster.clone(), certificates, config.file_storage());
         let state = HttpState {
             edge,
@@ -73,8 +60,7 @@ impl Listeners {
             shutdown.child_token(),
         );
         let listeners = Self {
-            mqtt,
-            amqp,
+            devices,
             dashboard: dashboard.context("dashboard")?,
             https: roost_http::serve(&config.https, tls.config(), state, shutdown.child_token())?,
         };
@@ -84,19 +70,19 @@ impl Listeners {
 
     /// Logs the addresses, and lets the cluster give this node floating IPs for them.
     fn announce(&self, config: &NodeConfig, cluster: &Cluster) {
-        let plaintext = self.mqtt.plaintext_addresses();
+        let plaintext = self.devices.mqtt().plaintext_addresses();
         let dashboard = self.dashboard.as_ref().map(|handle| handle.addresses());
         tracing::info!(
-            mqtt = ?self.mqtt.addresses(),
-            amqp = ?self.amqp.addresses(),
+            mqtt = ?self.devices.mqtt().addresses(),
+            amqp = ?self.devices.amqp().addresses(),
             https = ?self.https.addresses(),
             mqtt_plaintext = (!plaintext.is_empty()).then(|| tracing::field::debug(plaintext)),
             dashboard = dashboard.map(tracing::field::debug),
             "listening"
         );
         let bound = [
-            self.mqtt.addresses(),
-            self.amqp.addresses(),
+            self.devices.mqtt().addresses(),
+            self.devices.amqp().addresses(),
             self.https.addresses(),
         ];
         let daemon = AddressDaemonClient::new(&config.addresses, &bound);
@@ -105,8 +91,6 @@ impl Listeners {
 
     /// Resolves when all listeners have shut down, or one has failed.
     pub(super) async fn ended(self) -> anyhow::Result<()> {
-        let mqtt = async { self.mqtt.stopped().await.context("MQTT") };
-        let amqp = async { self.amqp.stopped().await.context("AMQP") };
         let https = async { self.https.finished().await.context("HTTPS") };
         let dashboard = async {
             match self.dashboard {
@@ -114,8 +98,8 @@ impl Listeners {
                 None => Ok(()),
             }
         };
-        match tokio::try_join!(mqtt, amqp, https, dashboard) {
-            Ok(((), (), (), ())) => Ok(()),
+        match tokio::try_join!(self.devices.run(), https, dashboard) {
+            Ok(((), (), ())) => Ok(()),
             Err(error) => bail!("a listener has failed: {error:#}"),
         }
     }

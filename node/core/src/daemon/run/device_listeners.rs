@@ -1,0 +1,131 @@
+//! The MQTT and AMQP listeners, which are closed while the node is drained.
+//!
+//! Clients try their name's next address only if a connection is refused, so a drained node closes its ports instead of
+//! refusing requests. Its connections end as they do when the node stops.
+
+use std::sync::Arc;
+
+use anyhow::Context;
+use roost_actors::{HubClient, Hubs};
+use roost_cluster::Cluster;
+use roost_edge::Edge;
+use tokio_util::sync::CancellationToken;
+
+use crate::daemon::config::NodeConfig;
+
+/// The open listeners, and what it takes to open them again.
+pub(super) struct DeviceListeners {
+    settings: Settings,
+    open: OpenListeners,
+}
+
+struct Settings {
+    mqtt: (roost_mqtt::MqttConfig, roost_mqtt::ServeOptions),
+    amqp: roost_amqp::AmqpConfig,
+    tls: Arc<rustls::ServerConfig>,
+    cluster: Cluster,
+    edge: Edge,
+    hub: HubClient,
+    shutdown: CancellationToken,
+}
+
+struct OpenListeners {
+    mqtt: roost_mqtt::ServerHandle,
+    amqp: roost_amqp::ServerHandle,
+    close: CancellationToken,
+}
+
+impl DeviceListeners {
+    pub(super) fn start(
+        config: &NodeConfig,
+        cluster: &Cluster,
+        tls: &Arc<rustls::ServerConfig>,
+        edge: Edge,
+        hubs: &Hubs,
+        shutdown: &CancellationToken,
+    ) -> anyhow::Result<Self> {
+        let settings = Settings {
+            mqtt: config.mqtt.for_listener(),
+            amqp: config.amqp.clone(),
+            tls: Arc::clone(tls),
+            cluster: cluster.clone(),
+            edge,
+            hub: hubs.first().hub(),
+            shutdown: shutdown.clone(),
+        };
+        let open = settings.open()?;
+        Ok(Self { settings, open })
+    }
+
+    pub(super) fn mqtt(&self) -> &roost_mqtt::ServerHandle {
+        &self.open.mqtt
+    }
+
+    pub(super) fn amqp(&self) -> &roost_amqp::ServerHandle {
+        &self.open.amqp
+    }
+
+    /// Closes and reopens the listeners as the node is drained and resumed. Resolves when they have shut down with the
+    /// node, or one has failed.
+    pub(super) async fn run(self) -> anyhow::Result<()> {
+        let Self { settings, mut open } = self;
+        let mut drained = settings.cluster.drained();
+        loop {
+            let close = open.close.clone();
+            let close_when_drained = async {
+                if drained.wait_for(|is_drained| *is_drained).await.is_ok() {
+                    settings.cluster.move_addresses_away("it is drained").await;
+                    close.cancel();
+                }
+                std::future::pending().await
+            };
+            tokio::select! {
+                stopped = open.stopped() => stopped?,
+                () = close_when_drained => {}
+            }
+            settings.cluster.set_serves_devices(false);
+            let resumed = async { drained.wait_for(|is_drained| !*is_drained).await.is_ok() };
+            let has_resumed = tokio::select! {
+                biased;
+                () = settings.shutdown.cancelled() => false,
+                has_resumed = resumed => has_resumed,
+            };
+            if !has_resumed {
+                return Ok(());
+            }
+            open = settings.open()?;
+            tracing::info!("listening for devices again");
+        }
+    }
+}
+
+impl Settings {
+    fn open(&self) -> anyhow::Result<OpenListeners> {
+        let close = self.shutdown.child_token();
+        let (mqtt_config, mqtt_options) = self.mqtt.clone();
+        let mqtt = roost_mqtt::serve_with(
+            mqtt_config,
+            mqtt_options,
+            Arc::clone(&self.tls),
+            self.edge.clone(),
+            close.child_token(),
+        )?;
+        let amqp = roost_amqp::serve(
+            self.amqp.clone(),
+            Arc::clone(&self.tls),
+            self.edge.clone(),
+            self.hub.clone(),
+            close.child_token(),
+        )?;
+        self.cluster.set_serves_devices(true);
+        Ok(OpenListeners { mqtt, amqp, close })
+    }
+}
+
+impl OpenListeners {
+    async fn stopped(self) -> anyhow::Result<()> {
+        let mqtt = async { self.mqtt.stopped().await.context("MQTT") };
+        let amqp = async { self.amqp.stopped().await.context("AMQP") };
+        tokio::try_join!(mqtt, amqp).map(drop)
+    }
+}
