@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::time::Duration;
 
 use roost_cluster::TimeSource;
 use roost_model::{Level, NodeId};
@@ -25,7 +24,14 @@ const PROPAGATION_MILLIS: u64 = 5_000;
 
 /// Periods in which some node's time was wrong, in simulated milliseconds.
 #[derive(Debug, Clone, Default)]
-pub(super) struct UncertainPeriods(Vec<Range<u64>>);
+pub(super) struct UncertainPeriods(Vec<Period>);
+
+#[derive(Debug, Clone)]
+struct Period {
+    time: Range<u64>,
+    /// The largest error in any node's time, in milliseconds.
+    largest_error: u64,
+}
 
 /// Checks the nodes' time against the true simulated time.
 #[derive(Debug, Default)]
@@ -42,8 +48,6 @@ pub(super) struct Timekeeping {
     is_reported: bool,
     /// When all running nodes last had the correct time.
     last_correct_at: u64,
-    /// The largest error in any node's time so far, in milliseconds.
-    largest_error: u64,
 }
 
 /// The parts of the world that a check reads.
@@ -67,15 +71,38 @@ enum Exemption {
 // === impl UncertainPeriods ===
 
 impl UncertainPeriods {
+    /// Returns one period with the given error.
+    #[cfg(test)]
+    pub(super) fn one(time: Range<u64>, largest_error: u64) -> Self {
+        Self(vec![Period {
+            time,
+            largest_error,
+        }])
+    }
+
     /// Returns whether any period overlaps `from..=to`.
     pub(super) fn overlaps(&self, from: u64, to: u64) -> bool {
-        let mut uncertain_periods = self.0.iter();
-        uncertain_periods.any(|period| period.start <= to && from <= period.end)
+        self.overlapping(from, to).next().is_some()
+    }
+
+    /// Returns the largest error of the periods that overlap `from..=to`, in milliseconds.
+    pub(super) fn largest_error(&self, from: u64, to: u64) -> u64 {
+        let errors = self
+            .overlapping(from, to)
+            .map(|period| period.largest_error);
+        errors.max().unwrap_or(0)
+    }
+
+    fn overlapping(&self, from: u64, to: u64) -> impl Iterator<Item = &Period> {
+        let periods = self.0.iter();
+        periods.filter(move |period| period.time.start <= to && from <= period.time.end)
     }
 
     /// Returns the period that is still open.
-    fn open(&mut self) -> Option<&mut Range<u64>> {
-        self.0.last_mut().filter(|period| period.end == u64::MAX)
+    fn open(&mut self) -> Option<&mut Period> {
+        self.0
+            .last_mut()
+            .filter(|period| period.time.end == u64::MAX)
     }
 }
 
@@ -98,33 +125,43 @@ impl Timekeeping {
         {
             self.exemption = reason;
         }
-        let mut off = ahead;
-        off.retain(|(node, ahead)| world.nodes[node].is_awake() && !is_within(TOLERANCE, *ahead));
+        let off = wrong_times(world);
         if !off.is_empty() {
             return self.record_errors(world, &off);
         }
         self.is_reported = false;
         self.last_correct_at = now;
         if let Some(period) = self.uncertain_periods.open() {
-            period.end = now;
+            period.time.end = now;
+        }
+    }
+
+    /// Records an uncertain period if a node's time is wrong. A node can wake, act on a wrong time and exit between two
+    /// calls of [`Timekeeping::check_nodes`].
+    pub(super) fn observe(&mut self, world: &WorldView<'_>) {
+        let off = wrong_times(world);
+        let Some(error) = off.iter().map(|(_, ahead)| ahead.unsigned_abs()).max() else {
+            return;
+        };
+        if let Some(period) = self.uncertain_periods.open() {
+            period.largest_error = period.largest_error.max(error);
+            return;
+        }
+        self.uncertain_periods.0.push(Period {
+            time: self.last_correct_at..u64::MAX,
+            largest_error: error,
+        });
+        let why = self.exemption.map_or("not judged yet", Exemption::why);
+        for (node, ahead) in off {
+            let what = format_args!("the time of n{node} is off by {ahead} ms: {why}");
+            world.history.note(what);
         }
     }
 
     /// Handles nodes whose time is wrong: records a violation unless the error is permitted.
     fn record_errors(&mut self, world: &WorldView<'_>, off: &[(NodeId, i64)]) {
+        self.observe(world);
         let exemption = self.exemption;
-        let errors = off.iter().map(|(_, ahead)| ahead.unsigned_abs());
-        self.largest_error = errors.fold(self.largest_error, u64::max);
-        if self.uncertain_periods.open().is_none() {
-            self.uncertain_periods
-                .0
-                .push(self.last_correct_at..u64::MAX);
-            let why = exemption.map_or("for no reason", Exemption::why);
-            for (node, ahead) in off {
-                let what = format_args!("the time of n{node} is off by {ahead} ms: {why}");
-                world.history.note(what);
-            }
-        }
         let is_exempt = |ahead| exemption.is_some_and(|exemption| exemption.covers(ahead));
         let mut faults = off.iter().filter(|(_, ahead)| !is_exempt(*ahead));
         if let Some((node, ahead)) = faults.next().filter(|_| !self.is_reported) {
@@ -145,11 +182,6 @@ impl Timekeeping {
     /// Periods in which some node's time was wrong.
     pub(super) fn uncertain_periods(&self) -> &UncertainPeriods {
         &self.uncertain_periods
-    }
-
-    /// Returns the largest error in any node's time so far.
-    pub(super) fn largest_error(&self) -> Duration {
-        Duration::from_millis(self.largest_error)
     }
 
     /// Describes the time errors that were not permitted.
@@ -202,6 +234,15 @@ impl Exemption {
             Exemption::Behind(_) => ahead < 0,
         }
     }
+}
+
+/// Returns the nodes that are awake and whose time is off by more than [`TOLERANCE`], each with its offset.
+fn wrong_times(world: &WorldView<'_>) -> Vec<(NodeId, i64)> {
+    let awake = world.nodes.values().filter(|node| node.is_awake());
+    let offsets = awake.filter_map(ahead);
+    offsets
+        .filter(|(_, ahead)| ahead.unsigned_abs() > TOLERANCE)
+        .collect()
 }
 
 /// Returns how many milliseconds a node's time is ahead of the true time, or `None` if the node is not running or does

@@ -181,6 +181,12 @@ impl World {
             node.step(now)?;
         }
         self.lan.step(&self.nodes);
+        self.timekeeping.observe(&WorldView {
+            now,
+            nodes: &self.nodes,
+            network: &self.network,
+            history: &self.history,
+        });
         let scheduled_crashes = self.scheduled_crashes.extract_if(.., |(at, ..)| *at <= now);
         for (_, node, loss) in scheduled_crashes.collect::<Vec<_>>() {
             self.crash_now(node, loss)?;

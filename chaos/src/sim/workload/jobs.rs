@@ -9,31 +9,66 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use roost_actors::HubClient;
 use roost_actors::client::JobDraft;
-use roost_model::Precondition;
 use roost_model::document::JobSettings;
 use roost_model::job::{JobAction, JobEnd, JobId, JobPhase, JobTargets, Rollout, Wave};
+use roost_model::{Precondition, Timestamp};
 use serde_json::Value;
 
 use super::{Client, Device, Shared};
+use crate::sim::clock::date;
 use crate::sim::history::{Call, Outcome};
+use crate::sim::timekeeping::{TOLERANCE, UncertainPeriods};
 
 const FLEET_SIZE: u64 = 4;
 const METHOD_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A set of devices that only jobs change. `jobs` holds each job's number and whether its creation was acknowledged.
+/// A set of devices that only jobs change.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Fleet {
     devices: Vec<Device>,
-    jobs: Vec<(u64, bool)>,
+    jobs: Vec<RequestedJob>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct RequestedJob {
+    number: u64,
+    /// In simulated milliseconds.
+    requested_at: u64,
+    is_acknowledged: bool,
 }
 
 /// The conditions of a run that decide what a wrong cluster time may do to a job.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Timing {
-    /// The largest error in any node's time.
-    pub(super) largest_error: Duration,
+    pub(super) uncertain_periods: UncertainPeriods,
     /// Whether the removal of ended jobs is disabled.
     pub(super) keeps_ended_jobs: bool,
+}
+
+impl Timing {
+    /// Returns whether a wrong time can have made an ended job look older than the job history period.
+    fn may_have_removed(&self, requested_at: u64) -> bool {
+        let error = self.uncertain_periods.largest_error(requested_at, u64::MAX);
+        !self.keeps_ended_jobs && error / 1000 >= JobSettings::default().job_history_seconds.into()
+    }
+
+    /// Returns whether a wrong time while a job ran can have used up its `time_limit`. `ended_at` does not show that if
+    /// the time was corrected before the last target failed.
+    fn may_have_expired(
+        &self,
+        requested_at: u64,
+        ended_at: Timestamp,
+        time_limit: Duration,
+    ) -> bool {
+        let periods = &self.uncertain_periods;
+        // An end before the request was stamped with a wrong time, and says nothing about the true one.
+        let end = ended_at.as_millis().checked_sub(date(0).as_millis());
+        let end = end.filter(|end| *end >= requested_at).unwrap_or(u64::MAX);
+        let margin = periods.largest_error(requested_at, end).max(TOLERANCE);
+        let error = periods.largest_error(requested_at, end.saturating_add(margin));
+        // The error counts twice: the time can be behind at the start, and ahead later.
+        Duration::from_millis(error).saturating_mul(2) >= time_limit
+    }
 }
 
 pub(super) async fn run(mut client: Client, may_time_jump: bool) {
@@ -95,11 +130,16 @@ async fn schedule(client: &mut Client, may_time_jump: bool) -> anyhow::Result<()
                 ..Rollout::default()
             }),
         };
+        let requested_at = client.shared.history.time().now();
         let note = |is_acknowledged| {
             let mut fleets = client.shared.fleets.lock();
             let jobs = &mut fleets.entry(fleet).or_default().jobs;
-            jobs.retain(|(known, _)| *known != number);
-            jobs.push((number, is_acknowledged));
+            jobs.retain(|known| known.number != number);
+            jobs.push(RequestedJob {
+                number,
+                requested_at,
+                is_acknowledged,
+            });
         };
         note(false);
         note(hub.create_job(id(number)?, draft).await.is_ok());
@@ -141,22 +181,19 @@ fn id(number: u64) -> anyhow::Result<JobId> {
 pub(super) async fn audit(
     hub: &HubClient,
     shared: &Shared,
-    timing: Timing,
+    timing: &Timing,
 ) -> anyhow::Result<Vec<String>> {
-    // If the cluster's time was behind by more than the job history period, a job that ended then looks expired and is
-    // legitimately removed.
-    let may_be_removed = !timing.keeps_ended_jobs
-        && timing.largest_error.as_secs() >= JobSettings::default().job_history_seconds.into();
     let fleets = shared.fleets.lock().clone();
     let mut violations = Vec::new();
     for (number, fleet) in fleets {
         let mut completed = Vec::new();
         let mut removed = Vec::new();
-        for (job, is_acknowledged) in fleet.jobs {
+        for requested in fleet.jobs {
+            let job = requested.number;
             let Some(view) = hub.job(&id(job)?).await? else {
-                if may_be_removed {
+                if timing.may_have_removed(requested.requested_at) {
                     removed.push(job);
-                } else if is_acknowledged {
+                } else if requested.is_acknowledged {
                     violations.push(format!("job {job} is gone"));
                 }
                 continue;
@@ -167,11 +204,11 @@ pub(super) async fn audit(
             );
             let done = rows(hub, &done).await?;
             let counts = view.job.counts;
-            // A wrong time can make a job expire. `ended_at` does not show that if the time was corrected before the
-            // last target failed. The error counts twice: the time can be behind at the start, and ahead later.
             let time_limit = view.spec.end_at().since(view.spec.start_at);
             let expired_early = view.job.phase == JobPhase::Ended(JobEnd::Expired)
-                && timing.largest_error.saturating_mul(2) >= time_limit;
+                && view.job.ended_at.is_some_and(|at| {
+                    timing.may_have_expired(requested.requested_at, at, time_limit)
+                });
             let is_complete = counts.succeeded == fleet.devices.len() as u64
                 || view.job.ended_at >= Some(view.spec.end_at())
                 || expired_early;
@@ -244,6 +281,23 @@ mod tests {
     }
 
     #[test]
+    fn only_a_large_error_while_a_job_ran_excuses_its_expiry() {
+        const HOUR: u64 = 3_600_000;
+        let is_excused = |period, error, ended_at| {
+            let timing = Timing {
+                uncertain_periods: UncertainPeriods::one(period, error),
+                keeps_ended_jobs: false,
+            };
+            timing.may_have_expired(5_000, ended_at, Duration::from_millis(HOUR))
+        };
+        assert!(is_excused(6_000..7_000, HOUR, date(9_000)));
+        assert!(!is_excused(6_000..7_000, HOUR / 4, date(9_000)));
+        assert!(!is_excused(1_000..4_000, HOUR, date(9_000)));
+        assert!(!is_excused(12_000..13_000, HOUR, date(9_000)));
+        assert!(is_excused(12_000..13_000, HOUR, Timestamp(7)));
+    }
+
+    #[test]
     fn the_audit_finds_a_lost_job_a_repeated_patch_and_a_missed_target_despite_a_wrong_time() {
         let _in_place = InPlace::enter();
         let mut world = formed(1, "job-audit");
@@ -261,18 +315,22 @@ mod tests {
             // Job 2 counts as acknowledged, but the hub does not have it.
             let fleet = Fleet {
                 devices: vec![device],
-                jobs: vec![(1, true), (2, true)],
+                jobs: Vec::from([1, 2].map(|number| RequestedJob {
+                    number,
+                    requested_at: 0,
+                    is_acknowledged: true,
+                })),
             };
             shared.fleets.lock().insert(0, fleet);
             apply_first_patch(&hub, 1).await;
             let wrong_time = Timing {
-                largest_error: Duration::MAX,
+                uncertain_periods: UncertainPeriods::one(0..u64::MAX, u64::MAX),
                 keeps_ended_jobs: false,
             };
-            let lost = audit(&hub, &shared, Timing::default()).await;
-            let expired = audit(&hub, &shared, wrong_time).await;
+            let lost = audit(&hub, &shared, &Timing::default()).await;
+            let expired = audit(&hub, &shared, &wrong_time).await;
             apply_first_patch(&hub, 3).await;
-            let repeated = audit(&hub, &shared, wrong_time).await;
+            let repeated = audit(&hub, &shared, &wrong_time).await;
             // The fleet gains a device that job 1 has not reached.
             let other = Device::new(FIRST_UNIT, "j0-1").unwrap();
             shared
@@ -282,7 +340,7 @@ mod tests {
                 .or_default()
                 .devices
                 .push(other);
-            let missed = audit(&hub, &shared, wrong_time).await;
+            let missed = audit(&hub, &shared, &wrong_time).await;
             [lost, expired, repeated, missed].map(Result::unwrap)
         });
         assert!(world.run_until(LIMIT, |_| audits.lock().is_some()).unwrap());

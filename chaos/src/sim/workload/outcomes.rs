@@ -26,12 +26,12 @@ impl Workload {
         let result_slot = Arc::clone(&last);
         let shared = Arc::clone(&self.shared);
         let timing = jobs::Timing {
-            largest_error: world.timekeeping.largest_error(),
+            uncertain_periods: world.timekeeping.uncertain_periods().clone(),
             keeps_ended_jobs: world.conditions.clocks_together,
         };
         node.spawn(async move {
             while result_slot.lock().is_err() {
-                let found = audit(&services.system.hub(), &shared, timing).await;
+                let found = audit(&services.system.hub(), &shared, &timing).await;
                 *result_slot.lock() =
                     found.map_err(|error| format!("files and jobs cannot be read: {error:#}"));
                 tokio::time::sleep(BACKOFF).await;
@@ -45,7 +45,7 @@ impl Workload {
 async fn audit(
     hub: &HubClient,
     shared: &Shared,
-    timing: jobs::Timing,
+    timing: &jobs::Timing,
 ) -> anyhow::Result<Vec<String>> {
     let jobs = jobs::audit(hub, shared, timing).await?.into_iter();
     let files = files::audit(hub, shared).await?.into_iter();
