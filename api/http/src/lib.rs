@@ -40,6 +40,7 @@ mod openapi;
 mod params;
 mod probes;
 mod query;
+mod readiness;
 mod reading;
 mod respond;
 mod rights;

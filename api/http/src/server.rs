@@ -16,6 +16,7 @@ pub use launch::ServerHandle;
 pub(crate) use launch::{ListenerSettings, launch};
 
 use crate::dispatch::dispatch;
+use crate::readiness;
 use crate::state::Shared;
 use crate::{HttpConfig, HttpState};
 
@@ -74,6 +75,7 @@ pub fn serve(
     launch(settings, move |service| {
         service
             .app_data(shared.clone())
+            .route(readiness::PATH, web::get().to(readiness::respond))
             .default_service(web::to(dispatch));
     })
 }

@@ -18,7 +18,7 @@ use roost_model::{ByteSize, PartitionId};
 use roost_partition::PartitionBackup;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use crate::service::{ServiceClient, ServiceError};
+use crate::service::{ServiceClient, ServiceError, leave_node, next_chunk};
 
 /// A connection that is silent for this long is dead.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -29,6 +29,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 const MAX_BURST: Duration = Duration::from_millis(50);
 /// The batch size for files. It is limited because the file ids are in the request URL.
 pub(crate) const FILES_PER_REQUEST: usize = 64;
+/// How many times a file is requested, each time from another node, before it is left out.
+pub(crate) const FILE_ATTEMPTS: u32 = 3;
 /// How long a hold lasts unless it is renewed. During a hold, nodes keep the data of deleted files for the backup.
 const HOLD_DURATION: Duration = Duration::from_secs(90);
 const HOLD_RENEWAL_INTERVAL: Duration = Duration::from_secs(15);
@@ -180,7 +182,9 @@ impl Fetch<'_> {
                 files.with_context(|| format!("cannot back up the files of partition {id}"))?;
             }
         }
-        if let Some(reason) = self.contents.unreadable.take() {
+        let mut partitions = self.contents.partitions().iter();
+        let lacks_files = partitions.any(|partition| !partition.files().missing().is_empty());
+        if lacks_files && let Some(reason) = self.contents.unreadable.take() {
             self.bar
                 .note(&format!("some files cannot be read: {reason}"));
         }
@@ -196,9 +200,8 @@ impl Fetch<'_> {
             };
             let is_transient = match error.downcast_ref::<ServiceError>() {
                 // Do not retry if the hub was never reached: a wrong host name is more likely than an outage.
-                Some(ServiceError::Unreachable { .. }) => self.bytes > 0,
-                Some(error) => error.is_transient(),
-                None => error.is::<Truncated>(),
+                Some(error) if error.is_unreachable() => self.bytes > 0,
+                _ => is_transient(&error),
             };
             let has_read = self.bytes > before;
             if has_read && matches!(kind, Kind::Events | Kind::Files) {
@@ -220,9 +223,19 @@ impl Fetch<'_> {
     }
 
     async fn attempt(&mut self, kind: Kind, id: PartitionId) -> anyhow::Result<()> {
-        let mut chunks = Chunks::open(self.request(kind, id)).await?;
-        while let Some(piece) = chunks.next().await? {
-            self.store(kind, id, piece).await?;
+        for _ in 0..FILE_ATTEMPTS {
+            let mut chunks = Chunks::open(self.request(kind, id)).await?;
+            while let Some(piece) = chunks.next().await? {
+                self.store(kind, id, piece).await?;
+            }
+            let missing = match kind {
+                Kind::Files => self.contents.partition(id)?.files().missing(),
+                _ => break,
+            };
+            let is_complete = !self.batch.iter().any(|content| missing.contains(content));
+            if is_complete || !chunks.leave_node() {
+                break;
+            }
         }
         Ok(())
     }
@@ -308,6 +321,11 @@ impl Chunks {
         }
     }
 
+    /// Sends the next request to another node than the one that sent these chunks. Returns whether there is one.
+    pub(crate) fn leave_node(&self) -> bool {
+        leave_node(&self.response)
+    }
+
     /// Returns the next chunk, or `None` at the end marker.
     pub(crate) async fn next(&mut self) -> anyhow::Result<Option<Bytes>> {
         let Self { response, buffered } = self;
@@ -323,6 +341,14 @@ impl Chunks {
             length @ ..=MAX_PAYLOAD => Ok(Some(read_exact(response, buffered, length).await?)),
             _ => bail!("the response is not part of a backup; is this the hub's HTTPS port?"),
         }
+    }
+}
+
+/// Returns whether a request for a part of a backup may succeed if it is repeated.
+pub(crate) fn is_transient(error: &anyhow::Error) -> bool {
+    match error.downcast_ref::<ServiceError>() {
+        Some(error) => error.is_transient(),
+        None => error.is::<Truncated>(),
     }
 }
 
@@ -347,7 +373,8 @@ async fn read_exact(
     let mut bytes = BytesMut::with_capacity(length);
     while bytes.len() < length {
         if buffered.is_empty() {
-            let Ok(Ok(Some(chunk))) = timeout(IDLE_TIMEOUT, response.chunk()).await else {
+            let Ok(Some(chunk)) = next_chunk(response, IDLE_TIMEOUT).await else {
+                leave_node(response);
                 return Err(Truncated);
             };
             *buffered = chunk;

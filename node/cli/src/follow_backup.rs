@@ -9,6 +9,7 @@ mod bases;
 mod session;
 mod ship;
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Context;
@@ -20,6 +21,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::fetch_backup::is_transient;
 use crate::service::ServiceClient;
 pub(crate) use session::FollowOptions;
 use session::{Backoff, Progress, Session, log, status_of};
@@ -38,10 +40,15 @@ pub(crate) async fn follow(
 ) -> anyhow::Result<()> {
     let mut signals = Signals::listen()?.without_hang_up();
     let stop = CancellationToken::new();
-    let mut sessions = Box::pin(run_sessions(client, archive, options, &stop));
+    let has_slot = AtomicBool::new(false);
+    let mut sessions = Box::pin(run_sessions(client, archive, options, &stop, &has_slot));
     tokio::select! {
         result = &mut sessions => return result,
         () = signals.stop() => stop.cancel(),
+    }
+    if !has_slot.load(Ordering::Relaxed) {
+        log("stopped before anything was archived");
+        return Ok(());
     }
     match timeout(STOP_TIMEOUT, sessions).await {
         Ok(result) => result?,
@@ -59,6 +66,7 @@ async fn run_sessions(
     archive: &Archive,
     options: &FollowOptions,
     stop: &CancellationToken,
+    has_slot: &AtomicBool,
 ) -> anyhow::Result<()> {
     let hub = retry_while_unavailable(async || ship::hub_name(client).await).await?;
     let _lock = archive.lock(&hub).await?;
@@ -85,6 +93,7 @@ async fn run_sessions(
     if archived.is_none() {
         writer_for(&slot).check_target(None).await?;
     }
+    has_slot.store(true, Ordering::Relaxed);
     loop {
         let session = Session {
             client,
@@ -132,14 +141,19 @@ async fn archived_slot(client: &ServiceClient, name: &str) -> anyhow::Result<Opt
         .find(|slot| slot.name == name && slot.replicated_time.is_some()))
 }
 
-/// Retries while the hub responds with a server error. Any other failure at the start is likely a wrong option.
+/// Retries while the hub is down or unavailable. Any other failure at the start is likely a wrong option.
+///
+/// A node of release 0.4 responds with 412 if another follower acquires the hub's first slot at the same time.
 async fn retry_while_unavailable<T>(
     request: impl AsyncFn() -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     let mut backoff = Backoff::default();
     loop {
         match request().await {
-            Err(error) if status_of(&error).is_some_and(|status| status.is_server_error()) => {
+            Err(error)
+                if is_transient(&error)
+                    || status_of(&error) == Some(StatusCode::PRECONDITION_FAILED) =>
+            {
                 backoff.wait(&error).await;
             }
             result => return result,

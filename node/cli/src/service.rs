@@ -3,10 +3,11 @@
 //! ```text
 //! --token │ connection string │ DATA/dev.json │ login.json
 //!         └───────────────────┴──┬────────────┘
-//!                             Target ─► ServiceClient ─► REST, server-sent events
+//!                             Target ─► ServiceClient ─► a ready node ─► REST, server-sent events
 //! ```
 
 mod alarms;
+mod body;
 mod client;
 mod credential;
 mod device;
@@ -18,9 +19,11 @@ mod hubs;
 mod jobs;
 mod login;
 mod message;
+mod nodes;
 mod provider;
 mod provisioning;
 mod received;
+mod resolver;
 mod routing;
 mod slots;
 mod sse;
@@ -28,6 +31,7 @@ mod target;
 mod transport;
 mod trust;
 
+pub(crate) use body::{leave_node, next_chunk};
 pub(crate) use client::ServiceClient;
 pub(crate) use credential::Credential;
 pub(crate) use device::{Device, DeviceDraft, KeyKind};
@@ -40,8 +44,9 @@ pub(crate) use message::Draft as MessageDraft;
 pub(crate) use provider::{Provider, Tokens};
 pub(crate) use provisioning::enrollments_path;
 pub(crate) use received::Received;
+pub(crate) use resolver::failover_client;
 pub(crate) use routing::{endpoint_named, position_of, remove_endpoint, route_position};
 pub(crate) use sse::SseParser;
 pub(crate) use target::{Target, TargetArgs};
-pub(crate) use transport::http_client;
+pub(crate) use transport::{http_client, without_port};
 pub(crate) use trust::load_tls_config;

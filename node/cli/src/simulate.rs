@@ -15,6 +15,7 @@ mod progress;
 mod registry;
 mod stats;
 
+use std::net::ToSocketAddrs as _;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -236,14 +237,22 @@ async fn join_devices(
     Ok(())
 }
 
-/// Returns the MQTT listeners: the hub's hosts, with `port` instead of their HTTPS ports.
+/// Returns the MQTT listeners: every address of the hub's hosts, with `port` instead of their HTTPS ports.
 fn listeners(target: &Target, port: u16) -> Result<Vec<Listener>, SimulationError> {
-    let listeners = target.hosts.iter().map(|host| {
+    let mut listeners = Vec::new();
+    for host in &target.hosts {
         let host = host.split(':').next().unwrap_or(host);
         let name = ServerName::try_from(host.to_owned())
             .map_err(|_| SimulationError::Host(host.to_owned()))?;
-        let address = format!("{host}:{port}");
-        Ok(Listener { address, name })
-    });
-    listeners.collect()
+        let found = (host, port).to_socket_addrs().into_iter().flatten();
+        let mut addresses = Vec::from_iter(found.map(|address| address.to_string()));
+        if addresses.len() < 2 {
+            addresses = vec![format!("{host}:{port}")];
+        }
+        listeners.extend(addresses.into_iter().map(|address| Listener {
+            address,
+            name: name.clone(),
+        }));
+    }
+    Ok(listeners)
 }

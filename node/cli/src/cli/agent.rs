@@ -18,7 +18,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore};
 
 use crate::dev::DEFAULT_DATA;
-use crate::service::{TargetArgs, http_client, load_tls_config};
+use crate::service::{TargetArgs, failover_client, load_tls_config};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -141,7 +141,7 @@ impl AgentArgs {
         };
         let agent = Agent {
             hub: settings.hub,
-            http: http_client(settings.tls, &addresses)?,
+            http: failover_client(settings.tls, &addresses)?,
             addresses,
             identity: settings.identity,
             key: settings.key,

@@ -11,7 +11,7 @@ use roost_model::ConnectionString;
 use roost_model::text::tidy;
 
 use crate::dev::{LINK_LIFETIME, Manifest, sign_in_link};
-use crate::service::{Target, TargetArgs};
+use crate::service::{Target, TargetArgs, without_port};
 
 /// How long a node may take to accept a connection before the next one is tried.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -98,13 +98,6 @@ impl DashboardArgs {
                 urls.join(", ")
             )
         })
-    }
-}
-
-fn without_port(host: &str) -> &str {
-    match host.rsplit_once(':') {
-        Some((name, port)) if port.parse::<u16>().is_ok() => name,
-        _ => host,
     }
 }
 

@@ -133,10 +133,7 @@ impl Backoff {
 
 /// Returns the status of the hub's error response, if that is the cause.
 pub(super) fn status_of(error: &anyhow::Error) -> Option<StatusCode> {
-    match error.downcast_ref::<ServiceError>()? {
-        ServiceError::Refused(refusal) => Some(refusal.status),
-        _ => None,
-    }
+    Some(error.downcast_ref::<ServiceError>()?.refusal()?.status)
 }
 
 /// Writes a line to standard error. A failure to write does not stop the backup.

@@ -18,7 +18,7 @@ use roost_partition::{LogEntry, LogPage};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::session::{Backoff, Session, log, status_of};
-use crate::fetch_backup::{Chunks, FILES_PER_REQUEST, request_files};
+use crate::fetch_backup::{Chunks, FILE_ATTEMPTS, FILES_PER_REQUEST, request_files};
 use crate::service::ServiceClient;
 
 /// The longest time between polls. It bounds the delay in noticing a change to the hub's record (its settings).
@@ -27,8 +27,6 @@ const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const IDLE_INTERVALS: u32 = 12;
 const MAX_IDLE_TIME: Duration = Duration::from_secs(60);
 const CONCURRENT_PAGES: usize = 8;
-/// How many times a file is requested before it is recorded as unreadable.
-const FILE_ATTEMPTS: u32 = 3;
 /// An unreadable file is requested again after this delay, which doubles up to the maximum. Retries then stop, because
 /// a file whose commit was refused never becomes readable.
 const MIN_FILE_DELAY: Duration = Duration::from_secs(4);
@@ -144,7 +142,6 @@ impl Shipper<'_> {
                     return Ok(());
                 }
                 Err(error) => {
-                    session.client.use_next_host();
                     session.stop.run_until_cancelled(backoff.wait(&error)).await;
                 }
                 Ok(false) => {}
@@ -288,6 +285,10 @@ impl Shipper<'_> {
             }
             self.writer.push(Kind::Files, id, chunk);
             self.flush_if_full().await?;
+        }
+        if !missing.is_empty() {
+            // The node may be cut off from the replicas that have the files.
+            chunks.leave_node();
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! The errors of calls to a hub, with their remedies.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use reqwest::StatusCode;
@@ -99,6 +100,21 @@ pub(crate) enum ServiceError {
     Refused(Refusal),
     #[error("the response of {address} cannot be parsed: {reason}")]
     InvalidResponse { address: String, reason: String },
+    #[error(
+        "{address} is not ready: it is starting, is cut off from its peers, or has a hung disk"
+    )]
+    NotReady { address: String },
+    #[error("{0}; the request may have been carried out, so it was not sent to another node")]
+    Unconfirmed(Box<ServiceError>),
+    #[error("the request failed at {} addresses:{}", .0.len(), list_attempts(.0))]
+    AllFailed(Vec<FailedAttempt>),
+}
+
+/// Why one address did not serve a request.
+#[derive(Debug)]
+pub(crate) struct FailedAttempt {
+    pub(super) address: String,
+    pub(super) error: Arc<ServiceError>,
 }
 
 /// An error response from the hub.
@@ -192,6 +208,18 @@ impl Refusal {
     }
 }
 
+fn list_attempts(attempts: &[FailedAttempt]) -> String {
+    let items = (1..).zip(attempts).map(|(number, attempt)| {
+        let FailedAttempt { address, error } = attempt;
+        match **error {
+            // The other errors name their address.
+            ServiceError::Refused(_) => format!(" ({number}) at {address}, {error}"),
+            _ => format!(" ({number}) {error}"),
+        }
+    });
+    items.collect()
+}
+
 /// Formats a duration in whole minutes, as in `2h 5m`.
 fn minutes(duration: Duration) -> String {
     let truncated = Duration::from_secs(duration.as_secs() / 60 * 60);
@@ -259,6 +287,36 @@ impl ServiceError {
         }
     }
 
+    /// Combines the failures of a request at each address. A single failure is returned as it is.
+    pub(super) fn from_attempts(attempts: Vec<FailedAttempt>) -> Self {
+        match <[FailedAttempt; 1]>::try_from(attempts) {
+            Ok([FailedAttempt { address, error }]) => Arc::try_unwrap(error)
+                .unwrap_or_else(|error| Self::AllFailed(vec![FailedAttempt { address, error }])),
+            Err(attempts) => Self::AllFailed(attempts),
+        }
+    }
+
+    /// Returns the hub's error response, if any node has sent one.
+    pub(crate) fn refusal(&self) -> Option<&Refusal> {
+        match self {
+            Self::Refused(refusal) => Some(refusal),
+            Self::AllFailed(attempts) => {
+                attempts.iter().find_map(|attempt| attempt.error.refusal())
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns whether no address has accepted a connection.
+    pub(crate) fn is_unreachable(&self) -> bool {
+        match self {
+            Self::AllFailed(attempts) => attempts
+                .iter()
+                .all(|attempt| attempt.error.is_unreachable()),
+            _ => matches!(self, Self::Unreachable { .. }),
+        }
+    }
+
     /// Returns the reason that the hub gives in the last event of a stream: an error body, whose code starts with the
     /// HTTP status.
     pub(crate) fn from_event(body: &str) -> Self {
@@ -280,7 +338,12 @@ impl ServiceError {
             Self::Unreachable { .. }
             | Self::ConnectionClosed { .. }
             | Self::TimedOut { .. }
+            | Self::NotReady { .. }
             | Self::InvalidResponse { .. } => true,
+            Self::Unconfirmed(cause) => cause.is_transient(),
+            Self::AllFailed(attempts) => {
+                attempts.iter().any(|attempt| attempt.error.is_transient())
+            }
             Self::Refused(refusal) => {
                 refusal.status.is_server_error() || refusal.status.as_u16() == 429
             }
@@ -290,7 +353,7 @@ impl ServiceError {
 
     /// Returns whether the hub has refused with this code.
     pub(crate) fn is(&self, code: ErrorCode) -> bool {
-        matches!(self, Self::Refused(refusal) if refusal.is(code))
+        self.refusal().is_some_and(|refusal| refusal.is(code))
     }
 
     /// Returns whether the key is valid but lacks the rights, which waiting does not change.

@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use reqwest::Response;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::sse::{ServerSentEvent, SseParser};
-use super::{ServiceClient, ServiceError};
+use super::{ServiceClient, ServiceError, next_chunk};
 
 /// The hub sends something every 15 seconds; a stream that is silent for longer than this is dead.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
@@ -89,7 +89,7 @@ impl Follower {
     /// Parses the next bytes, or opens the stream again.
     async fn read(&mut self) -> Result<(), ServiceError> {
         if let Some((response, parser)) = &mut self.stream {
-            if let Ok(Ok(Some(bytes))) = timeout(IDLE_TIMEOUT, response.chunk()).await {
+            if let Ok(Some(bytes)) = next_chunk(response, IDLE_TIMEOUT).await {
                 self.parsed.extend(parser.push(&bytes));
                 return Ok(());
             }

@@ -8,7 +8,7 @@ use reqwest::Url;
 
 use super::{ServiceError, failure};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Everything but the unreserved characters of RFC 3986.
 pub(super) const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC
@@ -59,14 +59,18 @@ pub(super) fn host_of(url: &Url) -> String {
     }
 }
 
+/// Returns the host of `host[:port]`.
+pub(crate) fn without_port(host: &str) -> &str {
+    match host.rsplit_once(':') {
+        Some((name, port)) if port.parse::<u16>().is_ok() => name,
+        _ => host,
+    }
+}
+
 /// Returns whether `host[:port]` is this machine. Such hosts bypass the proxy, as in Go and browsers, because the proxy
 /// would connect to its own machine instead.
 fn is_loopback(host: &str) -> bool {
-    let name = match host.rsplit_once(':') {
-        Some((name, port)) if port.parse::<u16>().is_ok() => name,
-        _ => host,
-    };
-    let name = name.trim_matches(['[', ']']);
+    let name = without_port(host).trim_matches(['[', ']']);
     match name.parse::<IpAddr>() {
         Ok(address) => address.is_loopback(),
         Err(_) => name.eq_ignore_ascii_case("localhost"),

@@ -6,14 +6,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::bail;
-use futures::StreamExt;
 use roost::files::{self, FileError, PartFile, Target};
 use roost::output::Bar;
 use roost::output::JsonLines;
 use serde::Deserialize;
-use tokio::time::timeout;
 
-use crate::service::{ServiceClient, ServiceError};
+use crate::service::{ServiceClient, ServiceError, next_chunk};
 
 /// How long the stream may be silent before it counts as dead. It exceeds the 30 s that the hub may wait for a leader.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -126,7 +124,7 @@ async fn attempt(
     };
     let keys = exclude_keys.to_string();
     let query = [("excludeKeys", keys.as_str())];
-    let response = match client.download(&["admin", "export"], &query).await {
+    let mut response = match client.download(&["admin", "export"], &query).await {
         Ok(response) => response,
         Err(error) if error.is_transient() => return interrupted(error.to_string(), false),
         Err(error) => return Err(error.into()),
@@ -142,19 +140,15 @@ async fn attempt(
     };
     let mut out = BufWriter::with_capacity(BUFFER_BYTES, open().map_err(write_error)?);
     let mut lines = 0;
-    let mut bytes = response.bytes_stream();
     loop {
-        match timeout(IDLE_TIMEOUT, bytes.next()).await {
-            Ok(Some(Ok(chunk))) => {
+        match next_chunk(&mut response, IDLE_TIMEOUT).await {
+            Ok(Some(chunk)) => {
                 lines += chunk.iter().filter(|byte| **byte == b'\n').count() as u64;
                 out.write_all(&chunk).map_err(write_error)?;
                 bar.at(lines);
             }
-            Ok(Some(Err(error))) => {
-                return interrupted(client.stream_error(&error).to_string(), lines > 0);
-            }
             Ok(None) => break,
-            Err(_) => return interrupted("the hub stopped responding".to_owned(), lines > 0),
+            Err(error) => return interrupted(error.to_string(), lines > 0),
         }
     }
     out.flush().map_err(write_error)?;

@@ -6,19 +6,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
-use futures::StreamExt;
 use reqwest::Body;
 use roost::output::Bar;
 use roost::{files, output};
 use roost_model::ErrorCode;
-use tokio::time::timeout;
 
 use super::causes::Causes;
 use super::feed::Feed;
 use super::journal::Journal;
 use super::report::{Parser, Report};
 use super::source::{End as SourceEnd, Source};
-use crate::service::{ServiceClient, ServiceError};
+use crate::service::{ServiceClient, ServiceError, next_chunk};
 
 /// The hub reports its progress twice a second; a stream silent for longer than this is dead.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
@@ -237,7 +235,7 @@ impl Import {
         let request = self
             .client
             .start_import(first, keep_generations, Body::wrap_stream(body));
-        let response = match request.await {
+        let mut response = match request.await {
             Ok(response) => response,
             Err(error) if error.is_transient() => {
                 return Ok(AttemptEnd::Interrupted(error.to_string()));
@@ -246,10 +244,9 @@ impl Import {
         };
         let deleted_before = self.imported.deleted;
         let mut parser = Parser::default();
-        let mut bytes = response.bytes_stream();
         loop {
-            match timeout(IDLE_TIMEOUT, bytes.next()).await {
-                Ok(Some(Ok(chunk))) => {
+            match next_chunk(&mut response, IDLE_TIMEOUT).await {
+                Ok(Some(chunk)) => {
                     let reports = parser.push(&chunk);
                     for report in reports.context("the hub's report cannot be parsed")? {
                         if let Some(end) = self.apply_report(report, deleted_before)? {
@@ -258,21 +255,12 @@ impl Import {
                     }
                     self.show(bar);
                 }
-                Ok(Some(Err(error))) => {
-                    return Ok(AttemptEnd::Interrupted(
-                        self.client.stream_error(&error).to_string(),
-                    ));
-                }
                 Ok(None) => {
                     return Ok(AttemptEnd::Interrupted(
                         "the response ended early".to_owned(),
                     ));
                 }
-                Err(_) => {
-                    return Ok(AttemptEnd::Interrupted(
-                        "the hub stopped responding".to_owned(),
-                    ));
-                }
+                Err(error) => return Ok(AttemptEnd::Interrupted(error.to_string())),
             }
         }
     }

@@ -9,7 +9,7 @@ use roost::output::{Paint, one_line, outln};
 use roost_admin::{ClusterStatus, ReplicaChecksums};
 
 use super::hub_query;
-use crate::service::{Received, ServiceClient, ServiceError, TargetArgs};
+use crate::service::{Received, ServiceClient, TargetArgs};
 
 /// How long the replicas of one partition may take to read all their rows.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(30 * 60);
@@ -65,7 +65,7 @@ impl VerifyArgs {
                     Err(format!("{}; rows: {rows}", one_line(&problems.join("; "))))
                 }
                 // A partition that cannot be compared must not hide a difference in the next one.
-                Err(error @ ServiceError::Refused(_)) if error.is_transient() => {
+                Err(error) if error.refusal().is_some() && error.is_transient() => {
                     Err(format!("not compared: {error}"))
                 }
                 Err(error) => return Err(error.into()),

@@ -14,7 +14,7 @@ use roost::output::{Bar, Paint, outln};
 use roost_model::file::FileName;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::service::{ServiceClient, TargetArgs};
+use crate::service::{ServiceClient, TargetArgs, next_chunk};
 
 /// How long a download may be idle before it is resumed on a new connection.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -105,7 +105,7 @@ async fn copy(
     let mut written = 0;
     let mut last_progress = Instant::now();
     while written < size {
-        if let Ok(Ok(Some(bytes))) = timeout(IDLE_TIMEOUT, response.chunk()).await {
+        if let Ok(Some(bytes)) = next_chunk(&mut response, IDLE_TIMEOUT).await {
             output.write_all(&bytes).map_err(cannot_write)?;
             written += bytes.len() as u64;
             last_progress = Instant::now();

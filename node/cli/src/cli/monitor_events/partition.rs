@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
-use futures::StreamExt;
 use serde_json::Value;
 use tokio::sync::mpsc;
 
-use crate::service::{ServiceClient, ServiceError, SseParser, has_expired};
+use crate::service::{ServiceClient, ServiceError, SseParser, has_expired, next_chunk};
 
 /// The hub sends a comment every 15 seconds; a stream silent for longer than this is dead.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
@@ -80,28 +79,26 @@ impl PartitionReader {
                 &[("from", "offset"), ("value", &after)]
             }
         };
-        let response = match self.client.stream(&path, query).await {
+        let mut response = match self.client.stream(&path, query).await {
             Ok(response) => response,
             Err(error) if error.is_transient() => return StreamEnd::Interrupted,
             Err(error) => return StreamEnd::Failed(error.into()),
         };
         let mut parser = SseParser::default();
-        let mut bytes = response.bytes_stream();
         loop {
-            match tokio::time::timeout(IDLE_TIMEOUT, bytes.next()).await {
-                Ok(Some(Ok(chunk))) => {
+            match next_chunk(&mut response, IDLE_TIMEOUT).await {
+                Ok(Some(chunk)) => {
                     for event in parser.push(&chunk) {
                         if let Err(end) = self.deliver(&event.name, &event.data).await {
                             return end;
                         }
                     }
                 }
-                Ok(Some(Err(error))) => {
-                    let error = self.client.stream_error(&error);
+                Err(error) => {
                     tracing::debug!(partition = self.partition, %error, "stream broke");
                     return StreamEnd::Interrupted;
                 }
-                Ok(None) | Err(_) => return StreamEnd::Interrupted,
+                Ok(None) => return StreamEnd::Interrupted,
             }
         }
     }

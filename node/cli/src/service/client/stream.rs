@@ -45,12 +45,13 @@ impl ServiceClient {
         let (Some(url), Some(token)) = (url, response.header("iothub-streaming-auth-token")) else {
             return Ok(None);
         };
-        let request = self.http.get(url.replacen("wss://", "https://", 1));
+        let node = &response.node;
+        let request = node.http.get(url.replacen("wss://", "https://", 1));
         let socket = WebSocket::connect(request.bearer_auth(token)).await;
-        let address = response.peer.clone();
+        let address = node.address.to_string();
         Ok(Some(DeviceStream {
             socket: socket.map_err(|error| match error {
-                HandshakeError::Request(error) => self.failure(&address, &error),
+                HandshakeError::Request(error) => node.failure(&error),
                 HandshakeError::Refused { status, body } => {
                     ServiceError::Refused(Refusal::new(status, &body))
                 }

@@ -1,0 +1,235 @@
+//! Chooses among the addresses of a hub.
+//!
+//! Every address of every host is a [`Node`]. If there are several, a request goes to the first that reports itself
+//! ready, beginning with the one that was used last. A sole address is used without a probe.
+
+mod node;
+
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use tokio::time::{sleep, timeout};
+
+use super::error::{FailedAttempt, ServiceError};
+use super::transport::{CONNECT_TIMEOUT, without_port};
+pub(super) use node::{Address, Node, Trust};
+use node::{Health, PROBE_INTERVAL};
+
+/// How long a probe may take before the next address is probed too.
+const HEAD_START: Duration = Duration::from_secs(1);
+/// How long a probe may take if the request has an alternative.
+const SHORT_PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The addresses of one hub.
+#[derive(Debug)]
+pub(super) struct Nodes {
+    /// Each is `host[:port]`.
+    hosts: Vec<String>,
+    trust: Trust,
+    /// In order of preference.
+    nodes: Mutex<Vec<Arc<Node>>>,
+    /// Cleared after a failure, since the DNS records may have changed.
+    is_resolved: AtomicBool,
+}
+
+/// A node that was passed over, and its state.
+type Unready = (Arc<Node>, Health);
+
+impl Nodes {
+    /// # Errors
+    /// The TLS or proxy settings are unusable.
+    pub(super) fn new(hosts: &[String], trust: Trust) -> Result<Self, ServiceError> {
+        let nodes = hosts.iter().map(|host| {
+            let host = host.clone();
+            Node::new(Address { host, ip: None }, &trust)
+        });
+        Ok(Self {
+            nodes: Mutex::new(nodes.collect::<Result<_, _>>()?),
+            hosts: hosts.to_vec(),
+            trust,
+            is_resolved: AtomicBool::new(false),
+        })
+    }
+
+    /// Returns the node that is tried first.
+    pub(super) fn preferred(&self) -> Arc<Node> {
+        Arc::clone(&self.lock()[0])
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.lock().len()
+    }
+
+    /// Returns a ready node that is not in `failed`. If there is none, returns one that at least responds, because some
+    /// requests need no quorum; but not if the request has already been refused.
+    ///
+    /// Without a result, adds the remaining nodes to `failed`.
+    pub(super) async fn choose(&self, failed: &mut Vec<FailedAttempt>) -> Option<Arc<Node>> {
+        self.resolve().await;
+        let mut candidates = self.lock().clone();
+        let is_sole = candidates.len() == 1;
+        candidates.retain(|node| {
+            let address = node.address.to_string();
+            failed.iter().all(|attempt| attempt.address != address)
+        });
+        if is_sole {
+            return candidates.pop();
+        }
+        let unready = match find_ready(candidates).await {
+            Ok(node) => return Some(self.prefer(node)),
+            Err(unready) => unready,
+        };
+        self.is_resolved.store(false, Ordering::Relaxed);
+        let was_refused = failed
+            .iter()
+            .any(|attempt| attempt.error.refusal().is_some());
+        if !was_refused && let Some((node, _)) = unready.iter().find(|unready| responds(unready)) {
+            return Some(self.prefer(Arc::clone(node)));
+        }
+        failed.extend(unready.into_iter().map(|(node, health)| FailedAttempt {
+            address: node.address.to_string(),
+            error: match health {
+                Health::Down(error) => error,
+                _ => Arc::new(node.not_ready()),
+            },
+        }));
+        None
+    }
+
+    /// Makes `node` the last choice. Its connections are not used again, so that a load balancer can choose anew.
+    pub(super) fn leave(&self, node: &Arc<Node>) {
+        self.is_resolved.store(false, Ordering::Relaxed);
+        let mut nodes = self.lock();
+        if let Some(index) = nodes.iter().position(|other| Arc::ptr_eq(other, node)) {
+            let old = nodes.remove(index);
+            nodes.push(Node::new(node.address.clone(), &self.trust).unwrap_or(old));
+        }
+    }
+
+    /// Probes a node while a request waits for it. Returns its failure once another node is ready in its place.
+    ///
+    /// A request that cannot be repeated is given up only if the node does not respond at all.
+    pub(super) async fn watch(&self, node: &Node, is_repeatable: bool) -> ServiceError {
+        let mut was_ready = true;
+        loop {
+            sleep(PROBE_INTERVAL).await;
+            let mut others = self.lock().clone();
+            others.retain(|other| other.address != node.address);
+            if others.is_empty() {
+                continue;
+            }
+            let limit = if is_repeatable {
+                SHORT_PROBE_TIMEOUT
+            } else {
+                2 * CONNECT_TIMEOUT
+            };
+            let health = timeout(limit, node.health()).await;
+            let is_ready = matches!(health, Ok(Health::Ready));
+            let failure = match health {
+                Err(_) => Some(node.timed_out()),
+                Ok(Health::Down(error)) => {
+                    let is_silent = matches!(*error, ServiceError::TimedOut { .. });
+                    (is_repeatable || is_silent).then(|| node.timed_out())
+                }
+                // A single failed probe may only mean an election.
+                Ok(Health::NotReady) if is_repeatable && !was_ready => Some(node.not_ready()),
+                Ok(_) => None,
+            };
+            was_ready = is_ready;
+            if let Some(failure) = failure
+                && let Ok(other) = find_ready(others).await
+            {
+                self.prefer(other);
+                return failure;
+            }
+        }
+    }
+
+    fn prefer(&self, node: Arc<Node>) -> Arc<Node> {
+        self.lock()
+            .sort_by_key(|other| other.address != node.address);
+        node
+    }
+
+    /// Looks the hosts up, if that is due. Known addresses keep their order, and stay if a lookup fails.
+    async fn resolve(&self) {
+        if self.is_resolved.load(Ordering::Relaxed) {
+            return;
+        }
+        for host in &self.hosts {
+            let addresses = addresses_of(host).await;
+            let mut nodes = self.lock();
+            for address in &addresses {
+                if nodes.iter().all(|node| node.address != *address) {
+                    nodes.extend(Node::new(address.clone(), &self.trust).ok());
+                }
+            }
+            if nodes.iter().any(|node| addresses.contains(&node.address)) {
+                nodes
+                    .retain(|node| node.address.host != *host || addresses.contains(&node.address));
+            }
+        }
+        self.is_resolved.store(true, Ordering::Relaxed);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<Arc<Node>>> {
+        self.nodes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns the addresses of `host[:port]`, or none if the lookup fails.
+async fn addresses_of(host: &str) -> Vec<Address> {
+    let name = without_port(host).trim_matches(['[', ']']).to_owned();
+    let found = timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((name, 0_u16))).await;
+    let mut ips: Vec<IpAddr> = Vec::new();
+    for address in found.into_iter().flatten().flatten() {
+        if !ips.contains(&address.ip()) {
+            ips.push(address.ip());
+        }
+    }
+    let has_several = ips.len() > 1;
+    let addresses = ips.into_iter().map(|ip| Address {
+        host: host.to_owned(),
+        ip: has_several.then_some(ip),
+    });
+    addresses.collect()
+}
+
+/// Probes the nodes in order, without waiting long for any one. Returns the first that is ready, or else the state of
+/// each, in their order.
+async fn find_ready(nodes: Vec<Arc<Node>>) -> Result<Arc<Node>, Vec<Unready>> {
+    let mut states = Vec::new();
+    for node in &nodes {
+        let silent = Health::Down(Arc::new(node.timed_out()));
+        states.push((Arc::clone(node), silent));
+    }
+    let mut waiting = nodes.into_iter().enumerate();
+    let mut probes = FuturesUnordered::new();
+    loop {
+        if let Some((index, node)) = waiting.next() {
+            probes.push(async move { (index, node.health().await) });
+        }
+        let limit = if waiting.len() > 0 {
+            HEAD_START
+        } else if states.iter().any(responds) {
+            SHORT_PROBE_TIMEOUT
+        } else {
+            2 * CONNECT_TIMEOUT
+        };
+        match timeout(limit, probes.next()).await {
+            Ok(Some((index, Health::Ready))) => return Ok(states.swap_remove(index).0),
+            Ok(Some((index, health))) => states[index].1 = health,
+            Err(_) if waiting.len() > 0 => {}
+            Ok(None) | Err(_) => return Err(states),
+        }
+    }
+}
+
+fn responds((_, health): &Unready) -> bool {
+    matches!(health, Health::NotReady)
+}
