@@ -38,7 +38,7 @@ impl HubClient {
         precondition: Precondition,
     ) -> Result<IdentityView, HubError> {
         let partition = self.try_partition_of(&draft.identity)?;
-        self.check_parent(&draft).await?;
+        self.check_parent_change(&draft).await?;
         self.ask(
             partition,
             ChangeIdentity {

@@ -4,6 +4,7 @@
 //! write, and may be deleted at any time afterwards.
 
 use roost_model::{EdgeScope, ErrorCode, Identity, IdentityRecord};
+use roost_partition::PutMode;
 
 use crate::ask::gateway::MAX_GATEWAYS;
 use crate::client::HubClient;
@@ -13,7 +14,32 @@ use crate::wire::registry::{BulkOperation, IdentityDraft};
 impl HubClient {
     pub(super) async fn check_parent_of(&self, operation: &BulkOperation) -> Result<(), HubError> {
         match operation {
-            BulkOperation::Put { draft, .. } => self.check_parent(draft).await,
+            BulkOperation::Put { draft, mode, .. } => match mode {
+                PutMode::Create => self.check_parent(draft).await,
+                PutMode::Update | PutMode::CreateOrUpdate => self.check_parent_change(draft).await,
+            },
+            _ => Ok(()),
+        }
+    }
+
+    /// Like [`Self::check_parent`], and also refuses to replace a parent with free text, which would detach the device.
+    pub(super) async fn check_parent_change(&self, draft: &IdentityDraft) -> Result<(), HubError> {
+        let scope = draft.device_scope.as_deref();
+        let Some(text) = scope.filter(|scope| !draft.iot_edge && EdgeScope::is_free_text(scope))
+        else {
+            return self.check_parent(draft).await;
+        };
+        let parents = match self.identity(&draft.identity).await {
+            Ok(before) => before.record.parent_scopes,
+            Err(error) if error.code() == ErrorCode::DeviceNotFound => return Ok(()),
+            Err(error) => return Err(error),
+        };
+        match parents.first().map(|scope| EdgeScope::parse(scope)) {
+            Some(Ok(parent)) => Err(invalid(&format!(
+                "deviceScope {text:?} is not the scope of an edge device, and would detach the device from its \
+                 parent {}: to do that, first update it with an empty deviceScope",
+                parent.device
+            ))),
             _ => Ok(()),
         }
     }
