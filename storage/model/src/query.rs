@@ -27,6 +27,7 @@ mod order;
 mod parser;
 mod program;
 mod value;
+mod versions;
 
 pub use aggregate::Accumulator;
 pub use ast::{

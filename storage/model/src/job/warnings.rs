@@ -38,8 +38,13 @@ impl JobSpec {
             );
         }
         warnings.extend(self.window_warning(now));
+        let desired = match self.action.kind() {
+            JobKind::UpdateTwin => &template,
+            JobKind::InvokeMethod => &Value::Null,
+        };
         for condition in self.condition_texts() {
-            warnings.extend(QueryText::Condition(condition, self.source).stored_warnings());
+            let text = QueryText::Condition(condition, self.source);
+            warnings.extend(text.stored_warnings_given(desired));
         }
         warnings
     }

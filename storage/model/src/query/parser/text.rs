@@ -1,6 +1,9 @@
 //! Prepares a query or condition to be stored, and finds its warnings.
 
-use super::super::ast::Source;
+use serde_json::Value as Json;
+
+use super::super::ast::{Query, Source};
+use super::super::versions;
 use super::spelling::Reason;
 use super::{Origin, Parser};
 use crate::level::Level;
@@ -26,27 +29,38 @@ impl<'t> QueryText<'t> {
             Reason::Alias
         };
         match self.parse(Origin::Input) {
-            Some(parser) => parser.into_respelled(least),
+            Some((parser, _)) => parser.into_respelled(least),
             None => self.as_str().to_owned(),
         }
     }
 
     /// Returns the warnings about this input.
     pub fn warnings(self) -> Vec<String> {
-        self.warnings_of(Origin::Input)
+        self.warnings_of(Origin::Input, &Json::Null)
     }
 
     /// Returns the warnings about this stored text.
     pub fn stored_warnings(self) -> Vec<String> {
-        self.warnings_of(Origin::Stored)
+        self.stored_warnings_given(&Json::Null)
     }
 
-    fn warnings_of(self, origin: Origin) -> Vec<String> {
-        if !self.as_str().contains('-') {
+    /// Returns the warnings about this stored text, for twins that have these desired properties.
+    pub(crate) fn stored_warnings_given(self, desired: &Json) -> Vec<String> {
+        self.warnings_of(Origin::Stored, desired)
+    }
+
+    fn warnings_of(self, origin: Origin, desired: &Json) -> Vec<String> {
+        if !self.as_str().contains(['-', '<', '>']) {
             return Vec::new();
         }
-        let parser = self.parse(origin);
-        parser.map(|parser| parser.warnings()).unwrap_or_default()
+        let Some((parser, query)) = self.parse(origin) else {
+            return Vec::new();
+        };
+        let mut warnings = parser.warnings();
+        if let Some(filter) = &query.filter {
+            warnings.extend(versions::warnings(filter, desired));
+        }
+        warnings
     }
 
     fn as_str(self) -> &'t str {
@@ -55,13 +69,13 @@ impl<'t> QueryText<'t> {
         }
     }
 
-    /// Returns the parser after it has read the whole text, or `None` if the text is invalid.
-    fn parse(self, origin: Origin) -> Option<Parser<'t>> {
+    /// Returns the parser after it has read the whole text, with the result, or `None` if the text is invalid.
+    fn parse(self, origin: Origin) -> Option<(Parser<'t>, Query)> {
         let mut parser = Parser::new(self.as_str(), origin).ok()?;
         let parsed = match self {
             Self::Query(_) => parser.query(),
             Self::Condition(_, source) => parser.condition(source),
         };
-        parsed.is_ok().then_some(parser)
+        Some((parser, parsed.ok()?))
     }
 }
