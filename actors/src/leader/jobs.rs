@@ -10,6 +10,8 @@
 //! | `order` | decides which job is newer |
 //! | `failures` | detects reported failures, even those that the next report overwrites |
 //! | `soak` | fails targets that regress after their success |
+//! | `soak_end` | checks connection fields and `lastMessageTime` when a soak ends |
+//! | `halt_reason` | names the failures that have stopped a rollout |
 //! | `selection` | finds a job's targets |
 //! | `steps` | fails targets whose steps can never be committed |
 //! | `call` | calls a method once |
@@ -20,6 +22,7 @@ mod conditions;
 mod conflicts;
 pub(super) mod coordinator;
 pub(super) mod failures;
+mod halt_reason;
 mod link_binding;
 mod links;
 mod order;
@@ -27,6 +30,7 @@ mod rules;
 pub(super) mod runner;
 mod selection;
 mod soak;
+mod soak_end;
 mod steps;
 
 use std::collections::BTreeMap;

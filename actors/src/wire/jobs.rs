@@ -55,6 +55,29 @@ pub(crate) struct ListJobFiles;
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct SyncShares(pub(crate) Vec<DirectShare>);
 
+/// Makes a partition check the targets of a rollout whose soaks have ended. Returns whether it has checked all that
+/// have succeeded in the wave; the coordinator repeats the request until then.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct CheckSoakEnd {
+    pub(crate) id: JobId,
+    pub(crate) number: u64,
+    /// The wave, numbered from 1.
+    pub(crate) wave: u32,
+    /// The job's revision. Except in the last wave, the check starts again when it changes, as on resuming.
+    pub(crate) revision: u64,
+}
+
+/// Lists a job's latest failures in a partition.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ListLatestFailures(pub(crate) JobId);
+
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct TargetFailure {
+    pub(crate) identity: Identity,
+    pub(crate) at: Timestamp,
+    pub(crate) description: String,
+}
+
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct RemoveShare(pub(crate) DropShare);
 

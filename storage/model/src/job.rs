@@ -15,6 +15,7 @@ mod overlap;
 mod record;
 mod rollout;
 mod share;
+mod soak;
 mod spec;
 mod steering;
 #[cfg(test)]
@@ -31,6 +32,8 @@ pub use overlap::TwinWrites;
 pub use record::{MethodResponse, TargetError, TargetFault, TargetRecord, TargetState};
 pub use rollout::{Abort, AbortAction, Rollout, Wave};
 pub use share::{Directive, JobCounts, JobShare, ShareMode, ShareReport};
+#[doc(hidden)]
+pub use soak::{FieldKind, SoakEndCheck};
 pub use spec::{JobAction, JobId, JobKind, JobSpec, JobTargets};
 pub use transfer::{Container, TransferJob, TransferKind, TransferSpec, TransferStatus};
 pub use window::Window;

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use roost_model::job::{JobKind, JobSpec, TargetError, TargetFault, TargetRecord, TargetState};
-use roost_model::query::{Lookup, Program};
+use roost_model::job::{
+    FieldKind, JobKind, JobSpec, TargetError, TargetFault, TargetRecord, TargetState,
+};
+use roost_model::query::{Lookup, Program, RootField};
 use roost_model::twin::ValueRef;
 use roost_model::{ErrorCode, Timestamp};
 use roost_partition::TwinRow;
@@ -15,10 +17,22 @@ use crate::wire::error::Refused;
 pub(super) struct Conditions {
     succeed_when: Option<Program>,
     fail_when: Option<Program>,
+    /// The conditions as far as written fields decide them.
+    by_written: Partial,
+    /// The conditions as far as written fields and activity decide them.
+    by_activity: Partial,
+    has_soak: bool,
     /// The scalars in the job's desired properties or payload, as text.
     sent: BTreeSet<String>,
     /// Whether `succeedWhen` reads desired properties, which the job's own update may change.
     depends_on_update: bool,
+}
+
+/// Both conditions, with the tests of some fields decided in the target's favour.
+#[derive(Debug)]
+struct Partial {
+    succeed_when: Option<Program>,
+    fail_when: Option<Program>,
 }
 
 impl Conditions {
@@ -33,7 +47,20 @@ impl Conditions {
                 .iter()
                 .flat_map(Program::lookups)
                 .any(|lookup| matches!(lookup, Lookup::Desired(_)));
+        let partial = |known: FieldKind| {
+            let assume = |condition: &Program, outcome| {
+                let is_unknown = |lookup: &Lookup| FieldKind::of(lookup, condition.source) > known;
+                condition.assuming(is_unknown, outcome)
+            };
+            Partial {
+                succeed_when: succeed_when.as_ref().map(|one| assume(one, true)),
+                fail_when: fail_when.as_ref().map(|one| assume(one, false)),
+            }
+        };
         Ok(Self {
+            by_written: partial(FieldKind::Written),
+            by_activity: partial(FieldKind::Activity),
+            has_soak: rollout.soak_seconds > 0,
             succeed_when,
             fail_when,
             sent: scalars(&template).into_iter().collect(),
@@ -41,22 +68,58 @@ impl Conditions {
         })
     }
 
-    /// Returns an error if `failWhen` holds for the properties reported since the target's attempt began.
+    /// Returns an error if `failWhen` holds for the properties reported since the target's attempt began, whatever its
+    /// connection and activity are.
     pub(super) fn failure(&self, record: &TargetRecord, twin: &TwinRow<'_>) -> Option<TargetError> {
-        let condition = self.fail_when.as_ref()?;
-        let start = record.started_at?;
-        if let TargetState::Awaiting {
-            reported_version, ..
-        } = record.state
-            && twin.twin().reported_version <= reported_version
-        {
-            return None;
-        }
-        let is_current = |lookup: &Lookup| reported_at(twin, lookup).is_none_or(|at| at >= start);
-        // `matches_visible` treats values reported before the attempt as undefined, which could satisfy
-        // `NOT IS_DEFINED(…)`, so the unfiltered twin must match too.
-        let is_met = twin.matches(condition) && twin.matches_visible(condition, is_current);
-        is_met.then(|| TargetError::new(TargetFault::ReportedFailure, "failWhen holds"))
+        failure(self.by_written.fail_when.as_ref()?, record, twin)
+    }
+
+    /// Returns an error if a target that has succeeded meets `failWhen`, or has stopped meeting `succeedWhen`. Considers
+    /// only the fields up to the kind `known`.
+    pub(super) fn regression(
+        &self,
+        record: &TargetRecord,
+        twin: &TwinRow<'_>,
+        known: FieldKind,
+    ) -> Option<TargetError> {
+        let (succeed_when, fail_when) = match known {
+            FieldKind::Written => (&self.by_written.succeed_when, &self.by_written.fail_when),
+            FieldKind::Activity => (&self.by_activity.succeed_when, &self.by_activity.fail_when),
+            FieldKind::Connection => (&self.succeed_when, &self.fail_when),
+        };
+        let failed = fail_when
+            .as_ref()
+            .and_then(|condition| failure(condition, record, twin));
+        failed.or_else(|| {
+            let has_reverted = self.has_soak && !twin.matches(succeed_when.as_ref()?);
+            let reason = "succeedWhen stopped holding during the soak";
+            has_reverted.then(|| TargetError::new(TargetFault::ReportedFailure, reason))
+        })
+    }
+
+    /// Returns whether either condition reads a field of this kind.
+    pub(super) fn reads(&self, kind: FieldKind) -> bool {
+        self.any_lookup(|lookup, condition| FieldKind::of(lookup, condition.source) == kind)
+    }
+
+    /// Returns whether either condition asks if the device is still in service, which a deleted device is not.
+    pub(super) fn requires_presence(&self) -> bool {
+        self.any_lookup(|lookup, condition| {
+            *lookup == Lookup::Field(RootField::Status)
+                || FieldKind::of(lookup, condition.source) != FieldKind::Written
+        })
+    }
+
+    /// Returns whether `succeedWhen` can become true without a change that the change feed reports.
+    pub(super) fn needs_polling(&self) -> bool {
+        self.succeed_when
+            .as_ref()
+            .is_some_and(|condition| FieldKind::of_condition(condition) != FieldKind::Written)
+    }
+
+    fn any_lookup(&self, predicate: impl Fn(&Lookup, &Program) -> bool) -> bool {
+        let mut conditions = self.succeed_when.iter().chain(&self.fail_when);
+        conditions.any(|one| one.lookups().iter().any(|lookup| predicate(lookup, one)))
     }
 
     pub(super) fn meets_succeed_when(&self, twin: &TwinRow<'_>) -> bool {
@@ -77,11 +140,13 @@ impl Conditions {
             .max();
         let has_started = record.started_at.is_some();
         let is_fresh = has_started && latest >= record.started_at;
-        if self
-            .fail_when
-            .as_ref()
-            .is_some_and(|condition| twin.matches(condition))
-        {
+        // Only a target that has started is checked again when its soak ends.
+        let fail_when = if has_started {
+            &self.by_written.fail_when
+        } else {
+            &self.fail_when
+        };
+        if fail_when.as_ref().is_some_and(|one| twin.matches(one)) {
             return is_fresh && self.failure(record, twin).is_none();
         }
         if has_started {
@@ -118,6 +183,23 @@ impl Conditions {
     fn lookups(&self) -> impl Iterator<Item = &Lookup> {
         self.succeed_when.iter().flat_map(Program::lookups)
     }
+}
+
+/// Returns an error if the condition `fail_when` holds for the properties reported since the target's attempt began.
+fn failure(fail_when: &Program, record: &TargetRecord, twin: &TwinRow<'_>) -> Option<TargetError> {
+    let start = record.started_at?;
+    if let TargetState::Awaiting {
+        reported_version, ..
+    } = record.state
+        && twin.twin().reported_version <= reported_version
+    {
+        return None;
+    }
+    let is_current = |lookup: &Lookup| reported_at(twin, lookup).is_none_or(|at| at >= start);
+    // `matches_visible` treats values reported before the attempt as undefined, which could satisfy
+    // `NOT IS_DEFINED(…)`, so the unfiltered twin must match too.
+    let is_met = twin.matches(fail_when) && twin.matches_visible(fail_when, is_current);
+    is_met.then(|| TargetError::new(TargetFault::ReportedFailure, "failWhen holds"))
 }
 
 /// Returns whether the value is a string with a digit, as versions and digests are.

@@ -5,18 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
-use roost_model::PartitionId;
 use roost_model::document::JobSettings;
-use roost_model::job::{Job, JobSpec, ShareReport};
+use roost_model::job::{Job, JobSpec, ShareReport, SoakEndCheck};
+use roost_model::{ErrorCode, PartitionId, Timestamp};
 use roost_partition::{CatalogCommand, DirectShare, DropShare, JobCommand, Reader};
 use tokio::time::Instant;
 
+use super::halt_reason::name_failures;
 use super::order::expired_jobs;
 use crate::ask;
 use crate::leader::Leadership;
 use crate::node::jobs::{CATALOG, retry_of, rollout_halted, set_active, share_spec};
 use crate::wire::error::{Refused, storage_error};
-use crate::wire::jobs::{RemoveShare, SyncShares};
+use crate::wire::jobs::{CheckSoakEnd, RemoveShare, SyncShares};
 
 /// The interval between rounds while a job is active.
 const ROUND_INTERVAL: Duration = Duration::from_millis(200);
@@ -31,6 +32,8 @@ struct Coordinator {
     specs: BTreeMap<u64, JobSpec>,
     /// The restored jobs that have not been resumed. Their entries in `specs` have no time limit.
     suspended: BTreeSet<u64>,
+    /// The rollouts whose conditions are checked when a soak ends.
+    checked_at_soak_end: BTreeSet<u64>,
     /// The hub label of the gauges that are currently non-zero.
     published: Option<String>,
 }
@@ -44,6 +47,7 @@ pub(crate) async fn coordinate_jobs(leadership: Leadership) {
         leadership: leadership.clone(),
         specs: BTreeMap::new(),
         suspended: BTreeSet::new(),
+        checked_at_soak_end: BTreeSet::new(),
         published: None,
     };
     let mut history_due = Instant::now() + HISTORY_INTERVAL;
@@ -76,6 +80,8 @@ impl Coordinator {
         self.publish(&jobs);
         self.specs
             .retain(|number, _| jobs.iter().any(|job| job.number == *number));
+        self.checked_at_soak_end
+            .retain(|number| self.specs.contains_key(number));
         for job in &jobs {
             self.load_spec(job).await?;
         }
@@ -88,6 +94,11 @@ impl Coordinator {
             .partition(|(job, _)| job.directive(CATALOG).is_some());
         let partitions = (0..leadership.context.partition_count()).map(PartitionId);
         let requested_at = leadership.now();
+        // The checks come first, so that the reports count the failures that they find.
+        let checks = started
+            .iter()
+            .map(|(job, spec)| self.check_soak_end(job, spec, requested_at));
+        let checks = join_all(Vec::from_iter(checks)).await;
         let synced = join_all(partitions.map(|partition| self.sync(partition, &started))).await;
         let synced: Result<Vec<_>, Refused> = synced.into_iter().collect();
 
@@ -107,9 +118,15 @@ impl Coordinator {
             } else {
                 now
             };
-            changed.extend(
-                reports.and_then(|reports| Some((*job, job.advance(spec, &reports, now)?))),
-            );
+            let next = reports
+                .and_then(|reports| job.advance_after_check(spec, &reports, checks[index], now));
+            changed.extend(next.map(|next| (*job, next)));
+        }
+        for (before, next) in &mut changed {
+            // A manual rollout pauses after it has moved to the next wave.
+            if before.reason.is_none() && next.reason.is_some() && before.wave == next.wave {
+                Box::pin(name_failures(&leadership, next)).await;
+            }
         }
         if !changed.is_empty() {
             let commands = changed.iter().map(|(_, next)| {
@@ -124,6 +141,36 @@ impl Coordinator {
             }
         }
         synced.map(drop)
+    }
+
+    /// Makes the partitions check the targets whose soaks have ended, if the job needs that.
+    async fn check_soak_end(&self, job: &Job, spec: &JobSpec, now: Timestamp) -> SoakEndCheck {
+        let is_needed = self.checked_at_soak_end.contains(&job.number);
+        let Some(rollout) = spec.rollout.as_ref().filter(|_| is_needed) else {
+            return SoakEndCheck::NotNeeded;
+        };
+        if !job.is_soak_end_check_due(rollout, now) {
+            return SoakEndCheck::Pending;
+        }
+        let context = &self.leadership.context;
+        let request = CheckSoakEnd {
+            id: job.id.clone(),
+            number: job.number,
+            wave: job.wave + 1,
+            revision: job.revision,
+        };
+        let answers = (0..context.partition_count())
+            .map(|number| ask::leader(context, PartitionId(number), request.clone(), SYNC_TIMEOUT));
+        let answers = join_all(answers).await;
+        // A leader of an older release cannot make the check, and the rollout does not wait for its upgrade.
+        let is_complete = answers.into_iter().all(|answer| {
+            answer.unwrap_or_else(|error| error.code() == ErrorCode::GenericConflict)
+        });
+        if is_complete {
+            SoakEndCheck::Complete
+        } else {
+            SoakEndCheck::Pending
+        }
     }
 
     /// Caches a job's spec, and reloads it when the end of a suspension has extended its time limit.
@@ -151,6 +198,10 @@ impl Coordinator {
             self.suspended.insert(job.number);
         } else {
             self.suspended.remove(&job.number);
+        }
+        let rollout = spec.rollout.as_ref();
+        if rollout.is_some_and(|rollout| rollout.needs_soak_end_check(spec.source)) {
+            self.checked_at_soak_end.insert(job.number);
         }
         self.specs.insert(job.number, spec);
         Ok(())

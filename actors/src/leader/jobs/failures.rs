@@ -5,11 +5,10 @@
 //! proposed.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use parking_lot::Mutex;
 use roost_model::job::{
-    JobId, JobShare, JobSpec, TargetError, TargetFault, TargetRecord, TargetState,
+    FieldKind, JobId, JobShare, JobSpec, TargetError, TargetRecord, TargetState,
 };
 use roost_model::{Identity, Timestamp};
 use roost_partition::{PartitionError, Reader, StepAction, TargetStep, TwinRow};
@@ -58,13 +57,11 @@ impl FailureCheck {
     ) -> bool {
         let rollout = &self.rules.rollout;
         let wave = share.directive.wave;
-        let is_last_wave = wave as usize >= rollout.waves.len();
-        let soak = Duration::from_secs(rollout.soak_seconds.into());
         // The last wave may stay open for weeks, so each of its targets soaks from its own success.
         record.state == TargetState::Completed
             && record.attempts > 0
             && record.wave == wave
-            && (!is_last_wave || now.since(record.updated_at) < soak)
+            && (!rollout.is_last_wave(wave) || now.since(record.updated_at) < rollout.soak())
     }
 
     /// Updates the conflicts with the jobs that have started since the last call.
@@ -75,21 +72,20 @@ impl FailureCheck {
         Ok(())
     }
 
-    /// Returns a step for each running or soaking target that has failed, unless it is deleted or superseded.
+    /// Returns a step for each running or soaking target that has failed, unless it is superseded.
     pub(super) fn steps(
         &self,
         reader: &Reader,
         targets: &[(Identity, TargetRecord)],
         now: Timestamp,
     ) -> Result<Vec<TargetStep>, PartitionError> {
-        let conflicts = Arc::clone(&self.conflicts.lock());
         let identities = Vec::from_iter(targets.iter().map(|(identity, _)| identity.clone()));
         let steps = reader.map_twins(&identities, |index, twin| {
             let (identity, record) = &targets[index];
-            let twin = twin.filter(|twin| twin.generation() == record.generation)?;
+            let twin = twin.filter(|twin| twin.generation() == record.generation);
             let action = self.action(record, twin, now)?;
-            match conflicts.precedence(reader, twin) {
-                Ok(Precedence::Superseded(_)) => None,
+            match twin.map_or(Ok(false), |twin| self.is_superseded(reader, twin)) {
+                Ok(true) => None,
                 other => Some(other.map(|_| TargetStep {
                     identity: identity.clone(),
                     version: record.version,
@@ -100,28 +96,33 @@ impl FailureCheck {
         steps.into_iter().flatten().collect()
     }
 
+    pub(super) fn is_superseded(
+        &self,
+        reader: &Reader,
+        twin: &TwinRow<'_>,
+    ) -> Result<bool, PartitionError> {
+        let conflicts = Arc::clone(&self.conflicts.lock());
+        let precedence = conflicts.precedence(reader, twin)?;
+        Ok(matches!(precedence, Precedence::Superseded(_)))
+    }
+
+    /// Returns the step that fails a target, if it has failed. `twin` is `None` if the target was deleted.
     fn action(
         &self,
         record: &TargetRecord,
-        twin: &TwinRow<'_>,
+        twin: Option<&TwinRow<'_>>,
         now: Timestamp,
     ) -> Option<StepAction> {
         let conditions = &self.rules.conditions;
-        let failure = conditions.failure(record, twin);
         if record.state != TargetState::Completed {
-            return Some(self.rules.fail(now, record, failure?, None));
+            let error = conditions.failure(record, twin?)?;
+            return Some(self.rules.fail(now, record, error, None));
         }
-        let error = failure.or_else(|| {
-            let has_reverted =
-                self.rules.rollout.soak_seconds > 0 && !conditions.meets_succeed_when(twin);
-            let reason = "succeedWhen stopped holding during the soak";
-            has_reverted.then(|| TargetError::new(TargetFault::ReportedFailure, reason))
-        })?;
-        Some(StepAction::Set {
-            state: TargetState::Failed,
-            response: None,
-            error: Some(error),
-        })
+        let error = match twin {
+            Some(twin) => conditions.regression(record, twin, FieldKind::Written),
+            None => conditions.requires_presence().then(TargetError::not_found),
+        };
+        error.map(fail_completed)
     }
 
     /// Returns this partition's part of the job and the target's record, if the target is running or soaking.
@@ -150,6 +151,15 @@ impl FailureCheck {
                     && (is_running || self.is_soaking(share, &record, leadership.now()))
             });
         Ok(share.map(|share| (share, record)))
+    }
+}
+
+/// Returns the step that fails a target after its success. Such a target is not retried.
+pub(super) fn fail_completed(error: TargetError) -> StepAction {
+    StepAction::Set {
+        state: TargetState::Failed,
+        response: None,
+        error: Some(error),
     }
 }
 

@@ -41,6 +41,8 @@ const MAX_READY: usize = 1024;
 const MAX_CALLS: usize = 1024;
 /// Before a paced scan repeats, it waits this multiple of the time that the previous scan took.
 const SCAN_DELAY_FACTOR: u32 = 10;
+/// The minimum time between two scans of the running targets for a `succeedWhen` that needs polling.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Scans for due targets overlap by this time, because clocks may be set back a little.
 const CLOCK_OVERLAP: Duration = Duration::from_secs(60);
 
@@ -274,6 +276,9 @@ impl Runner {
         if limit == 0 || self.share.counts.running == 0 {
             return Ok(false);
         }
+        let delay = POLL_INTERVAL.max(self.running.busy_time * SCAN_DELAY_FACTOR);
+        self.running.is_requested |= self.running.ended.is_some_and(|at| at.elapsed() >= delay)
+            && self.rules.conditions.needs_polling();
         let scan_cursor = self.running.next_page(false);
         let from = self.due_from;
         let started_at = Instant::now();

@@ -8,12 +8,15 @@ use std::time::Duration;
 
 use roost_model::job::{JobShare, TargetRecord};
 use roost_model::{Identity, Timestamp};
-use roost_partition::{ChangeFeed, PartitionError, Reader};
+use roost_partition::{ChangeFeed, PartitionError, Reader, TargetStep};
 use tokio::time::Instant;
 
 use super::failures::FailureCheck;
-use crate::leader::Leadership;
+use super::soak_end::{Inputs, WaveCheck};
+use crate::leader::{Leadership, ServeAtLeader};
 use crate::wire::error::{Refused, storage_error};
+use crate::wire::jobs::CheckSoakEnd;
+use crate::wire::request::Answer;
 
 /// Partitions are not notified when a job completes, so a watcher is dropped after this time without a check.
 pub(super) const WATCHER_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -29,6 +32,9 @@ pub(super) struct Watcher {
     /// Where the scan of the records resumes; `None` once it is complete.
     cursor: Option<Vec<u8>>,
     checked_at: Instant,
+    opened_at: Timestamp,
+    /// The check at the end of a soak, with its wave and, except in the last wave, the job's revision.
+    end_check: Option<((u32, Option<u64>), WaveCheck)>,
 }
 
 /// Fails this partition's soaking targets that have regressed. Returns whether all of them have been checked.
@@ -51,6 +57,52 @@ pub(super) async fn check(leadership: &Leadership, share: JobShare) -> Result<bo
     let is_complete = watcher.cursor.is_none();
     watchers.insert(share.number, watcher);
     Ok(is_complete)
+}
+
+impl ServeAtLeader for CheckSoakEnd {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        let mut watchers = leadership.state.jobs.watchers.lock().await;
+        let share = leadership.reader().job_share(&self.id);
+        let share = share.map_err(storage_error)?.filter(|share| {
+            (share.number, share.directive.wave) == (self.number, self.wave)
+                && share.directive.mode.is_open()
+        });
+        let Some(share) = share else {
+            return Ok(false);
+        };
+        if !leadership.context.has_rollout_rules() {
+            return Ok(true);
+        }
+        let watcher = match watchers.remove(&share.number) {
+            Some(watcher) => watcher,
+            None => Watcher::open(leadership, &share)?,
+        };
+        let checked = watcher.check_end(leadership, &share, self.revision);
+        let (watcher, is_complete) = Box::pin(checked).await?;
+        watchers.insert(share.number, watcher);
+        Ok(is_complete)
+    }
+}
+
+/// Fails targets that had succeeded. Returns whether all steps were applied.
+async fn commit_failures(
+    leadership: &Leadership,
+    share: &JobShare,
+    steps: &[TargetStep],
+) -> Result<bool, Refused> {
+    let mut is_applied = true;
+    for steps in steps.chunks(FAILURES_PER_ENTRY) {
+        let applied = leadership
+            .propose_steps(share, [None, None], steps.to_vec())
+            .await?;
+        is_applied &= !applied.contains(&false);
+    }
+    if !steps.is_empty() {
+        let hub = leadership.context.hub.label();
+        tracing::warn!(%hub, job = %share.id, devices = steps.len(), "devices have failed during a rollout's soak");
+    }
+    Ok(is_applied)
 }
 
 /// Drops the watchers of jobs that the coordinator no longer asks about.
@@ -79,6 +131,8 @@ impl Watcher {
             feed: is_needed.then(|| reader.follow_changes(false)),
             cursor: is_needed.then(Vec::new),
             checked_at: Instant::now(),
+            opened_at: leadership.now(),
+            end_check: None,
         })
     }
 
@@ -96,19 +150,46 @@ impl Watcher {
             Ok((self, steps))
         });
         let (mut watcher, steps) = found.await?;
-        for steps in steps.chunks(FAILURES_PER_ENTRY) {
-            let applied = leadership
-                .propose_steps(share, [None, None], steps.to_vec())
-                .await?;
-            if applied.contains(&false) {
-                watcher.cursor = Some(Vec::new());
-            }
-        }
-        if !steps.is_empty() {
-            let hub = leadership.context.hub.label();
-            tracing::warn!(%hub, job = %share.id, devices = steps.len(), "devices have failed during a rollout's soak");
+        if !commit_failures(leadership, share, &steps).await? {
+            watcher.cursor = Some(Vec::new());
         }
         Ok(watcher)
+    }
+
+    /// Makes one step of the check at the end of a soak. Also returns whether that check is complete.
+    async fn check_end(
+        mut self,
+        leadership: &Leadership,
+        share: &JobShare,
+        revision: u64,
+    ) -> Result<(Self, bool), Refused> {
+        self.check.refresh(leadership).await?;
+        let wave = share.directive.wave;
+        let is_last_wave = self.check.rules.rollout.is_last_wave(wave);
+        let key = (wave, (!is_last_wave).then_some(revision));
+        let started = self.end_check.take().filter(|(started, _)| *started == key);
+        let mut end_check = started.map_or_else(WaveCheck::default, |(_, check)| check);
+        let mut reachable = leadership.context.nodes();
+        reachable.retain(|node| leadership.context.is_reachable(*node));
+        let now = leadership.now();
+        let current = share.clone();
+        let found = leadership.read(move |reader| {
+            let inputs = Inputs {
+                reader,
+                check: &self.check,
+                share: &current,
+                now,
+                watched_since: self.opened_at,
+                reachable: &reachable,
+            };
+            let steps = end_check.step(&inputs)?;
+            let is_complete = end_check.is_complete(&inputs);
+            self.end_check = Some((key, end_check));
+            Ok((self, steps, is_complete))
+        });
+        let (watcher, steps, is_complete) = found.await?;
+        commit_failures(leadership, share, &steps).await?;
+        Ok((watcher, is_complete))
     }
 
     /// Returns the soaking targets that have changed, and those on the scan's next page.

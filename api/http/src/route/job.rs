@@ -5,8 +5,8 @@ mod ignored;
 
 use actix_web::http::header::{HeaderName, HeaderValue};
 use roost_actors::client::JobView;
-use roost_model::job::JobId;
-use roost_model::{ErrorCode, Timestamp};
+use roost_model::job::{JobId, JobSpec};
+use roost_model::{ErrorCode, Level, Timestamp};
 use serde_json::json;
 
 use self::document::{JobDocument, JobRequest, parse_kind, preview_document, status_of};
@@ -67,13 +67,15 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
         }
         let now = now(&call);
         warnings.extend(spec.warnings(now));
+        warnings.extend(upgrade_warning(&call, &spec));
         let mut document = preview_document(&preview);
         document["warnings"] = warnings.into();
         document["nextWindowTime"] = spec.next_window(now).map(Timestamp::to_iso).into();
         return respond::document(&document);
     }
     let view = call.hub().create_job(id.clone(), draft).await?;
-    let mut document = JobDocument::new(view, now(&call));
+    warnings.extend(upgrade_warning(&call, &view.spec));
+    let mut document = JobDocument::of_new_job(view, now(&call));
     document.warnings.append(&mut warnings);
     if !document.warnings.is_empty() {
         // Log the warnings too, because SDKs do not show the `warnings` field to their callers.
@@ -200,6 +202,17 @@ pub(crate) async fn pause(call: Call) -> HandlerResult {
         (status = 503, description = "Not every partition has logged it; repeat the request", body = ErrorBody))))]
 pub(crate) async fn resume(call: Call) -> HandlerResult {
     respond_with(&call, call.hub().resume_job(&id(&call)?).await?)
+}
+
+/// Warns of a condition that nodes of an older release do not check.
+fn upgrade_warning(call: &Call, spec: &JobSpec) -> Option<String> {
+    let is_affected = call.hub().level() < Level::V0_5
+        && spec.rollout.as_ref()?.needs_soak_end_check(spec.source);
+    is_affected.then(|| {
+        "the cluster's upgrade is not finished: while a node runs an older release, conditions on connection fields \
+         and lastMessageTime may not be checked when a soak ends"
+            .to_owned()
+    })
 }
 
 fn respond_with(call: &Call, view: JobView) -> HandlerResult {

@@ -4,11 +4,10 @@
 //! allowance only after every partition has confirmed the current revision. So a rollout without a coordinator stalls,
 //! but never starts too many targets.
 
-use std::time::Duration;
-
 use super::control::{Job, JobEnd, JobPhase};
 use super::rollout::{AbortAction, Rollout};
 use super::share::{JobCounts, ShareReport};
+use super::soak::SoakEndCheck;
 use super::spec::JobSpec;
 use crate::time::Timestamp;
 
@@ -20,6 +19,19 @@ impl Job {
     /// Returns the job's next state, if it has to change. `reports` has one entry per partition, or is empty for a
     /// queued job.
     pub fn advance(&self, spec: &JobSpec, reports: &[ShareReport], now: Timestamp) -> Option<Job> {
+        self.advance_after_check(spec, reports, SoakEndCheck::NotNeeded, now)
+    }
+
+    /// Like [`Job::advance`], but a wave, and the job, end only once `check` is complete. The check must have been made
+    /// before the reports, and only if [it was due](Job::is_soak_end_check_due).
+    #[doc(hidden)]
+    pub fn advance_after_check(
+        &self,
+        spec: &JobSpec,
+        reports: &[ShareReport],
+        check: SoakEndCheck,
+        now: Timestamp,
+    ) -> Option<Job> {
         if reports
             .iter()
             .any(|report| report.directive.revision != self.revision)
@@ -37,14 +49,14 @@ impl Job {
             JobPhase::Running
                 if is_selected && counts.unfinished() == 0 && !spec.is_continuous() =>
             {
-                next.end(JobPhase::Ended(JobEnd::Completed), now);
+                next.complete_after_soak(spec, counts, check, now);
             }
             JobPhase::Running if now >= spec.end_at() => {
                 next.end(JobPhase::Ending(JobEnd::Expired), now)
             }
             JobPhase::Running if is_selected && !self.is_paused => {
                 if let Some(rollout) = &spec.rollout {
-                    next.advance_rollout(rollout, reports, counts, now);
+                    next.advance_rollout(rollout, reports, counts, check, now);
                 }
             }
             JobPhase::Ending(end) if counts.unfinished() == 0 => {
@@ -59,11 +71,43 @@ impl Job {
         })
     }
 
+    /// Returns whether a soak may have ended. In the last wave, each target's soak ends at its own time.
+    #[doc(hidden)]
+    pub fn is_soak_end_check_due(&self, rollout: &Rollout, now: Timestamp) -> bool {
+        let has_soaked = self.soak_until.is_some_and(|end| end <= now);
+        self.phase == JobPhase::Running && (has_soaked || rollout.is_last_wave(self.wave + 1))
+    }
+
+    /// Completes a job whose targets have all finished, unless the check at the end of their soak is outstanding.
+    fn complete_after_soak(
+        &mut self,
+        spec: &JobSpec,
+        counts: JobCounts,
+        check: SoakEndCheck,
+        now: Timestamp,
+    ) {
+        let is_checked = match check {
+            SoakEndCheck::NotNeeded => true,
+            SoakEndCheck::Pending => false,
+            // A check from before the soak began may have missed the last target.
+            SoakEndCheck::Complete => self.soak_until.is_some(),
+        };
+        let has_updated_targets = counts.succeeded > counts.untouched;
+        match &spec.rollout {
+            Some(rollout) if !is_checked && has_updated_targets && now < spec.end_at() => {
+                self.soak_until
+                    .get_or_insert(now.saturating_add(rollout.soak()));
+            }
+            _ => self.end(JobPhase::Ended(JobEnd::Completed), now),
+        }
+    }
+
     fn advance_rollout(
         &mut self,
         rollout: &Rollout,
         reports: &[ShareReport],
         counts: JobCounts,
+        check: SoakEndCheck,
         now: Timestamp,
     ) {
         let limit = |wave: u32| rollout.wave_limit(wave as usize, counts.total());
@@ -72,8 +116,8 @@ impl Job {
             return;
         }
         if has_wave_ended {
-            let soak = Duration::from_secs(rollout.soak_seconds.into());
-            if now < *self.soak_until.get_or_insert(now.saturating_add(soak)) {
+            let soak_end = now.saturating_add(rollout.soak());
+            if now < *self.soak_until.get_or_insert(soak_end) || check == SoakEndCheck::Pending {
                 return;
             }
             let reason = format!(

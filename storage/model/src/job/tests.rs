@@ -29,6 +29,7 @@ struct Fleet {
     shares: Vec<ShareReport>,
     now: Timestamp,
     targets_fail: bool,
+    check: SoakEndCheck,
 }
 
 impl Fleet {
@@ -67,6 +68,7 @@ impl Fleet {
             shares: pending.iter().map(share).collect(),
             now,
             targets_fail: false,
+            check: SoakEndCheck::NotNeeded,
         }
     }
 
@@ -100,7 +102,7 @@ impl Fleet {
             };
             self.job = self
                 .job
-                .advance(&self.spec, reports, self.now)
+                .advance_after_check(&self.spec, reports, self.check, self.now)
                 .unwrap_or(self.job.clone());
             self.now = self.now.saturating_add(TICK);
         }
@@ -132,6 +134,23 @@ fn a_failed_first_wave_pauses_the_rollout_until_resumed() {
     fleet.job.resume(counts).unwrap();
     assert_eq!((fleet.run(60), fleet.job.status()), (1000, "completed"));
     assert!(fleet.job.pause("late").is_err());
+}
+
+#[test]
+fn a_wave_and_the_job_wait_for_the_check_at_the_end_of_the_soak() {
+    let mut fleet = Fleet::new(json!({"waves": [1, "100%"], "soakSeconds": 5}), &[3]);
+    fleet.check = SoakEndCheck::Pending;
+    assert_eq!(fleet.run(60), 1);
+    fleet.check = SoakEndCheck::Complete;
+    fleet.run(1);
+    assert_eq!(fleet.job.status(), "completed");
+
+    let mut fleet = Fleet::new(json!({}), &[3]);
+    fleet.check = SoakEndCheck::Pending;
+    assert_eq!(fleet.run(60), 3);
+    assert_eq!(fleet.job.rollout_state(), RolloutState::Soaking);
+    fleet.run(3600);
+    assert_eq!(fleet.job.phase, JobPhase::Ended(JobEnd::Completed));
 }
 
 #[test]

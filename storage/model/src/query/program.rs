@@ -1,5 +1,6 @@
 //! Compiled queries.
 
+mod assume;
 mod compile;
 mod lookup;
 

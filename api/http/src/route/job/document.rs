@@ -271,6 +271,14 @@ fn rollout_status(JobView { job, spec }: &JobView, now: Timestamp) -> Value {
 }
 
 impl JobDocument {
+    /// Returns the response to the request that created the job. As in IoT Hub, it is `queued` even if it starts later.
+    pub(super) fn of_new_job(view: JobView, now: Timestamp) -> Self {
+        Self {
+            status: view.job.status(),
+            ..Self::new(view, now)
+        }
+    }
+
     pub(super) fn new(view: JobView, now: Timestamp) -> Self {
         let status = status_of(&view);
         let rollout_status = rollout_status(&view, now);
