@@ -1,11 +1,12 @@
 //! The `roost` binary: a node of a hub, a development cluster, and the commands of its operator.
 
+#[cfg(feature = "jemalloc")]
+mod jemalloc;
+
 use std::process::ExitCode;
 
-#[cfg(feature = "jemalloc")]
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
-
 fn main() -> ExitCode {
+    #[cfg(feature = "jemalloc")]
+    roost_cli::report_jemalloc(jemalloc::totals);
     roost_cli::run()
 }

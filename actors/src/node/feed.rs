@@ -10,6 +10,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use roost_model::Gcra;
 use roost_model::feed::{Category, FeedPage, FeedPosition, Operation, Severity};
+use roost_model::memory::Buffer;
 use tokio::sync::Notify;
 
 use super::{Context, ServeAtNode};
@@ -18,13 +19,17 @@ use crate::wire::reply::ReplyPort;
 
 const MAX_RECORDS: usize = 10_000;
 const PAGE_RECORDS: usize = 1000;
+/// The feed's size is estimated from one record in this many, to keep its lock short.
+const SIZE_SAMPLE_STEP: usize = 97;
+/// The approximate size of a node in a record's map of properties, which has room for eleven.
+const PROPERTY_NODE_BYTES: usize = 11 * size_of::<(String, String)>();
 /// Records allowed per second, for each category and severity.
 const INFORMATION_PER_SECOND: u32 = 1000;
 const ERRORS_PER_SECOND: u32 = 200;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Feed {
-    records: Mutex<Records>,
+    records: Arc<Mutex<Records>>,
     appended: Notify,
 }
 
@@ -42,7 +47,25 @@ struct Budget {
     suppressed: u64,
 }
 
+impl Default for Feed {
+    fn default() -> Feed {
+        let records = Arc::<Mutex<Records>>::default();
+        Buffer::Feed.track(&records, |records| records.lock().estimated_bytes());
+        Feed {
+            records,
+            appended: Notify::new(),
+        }
+    }
+}
+
 impl Records {
+    fn estimated_bytes(&self) -> usize {
+        let sample = self.buffer.iter().step_by(SIZE_SAMPLE_STEP);
+        let sampled = sample.len().max(1);
+        let mean = sample.map(heap_bytes).sum::<usize>() / sampled;
+        self.buffer.capacity() * size_of::<Operation>() + self.buffer.len() * mean
+    }
+
     fn push(&mut self, mut operation: Operation, second: u64) {
         let budget = self
             .budgets
@@ -84,6 +107,25 @@ impl Records {
             missed: dropped.saturating_sub(read),
         }
     }
+}
+
+/// Returns the approximate size of a record's strings and properties.
+fn heap_bytes(record: &Operation) -> usize {
+    let optional = [
+        &record.device_id,
+        &record.module_id,
+        &record.protocol,
+        &record.peer,
+        &record.reason,
+        &record.tracking_id,
+    ];
+    let properties = &record.properties;
+    let strings = (optional.into_iter().flatten())
+        .chain([&record.operation])
+        .chain(properties.keys())
+        .chain(properties.values());
+    let map = usize::from(!properties.is_empty()) * PROPERTY_NODE_BYTES;
+    strings.map(String::capacity).sum::<usize>() + map
 }
 
 impl Context {

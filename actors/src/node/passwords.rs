@@ -9,6 +9,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use ring::digest;
 use roost_cluster::blocking;
+use roost_model::memory::Buffer;
 use roost_model::plain::{Login, PasswordHash};
 use roost_model::pool::SharedPool;
 use roost_model::{DeviceId, KeyFingerprint, UnitId};
@@ -68,10 +69,13 @@ impl std::fmt::Debug for VerifiedPasswords {
 
 impl PasswordHasher {
     pub(crate) fn new(processors: usize) -> Self {
+        const MAX_KIB: usize = PasswordHash::MAX_MEMORY_KIB as usize;
+        let memory = Arc::new(Semaphore::new(MAX_KIB));
+        Buffer::PasswordHashing.track(&memory, |free| (MAX_KIB - free.available_permits()) << 10);
         PasswordHasher {
             regular: SharedPool::new((processors / 2).max(1)),
             suspect: SharedPool::new(1),
-            memory: Arc::new(Semaphore::new(PasswordHash::MAX_MEMORY_KIB as usize)),
+            memory,
             verified: Arc::default(),
             suspects: Mutex::default(),
         }

@@ -7,6 +7,7 @@ use roost_actors::client::HubClient;
 use roost_actors::{ActorSystem, DeviceClient};
 use roost_cluster::Hub;
 use roost_model::HubName;
+use roost_model::memory::Buffer;
 use tokio::runtime::Handle;
 
 use crate::jwt::TokenCache;
@@ -28,7 +29,7 @@ pub(crate) struct HubScope {
 
 impl HubScope {
     pub(crate) fn new(system: &ActorSystem, name: HubName, runtime: Handle) -> Arc<HubScope> {
-        Arc::new(HubScope {
+        let scope = Arc::new(HubScope {
             metrics: HubMetrics::new(name.as_str()),
             name,
             unit: system.unit().clone(),
@@ -36,6 +37,8 @@ impl HubScope {
             client: system.hub(),
             tokens: RwLock::default(),
             runtime,
-        })
+        });
+        Buffer::VerifiedTokens.track(&scope, |scope| scope.tokens.read().bytes());
+        scope
     }
 }

@@ -17,6 +17,9 @@ mod transfer;
 
 use std::process::ExitCode;
 
+#[doc(hidden)]
+pub use roost::daemon::memory::{AllocatorTotals, report_jemalloc};
+
 /// Runs the command given on the command line, and prints its error if it fails.
 pub fn run() -> ExitCode {
     // Must precede the first TLS configuration. Fails only if a provider is already installed.

@@ -4,6 +4,8 @@ pub mod address_daemon;
 pub mod config;
 pub mod instance;
 pub mod log;
+#[doc(hidden)]
+pub mod memory;
 pub mod owner_socket;
 pub mod run;
 pub(crate) mod scheduling;

@@ -15,6 +15,7 @@ mod flusher;
 mod group;
 mod handle;
 mod layout;
+mod memory;
 mod queue;
 mod recovery;
 mod tail;

@@ -134,10 +134,12 @@ impl StateOptions {
         let mut options = base(self.disposable)?;
         // Without a write-ahead log, atomic flushes keep the tables consistent after a crash.
         options.set_atomic_flush(true);
-        let buffers =
-            WriteBufferManager::new_write_buffer_manager(self.total_write_buffer_bytes, false);
-        options.set_write_buffer_manager(&buffers);
         Ok(options)
+    }
+
+    /// Creates the manager that limits and counts the memory of all memtables.
+    pub(crate) fn write_buffers(&self) -> WriteBufferManager {
+        WriteBufferManager::new_write_buffer_manager(self.total_write_buffer_bytes, false)
     }
 
     pub(crate) fn table(&self, spec: &TableSpec, cache: &Cache) -> Options {

@@ -9,6 +9,7 @@ mod bulk;
 mod cursor;
 mod families;
 mod files;
+mod memory;
 mod scan;
 mod shards;
 mod view;

@@ -70,6 +70,8 @@ pub mod level;
 pub mod limits;
 #[doc(hidden)]
 pub mod lineage;
+#[doc(hidden)]
+pub mod memory;
 pub mod nearest;
 pub mod network;
 pub mod oidc;

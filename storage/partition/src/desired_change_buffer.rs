@@ -65,6 +65,11 @@ impl DesiredChangeBuffer {
         }
     }
 
+    /// Returns the approximate size of the buffered changes.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     fn drop_oldest(&mut self) {
         let Some((number, key)) = self.order.pop_front() else {
             return;

@@ -86,7 +86,7 @@ impl Partition {
             row: loaded.row,
             applied: loaded.applied,
             catalog: loaded.catalog,
-            shared: Arc::new(Shared::new(published, loaded.sessions, loaded.open_window)),
+            shared: Shared::new(published, loaded.sessions, loaded.open_window),
             counters: Box::default(),
             stopped: false,
         })

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use roost_model::memory::Buffer;
 use roost_model::pool::SharedPool;
 use tokio::sync::Semaphore;
 
@@ -24,10 +25,14 @@ pub(crate) struct Budget {
 
 impl Default for Budget {
     fn default() -> Self {
+        let bytes = Arc::new(Semaphore::new(MAX_READ_AHEAD_BYTES));
+        Buffer::SubscriberReadAhead.track(&bytes, |free| {
+            MAX_READ_AHEAD_BYTES - free.available_permits()
+        });
         Self {
             subscribers: SharedPool::new(MAX_LAGGING_SUBSCRIBERS),
             reads: SharedPool::new(MAX_READS),
-            bytes: Arc::new(Semaphore::new(MAX_READ_AHEAD_BYTES)),
+            bytes,
         }
     }
 }

@@ -31,6 +31,11 @@ impl TokenCache {
         (Arc::ptr_eq(directory, &self.directory) && now < verified.expires_at).then_some(verified)
     }
 
+    /// Returns the approximate size of the cached tokens.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     pub(crate) fn insert(
         &mut self,
         directory: &Arc<UserDirectory>,

@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use roost_model::memory::Buffer;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::sleep;
@@ -85,6 +86,7 @@ impl<S: Source> Tails<S> {
         let mut ring = Ring::at(*end.as_ref().unwrap_or(&0));
         ring.error = end.err();
         let ring = Arc::new(Mutex::new(ring));
+        Buffer::LiveReaders.track(&ring, |ring| ring.lock().bytes);
         let task = follow(
             source.clone(),
             Arc::clone(&ring),

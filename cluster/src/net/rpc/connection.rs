@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use roost_model::memory::Buffer;
 use roost_model::{Incarnation, NodeId};
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 use tokio::task::unconstrained;
@@ -81,7 +82,7 @@ impl Connection {
         acceptor: Option<Arc<dyn Acceptor>>,
     ) -> Arc<Connection> {
         let call_window = options.call_window.max(1);
-        Arc::new(Connection {
+        let connection = Arc::new(Connection {
             peer: hello.node,
             incarnation: hello.incarnation,
             lane: hello.lane,
@@ -100,7 +101,12 @@ impl Connection {
             max_streams: options.max_streams,
             traffic: Traffic::new(hello.lane),
             closed: CancellationToken::new(),
-        })
+        });
+        Buffer::RpcQueues.track(&connection, |this| this.outbox.reserved_bytes());
+        Buffer::RpcCalls.track(&connection, |this| {
+            this.slots.used() + this.urgent_slots.used()
+        });
+        connection
     }
 
     pub(crate) fn peer(&self) -> NodeId {

@@ -106,6 +106,12 @@ impl Outbox {
         Some(Reservation::Capacity { _permit, is_urgent })
     }
 
+    /// Returns the reserved capacity, in bytes.
+    pub(crate) fn reserved_bytes(&self) -> usize {
+        let free = self.permits.available_permits() + self.urgent_permits.available_permits();
+        (2 * self.capacity as usize).saturating_sub(free)
+    }
+
     fn semaphore(&self, is_urgent: bool) -> Arc<Semaphore> {
         if is_urgent {
             self.urgent_permits.clone()

@@ -38,6 +38,11 @@ impl Slots {
         })
     }
 
+    /// Returns the reserved space, in bytes.
+    pub(crate) fn used(&self) -> usize {
+        self.used.load(Ordering::Relaxed)
+    }
+
     /// Reserves space for a call, or returns `None` if full. A single call always fits.
     pub(crate) fn enter(self: &Arc<Self>, payload: usize) -> Option<Slot> {
         let bytes = payload + OVERHEAD;

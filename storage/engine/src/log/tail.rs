@@ -143,6 +143,12 @@ impl Tail {
             && self.ended.is_none()
     }
 
+    /// Returns the approximate size of the entries in memory, and of the unused slots for more.
+    pub(super) fn memory_bytes(&self) -> usize {
+        let unused = self.newest.capacity() - self.newest.len();
+        self.newest_bytes + unused * size_of::<CachedEntry>()
+    }
+
     /// Index of the oldest entry in memory; the end of the log when there is none.
     pub(super) fn memory_start(&self) -> u64 {
         self.range.end - self.newest.len() as u64

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use rocksdb::{
     BoundColumnFamily, Cache, ColumnFamilyDescriptor, DBWithThreadMode, MultiThreaded, Options,
+    WriteBufferManager,
 };
 use self_cell::self_cell;
 
@@ -30,6 +31,7 @@ pub(super) type Family<'a> = Arc<BoundColumnFamily<'a>>;
 pub(super) struct Families {
     specs: Vec<TableSpec>,
     open: OpenDatabase,
+    write_buffers: WriteBufferManager,
 }
 
 self_cell!(
@@ -57,7 +59,9 @@ impl Families {
         options: &StateOptions,
         cache: &Cache,
     ) -> Result<Families, EngineError> {
-        let database = options.database()?;
+        let write_buffers = options.write_buffers();
+        let mut database = options.database()?;
+        database.set_write_buffer_manager(&write_buffers);
         let stored = if path.join("CURRENT").try_exists()? {
             Database::list_cf(&database, path)?
         } else {
@@ -87,11 +91,16 @@ impl Families {
         Ok(Families {
             specs: specs.to_vec(),
             open,
+            write_buffers,
         })
     }
 
     pub(super) fn db(&self) -> &Database {
         self.open.borrow_owner()
+    }
+
+    pub(super) fn memtable_bytes(&self) -> usize {
+        self.write_buffers.get_usage()
     }
 
     pub(super) fn specs(&self) -> &[TableSpec] {

@@ -27,6 +27,7 @@ pub(super) fn describe() {
     roost_amqp::describe();
     roost_http::metrics::describe();
     crate::daemon::log::describe();
+    crate::daemon::memory::describe();
     describe_gauge!(BUILD, "1, with the version as label");
     describe_gauge!(
         RESIDENT,
