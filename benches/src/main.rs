@@ -32,6 +32,7 @@ mod register;
 mod report;
 mod seat;
 mod shares;
+mod soak;
 mod subscriber;
 mod targets;
 mod twins;
@@ -57,6 +58,7 @@ async fn main() -> anyhow::Result<()> {
         Action::Refusals(options) => refusals::run(&options).await,
         Action::Register(options) => register::run(&options).await,
         Action::Shares(options) => Box::pin(shares::run(&options)).await,
+        Action::Soak(options) => soak::run(&options).await,
         Action::Etcd(options) => etcd::run(&options).await,
     }
 }

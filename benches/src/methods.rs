@@ -3,7 +3,7 @@ use std::time::Instant;
 
 use anyhow::{Context, ensure};
 use roost_chaos::harness::{DevFile, ServiceClient};
-use roost_mqtt::client::{Client, QoS};
+use roost_mqtt::client::{Client, ClientError, Message, QoS};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -13,7 +13,7 @@ use crate::options::Methods;
 use crate::report::Report;
 use crate::seat::ClientSpec;
 
-const METHOD_FILTER: &str = "$iothub/methods/POST/#";
+pub(crate) const METHOD_FILTER: &str = "$iothub/methods/POST/#";
 
 /// Measures direct method round trips over HTTPS, with `window` callers per device, spread across the nodes. Devices
 /// respond immediately.
@@ -69,18 +69,22 @@ pub(crate) async fn run(options: &Methods) -> anyhow::Result<()> {
     .print(run.json)
 }
 
-/// Responds to each method call with success, echoing the payload.
 async fn echo_calls(client: Client) {
-    while let Some(message) = client.next_message().await {
-        let Some((_, query)) = message.topic.split_once("/?") else {
-            continue;
-        };
-        let topic = format!("$iothub/methods/res/200/?{query}");
-        let published = client.publish(&topic, &message.payload, QoS::AtMostOnce);
-        if published.await.is_err() {
+    while let Some(call) = client.next_message().await {
+        if echo(&client, &call).await.is_err() {
             return;
         }
     }
+}
+
+/// Responds to a method call with success, echoing the payload.
+pub(crate) async fn echo(client: &Client, call: &Message) -> Result<(), ClientError> {
+    let Some((_, query)) = call.topic.split_once("/?") else {
+        return Ok(());
+    };
+    let topic = format!("$iothub/methods/res/200/?{query}");
+    let published = client.publish(&topic, &call.payload, QoS::AtMostOnce);
+    published.await.map(drop)
 }
 
 async fn call(

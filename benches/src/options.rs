@@ -5,6 +5,7 @@ use clap::{Args, Parser, Subcommand};
 
 use crate::fleet::options::Fleet;
 use crate::neighbours::kind::Kind;
+use crate::soak::options::Soak;
 use crate::targets::Targets;
 
 /// Generate load on MQTT brokers that listen on loopback.
@@ -41,6 +42,8 @@ pub(crate) enum Action {
     Register(Register),
     /// Set a rate limit for a hub, shift the load between its nodes, kill one, and measure the admitted rate.
     Shares(Shares),
+    /// Run a long mixed load with reconnects, and measure the growth of a node's memory outside of its buffers.
+    Soak(Soak),
     /// Attach a large fleet to the cluster of `roost dev`, apply a failure or overload, and measure the effect on
     /// devices. Exits with 1 if a goal is missed.
     Fleet(Fleet),

@@ -13,7 +13,7 @@ use crate::options::Twins;
 use crate::report::Report;
 use crate::seat::ClientSpec;
 
-const RESPONSE_PREFIX: &str = "$iothub/twin/res/";
+pub(crate) const RESPONSE_PREFIX: &str = "$iothub/twin/res/";
 
 /// Measures twin updates. Each connection is one device that repeatedly patches the same reported property. A response
 /// means that the patch is durable on a quorum.
@@ -115,7 +115,7 @@ async fn exchange(
 }
 
 /// Parses the status and request id from `$iothub/twin/res/{status}/?$rid={rid}…`.
-fn parse_response_topic(topic: &str) -> Option<(&str, u64)> {
+pub(crate) fn parse_response_topic(topic: &str) -> Option<(&str, u64)> {
     let (status, query) = topic.strip_prefix(RESPONSE_PREFIX)?.split_once("/?")?;
     let rid = query
         .split('&')
@@ -124,7 +124,7 @@ fn parse_response_topic(topic: &str) -> Option<(&str, u64)> {
 }
 
 /// Returns a patch that sets one property to `number`, padded to `size` characters, so every patch changes the value.
-fn patch_body(number: u64, size: usize) -> String {
+pub(crate) fn patch_body(number: u64, size: usize) -> String {
     format!("{{\"state\":\"{number:0>size$}\"}}")
 }
 

@@ -87,9 +87,23 @@ impl Probes {
     /// # Errors
     /// The request fails, or a value is not a number.
     pub async fn metric(&self, name: &str) -> anyhow::Result<f64> {
+        let [value] = self.metrics([name]).await?;
+        Ok(value)
+    }
+
+    /// Like [`Probes::metric`], for several metrics of the same scrape.
+    ///
+    /// # Errors
+    /// As for [`Probes::metric`].
+    #[doc(hidden)]
+    pub async fn metrics<const N: usize>(&self, names: [&str; N]) -> anyhow::Result<[f64; N]> {
         let url = format!("{}/metrics", self.base);
         let text = self.http.get(url).send().await?.text().await?;
-        sum_series(&text, name).with_context(|| name.to_owned())
+        let mut values = [0.0; N];
+        for (value, name) in values.iter_mut().zip(names) {
+            *value = sum_series(&text, name).with_context(|| name.to_owned())?;
+        }
+        Ok(values)
     }
 }
 
