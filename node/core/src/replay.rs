@@ -10,7 +10,7 @@
 
 mod spool;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
@@ -63,7 +63,7 @@ pub fn replay(
     work: &Path,
     mut emit: impl FnMut(Frame) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let (replay, hub) = plan.try_bases(key, |plan| {
+    let (mut replay, hub) = plan.try_bases(key, |plan| {
         let mut replay = Replay::create(scope, &work.join("replay"))?;
         let hub = replay.load(plan, key)?;
         Ok((replay, hub))
@@ -83,7 +83,7 @@ pub fn replay(
     for piece in hub.to_pieces() {
         emit_frame(Kind::Hub, PartitionId(0), piece)?;
     }
-    replay.export(&mut emit_frame)?;
+    replay.export(plan, key, &mut emit_frame)?;
     emit_frame(Kind::End, PartitionId(0), Bytes::new())
 }
 
@@ -236,7 +236,9 @@ impl<'a> Replay<'a> {
 
     /// Emits the rows of all partitions, then their files, then their events.
     fn export(
-        &self,
+        &mut self,
+        plan: &RestorePlan,
+        key: Option<&Path>,
         emit: &mut impl FnMut(Kind, PartitionId, Bytes) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         let mut exported = Vec::new();
@@ -249,6 +251,20 @@ impl<'a> Replay<'a> {
                 emit(Kind::Rows, id, chunk)?;
             }
             exported.push((id, reader, backup));
+        }
+        let named = exported
+            .iter()
+            .flat_map(|(_, _, backup)| backup.files().missing());
+        let lacking = BTreeSet::from_iter(
+            named
+                .filter(|content| self.scope.files && !self.spool.contains(content))
+                .copied(),
+        );
+        if !lacking.is_empty() {
+            plan.read_late_files(key, lacking, |piece| {
+                let written = self.spool.write(piece);
+                written.context("cannot write a temporary file")
+            })?;
         }
         for (id, _, backup) in &exported {
             for content in backup.files().missing() {

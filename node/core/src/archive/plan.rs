@@ -25,7 +25,7 @@ pub struct RestorePlan {
     pub timeline: String,
     /// The stored size of the base and the segments.
     pub bytes: u64,
-    archive: Archive,
+    pub(super) archive: Archive,
     base: Object,
     /// The number and size of each segment.
     segments: Vec<(u64, u64)>,
@@ -37,6 +37,10 @@ pub struct RestorePlan {
     older_segments: Vec<(u64, u64)>,
     /// Why each newer base was passed over.
     skipped_bases: Vec<String>,
+    /// The number and size of the last planned segment, in which a file may begin, and of all that follow it.
+    pub(super) later_segments: Vec<(u64, u64)>,
+    /// The bases after `base`. Oldest first.
+    pub(super) later_bases: Vec<Object>,
 }
 
 /// The context of an error that is caused by a base, rather than by the code that consumes it.
@@ -115,6 +119,9 @@ impl RestorePlan {
         let older_segments = timeline.segments.range(*chain.numbers.start()..first);
         let last = segments.last().map_or(first, |(number, _)| *number);
         let skipped_bases = timeline.unusable_bases.range(first..=last);
+        let later_segments = timeline.segments.range(last..);
+        let chains = timeline.chains.iter();
+        let later_bases = chains.flat_map(|chain| chain.bases.range(first + 1..));
         Ok(Self {
             at,
             timeline: timeline.id.clone(),
@@ -126,6 +133,8 @@ impl RestorePlan {
             older_bases: Vec::from_iter(older_bases.map(|(number, base)| (*number, base.clone()))),
             older_segments: Vec::from_iter(older_segments.map(|(number, size)| (*number, *size))),
             skipped_bases: Vec::from_iter(skipped_bases.map(|(_, reason)| reason.clone())),
+            later_segments: Vec::from_iter(later_segments.map(|(number, size)| (*number, *size))),
+            later_bases: Vec::from_iter(later_bases.map(|(_, base)| base.clone())),
         })
     }
 

@@ -1,13 +1,15 @@
 //! Verifies an archive by reading every object.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use roost_model::Timestamp;
-use roost_model::file::FilePiece;
+use roost_model::file::{FileContent, FilePiece};
 use roost_partition::BackupRow;
 
+use super::late_files::{FileEnd, FileTracker};
 use super::object::{self, Damaged, LOG, Object, decode};
 use super::plan::{LogItem, read_segment};
 use super::store::Archive;
@@ -22,7 +24,7 @@ pub struct Verification {
     pub problems: Vec<String>,
     /// The number of encrypted objects that were only checksummed, because no key was given.
     pub undecrypted: u64,
-    /// The number of files that no node could read when they were archived.
+    /// The number of files that no node could read when they were archived, and that were not archived later.
     pub unreadable_files: u64,
 }
 
@@ -32,6 +34,17 @@ struct Verifier<'a> {
     bar: Bar,
     bytes: u64,
     result: Verification,
+    files: Files,
+}
+
+/// The files of one timeline.
+#[derive(Default)]
+struct Files {
+    tracker: FileTracker,
+    /// The files that were unreadable, and of which no copy has followed.
+    lacking: BTreeSet<FileContent>,
+    /// The files in the last base, which was read while the segments after it were written.
+    in_base: BTreeSet<FileContent>,
 }
 
 impl Archive {
@@ -51,16 +64,34 @@ impl Archive {
                 bar: Bar::bytes(Some(timelines.iter().map(Timeline::bytes).sum())),
                 bytes: 0,
                 result: Verification::default(),
+                files: Files::default(),
             };
             for timeline in &timelines {
                 verifier.result.problems.extend_from_slice(&timeline.damage);
                 for chain in &timeline.chains {
                     verifier.check_chain(timeline, chain);
                 }
+                let lacking = std::mem::take(&mut verifier.files).lacking;
+                verifier.result.unreadable_files += lacking.len() as u64;
             }
             Ok(verifier.result)
         })
         .await
+    }
+}
+
+impl Files {
+    /// Records a piece from a segment.
+    fn push(&mut self, piece: &FilePiece) {
+        match self.tracker.push(piece) {
+            Some(FileEnd::Complete(content)) => {
+                self.lacking.remove(&content);
+            }
+            Some(FileEnd::Unreadable(content)) if !self.in_base.contains(&content) => {
+                self.lacking.insert(content);
+            }
+            _ => {}
+        }
     }
 }
 
@@ -111,11 +142,19 @@ impl Verifier<'_> {
         if base.footer.encrypted && self.key.is_none() {
             return self.check_checksum(base);
         }
+        let mut tracker = FileTracker::default();
+        let mut stored = BTreeSet::new();
         let check_rows = |found: Found| match found {
             Found::Rows(id, rows) => rows
                 .iter()
                 .try_for_each(BackupRow::check)
                 .with_context(|| format!("partition {id}")),
+            Found::File(_, piece) => {
+                if let Some(FileEnd::Complete(content)) = tracker.push(&piece) {
+                    stored.insert(content);
+                }
+                Ok(())
+            }
             _ => Ok(()),
         };
         let backup = read_frames(
@@ -124,8 +163,12 @@ impl Verifier<'_> {
             |_| {},
             check_rows,
         )?;
-        let (_, missing_count) = backup.count_files();
-        self.result.unreadable_files += missing_count;
+        let files = &mut self.files;
+        files.lacking.retain(|content| !stored.contains(content));
+        files.in_base = stored;
+        for partition in &backup.partitions {
+            files.lacking.extend(partition.files().missing());
+        }
         Ok(())
     }
 
@@ -141,8 +184,8 @@ impl Verifier<'_> {
             self.check_checksum(&segment)?;
         } else {
             read_segment(&segment, self.key, |item| {
-                if matches!(item, LogItem::File(_, FilePiece::Unreadable(_))) {
-                    self.result.unreadable_files += 1;
+                if let LogItem::File(_, piece) = item {
+                    self.files.push(&piece);
                 }
                 Ok(())
             })?;

@@ -42,6 +42,10 @@ impl Spool {
         Ok(())
     }
 
+    pub(super) fn contains(&self, content: &FileContent) -> bool {
+        self.path(content).exists()
+    }
+
     /// Passes a file's pieces to `visit`. Does nothing if the file is absent: the restore then reports it as left out.
     pub(super) fn read(
         &self,
