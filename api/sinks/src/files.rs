@@ -12,6 +12,9 @@ mod content;
 mod folder;
 mod object;
 mod own;
+mod parts;
+mod renewal;
+mod retry;
 mod store;
 mod turns;
 

@@ -49,6 +49,21 @@ impl Bucket {
     pub(super) fn path(&self, key: &str) -> Result<Path, Failure> {
         Path::parse(format!("{}{key}", self.prefix)).map_err(transient)
     }
+
+    /// Reads up to 2 MiB from the start of `range`, without a timeout.
+    pub(super) async fn read_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, Failure> {
+        let range = range.start..range.end.min(range.start + MAX_RANGE_BYTES as u64);
+        let bytes = self
+            .store
+            .objects
+            .get_range(&self.path(key)?, range.clone())
+            .await;
+        let bytes = Some(bytes.map_err(failure)?);
+        let complete = bytes.filter(|bytes| bytes.len() as u64 == range.end - range.start);
+        complete.ok_or_else(|| {
+            Failure::new(FailureKind::NotFound, "the object is shorter than the file")
+        })
+    }
 }
 
 impl ObjectStore for Bucket {
@@ -109,19 +124,7 @@ impl ObjectStore for Bucket {
         key: &'a str,
         range: Range<u64>,
     ) -> BoxFuture<'a, Result<Bytes, Failure>> {
-        Box::pin(self.request(async move {
-            let range = range.start..range.end.min(range.start + MAX_RANGE_BYTES as u64);
-            let bytes = self
-                .store
-                .objects
-                .get_range(&self.path(key)?, range.clone())
-                .await;
-            let bytes = Some(bytes.map_err(failure)?);
-            let complete = bytes.filter(|bytes| bytes.len() as u64 == range.end - range.start);
-            complete.ok_or_else(|| {
-                Failure::new(FailureKind::NotFound, "the object is shorter than the file")
-            })
-        }))
+        Box::pin(self.request(self.read_range(key, range)))
     }
 
     fn url(&self, key: &str) -> String {

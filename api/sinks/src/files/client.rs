@@ -1,5 +1,7 @@
-//! The HTTP client for `object_store`. It enforces denied networks, limits response sizes and retries upload parts.
+//! The HTTP client for `object_store`. It enforces denied networks, limits response sizes and retries upload parts,
+//! or all requests of an archive.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -9,6 +11,8 @@ use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
+
+use super::retry::{self, Response, Retries};
 
 /// Maximum size of a range read.
 pub(super) const MAX_RANGE_BYTES: usize = 2 << 20;
@@ -30,23 +34,48 @@ pub(super) struct StoreClient {
     /// Whether the store supports `If-None-Match` when completing a multipart upload. The library cannot set that
     /// header.
     completes_conditionally: bool,
+    /// `None` if only parts are retried, and the caller sets the timeouts.
+    retries: Option<Arc<Retries>>,
 }
 
 impl StoreClient {
-    pub(super) fn new(client: reqwest::Client, completes_conditionally: bool) -> Self {
+    pub(super) fn new(
+        client: reqwest::Client,
+        completes_conditionally: bool,
+        retries: Option<Retries>,
+    ) -> Self {
         Self {
             inner: HttpClient::new(client),
             completes_conditionally,
+            retries: retries.map(Arc::new),
         }
     }
 
     async fn execute(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let response = match &self.retries {
+            Some(retries) => {
+                let timeout = Some(retry::idle_timeout(&request));
+                retries.run(|| self.send(request.clone(), timeout)).await
+            }
+            None => self.send(request, None).await,
+        };
+        Ok(response?.map(Into::into))
+    }
+
+    /// Makes one attempt. It reads the whole response, so that a broken body fails the attempt.
+    async fn send(
+        &self,
+        request: HttpRequest,
+        idle_timeout: Option<Duration>,
+    ) -> Result<Response, HttpError> {
         let query = request.uri().query().unwrap_or_default();
         let is_listing = request.method() == Method::GET
             && query
                 .split('&')
                 .any(|pair| ["list-type=2", "comp=list"].contains(&pair));
-        let (head, body) = self.inner.execute(request).await?.into_parts();
+        let (head, body) = within(idle_timeout, self.inner.execute(request))
+            .await??
+            .into_parts();
         let limit = match head.status {
             StatusCode::PARTIAL_CONTENT => MAX_RANGE_BYTES,
             StatusCode::OK if is_listing => MAX_LISTING_BYTES,
@@ -55,7 +84,7 @@ impl StoreClient {
         let mut chunks = body.bytes_stream();
         let mut bytes = Vec::new();
         while bytes.len() <= limit
-            && let Some(chunk) = chunks.next().await
+            && let Some(chunk) = within(idle_timeout, chunks.next()).await?
         {
             bytes.extend_from_slice(&chunk?);
         }
@@ -65,7 +94,7 @@ impl StoreClient {
             return Err(HttpError::new(HttpErrorKind::Decode, error));
         }
         bytes.truncate(limit);
-        Ok(HttpResponse::from_parts(head, bytes.into()))
+        Ok(Response::from_parts(head, bytes))
     }
 }
 
@@ -78,7 +107,8 @@ impl HttpService for StoreClient {
                 .query()
                 .is_some_and(|query| query.contains(parameter))
         };
-        if request.method() == Method::PUT
+        if self.retries.is_none()
+            && request.method() == Method::PUT
             && (query_contains("partNumber=") || query_contains("blockid="))
         {
             for backoff in PART_BACKOFFS {
@@ -108,6 +138,19 @@ impl HttpConnector for StoreClient {
     fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
         Ok(HttpClient::new(self.clone()))
     }
+}
+
+async fn within<T>(
+    timeout: Option<Duration>,
+    work: impl Future<Output = T>,
+) -> Result<T, HttpError> {
+    let Some(timeout) = timeout else {
+        return Ok(work.await);
+    };
+    tokio::time::timeout(timeout, work).await.map_err(|_| {
+        let error = std::io::Error::other(format!("no answer within {timeout:?}"));
+        HttpError::new(HttpErrorKind::Timeout, error)
+    })
 }
 
 fn is_retryable(status: StatusCode) -> bool {

@@ -10,11 +10,9 @@ use tokio::runtime::Handle;
 
 use super::client::MAX_RANGE_BYTES;
 use super::content::Content;
+use super::parts::PartSizes;
 use super::turns;
 use crate::failure::{Deadline, describe, transient};
-
-/// The part size. Smaller files take one request. S3 requires at least 5 MiB, and some stores require equal parts.
-const PART_BYTES: usize = 8 << 20;
 
 /// An upload in progress. It is aborted if dropped before completion.
 pub(super) struct Upload {
@@ -22,6 +20,8 @@ pub(super) struct Upload {
     path: Path,
     buffer: Vec<u8>,
     parts: Option<Box<dyn MultipartUpload>>,
+    part_sizes: PartSizes,
+    part_count: u64,
     /// The key of a node-local lock on the file name, if the store cannot complete multipart uploads conditionally.
     lock_key: Option<String>,
 }
@@ -37,14 +37,28 @@ impl Upload {
             path: Path::parse(path).map_err(transient)?,
             buffer: Vec::new(),
             parts: None,
+            part_sizes: PartSizes::Fixed,
+            part_count: 0,
             lock_key,
         })
     }
 
+    pub(super) fn with_part_sizes(mut self, part_sizes: PartSizes) -> Self {
+        self.part_sizes = part_sizes;
+        self
+    }
+
+    pub(super) fn is_multipart(&self) -> bool {
+        self.parts.is_some()
+    }
+
     pub(super) async fn write(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         self.buffer.extend_from_slice(bytes);
-        while self.buffer.len() >= PART_BYTES {
-            let rest = self.buffer.split_off(PART_BYTES);
+        while self.buffer.len() >= self.part_sizes.after(self.part_count) {
+            let rest = self
+                .buffer
+                .split_off(self.part_sizes.after(self.part_count));
+            self.part_count += 1;
             let part = std::mem::replace(&mut self.buffer, rest);
             let parts = match self.parts.take() {
                 Some(parts) => parts,

@@ -15,6 +15,8 @@ use url::Url;
 
 use super::client::StoreClient;
 use super::object::{Upload, failure};
+use super::renewal::{AzureCredentials, S3Credentials, Secrets};
+use super::retry::Retries;
 use crate::config::RoutingConfig;
 use crate::dial::Dialer;
 use crate::http;
@@ -126,14 +128,36 @@ impl Location {
 
 impl Remote {
     pub(super) fn open(self, dialer: &Dialer) -> Result<OpenStore, Failure> {
-        // Disable the library's retries: the route worker retries files, and `StoreClient` retries parts.
+        self.build(dialer, None)
+    }
+
+    /// Opens a client that retries all requests, and takes the credentials of S3 and Azure from `secrets`.
+    pub(super) fn open_for_archive(
+        mut self,
+        dialer: &Dialer,
+        secrets: Arc<Secrets>,
+    ) -> Result<OpenStore, Failure> {
+        self.builder = match self.builder {
+            Builder::S3(store) => Builder::S3(Box::new(
+                store.with_credentials(Arc::new(S3Credentials(secrets))),
+            )),
+            Builder::Azure(store) => Builder::Azure(Box::new(
+                store.with_credentials(Arc::new(AzureCredentials(secrets))),
+            )),
+            google @ Builder::Google(_) => google,
+        };
+        self.build(dialer, Some(Retries::default()))
+    }
+
+    fn build(self, dialer: &Dialer, retries: Option<Retries>) -> Result<OpenStore, Failure> {
+        // Disable the library's retries: the route worker retries files, and `StoreClient` retries requests.
         let no_retries = RetryConfig {
             max_retries: 0,
             ..RetryConfig::default()
         };
         let client = http::client(&self.service, &self.tls, dialer)?;
         let completes_conditionally = matches!(self.builder, Builder::S3(_));
-        let client = StoreClient::new(client, completes_conditionally);
+        let client = StoreClient::new(client, completes_conditionally, retries);
         let opened = match self.builder {
             Builder::S3(store) => store
                 .with_http_connector(client)
