@@ -7,11 +7,15 @@
 //!
 //! `docs/internals/archive.md` describes the format. All I/O blocks; the async methods run it on a blocking thread.
 
+mod base_size;
+mod credentials;
+mod late_files;
 mod object;
 mod options;
 mod plan;
 mod prune;
 mod read_ahead;
+mod retention;
 mod select;
 mod store;
 #[cfg(test)]
@@ -22,6 +26,8 @@ mod writer;
 
 pub use options::{StoreArgs, is_archive, is_bucket};
 pub use plan::{LogItem, RestorePlan};
+pub use prune::{CheckedBases, Pruned};
+pub use retention::{Retention, RetentionRequest};
 pub use select::RestoreTime;
 pub use store::{Archive, WriteLock};
 pub use timeline::{RestorableRange, Timeline, format_time};

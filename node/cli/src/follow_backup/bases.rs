@@ -5,10 +5,13 @@ use std::time::Duration;
 
 use anyhow::Context;
 use indicatif::HumanBytes;
+use roost::archive::{CheckedBases, Retention};
 use roost::output::reasons;
+use roost_model::Timestamp;
 use tokio::time::sleep;
 
 use super::session::{Backoff, Progress, Session, log};
+use super::ship::hub_record;
 use crate::fetch_backup::{Options, fetch};
 use crate::style;
 
@@ -17,9 +20,18 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 /// The maximum backoff. It is long because each attempt may read the whole hub.
 const MAX_BACKOFF: Duration = Duration::from_secs(600);
 
+/// What pruning remembers between attempts.
+#[derive(Default)]
+struct Pruning {
+    /// `None` until it has been stored in the archive.
+    retention: Option<Retention>,
+    checked: CheckedBases,
+}
+
 pub(super) async fn run(session: &Session<'_>) -> Infallible {
     let mut backoff = Backoff::default();
     let mut segment = 0;
+    let mut pruning = Pruning::default();
     loop {
         // Each base is numbered after a stored segment. Wait for a new segment, so that the number is unique.
         drop(
@@ -31,7 +43,7 @@ pub(super) async fn run(session: &Session<'_>) -> Infallible {
         );
         let stored = session.stored();
         segment = stored.segment;
-        match maintain(session, &stored).await {
+        match maintain(session, &stored, &mut pruning).await {
             Ok(delay) => {
                 backoff = Backoff::default();
                 sleep(delay).await;
@@ -42,24 +54,19 @@ pub(super) async fn run(session: &Session<'_>) -> Infallible {
 }
 
 /// Prunes the archive, and takes a base if one is due. Returns the delay until the next call.
-async fn maintain(session: &Session<'_>, stored: &Progress) -> anyhow::Result<Duration> {
+async fn maintain(
+    session: &Session<'_>,
+    stored: &Progress,
+    pruning: &mut Pruning,
+) -> anyhow::Result<Duration> {
     let options = session.options;
     let base = session.writer.newest_base().await?;
     session
         .progress
         .send_modify(|progress| progress.base = base.map(|base| base.ended));
     // Pruning comes first, because it may make room for the base.
-    match session
-        .writer
-        .prune(stored.time.saturating_sub(options.keep))
-        .await
-    {
-        Ok(0) => {}
-        Ok(count) => log(format!(
-            "pruned {}",
-            style::quantity(count, "object", "objects")
-        )),
-        Err(error) => log(format!("cannot prune: {}", reasons(&error))),
+    if let Err(error) = pruning.prune(session, stored.time).await {
+        log(format!("cannot prune: {}", reasons(&error)));
     }
     // A new key can restore nothing until a base is encrypted to it.
     let base = base.filter(|base| base.has_current_keys);
@@ -73,7 +80,48 @@ async fn maintain(session: &Session<'_>, stored: &Progress) -> anyhow::Result<Du
             .await
             .context("cannot take a base")?;
     }
-    Ok(due_in.min(CHECK_INTERVAL).min(options.keep))
+    let keep = pruning.retention.map(|retention| retention.keep);
+    Ok(due_in
+        .min(CHECK_INTERVAL)
+        .min(keep.unwrap_or(CHECK_INTERVAL)))
+}
+
+impl Pruning {
+    async fn prune(&mut self, session: &Session<'_>, now: Timestamp) -> anyhow::Result<()> {
+        let retention = match self.retention {
+            Some(retention) => retention,
+            None => *self.retention.insert(store_retention(session, now).await?),
+        };
+        let cutoff = now.saturating_sub(retention.period_at(now));
+        let pruned = session.writer.prune(cutoff, &self.checked).await?;
+        for id in pruned.timelines {
+            log(format!(
+                "deleted timeline {id}, which ended before the retention period"
+            ));
+        }
+        if pruned.objects > 0 {
+            let objects = style::quantity(pruned.objects, "object", "objects");
+            log(format!("pruned {objects}"));
+        }
+        for problem in pruned.problems {
+            log(format!("cannot prune: {}", reasons(&problem)));
+        }
+        Ok(())
+    }
+}
+
+async fn store_retention(session: &Session<'_>, now: Timestamp) -> anyhow::Result<Retention> {
+    let request = session.options.retention;
+    let retention = session.writer.update_retention(request, now).await?;
+    if retention.period_at(now) > retention.keep {
+        log(format!(
+            "warning: the archive's retention is shortened: {retention}. To prevent that, restart with a longer \
+             --keep; to prune at once, with --keep and --prune-now"
+        ));
+    } else {
+        log(format!("the archive's retention is {retention}"));
+    }
+    Ok(retention)
 }
 
 async fn take_base(session: &Session<'_>, number: u64) -> anyhow::Result<()> {
@@ -84,7 +132,8 @@ async fn take_base(session: &Session<'_>, number: u64) -> anyhow::Result<()> {
         exact: true,
         rate: session.options.rate,
     };
-    let output = session.writer.create_base(number);
+    let hub = hub_record(session.client).await?;
+    let output = session.writer.sized_for(&hub).await?.create_base(number);
     let fetched = Box::pin(fetch(session.client, &output, options)).await;
     output.close().await?;
     let (backup, bytes) = fetched?;

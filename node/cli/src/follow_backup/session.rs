@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use reqwest::StatusCode;
-use roost::archive::TimelineWriter;
+use roost::archive::{RetentionRequest, TimelineWriter};
 use roost::backup::Recipient;
 use roost::clock;
 use roost::output::{one_line, reasons};
@@ -25,7 +25,7 @@ pub(crate) struct FollowOptions {
     pub(crate) slot: String,
     pub(crate) interval: Duration,
     pub(crate) base_every: Duration,
-    pub(crate) keep: Duration,
+    pub(crate) retention: RetentionRequest,
     /// The rate limit for reading a base (a full backup), in bytes per second.
     pub(crate) rate: Option<ByteSize>,
     pub(crate) recipients: Vec<Recipient>,

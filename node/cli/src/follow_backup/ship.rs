@@ -11,7 +11,7 @@ use reqwest::StatusCode;
 use roost::archive::{LogWriter, SecondWriter, format_time};
 use roost::backup::Kind;
 use roost::output::reasons;
-use roost_cluster::HubRecordReader;
+use roost_cluster::{HubRecord, HubRecordReader};
 use roost_model::PartitionId;
 use roost_model::file::{FileContent, FilePiece};
 use roost_partition::{LogEntry, LogPage};
@@ -94,10 +94,15 @@ pub(super) async fn run(session: &Session<'_>, positions: &[u64]) -> anyhow::Res
 
 /// Returns the hub's canonical name. The client may have connected under an alias.
 pub(super) async fn hub_name(client: &ServiceClient) -> anyhow::Result<String> {
+    let hub = hub_record(client).await?;
+    Ok(hub.unit.settings.configuration.name.to_string())
+}
+
+pub(super) async fn hub_record(client: &ServiceClient) -> anyhow::Result<HubRecord> {
     let mut reader = HubRecordReader::default();
     for piece in fetch_record(client).await? {
         if let Some(hub) = reader.push(&piece)? {
-            return Ok(hub.unit.settings.configuration.name.to_string());
+            return Ok(hub);
         }
     }
     bail!("the hub's record is incomplete")

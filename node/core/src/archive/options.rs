@@ -5,9 +5,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
 use clap::Args;
+use roost_model::routing::Endpoint;
 use roost_sinks::BlockingBucket;
-use serde_json::json;
+use serde_json::{Value, json};
 
+use super::credentials::{Credentials, Source};
 use crate::files;
 
 const HEADING: &str = "Archive in a bucket";
@@ -31,11 +33,15 @@ pub struct StoreArgs {
     #[arg(long, value_name = "SECRET", help_heading = HEADING)]
     password: Option<String>,
 
-    /// The JSON key of a Google service account
+    /// The session token of a temporary S3 key, or @FILE [env: ROOST_ARCHIVE_SESSION_TOKEN]
+    #[arg(long, value_name = "SECRET", help_heading = HEADING)]
+    session_token: Option<String>,
+
+    /// The JSON key of a Google service account, or an AWS credentials file, which may be renewed at any time
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     credentials: Option<PathBuf>,
 
-    /// The connection string of Azure Storage, or @FILE [env: ROOST_ARCHIVE_CONNECTION_STRING]
+    /// The connection string of Azure Storage, or @FILE, which may be renewed at any time [env: ROOST_ARCHIVE_CONNECTION_STRING]
     #[arg(long, value_name = "SECRET", help_heading = HEADING)]
     endpoint_connection_string: Option<String>,
 
@@ -72,6 +78,7 @@ impl StoreArgs {
             ("region", self.region.is_some()),
             ("username", self.username.is_some()),
             ("password", self.password.is_some()),
+            ("session-token", self.session_token.is_some()),
             ("credentials", self.credentials.is_some()),
             (
                 "endpoint-connection-string",
@@ -98,30 +105,15 @@ impl StoreArgs {
         );
         let (bucket, folder) = rest.split_once('/').unwrap_or((rest, ""));
         let url = format!("{scheme}://{bucket}");
-        let mut endpoint = match scheme {
-            "s3" => {
-                self.allow_only(
-                    &[
-                        "service-url",
-                        "region",
-                        "username",
-                        "password",
-                        "ca-certificate",
-                    ],
-                    "s3://",
-                )?;
-                let username = required(self.username.as_deref(), "username", "USERNAME")?;
-                let password = required(self.password.as_deref(), "password", "PASSWORD")?;
-                let password = files::secret(&password)?;
-                json!({"url": url, "username": username, "password": password.trim()})
-            }
+        let (mut settings, credentials) = match scheme {
+            "s3" => (json!({"url": url}), self.s3_credentials()?),
             "gs" => {
                 self.allow_only(&["service-url", "credentials", "ca-certificate"], "gs://")?;
                 let key = self
                     .credentials
                     .as_deref()
                     .context("gs:// needs --credentials")?;
-                json!({"url": url, "credentials": files::read(key)?})
+                (json!({"url": url}), Credentials::Google(files::read(key)?))
             }
             "azure" => {
                 let option = "endpoint-connection-string";
@@ -131,8 +123,8 @@ impl StoreArgs {
                     option,
                     "CONNECTION_STRING",
                 )?;
-                let secret = files::secret(&secret)?;
-                json!({"containerName": bucket, "connectionString": secret.trim()})
+                let credentials = Credentials::Azure(Source::of_secret(&secret)?);
+                (json!({"containerName": bucket}), credentials)
             }
             _ => bail!("an archive is a folder, or a URL with s3://, gs:// or azure://"),
         };
@@ -141,24 +133,60 @@ impl StoreArgs {
             .as_deref()
             .map(files::read)
             .transpose()?;
-        endpoint["caCertificate"] = json!(ca);
-        endpoint["serviceUrl"] = json!(self.service_url);
-        endpoint["region"] = json!(self.region);
+        settings["caCertificate"] = json!(ca);
+        settings["serviceUrl"] = json!(self.service_url);
+        settings["region"] = json!(self.region);
         let folders = folder.split('/').filter(|name| !name.is_empty());
         let folder: String = folders.flat_map(|name| [name, "/"]).collect();
-        Ok(Some(BlockingBucket::open(
-            serde_json::from_value(endpoint)?,
-            &folder,
-        )?))
+        let endpoint = read_endpoint(&settings, &credentials)?;
+        // Only the secrets of a renewed endpoint are used.
+        let renew = move || read_endpoint(&Value::Null, &credentials).ok();
+        Ok(Some(BlockingBucket::open(endpoint, &folder, renew)?))
+    }
+
+    fn s3_credentials(&self) -> anyhow::Result<Credentials> {
+        let location = ["service-url", "region", "ca-certificate"];
+        if let Some(file) = &self.credentials {
+            let allowed = [&location[..], &["credentials"][..]].concat();
+            self.allow_only(&allowed, "s3:// with --credentials")?;
+            return Ok(Credentials::S3File(Source::of_file(file)?));
+        }
+        let allowed = [
+            &location[..],
+            &["username", "password", "session-token"][..],
+        ]
+        .concat();
+        self.allow_only(&allowed, "s3://")?;
+        let key_id = required(self.username.as_deref(), "username", "USERNAME")?;
+        let secret = required(self.password.as_deref(), "password", "PASSWORD")?;
+        let token = optional(self.session_token.as_deref(), "SESSION_TOKEN");
+        let token = token.as_deref().filter(|token| !token.is_empty());
+        Ok(Credentials::S3 {
+            key_id,
+            secret: Source::of_secret(&secret)?,
+            token: token.map(Source::of_secret).transpose()?,
+        })
     }
 }
 
+/// Returns the endpoint that has `settings` and the current credentials.
+fn read_endpoint(settings: &Value, credentials: &Credentials) -> anyhow::Result<Endpoint> {
+    let mut fields = credentials.read()?;
+    for (name, value) in settings.as_object().into_iter().flatten() {
+        fields[name] = value.clone();
+    }
+    Ok(serde_json::from_value(fields)?)
+}
+
+fn optional(given: Option<&str>, variable: &str) -> Option<String> {
+    let from_environment = || std::env::var(format!("ROOST_ARCHIVE_{variable}")).ok();
+    given.map(str::to_owned).or_else(from_environment)
+}
+
 fn required(given: Option<&str>, option: &str, variable: &str) -> anyhow::Result<String> {
-    let variable = format!("ROOST_ARCHIVE_{variable}");
-    let value = given
-        .map(str::to_owned)
-        .or_else(|| std::env::var(&variable).ok());
-    value.with_context(|| format!("the bucket needs --{option}, or {variable} in the environment"))
+    optional(given, variable).with_context(|| {
+        format!("the bucket needs --{option}, or ROOST_ARCHIVE_{variable} in the environment")
+    })
 }
 
 impl fmt::Debug for StoreArgs {

@@ -1,49 +1,172 @@
 //! Deletes the objects that are no longer needed to restore any time within the retention period.
+//!
+//! Each timeline keeps its newest intact base that ended by the cutoff, and everything after it. An earlier timeline
+//! that ended by the cutoff is deleted entirely, but only if the current hub descends from its hub and is restorable.
 
+use std::collections::BTreeMap;
 use std::io;
+use std::sync::Arc;
 
 use anyhow::Context;
+use parking_lot::Mutex;
 use roost_model::Timestamp;
 
-use super::object::{BASE, LOG, key};
+use super::object::{BASE, LOG, Object, key};
+use super::store::Archive;
+use super::timeline::{Chain, Timeline, is_damage};
 use super::writer::TimelineWriter;
 
+/// Remembers whether each base that pruning has read is intact, so that a refused delete causes no further download.
+#[derive(Debug, Clone, Default)]
+pub struct CheckedBases(Arc<Mutex<BTreeMap<String, bool>>>);
+
+/// The result of [`TimelineWriter::prune`].
+#[derive(Debug, Default)]
+pub struct Pruned {
+    pub objects: u64,
+    /// The timelines that were deleted entirely.
+    pub timelines: Vec<String>,
+    /// What was left because the store failed or a base is damaged.
+    pub problems: Vec<anyhow::Error>,
+}
+
+struct Pruner<'a> {
+    archive: &'a Archive,
+    cutoff: Timestamp,
+    checked: CheckedBases,
+    result: Pruned,
+}
+
 impl TimelineWriter {
-    /// Deletes everything before the newest restorable base that ended by `cutoff`. Returns the number of deleted
-    /// objects.
+    /// Deletes what no restore to `cutoff` or later needs, in all timelines.
     ///
     /// # Errors
-    /// The store fails, or that base is damaged.
-    pub async fn prune(&self, cutoff: Timestamp) -> anyhow::Result<u64> {
-        let timeline = self.scan().await?;
+    /// The archive cannot be listed.
+    pub async fn prune(&self, cutoff: Timestamp, checked: &CheckedBases) -> anyhow::Result<Pruned> {
+        let (id, checked) = (self.timeline.clone(), checked.clone());
         self.archive
             .run(move |archive| {
-                let Some((kept, base)) = timeline
-                    .chains
-                    .iter()
-                    .rev()
-                    .find_map(|chain| chain.base_before(cutoff))
-                else {
-                    return Ok(0);
+                let timelines = archive.scan(None)?;
+                let current = timelines.iter().find(|timeline| timeline.id == id);
+                let mut pruner = Pruner {
+                    archive,
+                    cutoff,
+                    checked,
+                    result: Pruned::default(),
                 };
-                if timeline.bases.range(..kept).next().is_some() {
-                    io::copy(&mut base.body(), &mut io::sink())
-                        .with_context(|| format!("cannot use {}", base.footer.key))?;
-                }
-                let mut deleted = 0;
-                // Delete in this order, so that an interruption leaves neither a base without its log nor a gap in the
-                // log.
-                for (kind, sizes) in [(BASE, &timeline.bases), (LOG, &timeline.segments)] {
-                    for (&number, _) in sizes.range(..kept) {
-                        let name = key(&timeline.id, kind, number);
-                        archive
-                            .delete(&name)
-                            .with_context(|| format!("cannot delete {name}"))?;
-                        deleted += 1;
+                for timeline in &timelines {
+                    if let Err(error) = pruner.prune(timeline, current) {
+                        pruner.result.problems.push(error);
                     }
                 }
-                Ok(deleted)
+                Ok(pruner.result)
             })
             .await
     }
+}
+
+impl Pruner<'_> {
+    fn prune(&mut self, timeline: &Timeline, current: Option<&Timeline>) -> anyhow::Result<()> {
+        let last = timeline.chains.last().map(|chain| &chain.last);
+        if let Some(current) = current
+            && current.id != timeline.id
+            && last.is_some_and(|last| last.footer.time <= self.cutoff.0)
+            && current.continues(timeline) == Some(true)
+            && self.is_restorable(current)?
+        {
+            self.delete_before(timeline, u64::MAX)?;
+            self.archive.delete_folder(&timeline.id);
+            self.result.timelines.push(timeline.id.clone());
+            return Ok(());
+        }
+        for (chain, number, base) in bases_before(timeline, self.cutoff).rev() {
+            let has_older_base = timeline.bases.range(..number).next().is_some();
+            if !has_older_base || self.is_intact(timeline, chain, number, base)? {
+                return self.delete_before(timeline, number);
+            }
+        }
+        Ok(())
+    }
+
+    fn is_restorable(&mut self, timeline: &Timeline) -> anyhow::Result<bool> {
+        for (chain, number, base) in bases_before(timeline, Timestamp::MAX) {
+            if self.is_intact(timeline, chain, number, base)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Checks a base, and the segments that were stored while it was taken, unless that has been done before.
+    fn is_intact(
+        &mut self,
+        timeline: &Timeline,
+        chain: &Chain,
+        number: u64,
+        base: &Object,
+    ) -> anyhow::Result<bool> {
+        if let Some(&is_intact) = self.checked.0.lock().get(&base.digest) {
+            return Ok(is_intact);
+        }
+        let segments = timeline.segments.range(number..=*chain.numbers.end());
+        let segments = segments.map(|(number, size)| (*number, *size));
+        let segments = Object::read_ahead(self.archive, &timeline.id, segments);
+        let checked =
+            check(base, segments).with_context(|| format!("cannot use {}", base.footer.key));
+        let is_intact = match checked {
+            Ok(()) => true,
+            Err(error) if is_damage(&error) => {
+                self.result.problems.push(error);
+                false
+            }
+            Err(error) => return Err(error),
+        };
+        self.checked.0.lock().insert(base.digest.clone(), is_intact);
+        Ok(is_intact)
+    }
+
+    fn delete_before(&mut self, timeline: &Timeline, kept: u64) -> anyhow::Result<()> {
+        // Delete in this order, so that an interruption leaves neither a base without its log nor a gap in the log.
+        for (kind, sizes) in [(BASE, &timeline.bases), (LOG, &timeline.segments)] {
+            for (&number, _) in sizes.range(..kept) {
+                let name = key(&timeline.id, kind, number);
+                self.archive
+                    .delete(&name)
+                    .with_context(|| format!("cannot delete {name}"))?;
+                self.result.objects += 1;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the bases that ended by `at` and that the log has reached, with their chains and numbers. Oldest first.
+fn bases_before(
+    timeline: &Timeline,
+    at: Timestamp,
+) -> impl DoubleEndedIterator<Item = (&Chain, u64, &Object)> {
+    timeline.chains.iter().flat_map(move |chain| {
+        let limit = at.0.min(chain.last.footer.time);
+        let bases = chain.bases.iter();
+        bases
+            .filter(move |(_, base)| base.footer.time <= limit)
+            .map(move |(number, base)| (chain, *number, base))
+    })
+}
+
+/// Verifies the checksums of `base`, and of `segments` up to its end.
+fn check(
+    base: &Object,
+    segments: impl Iterator<Item = anyhow::Result<Object>>,
+) -> anyhow::Result<()> {
+    io::copy(&mut base.body(), &mut io::sink())?;
+    for segment in segments {
+        let segment = segment?;
+        io::copy(&mut segment.body(), &mut io::sink())
+            .with_context(|| segment.footer.key.clone())?;
+        if segment.footer.time >= base.footer.time {
+            break;
+        }
+    }
+    Ok(())
 }

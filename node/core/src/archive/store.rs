@@ -7,11 +7,9 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
-use roost_model::exponential_backoff;
 use roost_sinks::BlockingBucket;
 
 use super::options::StoreArgs;
@@ -22,8 +20,6 @@ const MARKER: &str = "roost-archive";
 /// The prefix of the files in a folder that are still being written.
 const STAGING_PREFIX: &str = ".roost-staging-";
 pub(super) const MAX_READ_BYTES: u64 = 2 << 20;
-const MIN_BACKOFF: Duration = Duration::from_millis(750);
-const MAX_BACKOFF: Duration = Duration::from_secs(2);
 
 /// The location of an archive. Displays as the user wrote it.
 #[derive(Debug, Clone)]
@@ -31,6 +27,8 @@ pub struct Archive {
     target: PathBuf,
     /// `None` if the target is a folder.
     bucket: Option<Arc<BlockingBucket>>,
+    /// The size that new objects are expected not to exceed. It determines the part size of an upload.
+    expected_bytes: u64,
 }
 
 /// Excludes other writers from a folder until it is dropped.
@@ -48,7 +46,16 @@ impl Archive {
         Ok(Self {
             target: target.to_owned(),
             bucket: store.open(target)?.map(Arc::new),
+            expected_bytes: 0,
         })
+    }
+
+    /// Returns the same archive, prepared for the upload of an object of about `bytes`. A larger one fits too.
+    pub(super) fn expecting(&self, bytes: u64) -> Self {
+        Self {
+            expected_bytes: bytes,
+            ..self.clone()
+        }
     }
 
     /// Returns the absolute path or URL.
@@ -165,6 +172,16 @@ impl Archive {
         Ok(())
     }
 
+    /// Returns the names of the objects that belong to no timeline.
+    pub(super) fn list_top_level(&self) -> io::Result<Vec<String>> {
+        if let Some(bucket) = &self.bucket {
+            return bucket.list_top_level();
+        }
+        fs::read_dir(&self.target)?
+            .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
+            .collect()
+    }
+
     pub(super) fn size(&self, key: &str) -> io::Result<u64> {
         match &self.bucket {
             Some(bucket) => bucket.size(key),
@@ -178,15 +195,7 @@ impl Archive {
             return Ok(Bytes::new());
         }
         if let Some(bucket) = &self.bucket {
-            let mut read = bucket.read(key, range.clone());
-            // A restore makes thousands of requests, and must survive the failure of one.
-            for failures in 0..2 {
-                if read.is_err() {
-                    std::thread::sleep(exponential_backoff(MIN_BACKOFF, MAX_BACKOFF, failures));
-                    read = bucket.read(key, range.clone());
-                }
-            }
-            return read;
+            return bucket.read(key, range);
         }
         let mut bytes = vec![0; (range.end - range.start).min(MAX_READ_BYTES) as usize];
         File::open(self.target.join(key))?.read_exact_at(&mut bytes, range.start)?;
@@ -200,7 +209,7 @@ impl Archive {
         write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> io::Result<bool> {
         if let Some(bucket) = &self.bucket {
-            return bucket.create(key, write);
+            return bucket.create(key, self.expected_bytes, write);
         }
         let staged = self
             .target
@@ -224,6 +233,13 @@ impl Archive {
         match &self.bucket {
             Some(bucket) => bucket.delete(key),
             None => fs::remove_file(self.target.join(key)),
+        }
+    }
+
+    /// Deletes a timeline's folder, unless something is left in it.
+    pub(super) fn delete_folder(&self, name: &str) {
+        if self.bucket.is_none() {
+            drop(fs::remove_dir(self.target.join(name)));
         }
     }
 }

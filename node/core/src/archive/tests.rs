@@ -273,11 +273,11 @@ async fn pruning_keeps_the_newest_restorable_base_before_the_cutoff() {
     for number in [1, 3, 5] {
         fixture.add_base(number, number + 1);
     }
-    assert_eq!(
-        fixture.writer.prune(Timestamp::from_secs(3)).await.unwrap(),
-        0
-    );
-    assert_eq!(fixture.writer.prune(Timestamp::MAX).await.unwrap(), 3);
+    let checked = CheckedBases::default();
+    for (cutoff, objects) in [(Timestamp::from_secs(3), 0), (Timestamp::MAX, 3)] {
+        let pruned = fixture.writer.prune(cutoff, &checked).await.unwrap();
+        assert_eq!(pruned.objects, objects);
+    }
     assert_eq!(fixture.problems().await, "");
     assert_eq!(fixture.indexes(second(5), None).await.unwrap(), [3, 4, 5]);
 }

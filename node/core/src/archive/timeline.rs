@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::io::{self, ErrorKind};
 use std::ops::RangeInclusive;
 
 use anyhow::{Context, ensure};
@@ -56,10 +57,14 @@ pub fn format_time(at: Timestamp) -> String {
     at.to_iso().replace("0000Z", "Z")
 }
 
-/// Returns whether the disk has reported an I/O error, as for a bad sector.
-fn is_lost(error: &anyhow::Error) -> bool {
-    let code = error.downcast_ref().and_then(Errno::from_io_error);
-    code == Some(Errno::IO)
+/// Returns whether an error shows that an object is unusable, rather than that a request has failed.
+pub(super) fn is_damage(error: &anyhow::Error) -> bool {
+    let is_corrupt = |error: &io::Error| {
+        error.kind() == ErrorKind::InvalidData || Errno::from_io_error(error) == Some(Errno::IO)
+    };
+    error.is::<Damaged>()
+        || error.is::<UnknownFormat>()
+        || error.downcast_ref().is_some_and(is_corrupt)
 }
 
 impl Archive {
@@ -189,9 +194,13 @@ impl Timeline {
                         chain.bases.insert(number, base);
                     }
                 }
+                // The base was pruned after the listing.
                 Err(error)
-                    if error.is::<Damaged>() || error.is::<UnknownFormat>() || is_lost(&error) =>
+                    if error.downcast_ref().map(io::Error::kind) == Some(ErrorKind::NotFound) =>
                 {
+                    self.bases.remove(&number);
+                }
+                Err(error) if is_damage(&error) => {
                     self.add_damage(number, reasons(&error));
                     self.unusable_bases.insert(number, reasons(&error));
                 }

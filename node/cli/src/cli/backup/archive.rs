@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::ensure;
 use clap::Args;
-use roost::archive::{Archive, StoreArgs, Timeline, format_time};
+use roost::archive::{Archive, Retention, StoreArgs, Timeline, format_time};
 use roost::output::{Paint, one_line, out, outln, pretty_json};
 use serde_json::{Value, json};
 
@@ -33,22 +33,25 @@ impl ListArgs {
             "{} is a file, not an archive; `roost backup verify` shows what a single backup holds",
             self.archive.display()
         );
-        let timelines = Archive::open(&self.archive, &self.store)?
-            .timelines()
-            .await?;
+        let archive = Archive::open(&self.archive, &self.store)?;
+        let timelines = archive.timelines().await?;
+        let retention = archive.retention().await?;
         if self.json {
-            outln!(
-                "{}",
-                pretty_json(&Vec::from_iter(timelines.iter().map(to_json)))?
-            );
+            let listed = timelines
+                .iter()
+                .map(|timeline| to_json(timeline, retention));
+            outln!("{}", pretty_json(&Vec::from_iter(listed))?);
         } else {
             timelines.iter().for_each(|timeline| out!("{timeline}"));
+            if let Some(retention) = retention {
+                outln!("retention     {retention}");
+            }
         }
         Ok(())
     }
 }
 
-fn to_json(timeline: &Timeline) -> Value {
+fn to_json(timeline: &Timeline, retention: Option<Retention>) -> Value {
     let ranges = timeline
         .ranges
         .iter()
@@ -59,6 +62,7 @@ fn to_json(timeline: &Timeline) -> Value {
         "bytes": timeline.bytes(),
         "ranges": Vec::from_iter(ranges),
         "gaps": Vec::from_iter(timeline.gaps.iter().chain(&timeline.damage)),
+        "keepSeconds": retention.map(|retention| retention.keep.as_secs()),
     })
 }
 

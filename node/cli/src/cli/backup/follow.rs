@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use clap::Args;
-use roost::archive::{Archive, StoreArgs, is_bucket};
+use roost::archive::{Archive, RetentionRequest, StoreArgs, is_bucket};
 use roost::backup::Recipient;
 use roost::files;
 use roost_model::{ByteSize, duration};
@@ -32,9 +32,14 @@ pub(super) struct FollowArgs {
     #[arg(long, value_name = "DURATION", default_value = "1d", value_parser = duration::parse, requires = "follow", help_heading = HEADING)]
     base_every: Duration,
 
-    /// How far back the archive stays restorable
-    #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = duration::parse, requires = "follow", help_heading = HEADING)]
-    keep: Duration,
+    /// How far back the archive stays restorable. It is stored in the archive, and a shorter period takes effect
+    /// after up to a day [default: the stored period, and at least 7d]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse, requires = "follow", help_heading = HEADING)]
+    keep: Option<Duration>,
+
+    /// Let a shorter --keep take effect at once
+    #[arg(long, requires = "keep", help_heading = HEADING)]
+    prune_now: bool,
 
     #[command(flatten)]
     store: StoreArgs,
@@ -71,12 +76,18 @@ impl FollowArgs {
             self.base_every.as_secs() > 0,
             "--base-every must be at least 1s"
         );
-        ensure!(self.keep.as_secs() > 0, "--keep must be at least 1s");
+        ensure!(
+            self.keep.is_none_or(|keep| keep.as_secs() > 0),
+            "--keep must be at least 1s"
+        );
         Ok(FollowOptions {
             slot: self.slot.clone(),
             interval: self.interval,
             base_every: self.base_every,
-            keep: self.keep,
+            retention: RetentionRequest {
+                keep: self.keep,
+                is_immediate: self.prune_now,
+            },
             rate,
             recipients,
         })

@@ -1,0 +1,41 @@
+//! Estimates the size of the next base, because a store limits the number of parts in an upload.
+
+use roost_cluster::HubRecord;
+use roost_model::document::{DocumentKey, FileStoreSettings};
+
+use super::writer::TimelineWriter;
+
+/// A hub's limits count up to this size. They may be far above its contents, and larger parts take more memory.
+const MAX_LIMIT_BYTES: u64 = 500 << 30;
+
+impl TimelineWriter {
+    /// Returns a writer whose uploads suit a base of `hub`: one that fills its limits, or is twice as large as the
+    /// previous one.
+    ///
+    /// # Errors
+    /// The archive is unreadable.
+    pub async fn sized_for(&self, hub: &HubRecord) -> anyhow::Result<Self> {
+        let previous = self.scan().await?.bases.into_values().next_back();
+        let bytes = limit_bytes(hub)
+            .min(MAX_LIMIT_BYTES)
+            .max(previous.unwrap_or(0).saturating_mul(2));
+        Ok(Self {
+            archive: self.archive.expecting(bytes),
+            ..self.clone()
+        })
+    }
+}
+
+/// Returns how many bytes of events and files the hub's settings allow.
+fn limit_bytes(hub: &HubRecord) -> u64 {
+    let files: FileStoreSettings = hub
+        .documents
+        .get(&DocumentKey::of::<FileStoreSettings>(""))
+        .and_then(|stored| stored.read().ok())
+        .unwrap_or_default();
+    let partition = hub.unit.settings.configuration.retention.partition_size;
+    partition
+        .bytes()
+        .saturating_mul(hub.unit.partitions.into())
+        .saturating_add(files.max_total_size.bytes())
+}
