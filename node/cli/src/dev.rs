@@ -31,13 +31,14 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use roost::daemon::config::NodeConfig;
 use roost::output::note;
+use roost::policies::Policies;
 use roost::signals::Signals;
 use roost_model::{HubName, SymmetricKey};
 
 use files::Prepared;
 use nodes::DevNode;
-use rollback::Rollback;
 use settings::{Requested, Settings};
 use summary::Summary;
 use supervise::Supervisor;
@@ -45,6 +46,7 @@ use supervise::Supervisor;
 pub(crate) use dashboard::{LINK_LIFETIME, sign_in_link};
 pub(crate) use error::DevError;
 pub(crate) use manifest::Manifest;
+pub(crate) use rollback::Rollback;
 
 /// How long the certificates are valid; they are reissued at every start.
 const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(2 * 365 * 24 * 60 * 60);
@@ -85,11 +87,8 @@ pub(crate) async fn run<T>(
     if options.until_stdin_closes {
         signals = signals.until_stdin_closes();
     }
-    let directory = std::path::absolute(&options.directory).map_err(|source| DevError::Folder {
-        path: options.directory.clone(),
-        source,
-    })?;
-    let (settings, nodes) = plan(&directory, &options)?;
+    let directory = absolute(&options.directory)?;
+    let (settings, nodes) = plan(&directory, &options, options.fresh)?;
     if options.fresh {
         settings::wipe(&directory)?;
     }
@@ -142,8 +141,48 @@ pub(crate) async fn run<T>(
     Ok(())
 }
 
+/// Prepares the folder of a trial restore, without starting its node. An earlier trial in it is deleted. Returns the
+/// node's configuration, the hub's policies, and the means to remove the files again.
+///
+/// # Errors
+/// The folder holds anything else or cannot be written, or a port is in use.
+pub(crate) fn prepare_trial(
+    options: &Options,
+) -> Result<(NodeConfig, Policies, Rollback), DevError> {
+    let directory = absolute(&options.directory)?;
+    let is_empty = directory
+        .read_dir()
+        .map_or(true, |mut entries| entries.next().is_none());
+    if !is_empty && !settings::is_trial(&directory) {
+        return Err(DevError::NotATrial(directory));
+    }
+    let (mut settings, nodes) = plan(&directory, options, true)?;
+    settings.is_trial = true;
+    settings::wipe(&directory)?;
+    let rollback = Rollback::record(&directory);
+    let prepare = || {
+        settings.save(&directory)?;
+        let prepared = files::prepare(&directory, &settings, &nodes, None)?;
+        let config = NodeConfig::load(&nodes::config_of(&directory, 1))?;
+        Ok::<_, DevError>((config, prepared.policies))
+    };
+    let (config, policies) = prepare().inspect_err(|_| rollback.undo())?;
+    Ok((config, policies, rollback))
+}
+
+fn absolute(directory: &Path) -> Result<PathBuf, DevError> {
+    std::path::absolute(directory).map_err(|source| DevError::Folder {
+        path: directory.to_owned(),
+        source,
+    })
+}
+
 /// Checks the options against the folder and the machine's ports, and changes nothing.
-fn plan(directory: &Path, options: &Options) -> Result<(Settings, Vec<DevNode>), DevError> {
+fn plan(
+    directory: &Path,
+    options: &Options,
+    is_fresh: bool,
+) -> Result<(Settings, Vec<DevNode>), DevError> {
     let requested = Requested {
         nodes: options.nodes,
         hub: options.hub.clone(),
@@ -154,7 +193,7 @@ fn plan(directory: &Path, options: &Options) -> Result<(Settings, Vec<DevNode>),
             .listen
             .is_some_and(|address| address.is_unspecified()),
     };
-    let settings = if options.fresh {
+    let settings = if is_fresh {
         Settings::new(requested)?
     } else {
         Settings::load_or_default(directory, requested)?

@@ -1,32 +1,45 @@
 //! `--at`: makes an archive readable as an ordinary backup.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt as _;
+mod before;
+mod temp_folder;
+mod time;
+
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
-use clap::Args;
-use roost::archive::{Archive, RestoreTime, StoreArgs, is_archive};
-use roost::backup::{InputArgs, Output, is_backup};
+use clap::{ArgGroup, Args};
+use roost::archive::{Archive, RestorePlan, RestoreTime, StoreArgs, is_archive};
+use roost::backup::{InputArgs, Output};
 use roost::output::Bar;
 use roost::replay::{Scope, replay};
-use roost::signals::Signals;
-use tempfile::TempDir;
+use roost_model::Timestamp;
 use tokio::runtime::Handle;
+
+pub(crate) use self::temp_folder::TempFolder;
+use crate::service::{ServiceClient, TargetArgs};
 
 /// The default folder for temporary files. Unlike `/tmp`, it is on disk on all common systems.
 const DEFAULT_TEMP_DIR: &str = "/var/tmp";
-const INTERRUPTED_STATUS: i32 = 130;
 
 // Not a doc comment, which would replace the command's description.
 #[derive(Debug, Args)]
+#[command(group(ArgGroup::new("point").args(["at", "before_job", "before_change"])))]
 pub(crate) struct PointArgs {
     /// Read an archive of `roost backup --follow` as of this time, such as 2026-05-01T10:00:00Z, or `latest`
-    #[arg(long, value_name = "TIME")]
-    pub(crate) at: Option<RestoreTime>,
+    #[arg(long, value_name = "TIME", value_parser = time::restore_time)]
+    at: Option<RestoreTime>,
+
+    /// Read an archive as of just before this job of the running hub started
+    #[arg(long, value_name = "ID")]
+    before_job: Option<String>,
+
+    /// Read an archive as of just before the change that has this time in `roost events --category Administrative`
+    #[arg(long, value_name = "TIME", value_parser = before::record_time)]
+    before_change: Option<Range<Timestamp>>,
 
     /// The timeline, if several cover that time; `roost backup list` shows them
-    #[arg(long, value_name = "ID", requires = "at")]
+    #[arg(long, value_name = "ID", requires = "point")]
     timeline: Option<String>,
 
     /// The folder in which --at and --partitions keep up to four unencrypted copies of the hub [default: $TMPDIR, else
@@ -39,82 +52,90 @@ pub(crate) struct PointArgs {
 }
 
 impl PointArgs {
-    /// Replays the archive that `input` names, and points `input` to the resulting backup. It is written to `out`, or
-    /// else to a file in the returned folder. Does nothing for an ordinary backup.
-    pub(crate) async fn resolve(
+    /// Returns whether the options select a time, so that the input must be an archive.
+    pub(crate) fn has_time(&self) -> bool {
+        self.at.is_some() || self.before_job.is_some() || self.before_change.is_some()
+    }
+
+    /// Plans the replay of the archive `input`. Returns `None` for an ordinary backup.
+    pub(crate) async fn plan(
         &self,
-        input: &mut InputArgs,
-        scope: Scope,
-        out: Option<&Path>,
-    ) -> anyhow::Result<Option<TempDir>> {
-        let name = input.file.display().to_string();
-        let Some(at) = self.at else {
+        input: &Path,
+        target: &TargetArgs,
+    ) -> anyhow::Result<Option<RestorePlan>> {
+        let name = input.display();
+        if !self.has_time() {
             ensure!(
-                !is_archive(&input.file),
+                !is_archive(input),
                 "cannot read {name}: it is a folder, not a file; for an archive, add --at TIME or --at latest"
             );
             self.store.require_unused()?;
             return Ok(None);
-        };
+        }
         ensure!(
-            is_archive(&input.file),
+            is_archive(input),
             "--at needs the folder or bucket of `roost backup --follow`, and {name} is neither"
         );
-        if let Some(out) = out {
-            ensure!(
-                !out.is_file() || is_backup(out),
-                "{} exists and is not a backup; give --out another name",
-                out.display()
-            );
-        }
-        let archive = Archive::open(&input.file, &self.store)?;
+        let archive = Archive::open(input, &self.store)?;
+        let at = match self.at {
+            Some(at) => at,
+            None => RestoreTime::At(Box::pin(self.ask_hub(target)).await?),
+        };
         let plan = Box::pin(archive.resolve(at, self.timeline.as_deref())).await?;
-        let folder = self.create_folder()?;
-        Bar::bytes(None).note(&format!(
-            "replaying timeline {} up to {} in {}",
-            plan.timeline,
-            plan.at.to_iso(),
-            folder.path().display()
-        ));
-        let work = tempfile::tempdir_in(folder.path())?;
-        let file = out.map_or_else(|| folder.path().join("replayed.backup"), Path::to_owned);
-        let output = Output::open(&file, Vec::new())?;
-        let key = input.key.clone();
-        let runtime = Handle::current();
-        let replaying = tokio::task::spawn_blocking(move || {
-            let replayed = replay(&plan, key.as_deref(), &scope, work.path(), |frame| {
-                runtime.block_on(output.write(frame))
-            });
-            runtime.block_on(output.close()).and(replayed)
-        });
-        replaying
-            .await?
-            .with_context(|| format!("cannot replay {archive}"))?;
-        input.file = file;
-        Ok(Some(folder))
+        Ok(Some(plan))
     }
 
-    /// Creates a private folder. It will hold the hub's keys, so a stop signal removes it too.
-    pub(crate) fn create_folder(&self) -> anyhow::Result<TempDir> {
+    async fn ask_hub(&self, target: &TargetArgs) -> anyhow::Result<Timestamp> {
+        let time = async {
+            let client = ServiceClient::new(&target.resolve()?)?;
+            match &self.before_change {
+                Some(times) => before::change(&client, times).await,
+                None => before::job(&client, self.before_job.as_deref().unwrap_or_default()).await,
+            }
+        };
+        time.await
+            .context("the running hub did not tell the time to restore")
+    }
+
+    /// Creates the folder for temporary files.
+    pub(crate) fn create_folder(&self) -> anyhow::Result<TempFolder> {
         let parent = self
             .temp_dir
             .clone()
             .or_else(|| std::env::var_os("TMPDIR").map(PathBuf::from))
             .unwrap_or_else(|| DEFAULT_TEMP_DIR.into());
-        let mut signals = Signals::listen()?.without_hang_up();
-        let folder = tempfile::Builder::new()
-            .prefix("roost-restore-")
-            .permissions(Permissions::from_mode(0o700))
-            .tempdir_in(&parent)
-            .with_context(|| format!("cannot write to {}; use --temp-dir", parent.display()))?;
-        let path = folder.path().to_owned();
-        tokio::spawn(async move {
-            signals.stop().await;
-            // Rename the folder first, so that the running replay cannot create files in it while it is being removed.
-            let removed = path.with_extension("removed");
-            let _ = fs::rename(&path, &removed).and_then(|()| fs::remove_dir_all(&removed));
-            std::process::exit(INTERRUPTED_STATUS);
-        });
-        Ok(folder)
+        TempFolder::create_in(&parent)
     }
+}
+
+/// Replays the archive that `input` names, and points `input` to the resulting backup. It is written to `out`, or else
+/// to a file in `folder`.
+pub(crate) async fn replay_into(
+    plan: RestorePlan,
+    input: &mut InputArgs,
+    scope: Scope,
+    folder: &TempFolder,
+    out: Option<&Path>,
+) -> anyhow::Result<()> {
+    let file = out.map_or_else(|| folder.path().join("replayed.backup"), Path::to_owned);
+    let output = Output::open(&file, Vec::new())?;
+    let work = tempfile::tempdir_in(folder.path())?;
+    Bar::bytes(None).note(&format!(
+        "replaying timeline {} up to {} in {}",
+        plan.timeline,
+        plan.at.to_iso(),
+        folder.path().display()
+    ));
+    let error_context = format!("cannot replay {}", plan.archive());
+    let key = input.key.clone();
+    let runtime = Handle::current();
+    let replaying = tokio::task::spawn_blocking(move || {
+        let replayed = replay(&plan, key.as_deref(), &scope, work.path(), |frame| {
+            runtime.block_on(output.write(frame))
+        });
+        runtime.block_on(output.close()).and(replayed)
+    });
+    replaying.await?.context(error_context)?;
+    input.file = file;
+    Ok(())
 }

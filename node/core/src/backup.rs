@@ -24,7 +24,13 @@ pub use frames::{Frame, Kind};
 pub(crate) use frames::{FrameReader, FrameWriter};
 pub(crate) use input::read_frames_with_context;
 pub use input::{InputArgs, is_backup, read_frames};
+#[doc(hidden)]
+pub use input::{OpenBackup, first_record};
 pub use output::Output;
+#[doc(hidden)]
+pub use repartition::check_partition_count;
 pub use repartition::repartition;
+#[doc(hidden)]
+pub use restoring::check_name_is_no_address;
 pub use restoring::{adjust, expiry_warnings};
 pub use roost_files::Extract;

@@ -1,26 +1,47 @@
 //! `roost restore`
+//!
+//! ```text
+//!  plan ─► preview ─► check the destination ─► replay ─► add partitions ─► write
+//! ```
+//!
+//! A replay can take hours, so everything that can be checked without it is checked first.
 
 mod new_cluster;
+mod owner;
+mod preview;
+mod running_cluster;
+mod space;
+mod trial;
 mod undo;
 mod upload;
 
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use clap::{ArgGroup, Args};
-use roost::backup::{InputArgs, repartition};
+use roost::archive::RestorePlan;
+use roost::backup::{InputArgs, adjust, check_partition_count, is_backup, repartition};
 use roost::daemon::config::NodeConfig;
+use roost::files::{self, Target};
 use roost::output::outln;
 use roost::replay::Scope;
+use roost_cluster::HubRecord;
 use roost_cluster::recovery::Restore;
 use roost_http::RestoreOptions;
 use roost_model::{HubName, NodeId};
 
-use crate::point_in_time::PointArgs;
-use crate::service::{ServiceClient, TargetArgs};
+use self::new_cluster::DataFolder;
+use self::preview::Preview;
+use self::running_cluster::RunningCluster;
+use self::space::Space;
+use self::trial::Trial;
+use crate::point_in_time::{PointArgs, TempFolder, replay_into};
+use crate::service::TargetArgs;
 
 const EXAMPLES: &str = "\
 Examples:
+  roost restore hub.backup --trial trial           a copy on this machine, to look at
   roost restore hub.backup --config node.toml      the whole hub, into this node's empty folder
   roost restore b.backup --cluster                 the whole hub, into the running cluster
   roost restore hub.backup --device thermostat-1   one device, into the running hub
@@ -30,18 +51,21 @@ Examples:
   roost restore hub.backup --list devices
   roost restore /srv/archive --at latest --config node.toml
   roost restore /srv/archive --at 2026-05-01T10:00:00Z --device thermostat-1
+  roost restore /srv/archive --before-job rollout-7 --where '*' --only twins
   roost restore hub.backup --partitions 16 --config node.toml
   roost restore a.backup b.backup --config node.toml --homes --addresses
-  roost restore b.backup --cluster --name trial.example.com --pause-routes
+  roost restore b.backup --cluster --name copy.example.com --pause-routes
 
-With --config, hubs are restored on one node of a new cluster, before any of its nodes runs. Start
-that node first. The peers in its configuration start with empty folders and are sent their
-replicas.
+With --trial, the copy runs like `roost dev` until Ctrl-C, and cannot connect to any server.
+
+With --config, hubs are restored on one node of a new cluster, before any of its nodes runs. Run
+the command as root or as the owner of the data folder. Start that node first. The peers in its
+configuration start with empty folders and are sent their replicas.
 
 With --cluster, the hub is added to a running cluster, which needs the cluster key. Its name must
 be free.
 
-A restored hub's routes send to their endpoints at once, unless --pause-routes is given.
+With --config or --cluster, routes send to their endpoints at once, unless --pause-routes is given.
 
 For 24 hours a restored hub deletes no events, files or job history by age. Unfinished jobs are
 paused, and `roost job resume` gives them the time that they had left.
@@ -49,6 +73,8 @@ paused, and `roost job resume` gives them the time that they had left.
 With --device, a device gets its keys, status, twin and modules back. The command warns if that
 enables it or replaces its keys. --where does neither without --force. An interrupted command
 can be run again.";
+
+const NOTHING_RESTORED: &str = "nothing was restored";
 
 /// Adds archives to the help of `<FILE>`. `mut_arg` would move that argument behind the other positional one.
 fn describe_input(arg: clap::Arg) -> clap::Arg {
@@ -62,7 +88,7 @@ fn describe_input(arg: clap::Arg) -> clap::Arg {
 /// Restore hubs, devices or files from backups
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, group(ArgGroup::new("what").required(true).multiple(true)))]
-#[command(group(ArgGroup::new("conversion").args(["at", "partitions"]).multiple(true)))]
+#[command(group(ArgGroup::new("conversion").args(["at", "before_job", "before_change", "partitions"]).multiple(true)))]
 #[command(mut_args(describe_input))]
 pub(super) struct RestoreArgs {
     #[command(flatten)]
@@ -79,6 +105,17 @@ pub(super) struct RestoreArgs {
     /// Restore the hub into the running cluster, beside its other hubs; needs the cluster key
     #[arg(long, group = "what", conflicts_with = "hub")]
     cluster: bool,
+
+    /// Run an isolated copy of the hub on this machine, in this new folder; replaces an earlier trial there
+    #[arg(long, value_name = "DIR", group = "what")]
+    #[arg(conflicts_with_all = ["selection", "config", "cluster", "out", "further", "hub"])]
+    #[arg(conflicts_with_all = ["nodes", "homes", "addresses"])]
+    trial: Option<PathBuf>,
+
+    /// The loopback address of the trial's node [default: 127.0.0.1]
+    #[arg(long, value_name = "ADDRESS", requires = "trial")]
+    #[arg(conflicts_with_all = ["selection", "config", "cluster", "out"])]
+    first_address: Option<Ipv4Addr>,
 
     /// Restore the hub under this name, without its aliases
     #[arg(long, value_name = "HOST", conflicts_with_all = ["selection", "further", "addresses"])]
@@ -109,7 +146,7 @@ pub(super) struct RestoreArgs {
 
     /// Save the archive's state at the time of --at as an unencrypted backup, and restore nothing; `-` is standard
     /// output
-    #[arg(long, value_name = "FILE", group = "what", requires = "at")]
+    #[arg(long, value_name = "FILE", group = "what", requires = "point")]
     #[arg(conflicts_with_all = ["selection", "config", "cluster", "further", "name"])]
     #[arg(conflicts_with_all = ["nodes", "homes", "addresses", "pause_routes"])]
     out: Option<PathBuf>,
@@ -121,55 +158,160 @@ pub(super) struct RestoreArgs {
     target: TargetArgs,
 }
 
+/// Where a restore writes.
+#[derive(Debug)]
+enum Destination {
+    NewCluster(Box<DataFolder>),
+    Trial(Box<DataFolder>, Box<Trial>),
+    RunningCluster(Box<RunningCluster>),
+    RunningHub,
+    File,
+}
+
 impl RestoreArgs {
     pub(super) async fn execute(mut self) -> anyhow::Result<()> {
-        if (self.point.at.is_some() || self.partitions.is_some())
-            && let Some(config) = &self.config
-        {
-            // A conversion can take long, so report a wrong destination first.
-            Restore::check_empty(&NodeConfig::load(config)?.storage.dir)?;
+        let checked = Box::pin(self.check()).await;
+        let (plan, destination, folder) = checked.context(NOTHING_RESTORED)?;
+        if let Some(folder) = &folder {
+            if let Some(plan) = plan {
+                let scope = match destination {
+                    Destination::RunningHub => self.undo.replay_scope(),
+                    _ => Scope::ALL,
+                };
+                let out = self.out.as_deref();
+                Box::pin(replay_into(plan, &mut self.input, scope, folder, out)).await?;
+            }
+            if let Some(count) = self.partitions {
+                self.add_partitions(count, folder.path())?;
+            }
         }
-        let scope = if self.config.is_some() || self.cluster || self.out.is_some() {
-            Scope::ALL
-        } else {
-            self.undo.replay_scope()
+        Box::pin(self.write(destination, folder)).await
+    }
+
+    /// Checks the input, the destination and the folder for temporary files, if one is needed.
+    async fn check(
+        &self,
+    ) -> anyhow::Result<(Option<RestorePlan>, Destination, Option<TempFolder>)> {
+        let is_converted = self.point.has_time() || self.partitions.is_some();
+        let config = self.config.as_deref().map(NodeConfig::load).transpose()?;
+        if let Some(config) = config.as_ref().filter(|_| is_converted) {
+            Restore::check_empty(&config.storage.dir)?;
+        }
+        let plan = self.point.plan(&self.input.file, &self.target).await?;
+        let key = self.input.key.as_deref();
+        let first = match &plan {
+            Some(plan) => Preview::of_archive(plan, key).await?,
+            None => Preview::of_backup(&self.input)?,
         };
-        let replaying = self
-            .point
-            .resolve(&mut self.input, scope, self.out.as_deref());
-        let mut temporary_folder = Box::pin(replaying).await?;
-        if let Some(count) = self.partitions {
-            let folder = temporary_folder
-                .take()
-                .map_or_else(|| self.point.create_folder(), Ok)?;
-            self.add_partitions(count, temporary_folder.insert(folder).path())?;
+        let further = self
+            .further_inputs()
+            .map(|input| Preview::of_backup(&input));
+        let further = further.collect::<anyhow::Result<Vec<_>>>()?;
+        if let (Some(hub), Some(count)) = (&first.hub, self.partitions) {
+            check_partition_count(hub.unit.partitions, count)?;
         }
-        if self.out.is_some() {
-            return Ok(());
+        let folder = is_converted
+            .then(|| self.point.create_folder())
+            .transpose()?;
+        if let Some(folder) = &folder {
+            self.temporary_space(first.space)
+                .check_path(folder.path(), "free some, or use --temp-dir")?;
         }
-        match &self.config {
-            Some(config) => {
-                let further = self.further.iter().map(|file| self.input.with_file(file));
-                let inputs = Vec::from_iter(
-                    [self.input.with_file(&self.input.file)]
-                        .into_iter()
-                        .chain(further),
-                );
-                new_cluster::restore(&NodeConfig::load(config)?, &inputs, &self.options()).await
+        let space = further
+            .iter()
+            .fold(first.space, |sum, preview| sum + preview.space);
+        let destination = Box::pin(self.open_destination(config, space)).await?;
+        if let Err(refusal) = self.check_hubs(&destination, first.hub.as_ref(), &further) {
+            // The base may be older than a change that removes the cause, such as a new name.
+            let changed = match &plan {
+                Some(plan) => preview::changed_record(plan, key).await?,
+                None => None,
+            };
+            self.check_hubs(&destination, Some(&changed.ok_or(refusal)?), &further)?;
+        }
+        Ok((plan, destination, folder))
+    }
+
+    fn further_inputs(&self) -> impl Iterator<Item = InputArgs> {
+        self.further.iter().map(|file| self.input.with_file(file))
+    }
+
+    fn is_partial(&self) -> bool {
+        self.config.is_none() && !self.cluster && self.trial.is_none() && self.out.is_none()
+    }
+
+    /// Returns the space for the replay and the new partitions of a hub that needs `space`.
+    fn temporary_space(&self, space: Space) -> Space {
+        if !self.undo.device.is_empty() {
+            // Only the partitions of these devices are replayed.
+            Space::default()
+        } else if self.is_partial() {
+            Space {
+                min_bytes: 0,
+                ..space
             }
-            None if self.cluster => {
-                let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
-                let options = self.options();
-                upload::restore(&client, self.input, options).await
+        } else {
+            space.for_copies(if self.partitions.is_some() { 4 } else { 2 })
+        }
+    }
+
+    /// Opens the destination, and checks all that does not depend on a hub's record.
+    async fn open_destination(
+        &self,
+        config: Option<NodeConfig>,
+        space: Space,
+    ) -> anyhow::Result<Destination> {
+        Ok(if let Some(config) = config {
+            Destination::NewCluster(Box::new(DataFolder::claim(config, space).await?))
+        } else if let Some(directory) = &self.trial {
+            let trial = Box::new(Trial::prepare(
+                directory,
+                self.name.as_ref(),
+                self.first_address,
+            )?);
+            let folder = DataFolder::claim(trial.config.clone(), space).await?;
+            Destination::Trial(Box::new(folder), trial)
+        } else if self.cluster {
+            let cluster = RunningCluster::connect(&self.target, &self.options(), space).await?;
+            Destination::RunningCluster(Box::new(cluster))
+        } else if let Some(out) = &self.out {
+            check_out(out, space)?;
+            Destination::File
+        } else {
+            self.undo.check(&self.target).await?;
+            Destination::RunningHub
+        })
+    }
+
+    /// Checks that the destination can take the hubs whose records are known.
+    fn check_hubs(
+        &self,
+        destination: &Destination,
+        first: Option<&HubRecord>,
+        further: &[Preview],
+    ) -> anyhow::Result<()> {
+        let options = self.options();
+        let further = further.iter().filter_map(|preview| preview.hub.as_ref());
+        let mut hubs = Vec::from_iter(first.into_iter().chain(further).cloned());
+        for hub in &mut hubs {
+            adjust(hub, &options);
+            hub.unit.partitions = self.partitions.unwrap_or(hub.unit.partitions);
+        }
+        match destination {
+            Destination::NewCluster(folder) => {
+                first.map_or(Ok(()), |hub| folder.check_file_owners(hub))?;
+                folder.check(&hubs, !self.further.is_empty())
             }
-            None => Box::pin(self.undo.execute(&self.target, &self.input)).await,
+            Destination::RunningCluster(cluster) => {
+                hubs.iter().try_for_each(|hub| cluster.check(hub, &options))
+            }
+            Destination::Trial(..) | Destination::RunningHub | Destination::File => Ok(()),
         }
     }
 
     /// Replaces the input with a backup in `folder` that has `count` partitions.
     fn add_partitions(&mut self, count: u16, folder: &Path) -> anyhow::Result<()> {
-        let original =
-            repartition(&mut self.input, count, folder).context("nothing was restored")?;
+        let original = repartition(&mut self.input, count, folder).context(NOTHING_RESTORED)?;
         outln!(
             "converted the backup from {} to {count} partitions",
             original.partitions.len()
@@ -181,6 +323,41 @@ impl RestoreArgs {
         Ok(())
     }
 
+    /// Restores the input, which is now an ordinary backup.
+    async fn write(
+        self,
+        destination: Destination,
+        temporary: Option<TempFolder>,
+    ) -> anyhow::Result<()> {
+        let options = self.options();
+        match destination {
+            Destination::NewCluster(folder) => {
+                let mut backups = vec![self.input.open().context(NOTHING_RESTORED)?];
+                for input in self.further_inputs() {
+                    backups.push(input.open().context(NOTHING_RESTORED)?);
+                }
+                // From here on the process may act as the node's user, who could not remove it after a signal.
+                temporary.iter().try_for_each(TempFolder::remove)?;
+                folder.restore(backups, |hub| adjust(hub, &options)).await?;
+                new_cluster::print_next_steps(!self.further.is_empty());
+                Ok(())
+            }
+            Destination::Trial(folder, trial) => {
+                let backup = self.input.open().context(NOTHING_RESTORED)?;
+                folder
+                    .restore(vec![backup], |hub| trial.adjust(hub))
+                    .await?;
+                drop(temporary);
+                Box::pin(trial.run()).await
+            }
+            Destination::RunningCluster(cluster) => {
+                upload::restore(&cluster.client, self.input, options).await
+            }
+            Destination::RunningHub => Box::pin(self.undo.execute(&self.target, &self.input)).await,
+            Destination::File => Ok(()),
+        }
+    }
+
     fn options(&self) -> RestoreOptions {
         RestoreOptions {
             name: self.name.clone(),
@@ -189,5 +366,18 @@ impl RestoreArgs {
             addresses: self.addresses,
             pause_routes: self.pause_routes,
         }
+    }
+}
+
+/// Checks the file of `--out`. The replay creates it before it reads anything.
+fn check_out(out: &Path, space: Space) -> anyhow::Result<()> {
+    ensure!(
+        !out.is_file() || is_backup(out),
+        "{} exists and is not a backup; give --out another name",
+        out.display()
+    );
+    match files::target(out) {
+        Ok(Target::File(file)) => space.check_path(&file, "free some, or give --out another place"),
+        Ok(Target::Stream) | Err(_) => Ok(()),
     }
 }

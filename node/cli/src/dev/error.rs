@@ -65,6 +65,10 @@ pub(crate) enum DevError {
     Devices(String),
     #[error("--plaintext: {0}")]
     Plaintext(String),
+    #[error("{} is not empty, and holds no earlier trial; give --trial a new folder", .0.display())]
+    NotATrial(PathBuf),
+    #[error("cannot reset the hub's access settings: {0}")]
+    ResetAccess(String),
     #[error("--demo: {0}")]
     Demo(String),
     #[error("{0}")]

@@ -98,7 +98,7 @@ pub(super) fn prepare(
             dashboard: dashboard::config(node),
             proxy: ProxyConfig::default(),
             addresses: Default::default(),
-            routing: routing(&routed),
+            routing: routing(&routed, settings.is_trial),
             files: Default::default(),
             sessions: Timings::default(),
             limits: Limits::default(),
@@ -203,11 +203,17 @@ fn server_names(settings: &Settings, nodes: &[DevNode]) -> Vec<ServerName> {
 }
 
 /// Returns the routing settings. A non-default list of denied networks lets every hub reach a server on this machine.
-fn routing(folder: &Path) -> RoutingConfig {
+/// A trial is denied all networks, which stops endpoints, webhooks and object stores alike.
+fn routing(folder: &Path, is_trial: bool) -> RoutingConfig {
     let mut config = RoutingConfig::default();
+    let denied: &[&str] = if is_trial {
+        &["0.0.0.0/0", "::/0"]
+    } else {
+        &["0.0.0.0/8"]
+    };
     config
         .denied_networks
-        .extend("0.0.0.0/8".parse::<Network>());
+        .extend(denied.iter().flat_map(|text| text.parse::<Network>()));
     RoutingConfig {
         folder: Some(folder.to_owned()),
         ..config
@@ -229,6 +235,7 @@ mod tests {
             partitions: 4,
             first_address: Ipv4Addr::LOCALHOST,
             hostname: Some("hub.test".parse().unwrap()),
+            is_trial: false,
         };
         let nodes = nodes::plan(folder.path(), &settings, None).unwrap();
         prepare(folder.path(), &settings, &nodes, None).unwrap();

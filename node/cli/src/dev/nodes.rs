@@ -124,6 +124,7 @@ mod tests {
             partitions: 1,
             first_address,
             hostname: None,
+            is_trial: false,
         }
     }
 

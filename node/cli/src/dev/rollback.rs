@@ -9,7 +9,7 @@ use super::settings;
 
 /// The state of a folder before `roost dev` writes to it.
 #[derive(Debug)]
-pub(super) struct Rollback {
+pub(crate) struct Rollback {
     directory: PathBuf,
     /// Whether the folder already held a cluster, in which case nothing is removed.
     had_cluster: bool,
@@ -28,7 +28,7 @@ impl Rollback {
     }
 
     /// Removes the cluster created since [`Rollback::record`]. All nodes must be stopped.
-    pub(super) fn undo(&self) {
+    pub(crate) fn undo(&self) {
         if !self.had_cluster
             && settings::exist_in(&self.directory)
             && let Err(error) = settings::wipe(&self.directory)

@@ -29,6 +29,9 @@ pub(super) struct Settings {
     /// `HostName=` of the connection strings, in place of the first address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) hostname: Option<HubName>,
+    /// Whether the hub is a restored copy of another hub, and therefore must not connect to any server.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_trial: bool,
 }
 
 /// The settings that the command line gives.
@@ -77,6 +80,7 @@ impl Settings {
             partitions: requested.partitions.unwrap_or(DEFAULT_PARTITIONS),
             first_address: requested.first_address.unwrap_or(Ipv4Addr::LOCALHOST),
             hostname: requested.hostname,
+            is_trial: false,
         };
         HubName::parse(&settings.hub)?;
         Ok(settings)
@@ -147,6 +151,12 @@ pub(super) fn exist_in(directory: &Path) -> bool {
     // Other programs also have files of this name.
     files::read(&directory.join(FILE))
         .is_ok_and(|text| text.starts_with(HEADER) || toml::from_str::<Settings>(&text).is_ok())
+}
+
+/// Returns whether `directory` holds the cluster of a trial restore.
+pub(super) fn is_trial(directory: &Path) -> bool {
+    files::read(&directory.join(FILE))
+        .is_ok_and(|text| toml::from_str::<Settings>(&text).is_ok_and(|settings| settings.is_trial))
 }
 
 /// Deletes the files that earlier runs created in `directory`, and nothing else.

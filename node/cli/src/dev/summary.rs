@@ -101,6 +101,9 @@ impl fmt::Display for Summary<'_> {
             relative_to_cwd(&manifest_path).display()
         )?;
         write_dashboard(f, manifest)?;
+        if settings.is_trial {
+            return write_trial_steps(f, directory);
+        }
         writeln!(f, "Next, in another terminal{}:", data_hint(directory))?;
         writeln!(f, "  {program} device create thermostat-1")?;
         writeln!(f, "  {program} device connection-string thermostat-1")?;
@@ -114,6 +117,25 @@ impl fmt::Display for Summary<'_> {
         )?;
         writeln!(f, "Ctrl-C stops all nodes; the data stays.")
     }
+}
+
+fn write_trial_steps(f: &mut fmt::Formatter<'_>, directory: &Path) -> fmt::Result {
+    let program = program();
+    let directory = directory.display();
+    writeln!(
+        f,
+        "This is a trial: the hub cannot connect to any server. In another terminal:"
+    )?;
+    // A connection string in the environment would select the original hub.
+    writeln!(
+        f,
+        "  unset ROOST_CONNECTION_STRING ROOST_CA; export ROOST_DATA={directory}"
+    )?;
+    writeln!(f, "  {program} device list\n")?;
+    writeln!(
+        f,
+        "Ctrl-C stops it. Delete {directory} afterwards: it holds the keys of the original hub."
+    )
 }
 
 fn write_dashboard(f: &mut fmt::Formatter<'_>, manifest: &Manifest) -> fmt::Result {

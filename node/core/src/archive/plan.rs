@@ -1,5 +1,7 @@
 //! Finds and reads the base (a full backup) and the log segments that are needed to restore a given time.
 
+mod preview;
+
 use std::cell::Cell;
 use std::io::{self, Read};
 use std::path::Path;

@@ -1,11 +1,13 @@
 //! Reads a backup from its beginning to its end.
 
-use std::fmt::Display;
+use std::fmt::{self, Display};
+use std::fs::Metadata;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use clap::Args;
+use roost_cluster::HubRecord;
 
 use super::contents::{Backup, Contents, Found};
 use super::encryption::decrypt;
@@ -23,6 +25,15 @@ pub struct InputArgs {
     /// File with the secret key, if the backup is encrypted
     #[arg(long, value_name = "FILE")]
     pub key: Option<PathBuf>,
+}
+
+/// A backup whose file is open and whose key has been read.
+#[doc(hidden)]
+pub struct OpenBackup {
+    input: Box<dyn Read>,
+    /// `None` for a pipe.
+    bytes: Option<u64>,
+    error_context: String,
 }
 
 impl InputArgs {
@@ -48,12 +59,70 @@ impl InputArgs {
         copy: impl Write,
         visit: impl FnMut(Found) -> anyhow::Result<()>,
     ) -> anyhow::Result<Backup> {
+        self.open()?.read_and_copy(copy, visit)
+    }
+
+    /// Opens the backup, so that reading it needs no further access to the file system.
+    ///
+    /// # Errors
+    /// The backup is unreadable or cannot be decrypted.
+    #[doc(hidden)]
+    pub fn open(&self) -> anyhow::Result<OpenBackup> {
         let error_context = format!("cannot use {}", files::shown(&self.file, "input"));
         let input = decrypt(files::open(&self.file)?, self.key.as_deref())
             .context(error_context.clone())?;
-        let bar = Bar::of_file(&self.file);
-        read_frames(Tee { input, copy }, &error_context, |at| bar.at(at), visit)
+        let file = self.file.metadata().ok().filter(Metadata::is_file);
+        Ok(OpenBackup {
+            input,
+            bytes: file.map(|file| file.len()),
+            error_context,
+        })
     }
+}
+
+impl OpenBackup {
+    /// As [`InputArgs::read`].
+    pub fn read(self, visit: impl FnMut(Found) -> anyhow::Result<()>) -> anyhow::Result<Backup> {
+        self.read_and_copy(io::sink(), visit)
+    }
+
+    fn read_and_copy(
+        self,
+        copy: impl Write,
+        visit: impl FnMut(Found) -> anyhow::Result<()>,
+    ) -> anyhow::Result<Backup> {
+        let bar = Bar::bytes(self.bytes);
+        let input = Tee {
+            input: self.input,
+            copy,
+        };
+        read_frames(input, &self.error_context, |at| bar.at(at), visit)
+    }
+}
+
+impl fmt::Debug for OpenBackup {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("OpenBackup").finish_non_exhaustive()
+    }
+}
+
+/// Returns the hub's record at the beginning of the backup that `read` visits, and stops `read` there.
+///
+/// # Errors
+/// `read` fails before the record.
+#[doc(hidden)]
+pub fn first_record(
+    read: impl FnOnce(&mut dyn FnMut(Found) -> anyhow::Result<()>) -> anyhow::Result<Backup>,
+) -> anyhow::Result<HubRecord> {
+    let mut record = None;
+    let backup = read(&mut |found| {
+        if let Found::Hub(hub) = found {
+            record = Some(*hub);
+            bail!("the rest is not needed");
+        }
+        Ok(())
+    });
+    record.map_or_else(|| Ok(backup?.hub), Ok)
 }
 
 /// Reads an unencrypted backup, and validates its hub records for a restore. `error_context` is the context for errors

@@ -33,7 +33,7 @@ pub fn repartition(input: &mut InputArgs, count: u16, dir: &Path) -> anyhow::Res
     let backup = write_file(&pieces, |out| {
         input.read(|found| {
             match found {
-                Found::Hub(hub) => check_count(hub.unit.partitions, count)?,
+                Found::Hub(hub) => check_partition_count(hub.unit.partitions, count)?,
                 Found::Rows(id, rows) => conversion.write(id, &rows)?,
                 Found::Discard(id) => {
                     conversion.discard(id)?;
@@ -75,7 +75,11 @@ pub fn repartition(input: &mut InputArgs, count: u16, dir: &Path) -> anyhow::Res
     Ok(backup)
 }
 
-fn check_count(before: u16, count: u16) -> anyhow::Result<()> {
+/// Checks that a hub with `before` partitions can be converted to `count`.
+///
+/// # Errors
+/// `count` is not higher, or above the limit.
+pub fn check_partition_count(before: u16, count: u16) -> anyhow::Result<()> {
     ensure!(
         before < count && count <= MAX_PARTITIONS,
         "--partitions must be above the backup's {before} and at most {MAX_PARTITIONS}, not {count}"
@@ -146,13 +150,13 @@ mod tests {
     #[test]
     fn a_partition_count_out_of_range_is_rejected_with_the_valid_range() {
         for count in [0, 3, 4, 129] {
-            let error = check_count(4, count).unwrap_err().to_string();
+            let error = check_partition_count(4, count).unwrap_err().to_string();
             assert!(
                 error.contains("above the backup's 4 and at most 128"),
                 "{error}"
             );
         }
-        check_count(4, 5).unwrap();
-        check_count(4, 128).unwrap();
+        check_partition_count(4, 5).unwrap();
+        check_partition_count(4, 128).unwrap();
     }
 }

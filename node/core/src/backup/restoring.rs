@@ -1,8 +1,10 @@
 //! Applies the options of a restore to the hub's record, and describes what will expire.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::ensure;
 use humantime_serde::re::humantime::format_duration;
 use roost_cluster::HubRecord;
 use roost_http::RestoreOptions;
@@ -31,6 +33,20 @@ pub fn adjust(hub: &mut HubRecord, options: &RestoreOptions) {
     if let Some(routing) = hub.routing.as_mut().filter(|_| options.pause_routes) {
         Arc::make_mut(routing).document.pause_all();
     }
+}
+
+/// Like a rename, rejects a hub name that is an IP address or `localhost`, because clients of a running cluster's other
+/// hubs may connect to the nodes by that address.
+///
+/// # Errors
+/// The hub would keep such a name.
+pub fn check_name_is_no_address(hub: &HubRecord, options: &RestoreOptions) -> anyhow::Result<()> {
+    let name = hub.unit.settings.configuration.name.as_str();
+    ensure!(
+        options.name.is_some() || (name != "localhost" && name.parse::<IpAddr>().is_err()),
+        "the hub's name {name} is an address, which clients of other hubs may dial: give the hub a name with --name"
+    );
+    Ok(())
 }
 
 /// Describes the restored data that expires, if deletion by age resumes at `until`.

@@ -1,107 +1,204 @@
 //! `roost restore --config`: restores hubs into the empty data folder of a new cluster's first node.
 
+use std::fs::File;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use roost::backup::{Backup, FileRestore, Found, InputArgs, adjust, expiry_warnings};
+use roost::backup::{FileRestore, Found, OpenBackup, expiry_warnings};
 use roost::clock;
 use roost::daemon::config::NodeConfig;
 use roost::daemon::instance::Instance;
 use roost::daemon::run;
 use roost::output::{Paint, outln};
 use roost_cluster::recovery::Restore;
-use roost_http::RestoreOptions;
+use roost_cluster::{HubRecord, MetaRejection, MetaState};
 use roost_model::document::RestoreGrace;
 use roost_model::{NodeId, UnitId};
 
-/// Restores each backup as a hub. The first becomes the cluster's first hub.
-pub(super) async fn restore(
-    config: &NodeConfig,
-    inputs: &[InputArgs],
-    options: &RestoreOptions,
-) -> anyhow::Result<()> {
-    let _instance = Instance::claim_for_repair(&config.storage.dir).await?;
-    // A new folder is left uncreated, so that a failed restore leaves nothing behind.
-    let _files_instance = if config.file_storage().dir.exists() {
-        run::claim_files(config).await?
-    } else {
-        None
-    };
-    let mut files = FileRestore::new(config.file_storage());
-    let restored = write_hubs(config, inputs, options, &mut files).await;
-    restored.inspect_err(|_| files.discard())
+use super::owner::AsOwner;
+use super::space::Space;
+use crate::cli::input;
+
+/// An empty data folder. It is locked, so that its node cannot start during the restore.
+#[derive(Debug)]
+pub(super) struct DataFolder {
+    config: NodeConfig,
+    _locks: (Instance, Option<Instance>),
 }
 
-async fn write_hubs(
-    config: &NodeConfig,
-    inputs: &[InputArgs],
-    options: &RestoreOptions,
-    files: &mut FileRestore,
-) -> anyhow::Result<()> {
-    let dir = &config.storage.dir;
-    let error_context = || format!("nothing was restored into {}", dir.display());
-    let restore = Restore::begin(dir)?;
-    let mut hubs = Vec::new();
-    let mut summaries = Vec::new();
-    for (input, hub) in inputs.iter().zip((0..).map(UnitId)) {
-        let backup = input.read(|item| {
-            Ok(match item {
-                Found::Hub(record) if hub == UnitId(0) => {
-                    return check_file_owners(config, record.cluster);
-                }
-                Found::Hub(_) => Ok(()),
-                Found::Rows(id, rows) => restore.write(hub, id, &rows),
-                Found::Discard(id) => restore.discard(hub, id),
-                Found::File(id, piece) => return files.write(hub, id, piece),
-            }?)
-        });
-        let mut backup = backup.with_context(error_context)?;
-        adjust(&mut backup.hub, options);
-        check_nodes(&backup, config, inputs.len() > 1).with_context(error_context)?;
-        let grace = RestoreGrace::starting_at(clock::after(Duration::ZERO));
-        let warnings = expiry_warnings(&backup, grace.until).join("\n");
-        summaries.push(format!("{backup}{warnings}"));
-        hubs.push((backup.hub, backup.partitions));
+impl DataFolder {
+    pub(super) async fn claim(config: NodeConfig, space: Space) -> anyhow::Result<Self> {
+        let dir = &config.storage.dir;
+        let _owner = AsOwner::of(dir)?;
+        let instance = Instance::claim_for_repair(dir).await?;
+        Restore::check_empty(dir)?;
+        // A new folder is left uncreated, so that a failed restore leaves nothing behind.
+        let files_dir = config.file_storage().dir;
+        let files_instance = if files_dir.exists() {
+            run::claim_files(&config).await?
+        } else {
+            None
+        };
+        // With a separate folder for files, it is unknown which of the two disks needs the space.
+        let min_bytes = if files_dir.starts_with(dir) {
+            space.min_bytes
+        } else {
+            0
+        };
+        Space { min_bytes, ..space }.check_path(dir, "free some, or change storage.dir")?;
+        warn_of_unreadable_certificates(&config);
+        Ok(Self {
+            config,
+            _locks: (instance, files_instance),
+        })
     }
-    config
-        .file_storage()
-        .release()
-        .with_context(error_context)?;
-    let now = clock::after(Duration::ZERO);
-    restore
-        .commit(hubs, &config.cluster, now)
-        .await
-        .with_context(error_context)?;
-    let restored = Paint::stdout().good("restored");
-    outln!(
-        "{restored} into {}\n{}",
-        dir.display(),
-        summaries.join("\n")
-    );
+
+    /// Checks that the new cluster can have these hubs. The first becomes its first hub.
+    pub(super) fn check(&self, hubs: &[HubRecord], has_several_hubs: bool) -> anyhow::Result<()> {
+        let partitions = hubs.iter().map(|hub| usize::from(hub.unit.partitions));
+        MetaState::check_capacity(hubs.len(), partitions.sum())?;
+        let mut names = Vec::new();
+        for hub in hubs {
+            check_nodes(hub, &self.config, has_several_hubs)?;
+            let hosts = Vec::from_iter(hub.unit.settings.configuration.hosts());
+            if let Some(name) = hosts.iter().find(|name| names.contains(*name)) {
+                bail!(MetaRejection::NameTaken(name.to_string()));
+            }
+            names.extend(hosts);
+        }
+        Ok(())
+    }
+
+    /// Refuses a folder that holds files of a cluster other than the one that the first hub was backed up from.
+    pub(super) fn check_file_owners(&self, first_hub: &HubRecord) -> anyhow::Result<()> {
+        let cluster = first_hub.cluster;
+        let storage = self.config.file_storage();
+        for hub in storage.hubs()? {
+            if let Err(error) = storage
+                .hub_folder(hub)
+                .check(|owner| owner.is_none_or(|owner| owner.cluster == cluster))
+            {
+                bail!(
+                    "{error}, but the backup is of cluster {cluster:032x}; check files.dir. To adopt the folder and keep \
+                     all its files, delete the file `owner` in it"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Restores each backup as a hub, after `adjust` has changed its record, and prints a summary.
+    pub(super) async fn restore(
+        self,
+        backups: Vec<OpenBackup>,
+        adjust: impl Fn(&mut HubRecord),
+    ) -> anyhow::Result<()> {
+        let dir = &self.config.storage.dir;
+        let _owner = AsOwner::of(dir)?;
+        let mut files = FileRestore::new(self.config.file_storage());
+        let summaries = self.write_hubs(backups, adjust, &mut files).await;
+        let summaries = summaries
+            .inspect_err(|_| files.discard())
+            .with_context(|| format!("nothing was restored into {}", dir.display()))?;
+        let restored = Paint::stdout().good("restored");
+        outln!(
+            "{restored} into {}\n{}",
+            dir.display(),
+            summaries.join("\n")
+        );
+        Ok(())
+    }
+
+    /// Returns a summary of each hub.
+    async fn write_hubs(
+        &self,
+        backups: Vec<OpenBackup>,
+        adjust: impl Fn(&mut HubRecord),
+        files: &mut FileRestore,
+    ) -> anyhow::Result<Vec<String>> {
+        let config = &self.config;
+        let restore = Restore::begin(&config.storage.dir)?;
+        let has_several_hubs = backups.len() > 1;
+        let mut hubs = Vec::new();
+        let mut summaries = Vec::new();
+        for (backup, hub) in backups.into_iter().zip((0..).map(UnitId)) {
+            let mut backup = backup.read(|item| {
+                Ok(match item {
+                    Found::Hub(mut record) => {
+                        if hub == UnitId(0) {
+                            self.check_file_owners(&record)?;
+                        }
+                        adjust(&mut record);
+                        return check_nodes(&record, config, has_several_hubs);
+                    }
+                    Found::Rows(id, rows) => restore.write(hub, id, &rows),
+                    Found::Discard(id) => restore.discard(hub, id),
+                    Found::File(id, piece) => return files.write(hub, id, piece),
+                }?)
+            })?;
+            adjust(&mut backup.hub);
+            check_nodes(&backup.hub, config, has_several_hubs)?;
+            let grace = RestoreGrace::starting_at(clock::after(Duration::ZERO));
+            let warnings = expiry_warnings(&backup, grace.until).join("\n");
+            summaries.push(format!("{backup}{warnings}"));
+            hubs.push((backup.hub, backup.partitions));
+        }
+        config.file_storage().release()?;
+        let now = clock::after(Duration::ZERO);
+        restore.commit(hubs, &config.cluster, now).await?;
+        Ok(summaries)
+    }
+}
+
+/// Prints the steps that follow a restore.
+pub(super) fn print_next_steps(has_several_hubs: bool) {
     outln!(
         "Start this node first, then its peers with empty folders: `roost cluster status --wait` ends\n\
-             when all have their replicas. Keys are those of the backup: repeat any key rotation made since."
+         when all have their replicas. Keys are those of the backup: repeat any key rotation made since."
     );
-    if inputs.len() > 1 {
+    if has_several_hubs {
         outln!(
             "The cluster has a new cluster key: `roost policy recover --cluster` prints it once the node runs."
         );
     }
-    Ok(())
 }
 
-/// Rejects home nodes outside the new cluster and, if there are other hubs, a hub name that is a node's address.
-fn check_nodes(backup: &Backup, config: &NodeConfig, has_other_hubs: bool) -> anyhow::Result<()> {
+/// Only warns, because the certificates can be installed after the restore.
+fn warn_of_unreadable_certificates(config: &NodeConfig) {
+    let link = &config.cluster.certificates;
+    for file in [
+        &link.ca,
+        &link.certificate,
+        &link.key,
+        &config.tls.certificate,
+        &config.tls.key,
+    ] {
+        if let Err(error) = File::open(file) {
+            input::warn(&format!(
+                "the node will not start until it can read {}: {error}",
+                file.display()
+            ));
+        }
+    }
+}
+
+/// Rejects a home that the new cluster cannot provide and, if there are other hubs, a hub name that is a node's address.
+fn check_nodes(hub: &HubRecord, config: &NodeConfig, has_other_hubs: bool) -> anyhow::Result<()> {
     let cluster = &config.cluster;
-    let name = &backup.hub.unit.settings.configuration.name;
+    let name = &hub.unit.settings.configuration.name;
     let is_listed = |node: &&NodeId| {
         **node == cluster.me() || cluster.peers.iter().any(|peer| peer.id == node.get())
     };
-    if let Some(node) = backup.hub.home.iter().find(|node| !is_listed(node)) {
+    if let Some(node) = hub.home.iter().find(|node| !is_listed(node)) {
         bail!(
             "{name} is assigned to node {node}, which is not among cluster.peers: list it there, or move the hub afterwards"
         );
     }
+    let (copies, nodes) = (hub.unit.replication, hub.home.len());
+    ensure!(
+        nodes == 0 || nodes >= copies.into(),
+        MetaRejection::TooFewNodes { copies, nodes }
+    );
     let mut addresses = cluster
         .peers
         .iter()
@@ -113,22 +210,5 @@ fn check_nodes(backup: &Backup, config: &NodeConfig, has_other_hubs: bool) -> an
         "the hub's name {name} is the address of a node, so it would take over clients of the other hubs: restore it \
          afterwards with --cluster --name"
     );
-    Ok(())
-}
-
-/// Refuses a folder that holds files of a cluster other than the one that was backed up.
-fn check_file_owners(config: &NodeConfig, cluster: u128) -> anyhow::Result<()> {
-    let storage = config.file_storage();
-    for hub in storage.hubs()? {
-        if let Err(error) = storage
-            .hub_folder(hub)
-            .check(|owner| owner.is_none_or(|owner| owner.cluster == cluster))
-        {
-            bail!(
-                "{error}, but the backup is of cluster {cluster:032x}; check files.dir. To adopt the folder and keep \
-                 all its files, delete the file `owner` in it"
-            );
-        }
-    }
     Ok(())
 }

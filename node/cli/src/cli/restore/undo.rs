@@ -6,6 +6,7 @@
 //!  hub ────► registry ─┘
 //! ```
 
+mod check;
 mod condition;
 mod devices;
 mod files;
@@ -90,13 +91,7 @@ impl UndoArgs {
                 saved::read(input, &self.device, condition.as_ref())?.print();
                 return Ok(());
             }
-            Some(Listing::Files) => {
-                ensure!(
-                    condition.is_none() && self.device.is_empty(),
-                    "--where and --device select devices, not files"
-                );
-                return files::list(input);
-            }
+            Some(Listing::Files) => return files::list(input),
             None => {}
         }
         let client = ServiceClient::new(&target.resolve()?)?;

@@ -20,7 +20,7 @@ pub(super) async fn restore(
     input: InputArgs,
     options: RestoreOptions,
 ) -> anyhow::Result<()> {
-    // A streamed body cannot be sent again, so first find a reachable node and check the key.
+    // A streamed body cannot be sent again, so first find a node that is still reachable after the replay.
     client.get(&["admin", "addresses"], &[]).await?;
     let (chunks, mut body) = mpsc::channel(READ_AHEAD);
     let weak_sender = chunks.downgrade();

@@ -1,9 +1,8 @@
 //! Restores a hub into the running cluster from a backup that arrives over HTTPS.
 
 use std::io::{self, Read};
-use std::net::IpAddr;
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use bytes::{Buf as _, Bytes};
 use roost_actors::FileStorage;
 use roost_cluster::recovery::{HubRestore, RecoveryError};
@@ -14,7 +13,9 @@ use roost_model::document::RestoreGrace;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
-use crate::backup::{Backup, FileRestore, Found, adjust, expiry_warnings, read_frames};
+use crate::backup::{
+    Backup, FileRestore, Found, adjust, check_name_is_no_address, expiry_warnings, read_frames,
+};
 
 pub(super) async fn restore(
     cluster: Cluster,
@@ -111,14 +112,9 @@ fn receive(
     Ok((restore.context("the backup holds no hub")?, backup))
 }
 
-/// Applies the restore options. Like a rename, it rejects a hub name that is an IP address or `localhost`, because
-/// clients of other hubs may connect to the nodes by that address.
+/// Checks and applies the restore options.
 fn prepare(hub: &mut HubRecord, options: &RestoreOptions) -> anyhow::Result<()> {
-    let name = hub.unit.settings.configuration.name.as_str();
-    ensure!(
-        options.name.is_some() || (name != "localhost" && name.parse::<IpAddr>().is_err()),
-        "the hub's name {name} is an address, which clients of other hubs may dial: give the hub a name with --name"
-    );
+    check_name_is_no_address(hub, options)?;
     adjust(hub, options);
     Ok(())
 }

@@ -14,12 +14,15 @@ use crate::cli::input;
 pub(super) struct Condition(Program);
 
 impl Condition {
-    pub(super) fn parse(text: &str) -> anyhow::Result<Self> {
-        let written = QueryText::Condition(text, Source::Devices);
-        for warning in written.warnings() {
+    /// Prints a warning for each part of `text` that is likely a mistake.
+    pub(super) fn warn(text: &str) {
+        for warning in QueryText::Condition(text, Source::Devices).warnings() {
             input::warn(&warning);
         }
-        let text = written.to_stored(Level::NEWEST);
+    }
+
+    pub(super) fn parse(text: &str) -> anyhow::Result<Self> {
+        let text = QueryText::Condition(text, Source::Devices).to_stored(Level::NEWEST);
         let program = Program::of_condition(&text, Source::Devices).context("invalid --where")?;
         ensure!(
             program.source == Source::Devices,

@@ -1,0 +1,64 @@
+//! Checks the options and the rights of a partial restore before its input is read.
+
+use anyhow::ensure;
+use roost_model::Action;
+
+use super::condition::Condition;
+use super::{Listing, UndoArgs};
+use crate::cli::whoami;
+use crate::service::{ServiceClient, TargetArgs};
+
+impl UndoArgs {
+    pub(in crate::cli::restore) async fn check(&self, target: &TargetArgs) -> anyhow::Result<()> {
+        if let Some(text) = &self.condition {
+            Condition::warn(text);
+            Condition::parse(text)?;
+        }
+        match self.list {
+            Some(Listing::Devices) => {}
+            Some(Listing::Files) => ensure!(
+                self.condition.is_none() && self.device.is_empty(),
+                "--where and --device select devices, not files"
+            ),
+            None => {
+                self.check_rights(&ServiceClient::new(&target.resolve()?)?)
+                    .await?
+            }
+        }
+        Ok(())
+    }
+
+    async fn check_rights(&self, client: &ServiceClient) -> anyhow::Result<()> {
+        let caller = match whoami::fetch(client).await {
+            // An earlier release cannot list the rights, but it has accepted the connection.
+            Err(error) if error.is_not_found() => return Ok(()),
+            caller => caller?,
+        };
+        let needed = self.needed_actions().into_iter().map(Action::name);
+        let missing =
+            Vec::from_iter(needed.filter(|name| !caller.actions.iter().any(|has| has == name)));
+        ensure!(
+            missing.is_empty(),
+            "this restore needs {}, which `roost whoami --json` does not list: use the connection string of the \
+             hub's owner",
+            missing.join(" and ")
+        );
+        Ok(())
+    }
+
+    /// Returns the actions that the restore needs, whatever the backup holds.
+    fn needed_actions(&self) -> Vec<Action> {
+        let has_files = !self.files.is_empty();
+        let writes = !self.dry_run;
+        let overwrites = writes && !self.device.is_empty() && !self.missing && self.only.is_none();
+        let actions = [
+            (Action::ReadFiles, has_files),
+            (Action::WriteFiles, has_files && writes),
+            (Action::ExportDevices, !has_files && !overwrites),
+            (Action::WriteDevices, !has_files && writes),
+            (Action::WriteTwins, self.only.is_some() && writes),
+        ];
+        let needed = actions.into_iter().filter(|(_, is_needed)| *is_needed);
+        Vec::from_iter(needed.map(|(action, _)| action))
+    }
+}
