@@ -2,11 +2,15 @@
 
 mod aged_backup;
 mod backup;
+mod failover;
 mod files;
+mod follower;
 mod health;
 mod hub;
 mod one_hub;
 mod ownership;
 mod rescue;
 mod rollback;
+mod shell;
+mod two_clusters;
 mod undo;
