@@ -76,6 +76,7 @@ impl Hubs {
         }
         let hubs = Hubs { inner };
         tokio::spawn(hubs.clone().close_sessions_when_disk_hangs());
+        tokio::spawn(hubs.clone().close_sessions_when_withheld());
         tokio::spawn(hubs.clone().start_new_hubs());
         tokio::spawn(hubs.clone().run_housekeeping());
         hubs
@@ -135,6 +136,16 @@ impl Hubs {
         while hung_disk.changed().await.is_ok() {
             // In a single-node cluster, devices have no other node to reconnect to.
             if hung_disk.borrow().is_some() && self.cluster().meta().borrow().nodes.len() > 1 {
+                self.close_sessions();
+            }
+        }
+    }
+
+    /// Disconnects all devices when this restored node gives way to another cluster.
+    async fn close_sessions_when_withheld(self) {
+        let mut withheld = self.cluster().withheld();
+        while withheld.changed().await.is_ok() {
+            if withheld.borrow().is_some() {
                 self.close_sessions();
             }
         }

@@ -33,7 +33,7 @@ use crate::clock::Clock;
 use crate::config::{ClusterSettings, NodeSettings, StorageConfig};
 use crate::control::{
     addresses, bootstrap, clock_sync, disk_probe, divergence, drain, failover, healing, hosting,
-    maintenance, membership, moves, watchdog,
+    maintenance, membership, moves, other_cluster, watchdog,
 };
 use crate::ids::{FIRST_UNIT, META_GROUP};
 use crate::inbound::Inbound;
@@ -47,6 +47,7 @@ use crate::replica::hosted_unit::HostedUnit;
 use crate::replica::raft::machine::Machine;
 use crate::replica::raft::server::RaftServer;
 use crate::replica::storage::Storage;
+use crate::replica::storage::origin::Origin;
 use crate::runtime::ConsensusRuntime;
 use crate::shared::{Cluster, Shared, identity};
 use crate::storage_error::StorageError;
@@ -288,7 +289,18 @@ impl Shared {
     ) -> BoxFuture<'static, Result<Cluster, StartError>> {
         let serving = Handle::current();
         Box::pin(async move {
-            let shared = Shared::open(storage, config, transport, clock, options, serving).await?;
+            let origin = Origin::read(&storage.state)?;
+            let shared = Shared::open(
+                storage,
+                config,
+                transport,
+                clock,
+                options,
+                serving,
+                origin.as_ref(),
+            )
+            .await?;
+            shared.spawn(other_cluster::run(shared.clone(), origin));
             shared.spawn_tasks(first_unit);
             Ok(Cluster { shared })
         })
@@ -301,6 +313,7 @@ impl Shared {
         clock: Arc<dyn Clock>,
         options: LaunchOptions,
         serving: Handle,
+        origin: Option<&Origin>,
     ) -> Result<Arc<Shared>, StartError> {
         let me = config.me();
         let (published, meta_state) = watch::channel(Arc::new(MetaState::default()));
@@ -340,6 +353,7 @@ impl Shared {
                 addresses: Default::default(),
                 hosting: Default::default(),
                 was_contacted: Default::default(),
+                withheld: watch::channel(None).0,
                 failed: watch::channel(None).0,
                 stop: CancellationToken::new(),
                 started: Instant::now(),
@@ -354,6 +368,9 @@ impl Shared {
             }
         });
         shared.track_memory();
+        if let Some(origin) = origin {
+            shared.adopt_origin(origin);
+        }
         shared.update_peers();
         shared.open_meta(machine).await.map_err(StartError::Meta)?;
         Ok(shared)

@@ -15,6 +15,7 @@ pub(crate) mod joining;
 pub(crate) mod maintenance;
 pub(crate) mod membership;
 pub(crate) mod moves;
+pub(crate) mod other_cluster;
 pub(crate) mod propose;
 pub(crate) mod quorum_loss;
 pub(crate) mod removal;

@@ -118,6 +118,8 @@ impl Acceptor for Inbound {
         shared.was_contacted.store(true, Ordering::Relaxed);
         let server = shared.server.clone();
         match kind {
+            message_kinds::APPEND_STREAM | message_kinds::SNAPSHOT
+                if shared.is_forming_elsewhere(from) => {}
             message_kinds::APPEND_STREAM => {
                 let rate_of = rate_of(&shared);
                 tokio::spawn(async move { server.append_stream(header, stream, rate_of).await });
@@ -213,6 +215,10 @@ async fn handle_slow_call(
         message_kinds::FORK => {
             serve(payload, |call| hub_rescue::handle_request(shared, call)).await
         }
+        _ if shared.is_forming_elsewhere(from) => Err(refused(
+            NOT_READY,
+            "this node belongs to a restored cluster",
+        )),
         _ => {
             let lost = |node| node != shared.me && !shared.network.is_up(node);
             shared.server.call(kind, payload, lost).await

@@ -101,6 +101,11 @@ fn describe_hub() {
         "times that this node has finished comparing all rows of a partition's replicas"
     );
     describe_gauge!(
+        "roost_other_cluster_nodes",
+        Unit::Count,
+        "nodes that answer this node for another cluster of the same name"
+    );
+    describe_gauge!(
         "roost_nodes_down",
         Unit::Count,
         "nodes of the cluster that this node cannot reach"
@@ -225,6 +230,10 @@ pub(crate) fn drained(is_drained: bool) {
 
 pub(crate) fn replicas_healed(count: usize) {
     counter!("roost_replicas_healed_total").increment(count as u64);
+}
+
+pub(crate) fn other_cluster_nodes(cluster: String, count: usize) {
+    gauge!("roost_other_cluster_nodes", "other_cluster" => cluster).set(count as f64);
 }
 
 pub(crate) fn nodes_down(count: usize) {

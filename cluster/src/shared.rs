@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use futures::FutureExt as _;
+use openraft::async_runtime::watch::WatchReceiver as _;
 use parking_lot::{Mutex, RwLock};
 use roost_engine::GroupId;
 use roost_model::{Incarnation, Level, NodeId, Timestamp, UnitId};
@@ -23,7 +24,7 @@ use crate::lateness::Lateness;
 use crate::local_addresses::LocalAddresses;
 use crate::meta::MetaState;
 use crate::net::rpc::{ClusterIdentity, Network};
-use crate::replica::confirm::Confirmer;
+use crate::replica::confirm::{Confirmer, is_majority};
 use crate::replica::group::{Group, Host};
 use crate::replica::hosted_unit::HostedUnit;
 use crate::replica::partition::PartitionHandle;
@@ -86,6 +87,8 @@ pub(crate) struct Shared {
     pub(crate) hosting: tokio::sync::Mutex<()>,
     /// Whether any peer has contacted this process, which shows that its address in the meta state is reachable.
     pub(crate) was_contacted: AtomicBool,
+    /// Why this restored or rescued node does not serve, if it does not.
+    pub(crate) withheld: watch::Sender<Option<String>>,
     pub(crate) failed: watch::Sender<Option<String>>,
     pub(crate) stop: CancellationToken,
 }
@@ -117,6 +120,22 @@ impl Shared {
     /// Whether a node is this one, or has a link to it.
     pub(crate) fn reaches(&self, node: NodeId) -> bool {
         node == self.me || self.network.is_up(node)
+    }
+
+    pub(crate) fn is_withheld(&self) -> bool {
+        self.withheld.borrow().is_some()
+    }
+
+    /// Returns whether this node has links to a majority of a group's voters.
+    pub(crate) fn reaches_majority(&self, group: &Group) -> bool {
+        let metrics = group.raft.server_metrics();
+        let newest = metrics.borrow_watched().membership_config.clone();
+        let voters = newest.membership().get_joint_config();
+        let all = voters.iter().flatten().copied();
+        is_majority(
+            voters,
+            &all.filter(|id| self.reaches(NodeId(*id))).collect(),
+        )
     }
 
     pub(crate) fn meta_group(&self) -> Option<&Group> {
@@ -222,7 +241,15 @@ impl Shared {
             }
         }
         peers.remove(&self.me);
+        let before = self.network.cluster();
         self.network.identify(identity(&self.config, &meta));
+        if let Some(ours) = self.network.cluster().filter(|ours| before != Some(*ours)) {
+            // A node without a cluster id links with anyone, so repeat those handshakes. Nodes that have formed a
+            // cluster together keep their links. A recovered cluster has no initial placement.
+            let is_recovered = meta.units.values().any(|unit| unit.initial.is_empty());
+            self.network
+                .disconnect(|theirs| theirs.map_or(is_recovered, |theirs| theirs != ours));
+        }
         self.network.set_peers(peers);
         self.network.turn_away(&meta.retired);
     }

@@ -51,6 +51,8 @@ pub use routing_health::{
     EndpointDeadLetter, EndpointDeadLetters, EndpointHealth, EndpointPartition, HealthStatus,
     RoutingHealth,
 };
+#[doc(hidden)]
+pub use status::MissingLinks;
 pub use status::{ClusterStatus, NodeStatus, PartitionStatus, TimeSource};
 pub use stream::DeviceStream;
 pub use whoami::WhoAmI;

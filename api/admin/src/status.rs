@@ -58,6 +58,19 @@ pub struct ClusterStatus {
     pub notes: Vec<String>,
 }
 
+/// Fields beside those of [`ClusterStatus`] that explain why nodes are unreachable although they may be running.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct MissingLinks {
+    /// The responding node has closed its links because its disk hangs.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub withdrawn: bool,
+    /// The nodes that answer for another cluster.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub other_cluster_nodes: Vec<u64>,
+}
+
 /// The source of a node's time: `agreed` by a majority of the clocks, `held` since the majority was last reachable, the
 /// node's `own` clock, or `none` yet.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -41,14 +41,21 @@ struct Cached {
 
 impl ProblemCache {
     pub(crate) async fn get(&self, hub: &HubClient, overview: &Overview) -> HubProblems {
+        let cluster = hub.unit().cluster();
+        if cluster.has_withdrawn() {
+            return withdrawal_problems(cluster.me().get());
+        }
         let nodes = node_health(hub, overview);
+        let foreign = Vec::from_iter(cluster.foreign_nodes().into_iter().map(|node| node.get()));
         let mut problems = Vec::from_iter(partition_problem(&overview.partitions, &nodes));
         let is_serving = problems.is_empty();
         problems.extend(
             nodes
                 .iter()
+                .filter(|node| !foreign.contains(&node.id))
                 .filter_map(|node| node_problem(node, is_serving)),
         );
+        problems.extend(foreign.into_iter().map(other_cluster_problem));
         problems.extend(refusal_problem(&overview.refusals));
         problems.extend(overview.throttles.iter().filter_map(throttle_problem));
         problems.extend(overview.consumer_groups.iter().filter_map(lag_problem));
@@ -161,6 +168,27 @@ fn partition_problem(partitions: &[PartitionOverview], nodes: &[NodeHealth]) -> 
         Problem::error(ProblemKind::Partition, title)
             .with_detail(format!("Their devices wait until {remedy}.")),
     )
+}
+
+/// Describes a node that has closed its links. It cannot tell the state of other nodes or of the partitions.
+fn withdrawal_problems(id: u64) -> HubProblems {
+    let detail = "Its disk hangs. Open the dashboard at another node.";
+    let problem = Problem::error(
+        ProblemKind::Node,
+        format!("Node {id} has withdrawn from the cluster"),
+    );
+    let problem = problem.with_detail(detail.to_owned()).with_subject(id);
+    HubProblems::new(vec![NodeHealth::new(id, NodeState::Down)], vec![problem])
+}
+
+fn other_cluster_problem(id: u64) -> Problem {
+    let detail = "Two clusters have the same name. `roost cluster status` says what to do.";
+    Problem::error(
+        ProblemKind::Node,
+        format!("Node {id} answers for another cluster"),
+    )
+    .with_detail(detail.to_owned())
+    .with_subject(id)
 }
 
 fn node_problem(node: &NodeHealth, is_serving: bool) -> Option<Problem> {

@@ -16,6 +16,7 @@ mod methods;
 mod moves;
 mod queries;
 mod refusals;
+mod restores;
 mod returning;
 mod routes;
 mod settings;

@@ -1,7 +1,7 @@
 //! Node startup: forms a new cluster or joins an existing one.
 //!
 //! Nodes may start in any order. The meta group is initialized once a majority of the static peers is reachable and
-//! none of them belongs to a cluster already; doing it twice with the same peers is harmless. A member that has lost
+//! no peer that answers belongs to a cluster; doing it twice with the same peers is harmless. A member that has lost
 //! its data exits: a replica that lost acknowledged writes must rejoin under a new id.
 
 use std::collections::BTreeSet;
@@ -74,7 +74,12 @@ async fn initialize(shared: &Shared) {
                 .chain([shared.me])
                 .collect();
             let has_majority = uninitialized.len() * 2 > static_peers.len();
-            if has_majority && uninitialized.first() == Some(&shared.me) {
+            // A peer that is connected but silent, or that refuses this node as a member of a cluster, may have data.
+            let foreign = shared.network.foreign().current();
+            let mut others = static_peers.difference(&uninitialized);
+            let is_in_doubt =
+                others.any(|peer| shared.network.is_up(*peer) || foreign.contains_key(peer));
+            if has_majority && !is_in_doubt && uninitialized.first() == Some(&shared.me) {
                 initialize_meta(shared, &static_peers).await;
             }
         }
@@ -109,11 +114,18 @@ async fn probe(shared: &Shared, peers: &BTreeSet<NodeId>) -> Vec<(NodeId, ProbeR
     join_all(calls).await.into_iter().flatten().collect()
 }
 
+/// Returns whether `node` confirms that it has not begun to form or join a cluster.
+pub(crate) async fn is_empty(shared: &Shared, node: NodeId) -> bool {
+    let responses = probe(shared, &[node].into()).await;
+    responses.iter().any(|(_, response)| !response.initialized)
+}
+
 /// Handles [`message_kinds::PROBE`].
 pub(crate) async fn handle_probe(shared: &Shared, caller: NodeId) -> Bytes {
     let meta = shared.meta_state();
     let response = ProbeResponse {
-        initialized: shared.meta_initialized().await,
+        // Peers can call before the meta group is open.
+        initialized: meta.is_formed() || shared.meta_initialized().await,
         caller: meta.nodes.get(&caller).map(|record| record.start),
     };
     // Use the oldest version: the caller may run any release.
@@ -190,6 +202,8 @@ async fn enable_healing(shared: &Shared) {
 async fn announce(shared: &Shared) {
     // Partitions open only after admission, so waiting here keeps them from using a wrong time.
     shared.clock.known().await;
+    // The sender is part of `shared`, so this cannot fail.
+    let _ = shared.withheld.subscribe().wait_for(Option::is_none).await;
     if !request_admission(shared).await {
         return;
     }

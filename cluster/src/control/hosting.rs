@@ -14,6 +14,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
+use futures::future::join_all;
 use openraft::RaftState;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use roost_engine::GroupId;
@@ -53,6 +54,7 @@ const PEER_OPEN_DELAY: Duration = Duration::from_millis(200);
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut meta = shared.meta_state.clone();
     let mut tick = tokio::time::interval(POLL_INTERVAL);
+    let mut withheld = shared.withheld.subscribe();
     let eraser = Eraser::start(&shared);
     let mut stored = eraser::stored_hubs(&shared).await;
     loop {
@@ -60,7 +62,10 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         let state = meta.borrow_and_update().clone();
         let hosting = shared.hosting.lock().await;
         eraser.stop_deleted_hubs(&shared, &state).await;
-        if bootstrap::announced(&shared) {
+        let is_withheld = withheld.borrow_and_update().is_some();
+        if is_withheld {
+            stop_all_replicas(&shared).await;
+        } else if bootstrap::announced(&shared) {
             shared
                 .last_unit_at_start
                 .get_or_init(|| shared.meta_state().last_unit);
@@ -82,9 +87,20 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         drop(hosting);
         tokio::select! {
             changed = meta.changed() => if changed.is_err() { return },
+            _ = withheld.changed() => {}
             _ = tick.tick() => {}
         }
     }
+}
+
+/// Stops the replicas of all partitions, and keeps their data.
+async fn stop_all_replicas(shared: &Shared) {
+    let stops = shared.partitions().into_iter().map(async |partition| {
+        if let Some(unit) = shared.unit(partition.unit()) {
+            stop_replica(shared, &unit, &partition).await;
+        }
+    });
+    join_all(Vec::from_iter(stops)).await;
 }
 
 /// Whether this node has a replica of a hub.

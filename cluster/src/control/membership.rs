@@ -11,6 +11,8 @@ use openraft::{EmptyNode, Instant as _};
 use roost_model::{Incarnation, NodeId};
 use tokio::time::timeout;
 
+use crate::control::bootstrap;
+use crate::ids::META_GROUP;
 use crate::meta::{MetaState, NodeRecord};
 use crate::net::message_kinds;
 use crate::replica::group::{Group, Role};
@@ -141,6 +143,13 @@ async fn try_reconcile_members(
         .iter()
         .filter(|node| !current_members.contains(&node.get()));
     for node in missing.filter(|node| shared.network.is_up(**node)) {
+        // A restored node's peers may be forming a cluster of their own, whose log must not be overwritten.
+        if group.id == META_GROUP
+            && shared.is_provisional()
+            && (shared.is_withheld() || !bootstrap::is_empty(shared, *node).await)
+        {
+            continue;
+        }
         tracing::info!(group = group.id.0, %node, "adding a replica");
         if let Err(error) = group
             .raft

@@ -149,6 +149,9 @@ impl Shared {
         let group = self
             .meta_group()
             .ok_or_else(|| refused(NOT_READY, "starting"))?;
+        if let Some(reason) = self.withheld.borrow().clone() {
+            return Err(refused(NOT_READY, reason));
+        }
         // Validate the command first, because a node exits when it cannot apply a log entry.
         let command = decode_command(self.config.newest_level, &payload)
             .map_err(|error| refused(MALFORMED, error))?;

@@ -29,6 +29,12 @@ impl Cluster {
         self.shared().stores.hung.subscribe()
     }
 
+    /// Returns whether this node has closed its links because of a hung disk.
+    #[doc(hidden)]
+    pub fn has_withdrawn(&self) -> bool {
+        self.shared().network.is_suspended()
+    }
+
     /// Reports a fatal error, after which this node must exit. See [`Cluster::failed`].
     pub fn fail(&self, reason: String) {
         self.shared().fail(reason);

@@ -8,17 +8,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use openraft::async_runtime::watch::WatchReceiver as _;
 use roost_model::{NodeId, PartitionId, Timestamp, UnitId};
 use tokio::time::Instant;
 
 use crate::control::bootstrap::announced;
 use crate::control::hub_admin::FIRST_ELECTION_TIMEOUT;
 use crate::control::membership::{is_up_and_caught_up, leads};
+use crate::control::other_cluster::list_foreign;
 use crate::ids::partition_group;
 use crate::meta::UnitRecord;
 use crate::metrics;
-use crate::replica::confirm::is_majority;
 use crate::replica::group::Group;
 use crate::replica::hosted_unit::HostedUnit;
 use crate::shared::{Cluster, Shared};
@@ -69,9 +68,10 @@ impl Cluster {
     }
 
     /// Returns whether this node has applied every change of the hubs' settings that was made before it started.
+    /// False while it is withheld, since clients may know the settings of the other cluster.
     #[doc(hidden)]
     pub fn has_caught_up(&self) -> bool {
-        announced(self.shared())
+        announced(self.shared()) && !self.shared().is_withheld()
     }
 
     /// Whether this node serves: it is in the cluster, and every replica that it should hold is
@@ -87,7 +87,17 @@ impl Cluster {
             waiting_for.push(format!("{disk}, which hangs"));
             return Readiness { waiting_for };
         }
-        if !meta.is_formed() && shared.needs_join() {
+        if let Some(reason) = &*shared.withheld.borrow() {
+            waiting_for.push(format!("its peers: {reason}"));
+            return Readiness { waiting_for };
+        }
+        let foreign = shared.network.foreign().current();
+        if !meta.is_formed() && !foreign.is_empty() {
+            waiting_for.push(format!(
+                "its peers, which refuse it: {}",
+                list_foreign(&foreign)
+            ));
+        } else if !meta.is_formed() && shared.needs_join() {
             let id = shared.me;
             waiting_for.push(format!("`roost cluster join --id {id}`"));
         } else if !meta.is_formed() {
@@ -124,6 +134,10 @@ impl Cluster {
                 waiting_for.push(format!("a leader of {}", meta.group_name(id)));
             }
         }
+        if !waiting_for.is_empty() {
+            let other = shared.describe_other_clusters();
+            waiting_for.extend(other.map(|other| format!("its peers: {other}")));
+        }
         Readiness { waiting_for }
     }
 }
@@ -136,16 +150,6 @@ impl Shared {
         let leader = group.known_leader()?;
         let reached = leader == self.me || self.network.is_up(leader);
         (reached && self.reaches_majority(group)).then_some(leader)
-    }
-
-    fn reaches_majority(&self, group: &Group) -> bool {
-        let metrics = group.raft.server_metrics();
-        let newest = metrics.borrow_watched().membership_config.clone();
-        let voters = newest.membership().get_joint_config();
-        is_majority(
-            voters,
-            &self.reachable_nodes(voters.iter().flatten().copied()),
-        )
     }
 
     fn reachable_nodes(&self, nodes: impl Iterator<Item = u64>) -> BTreeSet<u64> {
@@ -247,7 +251,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 metrics::forget_hub(name, record.placement.len() as u16);
             }
         }
-        let is_down = |node: &&NodeId| **node != shared.me && !shared.network.is_up(**node);
+        // A node that has withdrawn has closed its links itself, and knows nothing about its peers.
+        let is_down = |node: &&NodeId| !shared.reaches(**node) && !shared.network.is_suspended();
         metrics::nodes_down(meta.nodes.keys().filter(is_down).count());
         metrics::background_share(shared.budget.share());
         metrics::lateness(shared.network.lateness().recent(), shared.lateness.recent());

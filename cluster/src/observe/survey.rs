@@ -28,6 +28,34 @@ impl Hub {
     /// Collects the cluster's status from the group leaders: this hub's partitions, the problems of all hubs, and which
     /// nodes can be stopped. Takes a second or two if nodes do not respond.
     pub async fn survey(&self) -> ClusterStatus {
+        if let Some(status) = self.status_out_of_service() {
+            return status;
+        }
+        let status = self.query_status().await;
+        // The node may have withdrawn during the queries.
+        self.status_out_of_service().unwrap_or(status)
+    }
+
+    /// Returns the status of a node that has taken itself out of service. It reports only that, because its missing
+    /// links and leaders say nothing about the other nodes.
+    fn status_out_of_service(&self) -> Option<ClusterStatus> {
+        let shared = self.shared();
+        let hung = shared.stores.hung.borrow().clone();
+        let withdrawn = hung.filter(|_| shared.network.is_suspended()).map(|disk| {
+            format!(
+                "node {} has withdrawn from the cluster, because {disk} hangs. The other nodes had a quorum: ask one \
+                 of them for the cluster's status",
+                shared.me
+            )
+        });
+        let problem = withdrawn.or_else(|| shared.withheld.borrow().clone())?;
+        Some(ClusterStatus {
+            problems: vec![problem],
+            ..self.status()
+        })
+    }
+
+    async fn query_status(&self) -> ClusterStatus {
         let shared = self.shared();
         let meta = shared.meta_state();
         let reachable = |node: &NodeId| shared.reaches(*node);
@@ -68,7 +96,11 @@ impl Hub {
                     .push(format!("node {} does not report its health", node.id));
             }
         }
-        status.problems.extend(problems(&status, &meta, &led));
+        status.problems.extend(shared.describe_other_clusters());
+        let foreign = self.cluster().foreign_nodes();
+        status
+            .problems
+            .extend(problems(&status, &meta, &led, &foreign));
         status.problems.extend(stores.problems(&meta));
         status
             .problems
@@ -112,8 +144,11 @@ fn problems(
     status: &ClusterStatus,
     meta: &MetaState,
     led: &BTreeMap<u32, LeaderReport>,
+    foreign: &BTreeSet<NodeId>,
 ) -> Vec<String> {
-    let mut problems: Vec<String> = status.nodes.iter().filter_map(describe_if_down).collect();
+    let nodes = status.nodes.iter();
+    let members = nodes.filter(|node| !foreign.contains(&NodeId(node.id)));
+    let mut problems: Vec<String> = members.filter_map(describe_if_down).collect();
     if status.meta_leader.is_none() {
         problems.push("the meta group has no leader: too many nodes are down".to_owned());
     }
@@ -284,7 +319,12 @@ mod tests {
     fn a_healthy_cluster_has_no_problems_or_notes() {
         let none: [String; 0] = [];
         assert_eq!(
-            problems(&status(), &with_hubs(&[1]), &led(&[1, 2, 3])),
+            problems(
+                &status(),
+                &with_hubs(&[1]),
+                &led(&[1, 2, 3]),
+                &BTreeSet::new()
+            ),
             none
         );
         assert_eq!(notes(&status()), none);
@@ -303,7 +343,12 @@ mod tests {
             "no leader: partition 0",
         ];
         assert_eq!(
-            problems(&broken, &with_hubs(&[1]), &BTreeMap::new()),
+            problems(
+                &broken,
+                &with_hubs(&[1]),
+                &BTreeMap::new(),
+                &BTreeSet::new()
+            ),
             expected
         );
 
@@ -313,7 +358,10 @@ mod tests {
             "replicas are being created: partition 0",
             "node 3 is behind: partition 0",
         ];
-        assert_eq!(problems(&status(), &moving, &led(&[1, 2])), expected);
+        assert_eq!(
+            problems(&status(), &moving, &led(&[1, 2]), &BTreeSet::new()),
+            expected
+        );
     }
 
     #[test]
@@ -336,7 +384,10 @@ mod tests {
         let meta = with_hubs(&[1, 2, 1, 1, 1]);
         let expected = "no leader: partitions 0, 1 of hub1.local; partition 0 of hub2.local; \
                         partition 0 of hub3.local; 4 hubs in all";
-        assert_eq!(problems(&status(), &meta, &led(&[1, 2, 3])), [expected]);
+        assert_eq!(
+            problems(&status(), &meta, &led(&[1, 2, 3]), &BTreeSet::new()),
+            [expected]
+        );
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use roost_engine::{GroupId, LogOptions, StateOptions, StateStore};
+use roost_model::lineage::Lineage;
 use roost_model::{Level, NodeId, Timestamp};
 use roost_partition::Position;
 use tokio::sync::watch;
@@ -14,6 +15,7 @@ use crate::ids::{META_GROUP, partition_group};
 use crate::meta::{MetaMachine, MetaState, NodeRecord, Topology};
 use crate::replica::raft::encoding::voters_bytes;
 use crate::replica::raft::log_store::LogStore;
+use crate::replica::storage::origin::Origin;
 use crate::replica::storage::{self, LOG, STATE, switch};
 
 /// The databases under construction. Dropping this before the commit removes them.
@@ -89,13 +91,18 @@ impl ClusterBuilder {
             let position = roost_partition::fork(&self.state, group, id, members.clone(), now)?;
             positions.push((group, position));
         }
+        let parent = hubs.cluster;
+        let meta = meta_state(hubs, cluster_nodes);
+        if let Some((parent, id)) = parent.zip(meta.cluster) {
+            record_origin(&self.state, parent, id)?;
+        }
         MetaMachine::open(
             self.state.clone(),
             META_GROUP,
             watch::Sender::default(),
             Level::NEWEST,
         )?
-        .initialize(&meta_state(hubs, cluster_nodes), first, members)?;
+        .initialize(&meta, first, members)?;
         storage::clear_diverged(&self.state)?;
         // Records the folder's owner and flushes the state.
         storage::next_incarnation(&self.state, &self.dir, me)?;
@@ -134,6 +141,18 @@ fn meta_state(hubs: MetaState, cluster_nodes: ClusterNodes) -> MetaState {
     state.inherit_lineages();
     state.place();
     state
+}
+
+/// Marks the node as the first of cluster `id`, which has the data of `parent` and is not established yet.
+fn record_origin(state: &StateStore, parent: u128, id: u128) -> Result<(), RecoveryError> {
+    // A rescue starts from the node's own rows, which name the parent's ancestors if it was recovered here too.
+    let known = Origin::read(state)?.map(|origin| origin.lineage);
+    let parent = known.unwrap_or_else(|| Lineage::with_unknown_parent(parent));
+    let origin = Origin {
+        lineage: parent.child(id),
+        is_established: false,
+    };
+    Ok(origin.write(state)?)
 }
 
 /// Creates empty logs that continue after each group's applied position.

@@ -1,5 +1,6 @@
 //! The two databases of a node, and the row that identifies their owner.
 
+pub(crate) mod origin;
 pub(crate) mod switch;
 
 use std::io;

@@ -26,6 +26,18 @@ fn a_leader_with_a_hung_disk_is_replaced_within_15_seconds_and_rejoins_or_exits(
     };
 
     hang(&mut world);
+    let survey = |cluster: Cluster| async move { cluster.first_hub().survey().await };
+    let problems = command(&mut world, leader.get(), survey).problems;
+    let withdrawn = format!("node {leader} has withdrawn from the cluster");
+    assert!(
+        matches!(&problems[..], [only] if only.starts_with(&withdrawn)),
+        "{problems:?}"
+    );
+    let problems = command(&mut world, edge.get(), survey).problems;
+    assert!(
+        problems.contains(&format!("node {leader} is down")),
+        "{problems:?}"
+    );
     freeze(&mut world, leader, false);
     assert!(world.run_until(LIMIT, |world| world.is_ready()).unwrap());
     assert_eq!(start_count(&world, leader), Some(1));

@@ -160,7 +160,7 @@ pub(crate) async fn handle_request(
         codec::decode(VERSION, &request).map_err(|error| refused(MALFORMED, error))?;
     let response = match request {
         // Grant no lease until the log is replayed: older state could name a former holder.
-        Request::Grants if !announced(shared) => {
+        Request::Grants if !announced(shared) || shared.is_withheld() => {
             return Err(refused(NOT_READY, "the node is starting"));
         }
         Request::Grants => {

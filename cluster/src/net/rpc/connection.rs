@@ -31,6 +31,8 @@ type Response = Result<Bytes, Refused>;
 pub(crate) struct Connection {
     peer: NodeId,
     incarnation: Incarnation,
+    /// The cluster id that the peer had at the handshake.
+    cluster: Option<u128>,
     lane: LinkLane,
     outbox: Outbox,
     calls: Mutex<Table<oneshot::Sender<Response>>>,
@@ -85,6 +87,7 @@ impl Connection {
         let connection = Arc::new(Connection {
             peer: hello.node,
             incarnation: hello.incarnation,
+            cluster: hello.cluster_id(),
             lane: hello.lane,
             outbox: Outbox::new(options.queue_bytes),
             calls: Table::new(),
@@ -115,6 +118,10 @@ impl Connection {
 
     pub(crate) fn incarnation(&self) -> Incarnation {
         self.incarnation
+    }
+
+    pub(crate) fn cluster(&self) -> Option<u128> {
+        self.cluster
     }
 
     pub(crate) fn lane(&self) -> LinkLane {

@@ -1,10 +1,11 @@
 //! The shared state of a node's RPC multiplexer.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock};
+use roost_model::lineage::{Lineage, Relation};
 use roost_model::{Incarnation, NodeId, Timestamp};
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -14,9 +15,10 @@ use tokio_util::task::TaskTracker;
 use super::acceptor::Acceptor;
 use super::board::LinkRegistry;
 use super::connection::Connection;
+use super::foreign::ForeignNodes;
 use super::handshake::{Established, HandshakeError, initiate_handshake};
 use super::hello::{Hello, LinkLane, MIN_WINDOW};
-use super::identity::ClusterIdentity;
+use super::identity::{ClusterIdentity, Standing};
 use super::link::Link;
 use super::options::NetworkOptions;
 use crate::lateness::Lateness;
@@ -27,6 +29,11 @@ pub(crate) struct Core {
     pub(crate) options: NetworkOptions,
     /// The identity that later handshakes carry.
     pub(crate) identity: RwLock<Option<ClusterIdentity>>,
+    /// The standing that later handshakes carry.
+    pub(crate) standing: RwLock<Standing>,
+    /// The cluster's ancestry. Only the node that was restored or rescued knows it.
+    pub(crate) lineage: OnceLock<Lineage<u128>>,
+    pub(crate) foreign: ForeignNodes,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) acceptor: Arc<dyn Acceptor>,
     pub(crate) link_registry: LinkRegistry,
@@ -66,6 +73,9 @@ impl Core {
         Core {
             me,
             identity: RwLock::new(options.identity.clone()),
+            standing: RwLock::default(),
+            lineage: OnceLock::new(),
+            foreign: ForeignNodes::default(),
             options,
             transport,
             acceptor,
@@ -92,6 +102,7 @@ impl Core {
             window: self.receive_window(),
             cluster: self.options.cluster.clone(),
             identity: self.identity.read().clone(),
+            standing: *self.standing.read(),
         }
     }
 
@@ -107,9 +118,17 @@ impl Core {
             let stream = self.transport.dial(to, address).await?;
             initiate_handshake(stream, to, &hello).await
         };
-        timeout(self.options.dial_timeout, dialing)
+        let result = timeout(self.options.dial_timeout, dialing)
             .await
-            .unwrap_or(Err(HandshakeError::TimedOut))
+            .unwrap_or(Err(HandshakeError::TimedOut));
+        match &result {
+            Ok(_) => self.foreign.forget(to),
+            Err(HandshakeError::RefusedByOtherCluster { peer, .. }) => {
+                self.foreign.record(to, *peer)
+            }
+            Err(_) => {}
+        }
+        result
     }
 
     pub(crate) fn receive_window(&self) -> u32 {
@@ -150,6 +169,25 @@ impl Core {
         let accepted: Vec<_> = self.accepted.lock().values().cloned().collect();
         let theirs = accepted.iter().filter(|live| nodes.contains(&live.peer()));
         theirs.for_each(|connection| connection.close());
+    }
+
+    /// Closes the dialed and accepted connections that satisfy `condition`. Their links dial again.
+    pub(crate) fn disconnect(&self, condition: impl Fn(&Connection) -> bool) {
+        let mut connections = Vec::from_iter(self.accepted.lock().values().cloned());
+        for peer in self.peers.read().values() {
+            let links = [&peer.control, &peer.bulk, &peer.tunnel];
+            connections.extend(links.into_iter().filter_map(|link| link.current()));
+        }
+        connections.retain(|connection| condition(connection));
+        connections.iter().for_each(|connection| connection.close());
+    }
+
+    /// Returns whether this node's cluster is known to be restored or rescued from `cluster`.
+    pub(crate) fn descends_from(&self, cluster: u128) -> bool {
+        let theirs = Lineage::with_unknown_parent(cluster);
+        self.lineage
+            .get()
+            .is_some_and(|ours| ours.relation_to(&theirs) == Relation::Descendant)
     }
 
     pub(crate) fn is_removed(&self, node: NodeId) -> bool {

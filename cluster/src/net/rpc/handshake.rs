@@ -1,4 +1,6 @@
 //! The exchange of hellos on a fresh connection.
+//!
+//! A refusal is a `Goodbye` frame. If the dialer supports level 8, the acceptor's identity follows it.
 
 use std::io;
 
@@ -7,9 +9,10 @@ use roost_model::{Level, NodeId};
 use thiserror::Error;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
+use super::foreign::{ForeignNode, cluster_in_legacy_refusal};
 use super::frame::{Decoder, Frame, FrameError, FrameKind, MAX_FRAME, MAX_HANDSHAKE_FRAME};
-use super::hello::{Hello, HelloError};
-use super::identity::ClusterIdentity;
+use super::hello::{Hello, HelloError, LinkLane};
+use super::identity::{ClusterIdentity, Standing};
 use crate::net::transport::{ByteStream, PeerStream, TransportError};
 
 /// Longest text of a refusal that is logged, in characters.
@@ -38,6 +41,8 @@ pub(crate) enum HandshakeError {
     ClosedEarly,
     #[error("the peer refused: {0}")]
     Refused(String),
+    #[error("the peer refused: {reason}")]
+    RefusedByOtherCluster { reason: String, peer: ForeignNode },
     #[error("the cluster removed this node")]
     LocalNodeRemoved,
     #[error("node {0} was removed from the cluster")]
@@ -110,7 +115,19 @@ pub(crate) async fn initiate_handshake(
     let credential = stream.credential().clone();
     let mut io = stream.into_io();
     write_hello(&mut io, ours).await?;
-    let (hello, decoder) = read_hello(&mut io).await?;
+    let mut decoder = Decoder::new(MAX_HANDSHAKE_FRAME);
+    let hello = match read_hello(&mut io, &mut decoder).await {
+        Err(refusal @ (HandshakeError::Refused(_) | HandshakeError::LocalNodeRemoved)) => {
+            return Err(match &ours.identity {
+                Some(identity) => {
+                    let sender = read_identity(&mut io, &mut decoder).await.ok();
+                    classify_refusal(refusal, identity, sender)
+                }
+                None => refusal,
+            });
+        }
+        read => read?,
+    };
     hello.check_cluster(&ours.cluster)?;
     if hello.node != to {
         return Err(HandshakeError::WrongNode {
@@ -128,27 +145,61 @@ pub(crate) async fn initiate_handshake(
     Ok(Established { io, decoder, hello })
 }
 
-/// Runs the acceptor's side of the handshake. `ours` builds the reply to the peer's hello, or returns an error, which
-/// is sent to the peer.
+/// Recognizes a refusal by a node of a cluster to which this node does not belong. `sender` is the identity that
+/// followed the refusal.
+fn classify_refusal(
+    refusal: HandshakeError,
+    ours: &ClusterIdentity,
+    sender: Option<(ClusterIdentity, Standing)>,
+) -> HandshakeError {
+    let (reason, cluster, standing) = match (refusal, sender) {
+        (HandshakeError::Refused(reason), Some((theirs, standing)))
+            if theirs.cluster.is_some() && theirs.cluster != ours.cluster =>
+        {
+            (reason, theirs.cluster, standing)
+        }
+        (HandshakeError::Refused(reason), None) => match cluster_in_legacy_refusal(&reason) {
+            Some(cluster) => (reason, Some(cluster), Standing::Unknown),
+            None => return HandshakeError::Refused(reason),
+        },
+        // At this level, every member of this node's own cluster would have sent its identity.
+        (HandshakeError::LocalNodeRemoved, None) if ours.level >= Level::V0_5 => {
+            let reason = "it belongs to another cluster, which has removed a node with this id";
+            (reason.to_owned(), None, Standing::Unknown)
+        }
+        (refusal, _) => return refusal,
+    };
+    let peer = ForeignNode { cluster, standing };
+    HandshakeError::RefusedByOtherCluster { reason, peer }
+}
+
+/// Runs the acceptor's side of the handshake. `own_hello` builds the reply. `admit` receives that reply and the peer's
+/// hello; its error is sent to the peer.
 pub(crate) async fn accept_hello(
     stream: PeerStream,
-    cluster: &str,
-    ours: impl FnOnce(&Hello) -> Result<Hello, HandshakeError>,
+    own_hello: impl FnOnce(LinkLane) -> Hello,
+    admit: impl FnOnce(&Hello, &Hello) -> Result<(), HandshakeError>,
 ) -> Result<Established, HandshakeError> {
     let credential = stream.credential().clone();
     let mut io = stream.into_io();
-    let (read, decoder) = match read_hello(&mut io).await {
-        Ok((hello, decoder)) => (Ok(hello), decoder),
+    let mut decoder = Decoder::new(MAX_HANDSHAKE_FRAME);
+    let read = match read_hello(&mut io, &mut decoder).await {
         // Send the reason even to a peer with another protocol or version.
-        Err(error @ HandshakeError::Hello(_)) => (Err(error), Decoder::new(0)),
+        read @ (Ok(_) | Err(HandshakeError::Hello(_))) => read,
         Err(error) => return Err(error),
     };
+    let mut identity = None;
     let checked = read.and_then(|hello| {
         if !credential.proves(hello.node) {
             return Err(HandshakeError::NotProven(hello.node));
         }
-        hello.check_cluster(cluster)?;
-        let ours = ours(&hello)?;
+        let ours = own_hello(hello.lane);
+        hello.check_cluster(&ours.cluster)?;
+        let theirs = hello.identity.as_ref();
+        if theirs.is_some_and(|theirs| theirs.newest_level >= Level::V0_5) {
+            identity = identity_frame(&ours);
+        }
+        admit(&ours, &hello)?;
         ours.check_identity(&hello)?;
         Ok((hello, ours))
     });
@@ -164,7 +215,8 @@ pub(crate) async fn accept_hello(
             };
             let reason = Bytes::from(error.to_string());
             let goodbye = Frame::new(FrameKind::Goodbye, detail, 0, reason);
-            write_frames(&mut io, &[goodbye]).await?;
+            let frames = Vec::from_iter([goodbye].into_iter().chain(identity));
+            write_frames(&mut io, &frames).await?;
             io.shutdown().await?;
             Err(error)
         }
@@ -185,9 +237,13 @@ impl Hello {
 async fn write_hello(io: &mut Box<dyn ByteStream>, hello: &Hello) -> io::Result<()> {
     let detail = hello.identity.as_ref().map_or(0, |_| IDENTITY_FOLLOWS);
     let mut frames = vec![Frame::new(FrameKind::Hello, detail, 0, hello.encode())];
-    let identity = hello.identity.as_ref().map(ClusterIdentity::encode);
-    frames.extend(identity.map(|payload| Frame::new(FrameKind::Ping, 0, 0, payload)));
+    frames.extend(identity_frame(hello));
     write_frames(io, &frames).await
+}
+
+fn identity_frame(hello: &Hello) -> Option<Frame> {
+    let payload = hello.identity.as_ref()?.encode(hello.standing);
+    Some(Frame::new(FrameKind::Ping, 0, 0, payload))
 }
 
 async fn write_frames(io: &mut Box<dyn ByteStream>, frames: &[Frame]) -> io::Result<()> {
@@ -198,17 +254,19 @@ async fn write_frames(io: &mut Box<dyn ByteStream>, frames: &[Frame]) -> io::Res
     io.flush().await
 }
 
-/// Reads the peer's hello. Any bytes after it remain in the returned decoder.
-async fn read_hello(io: &mut Box<dyn ByteStream>) -> Result<(Hello, Decoder), HandshakeError> {
-    let mut decoder = Decoder::new(MAX_HANDSHAKE_FRAME);
-    let frame = read_frame(io, &mut decoder).await?;
+/// Reads the peer's hello. Any bytes after it remain in the decoder.
+async fn read_hello(
+    io: &mut Box<dyn ByteStream>,
+    decoder: &mut Decoder,
+) -> Result<Hello, HandshakeError> {
+    let frame = read_frame(io, decoder).await?;
     let hello = match frame.kind {
         FrameKind::Hello => {
             let mut hello = Hello::decode(frame.payload)?;
             if frame.detail == IDENTITY_FOLLOWS {
-                let identity = read_frame(io, &mut decoder).await?;
-                hello.identity =
-                    Some(ClusterIdentity::decode(identity.payload).map_err(HelloError::from)?);
+                let (identity, standing) = read_identity(io, decoder).await?;
+                hello.identity = Some(identity);
+                hello.standing = standing;
             }
             hello
         }
@@ -224,7 +282,15 @@ async fn read_hello(io: &mut Box<dyn ByteStream>) -> Result<(Hello, Decoder), Ha
         kind => return Err(HandshakeError::NoHello(kind)),
     };
     decoder.set_limit(MAX_FRAME);
-    Ok((hello, decoder))
+    Ok(hello)
+}
+
+async fn read_identity(
+    io: &mut Box<dyn ByteStream>,
+    decoder: &mut Decoder,
+) -> Result<(ClusterIdentity, Standing), HandshakeError> {
+    let frame = read_frame(io, decoder).await?;
+    Ok(ClusterIdentity::decode(frame.payload).map_err(HelloError::from)?)
 }
 
 async fn read_frame(

@@ -4,7 +4,7 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut, TryGetError};
 use roost_model::{Incarnation, NodeId};
 use thiserror::Error;
 
-use super::identity::ClusterIdentity;
+use super::identity::{ClusterIdentity, Standing};
 
 const MAGIC: [u8; 4] = *b"rst\x01";
 /// Version of the framing and the messages. Both sides must use the same one.
@@ -42,6 +42,8 @@ pub(crate) struct Hello {
     pub(crate) cluster: String,
     /// Sent in a separate frame. `None` from nodes of release 0.1.
     pub(crate) identity: Option<ClusterIdentity>,
+    /// Sent with the identity.
+    pub(crate) standing: Standing,
 }
 
 /// A hello that cannot be accepted.
@@ -82,7 +84,7 @@ impl From<Lane> for LinkLane {
 // === impl Hello ===
 
 impl Hello {
-    /// Encodes every field except the identity.
+    /// Encodes every field except the identity and the standing.
     pub(crate) fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(64);
         out.put_slice(&MAGIC);
@@ -130,7 +132,13 @@ impl Hello {
             window,
             cluster,
             identity: None,
+            standing: Standing::Unknown,
         })
+    }
+
+    /// Returns the id of the sender's cluster, if it is formed.
+    pub(crate) fn cluster_id(&self) -> Option<u128> {
+        self.identity.as_ref()?.cluster
     }
 
     pub(crate) fn check_cluster(&self, ours: &str) -> Result<(), HelloError> {
@@ -164,6 +172,7 @@ mod tests {
             window: MIN_WINDOW,
             cluster: "barn".into(),
             identity: None,
+            standing: Standing::Unknown,
         }
     }
 

@@ -8,12 +8,27 @@
 //! ```
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut, TryGetError};
+use roost_model::lineage::{Lineage, Relation};
 use roost_model::{Level, NodeId};
 
 use super::handshake::HandshakeError;
 
 const CLUSTER: u8 = 1;
 const LEVELS: u8 = 2;
+/// Since level 8.
+const STANDING: u8 = 3;
+
+/// The state of a node's cluster, which decides who goes on serving when two clusters meet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum Standing {
+    /// The node reaches no majority of its cluster, or the cluster is below level 8.
+    #[default]
+    Unknown = 0,
+    /// The node was restored or rescued, and its cluster is not established yet.
+    Provisional = 1,
+    /// The node reaches a majority of an established cluster.
+    Quorum = 2,
+}
 
 /// The cluster and the release that a node names in its handshake.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -29,7 +44,7 @@ pub struct ClusterIdentity {
 // === impl ClusterIdentity ===
 
 impl ClusterIdentity {
-    pub(crate) fn encode(&self) -> Bytes {
+    pub(crate) fn encode(&self, standing: Standing) -> Bytes {
         let mut out = BytesMut::with_capacity(32);
         let mut field = |tag, value: &[u8]| {
             out.put_u8(tag);
@@ -41,11 +56,15 @@ impl ClusterIdentity {
             field(CLUSTER, &cluster.to_le_bytes());
         }
         field(LEVELS, &[self.level.0, self.newest_level.0]);
+        if self.level >= Level::V0_5 {
+            field(STANDING, &[standing as u8]);
+        }
         out.freeze()
     }
 
-    pub(crate) fn decode(mut bytes: Bytes) -> Result<ClusterIdentity, TryGetError> {
+    pub(crate) fn decode(mut bytes: Bytes) -> Result<(ClusterIdentity, Standing), TryGetError> {
         let mut identity = ClusterIdentity::default();
+        let mut standing = Standing::Unknown;
         while bytes.has_remaining() {
             let tag = bytes.try_get_u8()?;
             let length = usize::from(bytes.try_get_u16_le()?);
@@ -62,10 +81,25 @@ impl ClusterIdentity {
                     identity.level = Level(value.try_get_u8()?);
                     identity.newest_level = Level(value.try_get_u8()?);
                 }
+                STANDING => {
+                    standing = match value.try_get_u8()? {
+                        1 => Standing::Provisional,
+                        2 => Standing::Quorum,
+                        _ => Standing::Unknown,
+                    };
+                }
                 _ => {}
             }
         }
-        Ok(identity)
+        Ok((identity, standing))
+    }
+
+    /// Returns the ids of both clusters, this one first, if both are formed and differ.
+    pub(super) fn conflict_with(&self, theirs: &ClusterIdentity) -> Option<(u128, u128)> {
+        let (ours, theirs) = self.cluster.zip(theirs.cluster)?;
+        let relation =
+            Lineage::with_unknown_parent(ours).relation_to(&Lineage::with_unknown_parent(theirs));
+        (relation != Relation::Same).then_some((ours, theirs))
     }
 
     /// Checks that this identity is compatible with that of `peer`. The check is symmetric.
@@ -74,9 +108,7 @@ impl ClusterIdentity {
         peer: NodeId,
         theirs: &ClusterIdentity,
     ) -> Result<(), HandshakeError> {
-        if let (Some(ours), Some(theirs)) = (self.cluster, theirs.cluster)
-            && ours != theirs
-        {
+        if let Some((ours, theirs)) = self.conflict_with(theirs) {
             return Err(HandshakeError::OtherCluster { peer, ours, theirs });
         }
         if theirs.newest_level < self.level {
@@ -114,10 +146,13 @@ mod tests {
 
     #[test]
     fn an_identity_round_trips_and_unknown_fields_are_skipped() {
-        let identity = identity(7, 1, 2);
+        let identity = identity(7, 8, 8);
         let mut bytes = vec![99, 2, 0, 1, 2];
-        bytes.extend_from_slice(&identity.encode());
-        assert_eq!(ClusterIdentity::decode(bytes.into()), Ok(identity));
+        bytes.extend_from_slice(&identity.encode(Standing::Quorum));
+        assert_eq!(
+            ClusterIdentity::decode(bytes.into()),
+            Ok((identity, Standing::Quorum))
+        );
     }
 
     #[test]

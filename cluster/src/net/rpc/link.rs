@@ -142,10 +142,11 @@ impl Link {
         core.link_registry.down(self.to, self.id);
     }
 
-    /// Closes the current connection. The link dials again.
-    pub(crate) fn disconnect(&self) {
-        if let State::Up(connection) = &*self.state.borrow() {
-            connection.close();
+    /// Returns the connection if the link is up.
+    pub(crate) fn current(&self) -> Option<Arc<Connection>> {
+        match &*self.state.borrow() {
+            State::Up(connection) => Some(connection.clone()),
+            _ => None,
         }
     }
 

@@ -9,8 +9,10 @@ use tokio::time::{sleep, timeout};
 
 use super::connection::Connection;
 use super::core::Core;
+use super::foreign::ForeignNode;
 use super::handshake::{HandshakeError, accept_hello};
 use super::hello::Hello;
+use super::identity::Standing;
 use super::{metrics, reader};
 use crate::net::transport::{Incoming, TransportError};
 
@@ -72,16 +74,11 @@ async fn accept_handshake(
     let handshake = async {
         let stream = incoming.await?;
         let not_after = stream.credential().not_after();
-        let established = accept_hello(stream, &core.options.cluster, |theirs| {
-            if theirs.node == core.me {
-                return Err(HandshakeError::SelfConnection);
-            }
-            if core.is_removed(theirs.node) {
-                return Err(HandshakeError::Removed(theirs.node));
-            }
-            check_incarnation(core, theirs)?;
-            Ok(core.hello(theirs.lane))
-        })
+        let established = accept_hello(
+            stream,
+            |lane| core.hello(lane),
+            |ours, theirs| admit(core, ours, theirs),
+        )
         .await?;
         if let Some(not_after) = not_after {
             let mut known = core.certificates.lock();
@@ -98,6 +95,43 @@ async fn accept_handshake(
         connection,
         established,
     })
+}
+
+/// Checks a peer's hello, and records a peer of another cluster.
+fn admit(core: &Core, ours: &Hello, theirs: &Hello) -> Result<(), HandshakeError> {
+    let peer = theirs.node;
+    if peer == core.me {
+        return Err(HandshakeError::SelfConnection);
+    }
+    let identities = ours.identity.as_ref().zip(theirs.identity.as_ref());
+    let conflict = identities.and_then(|(ours, theirs)| ours.conflict_with(theirs));
+    if let Some((ours, other)) = conflict {
+        let node = ForeignNode {
+            cluster: Some(other),
+            standing: theirs.standing,
+        };
+        core.foreign.record(peer, node);
+        if !(core.is_removed(peer) && supersedes(core, other, theirs.standing)) {
+            return Err(HandshakeError::OtherCluster {
+                peer,
+                ours,
+                theirs: other,
+            });
+        }
+    }
+    if core.is_removed(peer) {
+        return Err(HandshakeError::Removed(peer));
+    }
+    check_incarnation(core, theirs)
+}
+
+/// Returns whether this cluster's removals also apply to the nodes of `cluster`, so that the nodes that a rescue has
+/// declared lost exit. They do not while the rescue is provisional and the former cluster turns out to have a quorum.
+fn supersedes(core: &Core, cluster: u128, standing: Standing) -> bool {
+    let has_quorum = |node: &ForeignNode| node.standing == Standing::Quorum;
+    let gives_way = *core.standing.read() == Standing::Provisional
+        && core.foreign.current().values().any(has_quorum);
+    core.descends_from(cluster) && standing != Standing::Provisional && !gives_way
 }
 
 /// Rejects a connection from an earlier run of a peer, so that it cannot replace one from the current run.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use roost_model::lineage::Lineage;
 use roost_model::{Incarnation, Level, NodeId, Timestamp};
 use rustls_pki_types::CertificateDer;
 use tokio::sync::{broadcast, watch};
@@ -16,9 +17,10 @@ use super::acceptor::Acceptor;
 use super::board::LinkEvent;
 use super::call::CallError;
 use super::core::Core;
+use super::foreign::ForeignNodes;
 use super::frame::MAX_PAYLOAD;
 use super::hello::{Lane, LinkLane};
-use super::identity::ClusterIdentity;
+use super::identity::{ClusterIdentity, Standing};
 use super::link::Link;
 use super::options::NetworkOptions;
 use super::stream::Stream;
@@ -121,14 +123,48 @@ impl Network {
         let core = &self.inner.core;
         core.suspended.send_replace(is_suspended);
         if is_suspended {
-            let accepted = Vec::from_iter(core.accepted.lock().values().cloned());
-            accepted.iter().for_each(|connection| connection.close());
-            for peer in core.peers.read().values() {
-                for link in [&peer.control, &peer.bulk, &peer.tunnel] {
-                    link.disconnect();
-                }
-            }
+            core.disconnect(|_| true);
         }
+    }
+
+    pub(crate) fn is_suspended(&self) -> bool {
+        *self.inner.core.suspended.borrow()
+    }
+
+    /// Closes the connections for which `condition` holds. It receives the cluster id that the peer named in the
+    /// handshake.
+    pub(crate) fn disconnect(&self, condition: impl Fn(Option<u128>) -> bool) {
+        let core = &self.inner.core;
+        core.disconnect(|connection| condition(connection.cluster()));
+    }
+
+    /// Returns the nodes that have recently answered for another cluster.
+    pub(crate) fn foreign(&self) -> &ForeignNodes {
+        &self.inner.core.foreign
+    }
+
+    pub(crate) fn standing(&self) -> Standing {
+        *self.inner.core.standing.read()
+    }
+
+    /// Sets the standing that later handshakes carry.
+    pub(crate) fn set_standing(&self, standing: Standing) {
+        *self.inner.core.standing.write() = standing;
+    }
+
+    /// Records the ancestry of a restored or rescued cluster. Only the first call has an effect.
+    pub(crate) fn set_lineage(&self, lineage: Lineage<u128>) {
+        self.inner.core.lineage.get_or_init(|| lineage);
+    }
+
+    /// Returns whether this node's cluster is known to be restored or rescued from `cluster`.
+    pub(crate) fn descends_from(&self, cluster: u128) -> bool {
+        self.inner.core.descends_from(cluster)
+    }
+
+    /// Returns the cluster id that handshakes carry.
+    pub(crate) fn cluster(&self) -> Option<u128> {
+        self.inner.core.identity.read().as_ref()?.cluster
     }
 
     /// Sets the cluster identity that later handshakes carry.

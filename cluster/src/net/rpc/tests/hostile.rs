@@ -22,6 +22,7 @@ fn hello() -> Hello {
         window: MIN_WINDOW,
         cluster,
         identity: None,
+        standing: Default::default(),
     }
 }
 

@@ -60,6 +60,23 @@ async fn nodes_of_different_clusters_do_not_connect() {
 }
 
 #[tokio::test]
+async fn both_sides_learn_the_other_cluster_even_if_it_has_removed_the_dialer() {
+    let cluster = |number| options_with_identity(number, Level::V0_5, Level::V0_5);
+    let net = MemoryNetwork::new();
+    let b = memory_node(&net, B, cluster(8)).network;
+    b.turn_away(&[A].into());
+    let a = memory_node(&net, A, cluster(7)).network;
+    let error = with_timeout(a.meet(B, &address(B))).await.unwrap_err();
+    assert!(error.contains("created separately"), "{error}");
+    assert_eq!(a.foreign().current()[&B].cluster, Some(8));
+    assert_eq!(b.foreign().current()[&A].cluster, Some(7));
+
+    let member = memory_node(&net, A, cluster(8)).network;
+    let error = with_timeout(member.meet(B, &address(B))).await.unwrap_err();
+    assert!(error.contains("removed this node"), "{error}");
+}
+
+#[tokio::test]
 async fn meet_fails_for_an_unused_address_or_the_wrong_node() {
     let net = MemoryNetwork::new();
     let _b = memory_node(&net, B, options());

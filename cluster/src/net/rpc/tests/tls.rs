@@ -102,6 +102,7 @@ fn hello(node: NodeId) -> Hello {
         window: MIN_WINDOW,
         cluster,
         identity: None,
+        standing: Default::default(),
     }
 }
 

@@ -22,7 +22,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Show the nodes, the hubs, and the cluster's health
 ///
 /// Exits with status 1 when a node is down, a partition has no leader, a replica is missing, behind or differs, a
-/// disk is full, or a certificate of a node has expired.
+/// disk is full, a certificate of a node has expired, or a node answers for another cluster.
 #[derive(Debug, Args)]
 pub(super) struct StatusArgs {
     /// Print the node's response as JSON
@@ -83,7 +83,7 @@ impl StatusArgs {
     }
 
     /// Returns the reason to exit with status 1, if any.
-    fn failure(&self, status: &ClusterStatus) -> Option<String> {
+    fn failure(&self, status: &Received<ClusterStatus>) -> Option<String> {
         if let Some(id) = self.may_stop {
             return stop_blocker(status, id);
         }
@@ -152,7 +152,7 @@ mod tests {
                 {"id": 2, "leader": null, "replicas": [2, 3], "voters": [], "term": null, "lastLogIndex": null, "appliedIndex": null},
             ],
         });
-        let status: ClusterStatus = serde_json::from_value(document).unwrap();
+        let status: Received<ClusterStatus> = serde_json::from_value(document).unwrap();
         let text = Report {
             status: &status,
             partitions: true,
@@ -191,7 +191,7 @@ mod tests {
             "nodes": [node(1, Some("east"), false), node(2, None, true)],
             "healing": {"enabled": true, "afterSeconds": 600},
         });
-        let status: ClusterStatus = serde_json::from_value(document).unwrap();
+        let status: Received<ClusterStatus> = serde_json::from_value(document).unwrap();
         let text = Report {
             status: &status,
             partitions: false,
@@ -208,6 +208,43 @@ mod tests {
     }
 
     #[test]
+    fn nodes_that_may_be_running_are_not_shown_as_down() {
+        let node = |id| json!({"id": id, "address": "a:7600", "incarnation": 1, "reachable": id == 1, "leads": 0, "replicas": 0});
+        for (field, value, states, blocker) in [
+            (
+                "withdrawn",
+                json!(true),
+                ["withdrawn", "unknown"],
+                "node 1 has withdrawn",
+            ),
+            (
+                "otherClusterNodes",
+                json!([2]),
+                ["up", "other cluster"],
+                "node 2 answers for another",
+            ),
+        ] {
+            let mut document = json!({
+                "name": "roost", "answeredBy": 1, "partitions": [], "problems": [], "nodes": [node(1), node(2)],
+            });
+            document[field] = value;
+            let status: Received<ClusterStatus> = serde_json::from_value(document).unwrap();
+            let text = Report {
+                status: &status,
+                partitions: false,
+            }
+            .to_string();
+            for (id, state) in (1..).zip(states) {
+                assert!(
+                    text.contains(&format!("{id}     a:7600   {state}")),
+                    "{text}"
+                );
+            }
+            assert!(stop_blocker(&status, 2).unwrap().starts_with(blocker));
+        }
+    }
+
+    #[test]
     fn the_error_names_the_problems() {
         #[derive(Parser)]
         struct TestCli {
@@ -218,7 +255,7 @@ mod tests {
             "name": "roost", "answeredBy": 1, "metaLeader": 1, "nodes": [], "partitions": [],
             "problems": ["node 3 is down", "no leader: partition 0"],
         });
-        let status: ClusterStatus = serde_json::from_value(document).unwrap();
+        let status: Received<ClusterStatus> = serde_json::from_value(document).unwrap();
         let command = TestCli::parse_from(["status", "--json"]).status;
         assert_eq!(
             command.failure(&status).unwrap(),
@@ -237,7 +274,7 @@ mod tests {
             "nodes": [node(1, true, Some("it is"), 0.01), node(2, true, None, 172_800.2), node(3, false, None, 0.0)],
             "problems": ["node 3 is down"], "notes": ["the clock of node 2 is 2days ahead"],
         });
-        let status: ClusterStatus = serde_json::from_value(document).unwrap();
+        let status: Received<ClusterStatus> = serde_json::from_value(document).unwrap();
         assert_eq!(problems(&status), ["node 3 is down"]);
         assert_eq!(stop_blocker(&status, 1).as_deref(), Some("it is"));
         assert_eq!(stop_blocker(&status, 2), None);

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use roost_actors::FileStorage;
-use roost_admin::{ClusterLevel, ReplicaChecksums, Verification};
+use roost_admin::{ClusterLevel, ClusterStatus, MissingLinks, ReplicaChecksums, Verification};
 use roost_cluster::{
     BackupPart, BackupUnavailable, Cluster, Hub, JoinError, MetaRejection, RemovalError,
     UpgradeError,
@@ -21,6 +21,15 @@ use tokio::task;
 
 use super::certificates::Certificates;
 use super::restore::restore;
+
+/// The response of `GET /admin/cluster`.
+#[derive(Serialize)]
+struct StatusResponse {
+    #[serde(flatten)]
+    status: ClusterStatus,
+    #[serde(flatten)]
+    links: MissingLinks,
+}
 
 /// The implementation of `/admin/cluster`.
 #[derive(Clone)]
@@ -85,7 +94,17 @@ impl NodeAdmin {
                 status.notes.push(expiry.to_string())
             }
         }
-        to_json(status_document(status))
+        let cluster = self.hub.cluster();
+        let links = MissingLinks {
+            withdrawn: cluster.has_withdrawn(),
+            other_cluster_nodes: cluster
+                .foreign_nodes()
+                .into_iter()
+                .map(NodeId::get)
+                .collect(),
+        };
+        let status = status_document(status);
+        to_json(StatusResponse { status, links })
     }
 }
 

@@ -1,7 +1,8 @@
 //! Finds a cluster's problems, even if the responding node runs release 0.1, which does not list them.
 
-use roost_admin::ClusterStatus;
+use roost_admin::{ClusterStatus, MissingLinks};
 
+use crate::service::Received;
 use crate::style;
 
 /// A replica may lag by this many entries without being reported. A busy partition appends that many in a moment.
@@ -13,6 +14,12 @@ pub(super) fn problems(status: &ClusterStatus) -> Vec<String> {
         .problems
         .clone()
         .unwrap_or_else(|| infer_problems(status))
+}
+
+/// Reads the fields that explain unreachable nodes. Releases before 0.5 send none.
+pub(super) fn missing_links(status: &Received<ClusterStatus>) -> MissingLinks {
+    let json = serde_json::to_value(status);
+    json.and_then(serde_json::from_value).unwrap_or_default()
 }
 
 /// Infers problems from the status that a release 0.1 node returns, which has no list of problems.
@@ -47,9 +54,17 @@ fn infer_problems(status: &ClusterStatus) -> Vec<String> {
 }
 
 /// Returns why a node must not be stopped now.
-pub(super) fn stop_blocker(status: &ClusterStatus, id: u64) -> Option<String> {
+pub(super) fn stop_blocker(status: &Received<ClusterStatus>, id: u64) -> Option<String> {
+    let links = missing_links(status);
     match status.nodes.iter().find(|node| node.id == id) {
         None => Some(format!("there is no node {id}")),
+        Some(node) if !node.reachable && links.withdrawn => Some(format!(
+            "node {} has withdrawn from the cluster, and cannot tell whether node {id} is needed: ask another node",
+            status.answered_by
+        )),
+        Some(_) if links.other_cluster_nodes.contains(&id) => Some(format!(
+            "node {id} answers for another cluster: ask that node whether it is needed there"
+        )),
         Some(node) if !node.reachable => Some(format!("node {id} is down already")),
         // A node of release 0.1 does not report which nodes are needed, so any problem forbids a stop.
         Some(_) if status.problems.is_none() => infer_problems(status).into_iter().next(),

@@ -6,9 +6,9 @@ use indicatif::HumanBytes;
 use roost::output::{Paint, Table, one_line};
 use roost_admin::{ClusterStatus, NodeStatus};
 
-use super::findings::problems;
+use super::findings::{missing_links, problems};
 use crate::cli::cluster::healing::healing_line;
-use crate::service::hub_table;
+use crate::service::{Received, hub_table};
 
 /// Seconds by which a clock may be off without being marked.
 const CLOCK_TOLERANCE_SECONDS: f64 = 1.0;
@@ -18,7 +18,7 @@ const ZONE_COLUMN: usize = 2;
 
 /// The output of `roost cluster status`.
 pub(super) struct Report<'a> {
-    pub(super) status: &'a ClusterStatus,
+    pub(super) status: &'a Received<ClusterStatus>,
     /// Whether to print a line for each partition.
     pub(super) partitions: bool,
 }
@@ -62,7 +62,8 @@ impl fmt::Display for PartitionReport<'_> {
     }
 }
 
-fn nodes(status: &ClusterStatus) -> Table {
+fn nodes(status: &Received<ClusterStatus>) -> Table {
+    let links = missing_links(status);
     let has_zones = status.nodes.iter().any(|node| node.zone.is_some());
     let mut header = vec![
         "node",
@@ -81,7 +82,10 @@ fn nodes(status: &ClusterStatus) -> Table {
     let mut table = Table::with_header(header.into_iter().map(str::to_owned).collect());
     for node in &status.nodes {
         let state = match (node.reachable, node.incarnation) {
+            (true, _) if links.withdrawn => "withdrawn",
             (true, _) => "up",
+            (false, _) if links.withdrawn => "unknown",
+            (false, _) if links.other_cluster_nodes.contains(&node.id) => "other cluster",
             (false, 0) => "never started",
             (false, _) => "down",
         };

@@ -1,0 +1,77 @@
+//! The nodes that answer for another cluster.
+//!
+//! Links to such nodes are refused and redialed, so each failed handshake renews an entry.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use roost_model::NodeId;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::identity::Standing;
+
+/// How long an entry lasts without another handshake. Longer than a dial's timeout plus its backoff.
+const EXPIRY: Duration = Duration::from_secs(5);
+
+/// What a node of another cluster has said in a handshake.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct ForeignNode {
+    /// The id of its cluster. Older releases do not always send it.
+    pub(crate) cluster: Option<u128>,
+    pub(crate) standing: Standing,
+}
+
+/// The recently seen nodes of other clusters.
+#[derive(Debug, Default)]
+pub(crate) struct ForeignNodes {
+    seen: watch::Sender<BTreeMap<NodeId, (ForeignNode, Instant)>>,
+}
+
+// === impl ForeignNodes ===
+
+impl ForeignNodes {
+    pub(super) fn record(&self, id: NodeId, node: ForeignNode) {
+        self.seen.send_modify(|seen| {
+            seen.retain(|_, (_, at)| at.elapsed() < EXPIRY);
+            seen.insert(id, (node, Instant::now()));
+        });
+    }
+
+    pub(super) fn forget(&self, id: NodeId) {
+        self.seen
+            .send_if_modified(|seen| seen.remove(&id).is_some());
+    }
+
+    pub(crate) fn current(&self) -> BTreeMap<NodeId, ForeignNode> {
+        let seen = self.seen.borrow();
+        let recent = seen.iter().filter(|(_, (_, at))| at.elapsed() < EXPIRY);
+        recent.map(|(id, (node, _))| (*id, *node)).collect()
+    }
+
+    /// Returns a receiver that is notified when a node is recorded or forgotten, but not when an entry expires.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<BTreeMap<NodeId, (ForeignNode, Instant)>> {
+        self.seen.subscribe()
+    }
+}
+
+/// Extracts the sender's cluster id from a refusal by releases 0.2 to 0.4, which send it only as text.
+pub(super) fn cluster_in_legacy_refusal(reason: &str) -> Option<u128> {
+    let (_, rest) = reason.split_once(", this node to cluster ")?;
+    u128::from_str_radix(rest.get(..32)?, 16).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_refusal_of_an_older_release_names_its_cluster() {
+        let reason = format!(
+            "node 1 belongs to cluster {:032x}, this node to cluster {:032x}, which was formed apart",
+            7, 8
+        );
+        assert_eq!(cluster_in_legacy_refusal(&reason), Some(8));
+        assert_eq!(cluster_in_legacy_refusal("timed out"), None);
+    }
+}
