@@ -14,7 +14,7 @@ use roost::backup::{Backup, Contents, Frame, Kind, Output};
 use roost::output::Bar;
 use roost_cluster::rpc::MAX_PAYLOAD;
 use roost_model::file::FileContent;
-use roost_model::{ByteSize, PartitionId};
+use roost_model::{ByteSize, ErrorCode, PartitionId};
 use roost_partition::PartitionBackup;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -266,11 +266,7 @@ impl Fetch<'_> {
                     .download(&partition_path("events"), &[("from", &from), ("to", &to)])
                     .await?
             }
-            _ => match self
-                .client
-                .download(&["admin", "backup", "record"], &[])
-                .await
-            {
+            _ => match request_record(self.client).await {
                 // The node runs release 0.2.
                 Err(error) if error.is_not_found() => {
                     self.client
@@ -349,6 +345,16 @@ pub(crate) fn is_transient(error: &anyhow::Error) -> bool {
     match error.downcast_ref::<ServiceError>() {
         Some(error) => error.is_transient(),
         None => error.is::<Truncated>(),
+    }
+}
+
+/// Requests the hub's record, with its lineage if the hub can add that.
+pub(crate) async fn request_record(client: &ServiceClient) -> Result<Response, ServiceError> {
+    let path = ["admin", "backup", "record"];
+    match client.download(&path, &[("lineage", "true")]).await {
+        // Release 0.4 refuses a parameter that it does not know.
+        Err(error) if error.is(ErrorCode::ArgumentInvalid) => client.download(&path, &[]).await,
+        response => response,
     }
 }
 

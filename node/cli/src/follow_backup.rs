@@ -8,15 +8,14 @@
 mod bases;
 mod session;
 mod ship;
+mod start;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::Context;
 use reqwest::StatusCode;
-use roost::archive::{Archive, TimelineWriter};
+use roost::archive::{Archive, WrongArchive};
 use roost::signals::Signals;
-use roost_admin::slot::{Slot, SlotRequest};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -25,6 +24,7 @@ use crate::fetch_backup::is_transient;
 use crate::service::ServiceClient;
 pub(crate) use session::FollowOptions;
 use session::{Backoff, Progress, Session, log, status_of};
+use start::{Source, holder_of};
 
 /// How long shutdown waits for the last segment.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -68,31 +68,13 @@ async fn run_sessions(
     stop: &CancellationToken,
     has_slot: &AtomicBool,
 ) -> anyhow::Result<()> {
-    let hub = retry_while_unavailable(async || ship::hub_name(client).await).await?;
-    let _lock = archive.lock(&hub).await?;
+    let identify = async || Source::identify(client, archive, options).await;
+    let mut source = Box::pin(retry_while_unavailable(&identify)).await?;
+    let _lock = archive.lock(&source.admission.first_name).await?;
     let holder = holder_of(&archive.location()?);
-    let create_slot = async || -> anyhow::Result<Slot> {
-        let slot = client
-            .put_slot(&options.slot, &SlotRequest::create(&holder))
-            .await;
-        slot.with_context(|| format!("cannot use the slot {}", options.slot))
-    };
-    let writer_for = |slot: &Slot| TimelineWriter {
-        archive: archive.clone(),
-        timeline: slot.timeline.clone(),
-        hub: hub.clone(),
-        recipients: options.recipients.clone(),
-    };
-    // Taking a slot over clears its restorable time, so the target is checked first.
-    let archived =
-        retry_while_unavailable(async || archived_slot(client, &options.slot).await).await?;
-    if let Some(slot) = &archived {
-        writer_for(slot).check_target(Some(&slot.name)).await?;
-    }
-    let mut slot = retry_while_unavailable(&create_slot).await?;
-    if archived.is_none() {
-        writer_for(&slot).check_target(None).await?;
-    }
+    source.check_target().await?;
+    let acquire = async || source.acquire_slot(&holder).await;
+    let mut slot = Box::pin(retry_while_unavailable(acquire)).await?;
     has_slot.store(true, Ordering::Relaxed);
     loop {
         let session = Session {
@@ -100,12 +82,12 @@ async fn run_sessions(
             options,
             holder: &holder,
             stop,
-            writer: writer_for(&slot),
+            writer: source.writer(&slot.timeline),
             progress: watch::Sender::new(Progress::default()),
         };
         log(format!(
-            "following {hub} into {archive}, timeline {}",
-            slot.timeline
+            "following {} into {archive}, timeline {}",
+            session.writer.hub, slot.timeline
         ));
         tokio::select! {
             result = Box::pin(ship::run(&session, &slot.positions)) => result?,
@@ -113,7 +95,7 @@ async fn run_sessions(
             error = Box::pin(session.renew()) => return Err(error),
         }
         let mut backoff = Backoff::default();
-        slot = loop {
+        (slot, source) = loop {
             if stop
                 .run_until_cancelled(sleep(Backoff::MIN))
                 .await
@@ -121,24 +103,19 @@ async fn run_sessions(
             {
                 return Ok(());
             }
-            match create_slot().await {
-                Ok(slot) => break slot,
+            // The name may lead to another hub by now.
+            let restart = async {
+                let source = identify().await?;
+                anyhow::Ok((source.acquire_slot(&holder).await?, source))
+            };
+            match Box::pin(restart).await {
+                Ok(restarted) => break restarted,
+                Err(error) if error.is::<WrongArchive>() => return Err(error),
                 Err(error) if status_of(&error) == Some(StatusCode::CONFLICT) => return Err(error),
                 Err(error) => backoff.wait(&error).await,
             }
         };
     }
-}
-
-/// Returns the slot, if it exists and has a restorable time.
-async fn archived_slot(client: &ServiceClient, name: &str) -> anyhow::Result<Option<Slot>> {
-    let slots = client
-        .slots()
-        .await
-        .with_context(|| format!("cannot use the slot {name}"))?;
-    Ok(slots
-        .into_iter()
-        .find(|slot| slot.name == name && slot.replicated_time.is_some()))
 }
 
 /// Retries while the hub is down or unavailable. Any other failure at the start is likely a wrong option.
@@ -159,20 +136,4 @@ async fn retry_while_unavailable<T>(
             result => return result,
         }
     }
-}
-
-/// Returns the slot holder's name, which is the same after a restart. It has at most 128 bytes.
-fn holder_of(location: &str) -> String {
-    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    let holder = format!("{}:{location}", host.trim());
-    if holder.len() <= 128 {
-        return holder;
-    }
-    let mut checksum = flate2::Crc::new();
-    checksum.update(holder.as_bytes());
-    format!(
-        "{}~{:08x}",
-        &holder[..holder.floor_char_boundary(119)],
-        checksum.sum()
-    )
 }

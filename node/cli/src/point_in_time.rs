@@ -122,7 +122,7 @@ pub(crate) async fn replay_into(
     let work = tempfile::tempdir_in(folder.path())?;
     Bar::bytes(None).note(&format!(
         "replaying timeline {} up to {} in {}",
-        plan.timeline,
+        plan.label,
         plan.at.to_iso(),
         folder.path().display()
     ));

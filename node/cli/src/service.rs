@@ -16,6 +16,7 @@ mod failure;
 mod files;
 mod follow;
 mod hubs;
+mod identity;
 mod jobs;
 mod login;
 mod message;

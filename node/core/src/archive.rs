@@ -12,6 +12,7 @@ mod credentials;
 mod late_files;
 mod object;
 mod options;
+mod owner;
 mod plan;
 mod prune;
 mod read_ahead;
@@ -25,6 +26,7 @@ mod verify;
 mod writer;
 
 pub use options::{StoreArgs, is_archive, is_bucket};
+pub use owner::{Admission, Subscriber, WrongArchive};
 pub use plan::{LogItem, RestorePlan};
 pub use prune::{CheckedBases, Pruned};
 pub use retention::{Retention, RetentionRequest};

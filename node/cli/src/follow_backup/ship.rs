@@ -15,10 +15,13 @@ use roost_cluster::{HubRecord, HubRecordReader};
 use roost_model::PartitionId;
 use roost_model::file::{FileContent, FilePiece};
 use roost_partition::{LogEntry, LogPage};
-use tokio::time::{Instant, sleep, sleep_until};
+use serde_json::Value;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::session::{Backoff, Session, log, status_of};
-use crate::fetch_backup::{Chunks, FILE_ATTEMPTS, FILES_PER_REQUEST, request_files};
+use crate::fetch_backup::{
+    Chunks, FILE_ATTEMPTS, FILES_PER_REQUEST, request_files, request_record,
+};
 use crate::service::ServiceClient;
 
 /// The longest time between polls. It bounds the delay in noticing a change to the hub's record (its settings).
@@ -26,6 +29,7 @@ const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// An idle hub gets a segment after this many intervals, and at least once a minute.
 const IDLE_INTERVALS: u32 = 12;
 const MAX_IDLE_TIME: Duration = Duration::from_secs(60);
+const COUNT_TIMEOUT: Duration = Duration::from_secs(3);
 const CONCURRENT_PAGES: usize = 8;
 /// An unreadable file is requested again after this delay, which doubles up to the maximum. Retries then stop, because
 /// a file whose commit was refused never becomes readable.
@@ -41,6 +45,8 @@ struct Shipper<'a> {
     revision: Option<u64>,
     /// Whether the buffered segment contains changes to the hub, rather than only bookkeeping entries.
     has_changes: bool,
+    /// Whether the hub has changed since its devices were counted.
+    needs_count: bool,
     file_retries: Vec<FileRetry>,
 }
 
@@ -72,6 +78,7 @@ pub(super) async fn run(session: &Session<'_>, positions: &[u64]) -> anyhow::Res
         writer,
         revision: None,
         has_changes: false,
+        needs_count: true,
         file_retries: Vec::new(),
     };
     match shipper.ship().await {
@@ -99,17 +106,21 @@ pub(super) async fn hub_name(client: &ServiceClient) -> anyhow::Result<String> {
 }
 
 pub(super) async fn hub_record(client: &ServiceClient) -> anyhow::Result<HubRecord> {
+    name_in(&fetch_record(client).await?)
+}
+
+fn name_in(record: &[Bytes]) -> anyhow::Result<String> {
     let mut reader = HubRecordReader::default();
-    for piece in fetch_record(client).await? {
-        if let Some(hub) = reader.push(&piece)? {
-            return Ok(hub);
+    for piece in record {
+        if let Some(hub) = reader.push(piece)? {
+            return Ok(hub.unit.settings.configuration.name.to_string());
         }
     }
     bail!("the hub's record is incomplete")
 }
 
 async fn fetch_record(client: &ServiceClient) -> anyhow::Result<Vec<Bytes>> {
-    let mut chunks = Chunks::open(client.download(&["admin", "backup", "record"], &[])).await?;
+    let mut chunks = Chunks::open(request_record(client)).await?;
     let mut pieces = Vec::new();
     while let Some(piece) = chunks.next().await? {
         pieces.push(piece);
@@ -185,7 +196,24 @@ impl Shipper<'_> {
             }
         }
         Box::pin(self.retry_files()).await?;
+        if has_caught_up && self.needs_count {
+            Box::pin(self.count_devices()).await;
+        }
         Ok(has_caught_up)
+    }
+
+    /// Records the number of devices, by which a restore notices an empty hub. After a failure, the last number stays
+    /// until the next poll.
+    async fn count_devices(&mut self) {
+        let client = self.session.client;
+        let count = async {
+            let response = client.get(&["statistics", "devices"], &[]).await.ok()?;
+            response.json::<Value>().await.ok()?["totalDeviceCount"].as_u64()
+        };
+        if let Ok(Some(count)) = timeout(COUNT_TIMEOUT, count).await {
+            self.writer.set_devices(count);
+            self.needs_count = false;
+        }
     }
 
     /// Requests one batch of unreadable files again, if one is due.
@@ -243,7 +271,11 @@ impl Shipper<'_> {
 
     async fn add_page(&mut self, id: PartitionId, page: &LogPage) -> anyhow::Result<()> {
         if self.revision < Some(page.revision) {
-            for piece in fetch_record(self.session.client).await? {
+            let record = fetch_record(self.session.client).await?;
+            if let Ok(name) = name_in(&record) {
+                self.writer.set_hub_name(name);
+            }
+            for piece in record {
                 self.writer.push(Kind::Hub, PartitionId(0), piece);
             }
             self.revision = Some(page.revision);
@@ -262,7 +294,10 @@ impl Shipper<'_> {
             self.retry_later(id, missing, MIN_FILE_DELAY);
         }
         self.writer.push_page(id, page)?;
-        self.has_changes = self.has_changes || !page.entries.iter().all(LogEntry::is_bookkeeping);
+        if !page.entries.iter().all(LogEntry::is_bookkeeping) {
+            self.has_changes = true;
+            self.needs_count = true;
+        }
         self.flush_if_full().await
     }
 

@@ -13,6 +13,7 @@ use anyhow::{Context as _, ensure};
 use bytes::Bytes;
 use lz4_flex::frame::{BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 use ring::digest::{Context, SHA256, digest};
+use roost_model::lineage::HubLineage;
 use serde::{Deserialize, Serialize};
 
 use super::read_ahead::ReadAhead;
@@ -33,6 +34,10 @@ pub(super) const LOG: &str = "log";
 pub(super) struct Footer {
     pub(super) key: String,
     pub(super) hub: String,
+    /// The hub's id and ancestry.
+    pub(super) lineage: Option<HubLineage>,
+    /// The hub's number of devices at about the end of a segment.
+    pub(super) devices: Option<u64>,
     /// In Unix milliseconds: for a base, when it was finished; for a segment, the time up to which the log is complete.
     pub(super) time: u64,
     pub(super) encrypted: bool,

@@ -25,6 +25,8 @@ use crate::output::{Bar, reasons};
 pub struct RestorePlan {
     pub at: Timestamp,
     pub timeline: String,
+    /// The timeline's id and hub. For `latest`, also its number of devices.
+    pub label: String,
     /// The stored size of the base and the segments.
     pub bytes: u64,
     pub(super) archive: Archive,
@@ -127,6 +129,7 @@ impl RestorePlan {
         Ok(Self {
             at,
             timeline: timeline.id.clone(),
+            label: timeline.label(time),
             bytes: base.size + segments.iter().map(|(_, size)| size).sum::<u64>(),
             archive: archive.clone(),
             base: base.clone(),

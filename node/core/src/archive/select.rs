@@ -2,11 +2,13 @@
 
 use std::str::FromStr;
 
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{Context, anyhow, bail, ensure};
 use roost_model::Timestamp;
+use roost_model::lineage::Relation;
 
 use super::store::Archive;
 use super::timeline::{Chain, Timeline, format_time};
+use crate::output::one_line;
 
 /// The value of `--at`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,7 +99,49 @@ fn find_chain<'a>(
         at != RestoreTime::Latest || is_complete,
         "its end is damaged, and the last restorable time is {time_text}"
     );
+    if at == RestoreTime::Latest
+        && let Some(larger) = find_larger_hub(timeline, &candidates)
+    {
+        bail!(
+            "the newest timeline, {}, is of another hub than timeline {}, and has fewer devices: choose one with \
+             --timeline",
+            timeline.label(at),
+            larger.label(at)
+        );
+    }
     Ok((timeline, chain))
+}
+
+/// Returns the restorable timeline with the most devices, of those that have more than `newest` and whose hub `newest`
+/// does not continue. Nodes that were started empty after a loss leave such a pair.
+fn find_larger_hub<'a>(newest: &Timeline, timelines: &[&'a Timeline]) -> Option<&'a Timeline> {
+    let (lineage, devices) = newest.lineage().zip(newest.devices())?;
+    let others = timelines.iter().copied();
+    let others = others.filter(|other| other.id != newest.id);
+    let was_restored = others
+        .clone()
+        .any(|other| newest.continues(other) == Some(true));
+    // A second restore of the same hub supersedes the first.
+    let is_superseded = |other: &Timeline| {
+        let relation = other.lineage().map(|other| lineage.relation_to(other));
+        was_restored && relation == Some(Relation::CommonAncestor)
+    };
+    others
+        .filter(|other| !other.ranges.is_empty() && other.devices() > Some(devices))
+        .filter(|other| newest.continues(other) == Some(false) && !is_superseded(other))
+        .max_by_key(|other| other.devices())
+}
+
+impl Timeline {
+    /// Returns its id, with its hub's name. The number of devices is known only for its end.
+    pub(super) fn label(&self, at: RestoreTime) -> String {
+        let devices = match self.devices().filter(|_| at == RestoreTime::Latest) {
+            Some(1) => ", 1 device".to_owned(),
+            Some(count) => format!(", {count} devices"),
+            None => String::new(),
+        };
+        format!("{} ({}{devices})", self.id, one_line(&self.hub))
+    }
 }
 
 fn describe(timelines: &[Timeline]) -> String {

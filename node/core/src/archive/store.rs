@@ -15,8 +15,8 @@ use roost_sinks::BlockingBucket;
 use super::options::StoreArgs;
 use crate::files::{self, PartFile};
 
-/// The object that holds the name of the archive's hub.
-const MARKER: &str = "roost-archive";
+/// The object that holds the name that the hub had when the archive was created.
+pub(super) const MARKER: &str = "roost-archive";
 /// The prefix of the files in a folder that are still being written.
 const STAGING_PREFIX: &str = ".roost-staging-";
 pub(super) const MAX_READ_BYTES: u64 = 2 << 20;
@@ -69,7 +69,7 @@ impl Archive {
         }
     }
 
-    /// Creates the archive if necessary, and prepares it for a writer.
+    /// Creates the archive if necessary, and prepares it for a writer. `hub` is the name that it was created under.
     ///
     /// # Errors
     /// The archive belongs to another hub, has a writer, or does not support create-only writes.
@@ -187,6 +187,16 @@ impl Archive {
             Some(bucket) => bucket.size(key),
             None => Ok(fs::metadata(self.target.join(key))?.len()),
         }
+    }
+
+    /// Reads a small object as text. Returns `None` if it does not exist.
+    pub(super) fn read_text(&self, key: &str) -> io::Result<Option<String>> {
+        let size = match self.size(key) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            size => size?,
+        };
+        let bytes = self.read(key, 0..size)?;
+        Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
     }
 
     /// Reads up to 2 MiB from the start of `range`.

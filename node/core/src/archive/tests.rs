@@ -44,6 +44,7 @@ impl Fixture {
             archive: Archive::open(folder.path(), &StoreArgs::default()).unwrap(),
             timeline: "a".repeat(32),
             hub: "hub".to_owned(),
+            lineage: None,
             recipients: Vec::new(),
         };
         Self { folder, writer }

@@ -18,6 +18,7 @@ use crate::output::{one_line, reasons};
 #[derive(Debug, Clone, Default)]
 pub struct Timeline {
     pub id: String,
+    /// The hub's most recent name.
     pub hub: String,
     /// Oldest first.
     pub ranges: Vec<RestorableRange>,
@@ -164,7 +165,9 @@ impl Timeline {
             while first > last.footer.chain_start && self.segments.contains_key(&(first - 1)) {
                 first -= 1;
             }
-            self.hub.clone_from(&last.footer.hub);
+            if self.chains.is_empty() {
+                self.hub.clone_from(&last.footer.hub);
+            }
             self.chains.push(Chain {
                 numbers: first..=number,
                 last,
@@ -263,6 +266,12 @@ impl fmt::Display for Timeline {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "timeline {}", self.id)?;
         writeln!(f, "  hub         {}", one_line(&self.hub))?;
+        if let Some(lineage) = self.lineage() {
+            writeln!(f, "  hub id      {}", lineage.id())?;
+        }
+        if let Some(devices) = self.devices() {
+            writeln!(f, "  devices     {devices}")?;
+        }
         writeln!(f, "  size        {}", indicatif::HumanBytes(self.bytes()))?;
         writeln!(f, "  bases       {}", self.bases.len())?;
         writeln!(f, "  segments    {}", self.segments.len())?;

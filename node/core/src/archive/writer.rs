@@ -5,6 +5,7 @@ use std::io;
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use roost_cluster::HubRecordReader;
+use roost_model::lineage::HubLineage;
 use roost_model::{PartitionId, Timestamp};
 use roost_partition::LogPage;
 
@@ -23,6 +24,7 @@ pub struct TimelineWriter {
     pub archive: Archive,
     pub timeline: String,
     pub hub: String,
+    pub lineage: Option<HubLineage>,
     pub recipients: Vec<Recipient>,
 }
 
@@ -127,6 +129,7 @@ impl TimelineWriter {
             footer.previous = Some(last.digest.clone());
             footer.through.clone_from(&last.footer.through);
             footer.time = last.footer.time;
+            footer.devices = last.footer.devices;
         }
         footer.after.clone_from(&footer.through);
         Ok(LogWriter {
@@ -192,6 +195,7 @@ impl TimelineWriter {
     fn footer(&self) -> Footer {
         Footer {
             hub: self.hub.clone(),
+            lineage: self.lineage.clone(),
             encrypted: !self.recipients.is_empty(),
             recipients_sha256: hash_recipients(&self.recipients),
             ..Footer::default()
@@ -219,6 +223,16 @@ impl LogWriter {
 
     pub fn is_full(&self) -> bool {
         self.bytes >= SEGMENT_BYTES
+    }
+
+    /// Sets the hub's name for the next segments.
+    pub fn set_hub_name(&mut self, name: String) {
+        self.footer.hub = name;
+    }
+
+    /// Sets the hub's number of devices for the next segments.
+    pub fn set_devices(&mut self, count: u64) {
+        self.footer.devices = Some(count);
     }
 
     /// Buffers a piece of a file or of the hub's record. All pieces of a record must be in one segment.

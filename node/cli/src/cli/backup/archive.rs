@@ -63,6 +63,8 @@ fn to_json(timeline: &Timeline, retention: Option<Retention>) -> Value {
         "ranges": Vec::from_iter(ranges),
         "gaps": Vec::from_iter(timeline.gaps.iter().chain(&timeline.damage)),
         "keepSeconds": retention.map(|retention| retention.keep.as_secs()),
+        "lineage": timeline.lineage(),
+        "devices": timeline.devices(),
     })
 }
 
