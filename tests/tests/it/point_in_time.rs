@@ -1,4 +1,5 @@
-//! Continuous backup and point-in-time restore. The scenarios are in `tests/python/point_in_time.py`.
+//! Continuous backup and point-in-time restore. The scenarios are in `tests/python/point_in_time.py` and
+//! `tests/python/hub_identity.py`.
 
 use std::path::Path;
 
@@ -14,6 +15,17 @@ async fn an_archive_restores_any_time_despite_kills_and_a_hung_store() {
     let binary = roost_binary().unwrap().display().to_string();
     let arguments = [binary.clone(), binary, folder, "127.0.57.1".to_owned()];
     let output = python::run_with(&ca, "point_in_time.py", &arguments).await;
+    let output = output.unwrap_or_else(|error| panic!("{error:#}"));
+    assert_eq!(output.lines().last(), Some("ok"), "{output}");
+}
+
+#[tokio::test]
+async fn restores_and_archives_recognize_a_hub_by_its_id_and_ancestry() {
+    let folder = scratch("it-hub-identity").display().to_string();
+    let ca = Path::new(&folder).join("ca.pem");
+    let binary = roost_binary().unwrap().display().to_string();
+    let arguments = [binary, folder, "127.0.82.1".to_owned()];
+    let output = python::run_with(&ca, "hub_identity.py", &arguments).await;
     let output = output.unwrap_or_else(|error| panic!("{error:#}"));
     assert_eq!(output.lines().last(), Some("ok"), "{output}");
 }

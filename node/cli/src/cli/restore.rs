@@ -210,6 +210,13 @@ impl RestoreArgs {
         if let (Some(hub), Some(count)) = (&first.hub, self.partitions) {
             check_partition_count(hub.unit.partitions, count)?;
         }
+        if let Some(hub) = first
+            .hub
+            .as_ref()
+            .filter(|_| plan.is_some() && self.is_partial())
+        {
+            Box::pin(self.undo.confirm_before_replay(&self.target, hub)).await?;
+        }
         let folder = is_converted
             .then(|| self.point.create_folder())
             .transpose()?;

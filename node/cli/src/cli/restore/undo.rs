@@ -10,9 +10,13 @@ mod check;
 mod condition;
 mod devices;
 mod files;
+mod gateways;
+mod origin;
 mod plan;
 mod registry;
 mod saved;
+
+use std::sync::OnceLock;
 
 use anyhow::{anyhow, ensure};
 use clap::{ArgGroup, Args, ValueEnum};
@@ -22,6 +26,7 @@ use roost_model::file::FileName;
 
 use self::condition::Condition;
 use self::plan::{Policy, Scope};
+use crate::cli::confirm::Confirm;
 use crate::service::{ServiceClient, TargetArgs};
 
 // The options that select a part of a backup.
@@ -61,6 +66,13 @@ pub(super) struct UndoArgs {
     #[arg(long, value_name = "KIND", groups = ["what", "selection"])]
     #[arg(conflicts_with_all = ["missing", "only", "files", "force", "dry_run"])]
     list: Option<Listing>,
+
+    #[command(flatten)]
+    confirm: Confirm,
+
+    /// Set once the backup's hub has been compared with the target.
+    #[arg(skip)]
+    has_warned_of_hub: OnceLock<bool>,
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -97,17 +109,20 @@ impl UndoArgs {
         let client = ServiceClient::new(&target.resolve()?)?;
         let policy = self.policy();
         if !self.files.is_empty() {
-            return Box::pin(files::restore(&client, input, &self.files, policy)).await;
+            let (saved, hub) = files::read(input, &self.files)?;
+            self.confirm_hub(&client, &hub).await?;
+            return Box::pin(files::restore(&client, &saved, &self.files, policy)).await;
         }
         let saved = saved::read(input, &self.device, condition.as_ref())?;
         ensure!(
             !saved.devices.is_empty(),
             "no device in the backup is selected; --list devices shows what it has"
         );
+        let warnings = u64::from(self.confirm_hub(&client, &saved.hub).await?);
         tokio::select! {
             biased;
             _ = tokio::signal::ctrl_c() => Err(anyhow!("interrupted; run the command again to finish")),
-            restored = Box::pin(devices::restore(&client, &saved, policy)) => restored,
+            restored = Box::pin(devices::restore(&client, &saved, policy, warnings)) => restored,
         }
     }
 

@@ -8,6 +8,7 @@ use anyhow::{Context as _, ensure};
 use roost::output::{Paint, outln};
 use serde_json::Value;
 
+use super::gateways::{Gateways, has_other_generation, was_created_again};
 use super::plan::{Change, Policy, Scope, Step, overwrite, plan};
 use super::registry::Registry;
 use super::saved::{Saved, SavedDevice};
@@ -40,19 +41,17 @@ struct Totals {
     missing: u64,
 }
 
+/// Restores the saved devices. `warnings` is the number that the command has printed already.
 pub(super) async fn restore(
     client: &ServiceClient,
     saved: &Saved,
     policy: Policy,
+    warnings: u64,
 ) -> anyhow::Result<()> {
-    let mut totals = Totals::default();
-    if saved.hub != *client.host() && !saved.aliases.contains(client.host()) {
-        totals.warn(&format!(
-            "the backup is of {}, and the target is {}",
-            saved.hub,
-            client.host()
-        ));
-    }
+    let mut totals = Totals {
+        warnings,
+        ..Totals::default()
+    };
     if policy.scope == Scope::Everything && !policy.is_dry_run {
         overwrite_all(client, saved, &mut totals).await?;
     } else {
@@ -71,8 +70,10 @@ async fn overwrite_all(
     totals: &mut Totals,
 ) -> anyhow::Result<()> {
     let mut batch = Batch::new()?;
+    let mut gateways = Gateways::new(client);
     for (id, device) in &saved.devices {
-        for line in device.lines(id)? {
+        let mut is_new_gateway = false;
+        for mut line in device.lines(id)? {
             let mut path = vec!["devices", id.as_str()];
             if let Some(module) = line["moduleId"].as_str() {
                 path.extend(["modules", module]);
@@ -81,11 +82,19 @@ async fn overwrite_all(
                 Ok(response) => response.json::<Value>().await,
                 Err(error) => Err(error),
             };
-            if matches!(&current, Err(error) if error.is_not_found()) {
-                totals.missing += 1;
-            } else {
-                totals.announce(&overwrite(&line, current.as_ref().ok()));
+            match &current {
+                Err(error) if error.is_not_found() => totals.missing += 1,
+                Ok(module) if is_new_gateway && has_other_generation(&line, module) => {
+                    totals.announce(&Change::replace(&line));
+                    gateways.delete_module(&line).await?;
+                }
+                Ok(current) => {
+                    is_new_gateway |= was_created_again(&line, current);
+                    totals.announce(&overwrite(&line, Some(current)));
+                }
+                Err(_) => totals.announce(&overwrite(&line, None)),
             }
+            gateways.update_scopes(&mut line).await;
             batch.push(&line)?;
         }
     }
@@ -101,6 +110,7 @@ async fn run_steps(
 ) -> anyhow::Result<()> {
     let may_create = policy.force || policy.scope == Scope::Missing;
     let mut is_stale = false;
+    let mut gateways = Gateways::new(client);
     for step in [Step::Devices, Step::Modules, Step::Finish] {
         let mut batch = Batch::new()?;
         for (id, device) in &saved.devices {
@@ -112,7 +122,14 @@ async fn run_steps(
             }
             for change in plan(step, policy, &device.lines(id)?, &registry.lines(id)?) {
                 totals.announce(&change);
-                if let Some(line) = change.line.filter(|_| !policy.is_dry_run) {
+                let restores_scopes = change.restores_scopes();
+                if let Some(mut line) = change.line.filter(|_| !policy.is_dry_run) {
+                    if change.is_replacement {
+                        gateways.delete_module(&line).await?;
+                    }
+                    if restores_scopes {
+                        gateways.update_scopes(&mut line).await;
+                    }
                     batch.push(&line)?;
                 }
             }

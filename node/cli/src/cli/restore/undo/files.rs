@@ -10,6 +10,7 @@ use reqwest::Body;
 use roost::backup::{Backup, Extract, Found, InputArgs};
 use roost::clock;
 use roost::output::{Paint, Table, one_line, out, outln};
+use roost_cluster::HubRecord;
 use roost_model::PartitionId;
 use roost_model::file::{FileContent, FileName, FilePiece, StoredFile};
 
@@ -20,7 +21,7 @@ const CHUNK_BYTES: u64 = 256 << 10;
 
 /// The files of a backup, and the contents of those that were requested.
 #[derive(Default)]
-struct SavedFiles {
+pub(super) struct SavedFiles {
     rows: BTreeMap<FileName, (PartitionId, StoredFile)>,
     contents: BTreeMap<FileContent, Extracted>,
     extracting: Option<(FileContent, Extract)>,
@@ -58,15 +59,23 @@ pub(super) fn list(input: &InputArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Reads the named files, and the record of their hub.
+pub(super) fn read(
+    input: &InputArgs,
+    names: &[FileName],
+) -> anyhow::Result<(SavedFiles, HubRecord)> {
+    let mut saved = SavedFiles::default();
+    let backup = saved.read(input, Some(names))?;
+    Ok((saved, backup.hub))
+}
+
 /// Restores files, after checking that all of them can be restored.
 pub(super) async fn restore(
     client: &ServiceClient,
-    input: &InputArgs,
+    saved: &SavedFiles,
     names: &[FileName],
     policy: Policy,
 ) -> anyhow::Result<()> {
-    let mut saved = SavedFiles::default();
-    saved.read(input, Some(names))?;
     let mut uploads = Vec::new();
     for name in BTreeSet::from_iter(names) {
         let (stored, file) = saved.open(name)?;

@@ -7,6 +7,8 @@
 use roost_model::EdgeScope;
 use serde_json::{Value, json};
 
+use super::gateways::{has_other_generation, was_created_again};
+
 const UNFINISHED: &str = "roost restore has not finished";
 const ENABLED: &str = "is disabled, and the restore enables it, as in the backup";
 const OLD_CREDENTIALS: &str = "has new credentials, and the restore makes the old ones valid again";
@@ -61,6 +63,8 @@ pub(super) struct Change {
     pub(super) name: String,
     /// The line to import, if anything changes.
     pub(super) line: Option<Value>,
+    /// Whether the hub's module must be deleted before `line` is imported.
+    pub(super) is_replacement: bool,
     /// The parts that change in an existing identity.
     pub(super) parts: Vec<&'static str>,
     /// The warnings, each of which is printed after `name`.
@@ -90,8 +94,13 @@ pub(super) fn plan(step: Step, policy: Policy, saved: &[Value], current: &[Value
     };
     let is_unfinished =
         may_create && existing["status"] == "disabled" && existing["statusReason"] == UNFINISHED;
+    let replaces_modules =
+        policy.force && policy.scope != Scope::Missing && was_created_again(device, existing);
     let plan_module = |module: &Value| match find(module) {
         in_hub if is_unfinished => finish_module(policy, module, in_hub),
+        Some(in_hub) if replaces_modules && has_other_generation(module, in_hub) => {
+            Change::replace(module)
+        }
         Some(in_hub) => update(policy, module, in_hub),
         None if !may_create => Change::deleted(module),
         None if policy.force || credentials_match(device, existing) => Change::create(module),
@@ -233,6 +242,21 @@ impl Change {
             line: Some(line),
             ..Self::new(saved)
         }
+    }
+
+    /// Replaces a module of a gateway that was created again. Only a new module can take its saved generation id.
+    pub(super) fn replace(saved: &Value) -> Self {
+        Self {
+            line: Some(saved.clone()),
+            is_replacement: true,
+            ..Self::skip(saved, "was created again with its gateway, and is replaced")
+        }
+    }
+
+    /// Returns whether the line's scopes come from the backup rather than from the hub.
+    pub(super) fn restores_scopes(&self) -> bool {
+        let is_hierarchy = |part: &&str| ["parent", "capabilities"].contains(part);
+        self.parts.is_empty() || self.parts.iter().any(is_hierarchy)
     }
 
     fn skip(saved: &Value, warning: &'static str) -> Self {

@@ -8,8 +8,9 @@ use roost::backup::{Found, InputArgs};
 use roost::clock;
 use roost::output::{Table, out};
 use roost_actors::client::ExportedIdentity;
+use roost_cluster::HubRecord;
 use roost_model::plain::{CLIENT_MODULE_OWNER, Login};
-use roost_model::{DeviceId, HubName, Identity, PartitionId, Twin};
+use roost_model::{DeviceId, Identity, PartitionId, Twin};
 use roost_partition::{BackupRow, fork_twin};
 use serde_json::Value;
 
@@ -17,8 +18,7 @@ use super::condition::Condition;
 
 #[derive(Debug)]
 pub(super) struct Saved {
-    pub(super) hub: HubName,
-    pub(super) aliases: Vec<HubName>,
+    pub(super) hub: HubRecord,
     pub(super) devices: BTreeMap<DeviceId, SavedDevice>,
 }
 
@@ -61,10 +61,8 @@ pub(super) fn read(
             "the backup has no device {id}; nothing was restored"
         );
     }
-    let configuration = &backup.hub.unit.settings.configuration;
     Ok(Saved {
-        hub: configuration.name.clone(),
-        aliases: configuration.aliases.clone(),
+        hub: backup.hub,
         devices,
     })
 }
