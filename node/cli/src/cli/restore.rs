@@ -345,7 +345,15 @@ impl RestoreArgs {
                 }
                 // From here on the process may act as the node's user, who could not remove it after a signal.
                 temporary.iter().try_for_each(TempFolder::remove)?;
-                folder.restore(backups, |hub| adjust(hub, &options)).await?;
+                // Archives of release 0.4 do not record that their hub had a slot.
+                let is_archived = self.point.has_time() && self.further.is_empty();
+                let prepare = |hub: &mut HubRecord| {
+                    adjust(hub, &options);
+                    if is_archived {
+                        hub.expect_slot();
+                    }
+                };
+                folder.restore(backups, prepare).await?;
                 new_cluster::print_next_steps(!self.further.is_empty());
                 Ok(())
             }
