@@ -412,6 +412,19 @@ tests:
           - exp_labels: { severity: warning, hub: h }
             exp_annotations:
               summary: "the continuous backup of h has stopped: run `roost backup --follow`, or `roost backup slot dismiss`"
+  - name: another cluster is named until its nodes have stopped
+    interval: 1m
+    input_series:
+      - { series: 'roost_other_cluster_nodes{instance="n1"}', values: 0+0x3 }
+      - { series: 'roost_other_cluster_nodes{instance="n1",other_cluster="7f"}', values: 2 2 0 0 }
+    alert_rule_test:
+      - alertname: RoostTwoClusters
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: n1, other_cluster: 7f }
+            exp_annotations:
+              summary: "n1 has met nodes of cluster 7f under the same name; `roost cluster status` says what to do"
+      - { alertname: RoostTwoClusters, eval_time: 3m }
   - name: silent devices are counted once when their leader changes
     interval: 1m
     input_series:

@@ -17,6 +17,11 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} nodes cannot be reached; `roost cluster status` names them"
+      - alert: RoostTwoClusters
+        expr: roost_other_cluster_nodes > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has met nodes of cluster {{ $labels.other_cluster }} under the same name; `roost cluster status` says what to do"
       - alert: RoostPartitionWithoutLeader
         expr: >-
           (sum by (hub) (roost_partitions_led) < max by (hub) (roost_partitions) unless on () roost_partitions{hub=""})
