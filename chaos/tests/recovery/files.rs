@@ -1,3 +1,4 @@
+use std::cell::Cell;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -38,9 +39,25 @@ async fn files_move_with_their_hub_and_are_replicated_again_to_a_wiped_folder() 
     let before = hub.contents(1).await?;
     let operator = hub.fleet.operator(2);
     let moved = operator.run(&["hub", "move", "fleet.example.com", "--to", "2,3,4"]);
-    tokio::time::timeout(WAIT_TIMEOUT.limit, moved).await??;
     let [left, wiped, kept] = [1, 2, 3].map(|id| hub.fleet.data(id).join("files"));
-    until_blocks(&left, 0).await?;
+    let is_done = Cell::new(false);
+    let empty = async {
+        let emptied = async {
+            tokio::time::timeout(WAIT_TIMEOUT.limit, moved).await??;
+            until_blocks(&left, 0).await
+        };
+        let result = emptied.await;
+        is_done.set(true);
+        result
+    };
+    // Node 1 has every file until its replicas close, which often happens during a verification.
+    let verify_repeatedly = async {
+        while !is_done.get() {
+            let verified = format!("{:?}", operator.run(&["cluster", "verify"]).await);
+            assert!(!verified.contains("node 1 has not fetched"), "{verified}");
+        }
+    };
+    tokio::join!(empty, verify_repeatedly).0?;
     let blocks = blocks(&kept).len();
     assert!(blocks > 20, "{blocks}");
     fs::rename(&wiped, hub.file("wiped"))?;
