@@ -8,7 +8,7 @@ use std::{fmt, io};
 
 use bytes::Bytes;
 use futures::Stream;
-use roost_model::file::{BlockRecord, FileContent, StagedUploads, UploadId};
+use roost_model::file::{BlockRecord, FileContent, UploadId};
 use roost_model::{NodeId, PartitionId};
 
 use crate::block::{Block, BlockId, Expect, ListEntry, UploadKey};
@@ -116,8 +116,8 @@ impl FileStore {
         max_bytes: u64,
     ) -> Result<FileContent, ListError> {
         let sources = BlockSources {
-            staged: StagedUploads::default(),
             committed: committed.filter(|content| content.upload == upload),
+            ..BlockSources::default()
         };
         self.put_list_from(partition, upload, entries, &sources, max_bytes)
             .await
