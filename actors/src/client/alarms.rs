@@ -11,6 +11,7 @@ use roost_model::query::{QueryText, Source};
 use roost_model::{DeviceId, ErrorCode, Identity, Level, PartitionId, Precondition, Timestamp};
 
 use super::HubClient;
+use super::documents::check_precondition;
 use crate::wire::alarms::{CountAlarms, ReadLastMessages};
 use crate::wire::error::HubError;
 
@@ -51,12 +52,32 @@ impl HubClient {
         target_condition: &str,
         may_replace: bool,
     ) -> Result<AlarmRule, HubError> {
+        let always = Precondition::None;
+        self.put_alarm_rule_if(name, silent_for, target_condition, may_replace, always)
+            .await
+    }
+
+    /// Like [`HubClient::put_alarm_rule`], with a condition on the rule's [entity tag](AlarmRule::etag).
+    ///
+    /// # Errors
+    /// As [`HubClient::put_alarm_rule`], and 412001 if the precondition fails.
+    #[doc(hidden)]
+    pub async fn put_alarm_rule_if(
+        &self,
+        name: &str,
+        silent_for: Duration,
+        target_condition: &str,
+        may_replace: bool,
+        precondition: Precondition,
+    ) -> Result<AlarmRule, HubError> {
         self.require_alarms()?;
         let limit = self.context.section::<AlarmSettings>()?.max_rules as usize;
         let condition = self.condition_to_store(target_condition, Source::Devices);
         let change = |rules: Option<AlarmRules>| {
             let mut rules = rules.unwrap_or_default();
-            let exists = rules.by_name.contains_key(name);
+            let etag = rules.by_name.get(name).map(AlarmRule::etag);
+            check_precondition(precondition, etag, "the alarm rule")?;
+            let exists = etag.is_some();
             let now = self.context.cluster.clock().now();
             rules
                 .put(name, silent_for, &condition, now)

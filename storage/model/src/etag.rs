@@ -5,7 +5,10 @@ use std::str::FromStr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use ring::digest;
 use thiserror::Error;
+
+use crate::codec;
 
 /// The error returned when a string is not an entity tag of this hub.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -31,6 +34,13 @@ pub struct InvalidETag;
 pub struct ETag(pub u64);
 
 impl ETag {
+    /// Derives a tag from a digest of the document, for one that has no stored version.
+    pub(crate) fn of_content(document: &impl bincode::Encode) -> Self {
+        let digest = digest::digest(&digest::SHA256, &codec::encode(1, document));
+        let head = digest.as_ref().iter().take(8);
+        Self(head.fold(0, |tag, byte| tag << 8 | u64::from(*byte)))
+    }
+
     /// Returns the tag of the document after one more change.
     pub fn next(self) -> Self {
         Self(self.0.wrapping_add(1))

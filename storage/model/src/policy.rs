@@ -1,9 +1,7 @@
 //! Shared access policies: the hub's own credentials.
 
-use ring::digest;
 use thiserror::Error;
 
-use crate::codec;
 use crate::etag::ETag;
 use crate::key::SymmetricKey;
 use crate::limits::MAX_POLICY_NAME_CHARS;
@@ -62,9 +60,7 @@ impl SharedAccessPolicy {
 
     /// Returns an entity tag that changes with every change of the policy and reveals nothing of its keys.
     pub fn etag(&self) -> ETag {
-        let digest = digest::digest(&digest::SHA256, &codec::encode(1, self));
-        let head = digest.as_ref().iter().take(8);
-        ETag(head.fold(0, |tag, byte| tag << 8 | u64::from(*byte)))
+        ETag::of_content(self)
     }
 
     pub fn key_mut(&mut self, slot: KeySlot) -> &mut SymmetricKey {

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::section::check_ranges;
 use super::{DeviceConfiguration, Document, DocumentKind, InvalidDocument, SettingsSection};
 use crate::configuration::InvalidConfiguration;
+use crate::etag::ETag;
 use crate::query::{Program, Source};
 use crate::time::Timestamp;
 
@@ -64,6 +65,12 @@ impl AlarmRule {
             }
             program => Ok(program),
         }
+    }
+
+    /// Returns an entity tag that changes with every change of the rule.
+    #[doc(hidden)]
+    pub fn etag(&self) -> ETag {
+        ETag::of_content(self)
     }
 
     fn check(&self, name: &str) -> Result<(), InvalidDocument> {

@@ -2,16 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use actix_web::http::StatusCode;
 use actix_web::http::header::IF_NONE_MATCH;
 use roost_admin::alarm::{AlarmRule, AlarmRuleRequest};
 use roost_model::alarm::AlarmCounts;
-use roost_model::{Timestamp, document, duration};
+use roost_model::{Precondition, Timestamp, document, duration};
 use serde_json::{Map, Value};
 
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
 use crate::error::ApiError;
+use crate::headers::if_match;
 use crate::respond::{self, HandlerResult};
 
 /// The fields that only a response has. A request may repeat them, so that a rule can be read, edited and written.
@@ -35,25 +37,28 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
 #[cfg_attr(test, utoipa::path(get, path = "/alarms/rules/{name}", tag = "service", operation_id = "getAlarmRule",
     params(("name" = String, Path, description = "Name of the rule, case-sensitive")),
     responses(
-        (status = 200, body = AlarmRule), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 200, body = AlarmRule, headers(("ETag" = String))),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 404, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn get(call: Call) -> HandlerResult {
     let name = call.params.get("name");
     let rule = call.hub().alarm_rule(name)?;
     let counts = call.hub().alarm_counts().await?;
-    respond::document(&to_document(name, &rule, &counts))
+    respond_with(name, &rule, &counts)
 }
 
 /// Creates or replaces an alarm rule. Roost extension.
 #[cfg_attr(test, utoipa::path(put, path = "/alarms/rules/{name}", tag = "service", operation_id = "putAlarmRule",
     params(
         ("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`"),
+        ("If-Match" = Option<String>, Header, description = "Replace the rule only if it has this ETag; `*` is ignored"),
         ("If-None-Match" = Option<String>, Header, description = "`*`: do not replace a rule")),
     request_body = AlarmRuleRequest,
     responses(
-        (status = 200, body = AlarmRule), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
+        (status = 200, body = AlarmRule, headers(("ETag" = String))),
+        (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 403, description = "The hub has `alarms.max_rules` rules", body = ErrorBody),
-        (status = 409, body = ErrorBody), (status = 503, body = ErrorBody))))]
+        (status = 409, body = ErrorBody), (status = 412, body = ErrorBody), (status = 503, body = ErrorBody))))]
 pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let request = parse_request(call.json().await?)?;
     let silent_for = request
@@ -64,14 +69,19 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let condition = request.target_condition.unwrap_or_default();
     let may_replace = !call.headers().contains_key(IF_NONE_MATCH);
     let name = call.params.get("name");
-    let rule = Box::pin(
-        call.hub()
-            .put_alarm_rule(name, silent_for, &condition, may_replace),
-    )
+    // Clients that send `*` with every request create rules with it.
+    let precondition = if_match(call.headers()).filter(|given| *given != Precondition::Any);
+    let rule = Box::pin(call.hub().put_alarm_rule_if(
+        name,
+        silent_for,
+        &condition,
+        may_replace,
+        precondition.unwrap_or_default(),
+    ))
     .await?;
     // The rule is stored, so missing counts must not fail the request.
     let counts = call.hub().alarm_counts().await.unwrap_or_default();
-    respond::document(&to_document(name, &rule, &counts))
+    respond_with(name, &rule, &counts)
 }
 
 /// Deletes an alarm rule, and clears its alarms. Roost extension.
@@ -103,6 +113,15 @@ fn parse_request(fields: Map<String, Value>) -> Result<AlarmRuleRequest, ApiErro
             .map_err(|_| ApiError::invalid(format!("{name} must be a string")))?;
     }
     Ok(request)
+}
+
+fn respond_with(
+    name: &str,
+    rule: &document::AlarmRule,
+    counts: &BTreeMap<Timestamp, AlarmCounts>,
+) -> HandlerResult {
+    let document = to_document(name, rule, counts);
+    respond::tagged(StatusCode::OK, &rule.etag().to_string(), &document)
 }
 
 fn to_document(
