@@ -12,3 +12,4 @@ pub mod policies;
 pub mod replay;
 pub mod settings;
 pub mod signals;
+mod toml_errors;

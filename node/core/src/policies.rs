@@ -11,8 +11,10 @@ use roost_model::{
     ConnectionString, HubName, Permissions, SharedAccessPolicy, SymmetricKey, default_policies,
 };
 use serde::{Deserialize, Serialize};
+use toml::Spanned;
 
 use crate::files::{self, Access, FileError};
+use crate::toml_errors::{describe, line_number};
 
 const HEADER: &str = "\
 # Shared access policies of the hub, with their keys: whoever can read this file is the hub's owner.
@@ -40,10 +42,10 @@ struct PolicyFile {
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct PolicyEntry {
-    name: String,
-    permissions: String,
-    primary_key: String,
-    secondary_key: String,
+    name: Spanned<String>,
+    permissions: Spanned<String>,
+    primary_key: Spanned<String>,
+    secondary_key: Spanned<String>,
 }
 
 impl std::fmt::Debug for PolicyEntry {
@@ -78,23 +80,52 @@ impl Policies {
     /// # Errors
     /// The file is missing or malformed, a key or permission is not valid, a name is listed twice.
     pub fn load(path: &Path) -> Result<Self, PolicyError> {
+        Self::load_for_node(path, false).map(|(policies, _)| policies)
+    }
+
+    /// Like [`Policies::load`], and also returns a warning for each policy that `roost policy create` would refuse.
+    ///
+    /// A policy without a name is an error only if the node `is_new`: an existing hub may have been created with one.
+    pub(crate) fn load_for_node(
+        path: &Path,
+        is_new: bool,
+    ) -> Result<(Self, Vec<String>), PolicyError> {
         let malformed = |problem: String| PolicyError::Malformed {
             path: path.to_owned(),
             problem,
         };
-        let file: PolicyFile = toml::from_str(&files::read(path)?)
-            .map_err(|error| malformed(error.message().to_owned()))?;
+        let text = files::read(path)?;
+        let file: PolicyFile =
+            toml::from_str(&text).map_err(|error| malformed(describe(&text, &error)))?;
+        let locate =
+            |offset, problem: String| format!("line {}: {problem}", line_number(&text, offset));
         let mut policies: Vec<SharedAccessPolicy> = Vec::new();
+        let mut warnings = Vec::new();
         for entry in file.policy {
-            if policies.iter().any(|known| known.name == entry.name) {
-                return Err(malformed(format!("policy {} is listed twice", entry.name)));
+            let start = entry.name.span().start;
+            let policy = entry
+                .into_policy()
+                .map_err(|(offset, problem)| malformed(locate(offset, problem)))?;
+            let name = &policy.name;
+            if policies.iter().any(|known| known.name == *name) {
+                return Err(malformed(locate(
+                    start,
+                    format!("policy {name} is listed twice"),
+                )));
             }
-            policies.push(entry.into_policy().map_err(malformed)?);
+            if let Err(error) = policy.validate() {
+                let problem = locate(start, format!("policy {name:?}: {error}"));
+                if is_new && name.trim().is_empty() {
+                    return Err(malformed(problem));
+                }
+                warnings.push(format!("{}: {problem}", path.display()));
+            }
+            policies.push(policy);
         }
         if policies.is_empty() {
             return Err(malformed("there is no [[policy]]".to_owned()));
         }
-        Ok(Self(policies))
+        Ok((Self(policies), warnings))
     }
 
     /// Writes the file, readable by its owner only.
@@ -168,30 +199,40 @@ impl Policies {
 }
 
 impl PolicyEntry {
-    fn into_policy(self) -> Result<SharedAccessPolicy, String> {
-        let key = |text: &str, which: &str| {
-            SymmetricKey::from_base64(text)
-                .map_err(|error| format!("{which}_key of policy {}: {error}", self.name))
+    /// Fails with the byte offset of an invalid value, and its problem.
+    fn into_policy(self) -> Result<SharedAccessPolicy, (usize, String)> {
+        let name = self.name.into_inner();
+        let invalid = |field: &str, value: &Spanned<String>, error: &dyn std::fmt::Display| {
+            (
+                value.span().start,
+                format!("{field} of policy {name}: {error}"),
+            )
+        };
+        let key = |field: &str, value: &Spanned<String>| {
+            SymmetricKey::from_base64(value.get_ref())
+                .map_err(|error| invalid(field, value, &error))
         };
         Ok(SharedAccessPolicy {
-            primary: key(&self.primary_key, "primary")?,
-            secondary: key(&self.secondary_key, "secondary")?,
+            primary: key("primary_key", &self.primary_key)?,
+            secondary: key("secondary_key", &self.secondary_key)?,
             permissions: self
                 .permissions
+                .get_ref()
                 .parse::<Permissions>()
-                .map_err(|error| format!("permissions of policy {}: {error}", self.name))?,
-            name: self.name,
+                .map_err(|error| invalid("permissions", &self.permissions, &error))?,
+            name,
         })
     }
 }
 
 impl From<&SharedAccessPolicy> for PolicyEntry {
     fn from(policy: &SharedAccessPolicy) -> Self {
+        let value = |text: String| Spanned::new(0..0, text);
         Self {
-            name: policy.name.clone(),
-            permissions: policy.permissions.to_string(),
-            primary_key: policy.primary.to_base64(),
-            secondary_key: policy.secondary.to_base64(),
+            name: value(policy.name.clone()),
+            permissions: value(policy.permissions.to_string()),
+            primary_key: value(policy.primary.to_base64()),
+            secondary_key: value(policy.secondary.to_base64()),
         }
     }
 }
@@ -255,10 +296,35 @@ mod tests {
                 "device is listed twice",
             ),
             ("secondary_key", "third_key", "third_key"),
+            ("name = \"service\"", "name = service", "string"),
+            ("name = \"service\"", "name = “service”", "typographic"),
         ] {
             std::fs::write(&path, good.replacen(from, to, 1)).unwrap();
             let error = Policies::load(&path).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");
+            if !expected.contains("twice") {
+                let line = line_number(&good, good.find(from).unwrap());
+                assert!(error.contains(&format!("line {line}: ")), "{error}");
+            }
+        }
+    }
+
+    #[test]
+    fn only_a_new_node_refuses_a_policy_without_a_name() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("policies.toml");
+        Policies::generate().save(&path).unwrap();
+        let good = std::fs::read_to_string(&path).unwrap();
+        for (name, is_new, warnings) in [
+            ("\"\"", true, None),
+            ("\" \"", true, None),
+            ("\"\"", false, Some(1)),
+            ("\"back end\"", true, Some(1)),
+            ("\"back-end\"", true, Some(0)),
+        ] {
+            std::fs::write(&path, good.replace("\"service\"", name)).unwrap();
+            let loaded = Policies::load_for_node(&path, is_new).ok();
+            assert_eq!(loaded.map(|(_, found)| found.len()), warnings, "{name}");
         }
     }
 

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Command, CommandFactory as _, Subcommand};
 use roost::daemon::config::{EXAMPLE, NodeConfig, unknown_variables};
 use roost::output::{Paint, out};
+use roost::policies::PolicyError;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -22,7 +23,7 @@ pub(super) struct ConfigArgs {
 
 #[derive(Debug, Subcommand)]
 enum ConfigCommand {
-    /// Check a configuration and print its effective values, from the file, the environment and the defaults
+    /// Check a configuration and its policy file, and print the effective values, from the file, the environment and the defaults
     Print {
         /// Configuration of a node (TOML)
         #[arg(long, value_name = "FILE", env = "ROOST_CONFIG")]
@@ -37,7 +38,16 @@ impl ConfigArgs {
         match self.command {
             ConfigCommand::Print { config } => {
                 let config = NodeConfig::load(&config)?;
-                for warning in unknown_variables(&config, &variables()) {
+                let mut warnings = match config.founding_policies() {
+                    Ok((_, warnings)) => warnings,
+                    // The check may run on another machine than the node, or as another user.
+                    Err(PolicyError::File(error)) => {
+                        vec![format!("hub.policies_file is not checked: {error}")]
+                    }
+                    Err(error) => return Err(error.into()),
+                };
+                warnings.extend(unknown_variables(&config, &variables()));
+                for warning in warnings {
                     eprintln!("{}: {warning}", Paint::stderr().bad("warning"));
                 }
                 out!("{}", config.to_toml()?);

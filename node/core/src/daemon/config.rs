@@ -37,7 +37,7 @@ use roost_model::{HubConfiguration, Limits};
 use roost_sinks::{OtlpConfig, OtlpExporter, RoutingConfig};
 use serde::{Deserialize, Serialize};
 
-use crate::policies::Policies;
+use crate::policies::{Policies, PolicyError};
 
 pub use addresses::AddressesConfig;
 pub use cluster::is_host_and_port;
@@ -128,6 +128,22 @@ impl NodeConfig {
     /// Returns whether the node has been started before on its data folder.
     pub fn has_data(&self) -> bool {
         self.storage.dir.join("state").is_dir()
+    }
+
+    /// Returns the policies for the case that this node forms the cluster, and the warnings about their file.
+    ///
+    /// # Errors
+    /// The node needs `hub.policies_file`, and it is unreadable or invalid.
+    #[doc(hidden)]
+    pub fn founding_policies(&self) -> Result<(Policies, Vec<String>), PolicyError> {
+        let is_new = !self.has_data();
+        match &self.hub.policies_file {
+            // A node that joins a cluster needs no policies, so the file may be absent.
+            _ if !self.is_among_peers() => Ok((Policies::none(), Vec::new())),
+            Some(file) if file.exists() || is_new => Policies::load_for_node(file, is_new),
+            // If the cluster turns out not to be formed yet, `roost policy recover` prints the generated owner key.
+            Some(_) | None => Ok((Policies::generate(), Vec::new())),
+        }
     }
 
     /// Returns where the bytes of uploaded files are kept.

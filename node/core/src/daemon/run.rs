@@ -32,7 +32,6 @@ use tokio_util::sync::CancellationToken;
 use crate::daemon::config::NodeConfig;
 use crate::daemon::instance::Instance;
 use crate::daemon::{memory, scheduling, telemetry};
-use crate::policies::Policies;
 use crate::signals::Signals;
 
 use crate::daemon::stop_timeouts::{DRAIN_GRACE, HANDOVER_TIMEOUT};
@@ -153,13 +152,10 @@ pub async fn claim_files(config: &NodeConfig) -> anyhow::Result<Option<Instance>
 }
 
 async fn start_cluster(config: &NodeConfig) -> anyhow::Result<Cluster> {
-    let policies = match &config.hub.policies_file {
-        // A node that joins a cluster needs no policies, so the file may be absent.
-        _ if !config.is_among_peers() => Policies::none(),
-        Some(file) if file.exists() || !config.has_data() => Policies::load(file)?,
-        // If the cluster turns out not to be formed yet, `roost policy recover` prints the generated owner key.
-        Some(_) | None => Policies::generate(),
-    };
+    let (policies, warnings) = config.founding_policies()?;
+    for warning in warnings {
+        tracing::warn!("{warning}");
+    }
     let runtime = ConsensusRuntime::start(config.node.consensus_threads)
         .context("cannot start the consensus threads")?;
     let transport = runtime

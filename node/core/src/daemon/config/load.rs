@@ -11,6 +11,7 @@ use roost_model::text;
 
 use super::problem::Problem;
 use super::{ConfigError, LogFormat, NodeConfig, months, variables, workers};
+use crate::toml_errors;
 
 pub(super) fn load(file: &Path) -> Result<NodeConfig, ConfigError> {
     let (figment, mut config) = extract(sources(&read(file)?), file)?;
@@ -53,21 +54,7 @@ fn read(file: &Path) -> Result<String, ConfigError> {
     let toml = text::decode(&bytes).map_err(|error| unreadable(error.to_string()))?;
     match toml::from_str::<toml::Table>(&toml) {
         Ok(_) => Ok(toml),
-        Err(error) => {
-            let at = error.span().map_or(0, |span| span.start);
-            let before = toml.get(..at).unwrap_or(&toml);
-            let number = before.matches('\n').count();
-            let line = toml.lines().nth(number).unwrap_or_default();
-            let line = line.split('#').next().unwrap_or_default();
-            let problem = if line.contains(['“', '”', '„', '‘', '’', '«', '»']) {
-                "it has typographic quotes; TOML requires \" or '".to_owned()
-            } else if line.contains('\u{a0}') {
-                "it has a no-break space; replace it with an ordinary space".to_owned()
-            } else {
-                error.message().replace('\n', ", ")
-            };
-            Err(unreadable(format!("line {}: {problem}", number + 1)))
-        }
+        Err(error) => Err(unreadable(toml_errors::describe(&toml, &error))),
     }
 }
 
