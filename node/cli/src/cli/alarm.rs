@@ -3,8 +3,10 @@
 use clap::{Args, Subcommand};
 use roost::output::{Paint, Table, out, outln, pretty_json};
 use roost_admin::alarm::{AlarmPage, AlarmRule, AlarmRuleRequest};
+use roost_model::ErrorCode;
 use roost_model::query::{QueryText, Source};
 
+use super::confirm::Confirm;
 use super::input;
 use crate::service::{Received, ServiceClient, TargetArgs};
 use crate::style;
@@ -12,6 +14,7 @@ use crate::style;
 const EXAMPLES: &str = "\
 Examples:
   roost alarm rule create meters --silent-for 15m --where \"tags.kind = 'meter'\"
+  roost alarm rule update meters --silent-for 20m
   roost alarm list --rule meters
   roost alarm rule delete meters
 
@@ -27,7 +30,7 @@ pub(super) struct AlarmArgs {
 
 #[derive(Debug, Subcommand)]
 enum AlarmCommand {
-    /// Create, list and delete the rules that raise alarms
+    /// Create, change, list and delete the rules that raise alarms
     #[command(subcommand)]
     Rule(RuleCommand),
     /// List the open alarms
@@ -38,6 +41,8 @@ enum AlarmCommand {
 enum RuleCommand {
     /// Raise an alarm for each device that sends no telemetry for some time
     Create(CreateArgs),
+    /// Change a rule's time or condition, and keep the other
+    Update(UpdateArgs),
     /// List the rules, with their numbers of devices and open alarms
     List {
         /// Print them as JSON
@@ -50,6 +55,8 @@ enum RuleCommand {
     Delete {
         /// The rule's name
         name: String,
+        #[command(flatten)]
+        confirm: Confirm,
         #[command(flatten)]
         target: TargetArgs,
     },
@@ -65,9 +72,23 @@ struct CreateArgs {
     /// A condition on tags, reported properties or the id; all devices by default
     #[arg(long = "where", value_name = "CONDITION")]
     condition: Option<String>,
-    /// Replace a rule of the same name
+    /// Replace the whole rule of the same name; without --where it then covers all devices
     #[arg(long)]
     replace: bool,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Debug, Args)]
+struct UpdateArgs {
+    /// The rule's name
+    name: String,
+    /// How long a device may be silent, such as 15m; at least 10s
+    #[arg(long, value_name = "DURATION", required_unless_present = "condition")]
+    silent_for: Option<String>,
+    /// A condition on tags, reported properties or the id; '' selects all devices
+    #[arg(long = "where", value_name = "CONDITION")]
+    condition: Option<String>,
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -92,11 +113,17 @@ impl AlarmArgs {
         match self.command {
             AlarmCommand::List(args) => args.execute().await,
             AlarmCommand::Rule(RuleCommand::Create(args)) => args.execute().await,
+            AlarmCommand::Rule(RuleCommand::Update(args)) => args.execute().await,
             AlarmCommand::Rule(RuleCommand::List { json, target }) => {
                 list_rules(&target, json).await
             }
-            AlarmCommand::Rule(RuleCommand::Delete { name, target }) => {
+            AlarmCommand::Rule(RuleCommand::Delete {
+                name,
+                confirm,
+                target,
+            }) => {
                 let client = ServiceClient::new(&target.resolve()?)?;
+                confirm.ask_to_delete(&client, "alarm rule", &[&name])?;
                 client.delete(&["alarms", "rules", &name]).await?;
                 outln!("{} {name}", Paint::stdout().good("deleted"));
                 Ok(())
@@ -111,17 +138,61 @@ impl CreateArgs {
         let mut request = AlarmRuleRequest::default();
         request.silent_for = Some(self.silent_for);
         request.target_condition = self.condition;
+        // Replacing needs no right to read, so a failed read does not stop it.
+        let before = if self.replace {
+            Some(client.alarm_rule(&self.name).await)
+        } else {
+            None
+        };
         let rule = client
             .put_alarm_rule(&self.name, &request, self.replace)
             .await?;
-        let condition = QueryText::Condition(&rule.target_condition, Source::Devices);
-        for warning in condition.stored_warnings() {
-            input::warn(&warning);
+        match before {
+            Some(Ok((before, _))) => report_removed_condition(&before, &rule),
+            Some(Err(error)) if !error.is(ErrorCode::GenericNotFound) => {
+                input::warn(&format!("cannot tell what --replace removed: {error}"));
+            }
+            _ => {}
         }
-        let verb = if self.replace { "saved" } else { "created" };
-        outln!("{} {}", Paint::stdout().good(verb), rule.name);
+        report(if self.replace { "saved" } else { "created" }, &rule);
         Ok(())
     }
+}
+
+impl UpdateArgs {
+    async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let mut changes = AlarmRuleRequest::default();
+        changes.silent_for = self.silent_for;
+        changes.target_condition = self.condition;
+        let rule = client.update_alarm_rule(&self.name, &changes).await?;
+        report("updated", &rule);
+        Ok(())
+    }
+}
+
+fn report(verb: &str, rule: &AlarmRule) {
+    let condition = QueryText::Condition(&rule.target_condition, Source::Devices);
+    for warning in condition.stored_warnings() {
+        input::warn(&warning);
+    }
+    outln!("{} {}", Paint::stdout().good(verb), rule.name);
+}
+
+fn report_removed_condition(before: &AlarmRule, after: &AlarmRule) {
+    let (old, new) = (
+        before.target_condition.trim(),
+        after.target_condition.trim(),
+    );
+    if old.is_empty() || old == new {
+        return;
+    }
+    let effect = if new.is_empty() {
+        ", so the rule now covers all devices; `roost alarm rule update` changes only what it names"
+    } else {
+        ""
+    };
+    input::warn(&format!("--replace removed the condition {old}{effect}"));
 }
 
 impl ListArgs {

@@ -10,6 +10,7 @@ use roost::files;
 use roost::output::{Paint, Table, out, outln, pretty_json};
 use roost_admin::CertificateAuthority;
 
+use super::confirm::Confirm;
 use crate::service::{Received, ServiceClient, TargetArgs};
 use crate::style;
 
@@ -89,6 +90,9 @@ struct DeleteArgs {
     name: String,
 
     #[command(flatten)]
+    confirm: Confirm,
+
+    #[command(flatten)]
     target: TargetArgs,
 }
 
@@ -120,6 +124,7 @@ impl CaArgs {
             }
             CaCommand::Delete(args) => {
                 let client = ServiceClient::new(&args.target.resolve()?)?;
+                args.confirm.ask_to_delete(&client, "CA", &[&args.name])?;
                 client
                     .delete(&["admin", "certificates", &args.name])
                     .await?;

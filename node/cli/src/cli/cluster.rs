@@ -13,6 +13,7 @@ use roost::output::{Paint, outln};
 use roost_admin::{ClusterLevel, JoinNode};
 use serde_json::json;
 
+use super::confirm::Confirm;
 use crate::service::{ServiceClient, TargetArgs};
 
 const EXAMPLES: &str = "\
@@ -75,6 +76,9 @@ struct RemoveArgs {
     id: u64,
 
     #[command(flatten)]
+    confirm: Confirm,
+
+    #[command(flatten)]
     target: TargetArgs,
 }
 
@@ -121,6 +125,12 @@ impl JoinArgs {
 impl RemoveArgs {
     async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
+        let question = format!(
+            "Remove node {} from the cluster of {} for good?",
+            self.id,
+            client.host()
+        );
+        self.confirm.ask(&question)?;
         client
             .delete(&["admin", "cluster", "nodes", &self.id.to_string()])
             .await?;

@@ -11,6 +11,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use self::content::{Content, MODULES_CONTENT};
+use super::confirm::Confirm;
 use super::identity::IdentityArgs;
 use super::input::{self, RawObject};
 use super::job::{print_fields, print_preview, print_warnings};
@@ -72,6 +73,8 @@ enum ConfigurationCommand {
         /// Remove its paths from the twins
         #[arg(long)]
         remove_settings: bool,
+        #[command(flatten)]
+        confirm: Confirm,
     },
     /// Set the modules of one IoT Edge device; its deployments take precedence
     SetModules {
@@ -153,10 +156,11 @@ impl ConfigurationArgs {
             ConfigurationCommand::Delete {
                 named,
                 remove_settings,
+                confirm,
             } => {
-                named
-                    .common
-                    .connect()?
+                let client = named.common.connect()?;
+                confirm.ask_to_delete(&client, "configuration", &[&named.id])?;
+                client
                     .delete_configuration(&named.id, remove_settings)
                     .await?;
                 named.report("deleted", &json!({"id": named.id}))

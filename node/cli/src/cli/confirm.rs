@@ -1,9 +1,16 @@
 //! Asks for confirmation on a terminal before a command destroys something.
 
+use std::fmt::Display;
 use std::io::{self, IsTerminal as _};
 
 use anyhow::ensure;
 use clap::Args;
+use roost::output::one_line;
+
+use crate::service::ServiceClient;
+
+/// The maximum number of names in a question.
+const MAX_NAMES: usize = 5;
 
 /// The option `--yes` of a command that asks on a terminal, and proceeds without asking in a script.
 #[derive(Debug, Clone, Copy, Args)]
@@ -17,6 +24,30 @@ impl Confirm {
     /// Returns `true` if [`Self::ask`] would prompt: `--yes` is absent, and standard input and standard error are terminals.
     pub(crate) fn is_interactive(self) -> bool {
         !self.yes && !cfg!(test) && io::stdin().is_terminal() && io::stderr().is_terminal()
+    }
+
+    /// Asks whether to delete the items of this `kind` with these `names` from the client's hub.
+    ///
+    /// # Errors
+    /// As [`Self::ask`].
+    pub(crate) fn ask_to_delete(
+        self,
+        client: &ServiceClient,
+        kind: &str,
+        names: &[impl Display],
+    ) -> anyhow::Result<()> {
+        let listed =
+            Vec::from_iter(names.iter().take(MAX_NAMES).map(ToString::to_string)).join(", ");
+        let items = match names.len() {
+            1 => format!("the {kind} {listed}"),
+            count @ ..=MAX_NAMES => format!("{count} {kind}s ({listed})"),
+            count => format!("{count} {kind}s ({listed}, …)"),
+        };
+        self.ask(&format!(
+            "Delete {} from {}?",
+            one_line(&items),
+            client.host()
+        ))
     }
 
     /// Asks `question`, which ends with a question mark. Prints nothing and succeeds unless [interactive](Self::is_interactive).

@@ -6,6 +6,7 @@ use reqwest::{Method, StatusCode};
 use roost::output::{Paint, outln, pretty_json, value_text};
 use serde_json::{Value, json};
 
+use super::confirm::Confirm;
 use crate::service::{ServiceClient, TargetArgs};
 
 const EXAMPLES: &str = "\
@@ -30,7 +31,12 @@ enum ConsumerGroupCommand {
     /// Create consumer groups, unless they exist
     Create(Groups),
     /// Delete consumer groups with their checkpoints
-    Delete(Groups),
+    Delete {
+        #[command(flatten)]
+        groups: Groups,
+        #[command(flatten)]
+        confirm: Confirm,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -56,7 +62,7 @@ impl ConsumerGroupArgs {
         match self.command {
             ConsumerGroupCommand::List(args) => args.execute().await,
             ConsumerGroupCommand::Create(groups) => groups.create().await,
-            ConsumerGroupCommand::Delete(groups) => groups.delete().await,
+            ConsumerGroupCommand::Delete { groups, confirm } => groups.delete(confirm).await,
         }
     }
 }
@@ -98,8 +104,9 @@ impl Groups {
         Ok(())
     }
 
-    async fn delete(self) -> anyhow::Result<()> {
+    async fn delete(self, confirm: Confirm) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
+        confirm.ask_to_delete(&client, "consumer group", &self.names)?;
         let paint = Paint::stdout();
         for name in &self.names {
             client.delete(&path(name)).await?;

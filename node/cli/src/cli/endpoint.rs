@@ -9,6 +9,7 @@ use roost::output::{Paint, outln};
 use roost_admin::Endpoint;
 use serde_json::{Map, Value, json};
 
+use super::confirm::Confirm;
 use super::ignored;
 use crate::service::{ServiceClient, TargetArgs, endpoint_named, remove_endpoint};
 use members::SettingArgs;
@@ -73,6 +74,8 @@ enum EndpointCommand {
         /// Also remove it from routes and enrichments
         #[arg(long)]
         force: bool,
+        #[command(flatten)]
+        confirm: Confirm,
     },
     /// Stop sending; messages wait for as long as retention keeps them
     Pause(EndpointSelection),
@@ -213,9 +216,14 @@ impl EndpointArgs {
                 endpoint.set(&Value::Object(changes)).await?;
                 ("updated", endpoint)
             }
-            EndpointCommand::Delete { endpoint, force } => {
-                endpoint
-                    .client()?
+            EndpointCommand::Delete {
+                endpoint,
+                force,
+                confirm,
+            } => {
+                let client = endpoint.client()?;
+                confirm.ask_to_delete(&client, "endpoint", &[&endpoint.name])?;
+                client
                     .change_routing(|routing| remove_endpoint(routing, &endpoint.name, force))
                     .await?;
                 ("deleted", endpoint)

@@ -4,6 +4,7 @@ use clap::{Args, Subcommand};
 use roost::output::{Paint, Table, out, outln};
 use roost_admin::Routing;
 
+use super::confirm::Confirm;
 use crate::service::{ServiceClient, TargetArgs, position_of};
 
 const EXAMPLES: &str = "\
@@ -35,6 +36,8 @@ enum EnrichmentCommand {
         /// Its key
         key: String,
         #[command(flatten)]
+        confirm: Confirm,
+        #[command(flatten)]
         target: TargetArgs,
     },
 }
@@ -58,7 +61,7 @@ impl EnrichmentArgs {
             EnrichmentCommand::List(target) => return list(target).await,
             EnrichmentCommand::Create(new) => ("created", &new.key, &new.target),
             EnrichmentCommand::Update(new) => ("updated", &new.key, &new.target),
-            EnrichmentCommand::Delete { key, target } => ("deleted", key, target),
+            EnrichmentCommand::Delete { key, target, .. } => ("deleted", key, target),
         };
         let change = |routing: &mut Routing| {
             if !matches!(self.command, EnrichmentCommand::Create(_)) {
@@ -75,9 +78,11 @@ impl EnrichmentArgs {
             }
             Ok(())
         };
-        ServiceClient::new(&target.resolve()?)?
-            .change_routing(change)
-            .await?;
+        let client = ServiceClient::new(&target.resolve()?)?;
+        if let EnrichmentCommand::Delete { confirm, .. } = &self.command {
+            confirm.ask_to_delete(&client, "enrichment", &[key])?;
+        }
+        client.change_routing(change).await?;
         outln!("{} {key}", Paint::stdout().good(verb));
         Ok(())
     }

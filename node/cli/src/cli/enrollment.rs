@@ -15,6 +15,7 @@ use roost_model::text::tidy;
 use roost_model::{ErrorCode, SymmetricKey, exponential_backoff};
 use serde_json::json;
 
+use super::confirm::Confirm;
 use super::provisioning::CommonArgs;
 use crate::service::{ServiceClient, ServiceError, enrollments_path};
 use crate::style;
@@ -64,7 +65,12 @@ enum EnrollmentCommand {
     /// Refuse the registrations of an enrollment; devices that are assigned still connect
     Disable(EnrollmentRef),
     /// Delete an enrollment; its devices and their registrations stay
-    Delete(EnrollmentRef),
+    Delete {
+        #[command(flatten)]
+        named: EnrollmentRef,
+        #[command(flatten)]
+        confirm: Confirm,
+    },
     /// Create or replace enrollments and groups from a file
     Import {
         /// JSON documents of the service API, or CSV with a header such as registrationId,primaryKey,secondaryKey; `-` is standard input
@@ -114,7 +120,7 @@ impl EnrollmentArgs {
             EnrollmentCommand::Show { named, keys } => named.show(keys).await,
             EnrollmentCommand::Enable(named) => named.set_status("enabled").await,
             EnrollmentCommand::Disable(named) => named.set_status("disabled").await,
-            EnrollmentCommand::Delete(named) => named.delete().await,
+            EnrollmentCommand::Delete { named, confirm } => named.delete(confirm).await,
             EnrollmentCommand::Import { file, common } => {
                 let (imported, failed) = import_enrollments(&common.connect()?, &file).await?;
                 let counts = json!({"imported": imported, "failed": failed});
@@ -182,7 +188,9 @@ impl EnrollmentRef {
         Ok(())
     }
 
-    async fn delete(&self) -> anyhow::Result<()> {
+    async fn delete(&self, confirm: Confirm) -> anyhow::Result<()> {
+        let client = self.common.connect()?;
+        confirm.ask_to_delete(&client, "enrollment", &[&self.id])?;
         let lookup = self.find().await;
         if !lookup.as_ref().is_err_and(is_throttled) {
             let (client, path, enrollment) = lookup?;
@@ -190,7 +198,6 @@ impl EnrollmentRef {
             return self.common.report("deleted", &self.id, &enrollment);
         }
         // Deleting is exempt from the rate limit, but reading is not.
-        let client = self.common.connect()?;
         let path = enrollments_path(self.group);
         match client.delete(&[path, &self.id]).await {
             Err(error) if !self.group && error.is(ErrorCode::EnrollmentNotFound) => {

@@ -10,6 +10,7 @@ mod list;
 mod relocate;
 mod rescue;
 mod set;
+mod shortening;
 
 use clap::{Args, Subcommand};
 use roost::output::{Table, out, outln, pretty_json};

@@ -10,6 +10,7 @@ use roost::output::{Paint, Table, one_line, out, outln, pretty_json};
 use roost_admin::oidc::{Issuer, IssuerUpdate, TokenTest, TokenTestResult};
 use roost_model::text::tidy;
 
+use super::confirm::Confirm;
 use super::input;
 use super::whoami::print_field;
 use crate::service::{Received, ServiceClient, TargetArgs};
@@ -47,6 +48,8 @@ enum IssuerCommand {
     Delete {
         /// The issuer
         name: String,
+        #[command(flatten)]
+        confirm: Confirm,
         #[command(flatten)]
         target: TargetArgs,
     },
@@ -102,8 +105,13 @@ impl IssuerArgs {
             IssuerCommand::Set(args) => args.execute().await,
             IssuerCommand::Test(args) => args.execute().await,
             IssuerCommand::List { json, target } => list(&target, json).await,
-            IssuerCommand::Delete { name, target } => {
+            IssuerCommand::Delete {
+                name,
+                confirm,
+                target,
+            } => {
                 let client = ServiceClient::new(&target.resolve()?)?;
+                confirm.ask_to_delete(&client, "issuer", &[&name])?;
                 client.delete(&["admin", "issuers", &name]).await?;
                 outln!("{} {name}", Paint::stdout().good("deleted"));
                 Ok(())

@@ -7,6 +7,7 @@ use roost::output::{self, Paint, Table, out, outln};
 use roost_model::{DeviceId, Identity, ModuleId};
 use serde_json::json;
 
+use super::confirm::Confirm;
 use super::device::credentials::{CredentialArgs, CredentialChangeArgs};
 use super::device::show::ShowOptions;
 use super::input::{device_id, module_id};
@@ -75,6 +76,8 @@ enum ModuleCommand {
         #[arg(value_name = "MODULE", required = true, value_parser = module_id)]
         modules: Vec<ModuleId>,
         #[command(flatten)]
+        confirm: Confirm,
+        #[command(flatten)]
         target: TargetArgs,
     },
 }
@@ -116,8 +119,9 @@ impl ModuleArgs {
             ModuleCommand::Delete {
                 device,
                 modules,
+                confirm,
                 target,
-            } => delete(&device, modules, &target).await,
+            } => delete(&device, modules, confirm, &target).await,
         }
     }
 }
@@ -212,9 +216,12 @@ async fn list(device: &DeviceId, common: &CommonArgs) -> anyhow::Result<()> {
 async fn delete(
     device: &DeviceId,
     modules: Vec<ModuleId>,
+    confirm: Confirm,
     target: &TargetArgs,
 ) -> anyhow::Result<()> {
     let client = ServiceClient::new(&target.resolve()?)?;
+    let names = Vec::from_iter(modules.iter().map(|module| format!("{device}/{module}")));
+    confirm.ask_to_delete(&client, "module", &names)?;
     for module in modules {
         client
             .delete(&["devices", device.as_str(), "modules", module.as_str()])

@@ -10,6 +10,7 @@ use reqwest::Method;
 use roost::output::{Paint, Table, one_line, out, outln, pretty_json};
 use roost_admin::{PolicyDocument, PolicyRequest};
 
+use super::confirm::Confirm;
 use crate::service::{Received, ServiceClient, TargetArgs};
 
 const EXAMPLES: &str = "\
@@ -67,6 +68,9 @@ struct DeleteArgs {
     name: String,
 
     #[command(flatten)]
+    confirm: Confirm,
+
+    #[command(flatten)]
     target: TargetArgs,
 }
 
@@ -104,6 +108,8 @@ impl ListArgs {
 impl DeleteArgs {
     async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
+        self.confirm
+            .ask_to_delete(&client, "policy", &[&self.name])?;
         client.delete(&["admin", "policies", &self.name]).await?;
         outln!("{} {}", Paint::stdout().good("deleted"), self.name);
         Ok(())

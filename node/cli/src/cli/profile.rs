@@ -12,6 +12,7 @@ use roost_model::DeviceId;
 use roost_model::text::document;
 use serde_json::Value;
 
+use super::confirm::Confirm;
 use super::input::device_id;
 use crate::service::{ServiceClient, TargetArgs};
 
@@ -57,7 +58,12 @@ enum ProfileCommand {
         file: PathBuf,
     },
     /// Delete a profile that no device uses
-    Delete(ProfileRef),
+    Delete {
+        #[command(flatten)]
+        named: ProfileRef,
+        #[command(flatten)]
+        confirm: Confirm,
+    },
     /// Check whether a profile lets a device publish and subscribe to a topic
     Test {
         #[command(flatten)]
@@ -107,9 +113,10 @@ impl ProfileArgs {
                     .await?;
                 outln!("{} {}", paint.good("set"), paint.name(&profile.name));
             }
-            ProfileCommand::Delete(named) => {
-                named
-                    .client()?
+            ProfileCommand::Delete { named, confirm } => {
+                let client = named.client()?;
+                confirm.ask_to_delete(&client, "profile", &[&named.name])?;
+                client
                     .delete(&["admin", "profiles", named.name.as_str()])
                     .await?;
                 outln!("{} {}", paint.good("deleted"), paint.name(&named.name));

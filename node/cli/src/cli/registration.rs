@@ -4,6 +4,7 @@ use clap::{Args, Subcommand};
 use roost::output::{Table, out, outln, pretty_json};
 use roost_admin::provisioning::{RegistrationPage, RegistrationState};
 
+use super::confirm::Confirm;
 use super::provisioning::CommonArgs;
 use crate::style;
 
@@ -34,7 +35,12 @@ enum RegistrationCommand {
     /// Show a registration; piped output is JSON
     Show(RegistrationRef),
     /// Delete a registration; the device and its enrollment stay
-    Delete(RegistrationRef),
+    Delete {
+        #[command(flatten)]
+        named: RegistrationRef,
+        #[command(flatten)]
+        confirm: Confirm,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -57,8 +63,11 @@ impl RegistrationArgs {
                 );
                 Ok(())
             }
-            RegistrationCommand::Delete(RegistrationRef { id, common }) => {
-                common.connect()?.delete(&["registrations", &id]).await?;
+            RegistrationCommand::Delete { named, confirm } => {
+                let RegistrationRef { id, common } = named;
+                let client = common.connect()?;
+                confirm.ask_to_delete(&client, "registration", &[&id])?;
+                client.delete(&["registrations", &id]).await?;
                 common.report("deleted", &id, &serde_json::json!({"registrationId": id}))
             }
         }

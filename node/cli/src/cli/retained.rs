@@ -5,6 +5,7 @@ use roost::output::{self, Paint, Table, one_line, out, outln};
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::confirm::Confirm;
 use crate::service::{ServiceClient, TargetArgs};
 use crate::style;
 
@@ -48,6 +49,9 @@ enum RetainedCommand {
         topic: String,
 
         #[command(flatten)]
+        confirm: Confirm,
+
+        #[command(flatten)]
         target: TargetArgs,
     },
 }
@@ -66,10 +70,14 @@ impl RetainedArgs {
                 json,
                 target,
             } => list(&ServiceClient::new(&target.resolve()?)?, &filter, json).await,
-            RetainedCommand::Delete { topic, target } => {
-                ServiceClient::new(&target.resolve()?)?
-                    .delete_retained(&topic)
-                    .await?;
+            RetainedCommand::Delete {
+                topic,
+                confirm,
+                target,
+            } => {
+                let client = ServiceClient::new(&target.resolve()?)?;
+                confirm.ask_to_delete(&client, "retained message of", &[&topic])?;
+                client.delete_retained(&topic).await?;
                 outln!("{} {}", Paint::stdout().good("deleted"), one_line(&topic));
                 Ok(())
             }

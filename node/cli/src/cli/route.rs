@@ -9,6 +9,7 @@ use roost_admin::{Route, Routing};
 use roost_model::routing::{Condition, FALLBACK_NAME, RouteInput};
 use serde_json::Value;
 
+use super::confirm::Confirm;
 use super::{ignored, input};
 use crate::service::{ServiceClient, TargetArgs, route_position};
 use crate::style;
@@ -52,7 +53,12 @@ enum RouteCommand {
     /// Change a route
     Update(Change),
     /// Delete a route
-    Delete(RouteRef),
+    Delete {
+        #[command(flatten)]
+        route: RouteRef,
+        #[command(flatten)]
+        confirm: Confirm,
+    },
     /// Set the fallback route, for telemetry that matches no other route
     Fallback {
         #[command(flatten)]
@@ -151,8 +157,10 @@ impl RouteArgs {
                 }
                 ("updated", route.name)
             }
-            RouteCommand::Delete(RouteRef { name, target }) => {
+            RouteCommand::Delete { route, confirm } => {
+                let RouteRef { name, target } = route;
                 let client = connect(&target)?;
+                confirm.ask_to_delete(&client, "route", &[&name])?;
                 let deleted = client.change_routing(|config| {
                     let position = route_position(config, &name)?;
                     config.routes.remove(position);

@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use roost::output::{Paint, Table, out, outln, pretty_json};
 use roost_model::duration;
 
+use crate::cli::confirm::Confirm;
 use crate::service::{ServiceClient, TargetArgs};
 use crate::style;
 
@@ -31,6 +32,8 @@ enum SlotCommand {
         /// The slot's name
         name: String,
         #[command(flatten)]
+        confirm: Confirm,
+        #[command(flatten)]
         target: TargetArgs,
     },
     /// Dismiss the warning that the hub's continuous backup has stopped
@@ -47,10 +50,14 @@ impl SlotArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         match self.command {
             SlotCommand::List { json, target } => list(&target, json).await,
-            SlotCommand::Delete { name, target } => {
-                ServiceClient::new(&target.resolve()?)?
-                    .delete_slot(&name)
-                    .await?;
+            SlotCommand::Delete {
+                name,
+                confirm,
+                target,
+            } => {
+                let client = ServiceClient::new(&target.resolve()?)?;
+                confirm.ask_to_delete(&client, "backup slot", &[&name])?;
+                client.delete_slot(&name).await?;
                 outln!("{} {name}", Paint::stdout().good("deleted"));
                 Ok(())
             }

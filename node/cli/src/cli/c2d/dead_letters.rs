@@ -5,6 +5,7 @@ use roost::output::{Paint, Table, json, out, outln, value_text};
 use roost_model::DeviceId;
 
 use super::show;
+use crate::cli::confirm::Confirm;
 use crate::cli::input::device_id;
 use crate::service::{ServiceClient, TargetArgs};
 use crate::style;
@@ -33,6 +34,9 @@ pub(super) struct DeadLettersArgs {
     clear: bool,
 
     #[command(flatten)]
+    confirm: Confirm,
+
+    #[command(flatten)]
     target: TargetArgs,
 }
 
@@ -44,13 +48,16 @@ impl DeadLettersArgs {
             client.resubmit_dead_letter(&self.device, number).await?;
             outln!("{} dead letter {number}", paint.good("resubmitted"));
         } else if self.clear || self.delete.is_some() {
+            let which = self.delete.map_or_else(
+                || "all dead letters".to_owned(),
+                |number| format!("dead letter {number}"),
+            );
+            self.confirm
+                .ask(&format!("Delete {which} of {}?", self.device))?;
             client
                 .delete_dead_letters(&self.device, self.delete)
                 .await?;
-            match self.delete {
-                Some(number) => outln!("{} dead letter {number}", paint.good("deleted")),
-                None => outln!("{} all dead letters", paint.good("deleted")),
-            }
+            outln!("{} {which}", paint.good("deleted"));
         } else {
             self.list(&client).await?;
         }

@@ -59,6 +59,9 @@ impl KeyArgs {
         eprintln!(
             "{outcome} the cluster key; `roost cluster` and `roost hub create|list|delete` {usage}"
         );
+        if exists {
+            eprintln!("the previous key was removed, and its connection strings no longer work");
+        }
         Ok(())
     }
 

@@ -5,6 +5,7 @@ use clap::Args;
 use roost::output::{Paint, outln};
 use roost_model::file::FileName;
 
+use crate::cli::confirm::Confirm;
 use crate::service::{ServiceClient, TargetArgs};
 
 /// Delete files from the hub; their copies in an object store stay there
@@ -15,12 +16,16 @@ pub(super) struct DeleteArgs {
     names: Vec<FileName>,
 
     #[command(flatten)]
+    confirm: Confirm,
+
+    #[command(flatten)]
     target: TargetArgs,
 }
 
 impl DeleteArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
+        self.confirm.ask_to_delete(&client, "file", &self.names)?;
         let paint = Paint::stdout();
         for name in &self.names {
             let deleted = client.delete(&["admin", "files", name.as_str()]).await;

@@ -8,11 +8,14 @@ use roost::settings::{self, Settings};
 use roost_model::{HubName, duration};
 use serde_json::{Map, Value};
 
-use super::{format_value, read_settings};
-use crate::cli::ignored;
+use super::{format_value, read_settings, shortening};
+use crate::cli::confirm::Confirm;
+use crate::cli::{ignored, input};
 use crate::service::{ServiceClient, TargetArgs};
 
 /// Change settings of the hub atomically
+///
+/// On a terminal, it asks before it shortens the retention of events, files or ended jobs.
 #[derive(Debug, Args)]
 pub(super) struct SetArgs {
     /// A setting as `roost hub show` names it, and its new value; `default` resets it
@@ -22,6 +25,9 @@ pub(super) struct SetArgs {
     /// Store `access` settings even if they exclude your own address or policy
     #[arg(long)]
     force: bool,
+
+    #[command(flatten)]
+    confirm: Confirm,
 
     #[command(flatten)]
     target: TargetArgs,
@@ -35,6 +41,14 @@ impl SetArgs {
         let client = ServiceClient::new(&target)?;
         let before = settings::each(&read_settings(&client).await?);
         let changes = changes(&before, self.assignments)?;
+        let losses = shortening::describe(&before, &with_defaults(&changes, client.host()));
+        for loss in &losses {
+            input::warn(loss);
+        }
+        if !losses.is_empty() {
+            self.confirm
+                .ask(&format!("Shorten the retention of {}?", client.host()))?;
+        }
         let query = self.force.then_some(("force", "true"));
         let response = client
             .send_json_with_query(Method::PATCH, &["admin", "hub"], query.as_slice(), &changes)
@@ -60,6 +74,17 @@ impl SetArgs {
         }
         Ok(())
     }
+}
+
+/// Returns the settings that the patch `changes` assigns, with the default in place of each `null`.
+fn with_defaults(changes: &Map<String, Value>, hub: &HubName) -> Settings {
+    let mut defaults = settings::defaults(hub.clone());
+    defaults.extend(settings::section_defaults());
+    let mut assigned = settings::each(&changes.clone().into());
+    for (name, value) in assigned.iter_mut().filter(|(_, value)| value.is_null()) {
+        *value = defaults.remove(name).unwrap_or_default();
+    }
+    assigned
 }
 
 /// Returns the hub's name, if `host` is neither that nor one of its aliases.

@@ -10,7 +10,10 @@ use serde_json::value::RawValue;
 use super::print;
 use crate::cli::identity::IdentityArgs;
 use crate::cli::input;
-use crate::service::{ServiceClient, TargetArgs};
+use crate::service::{ServiceClient, ServiceError, TargetArgs};
+
+/// The maximum number of removed paths that are listed.
+const MAX_LISTED: usize = 20;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -40,7 +43,7 @@ pub(super) struct UpdateArgs {
     #[arg(long, value_name = "JSON")]
     desired: Option<String>,
 
-    /// Replace the given sections instead of merging into them
+    /// Replace the given sections instead of merging into them, and list the properties that this removes
     #[arg(long)]
     replace: bool,
 
@@ -67,8 +70,21 @@ impl UpdateArgs {
         };
         let path = self.identity.twin_path(&[]);
         let condition = self.if_match.as_deref();
+        // Replacing needs no right to read, so a failed read does not stop it.
+        let before = if self.replace {
+            Some(read(&client, &path).await)
+        } else {
+            None
+        };
         let response = client.send_json_if(method, &path, &body, condition).await?;
         let twin: Value = response.json().await?;
+        match before {
+            Some(Ok(before)) => report_removed(&before, &twin),
+            Some(Err(error)) => {
+                input::warn(&format!("cannot tell what --replace removed: {error}"))
+            }
+            None => {}
+        }
         if self.json {
             outln!("{}", pretty_json(&twin)?);
             return Ok(());
@@ -82,6 +98,39 @@ impl UpdateArgs {
         let properties = desired.map(|desired| Properties { desired });
         Ok(Body { tags, properties })
     }
+}
+
+async fn read(client: &ServiceClient, path: &[&str]) -> Result<Value, ServiceError> {
+    client.get(path, &[]).await?.json().await
+}
+
+fn report_removed(before: &Value, after: &Value) {
+    let mut removed = removed_paths("tags", &before["tags"], &after["tags"]);
+    let [old, new] = [before, after].map(|twin| &twin["properties"]["desired"]);
+    removed.extend(removed_paths("properties.desired", old, new));
+    let unlisted = removed.len().saturating_sub(MAX_LISTED);
+    if unlisted > 0 {
+        removed.truncate(MAX_LISTED);
+        removed.push(format!("and {unlisted} more"));
+    }
+    if !removed.is_empty() {
+        input::warn(&format!("--replace removed {}", removed.join(", ")));
+    }
+}
+
+/// Returns the outermost paths below `path` that `before` has and `after` lacks.
+fn removed_paths(path: &str, before: &Value, after: &Value) -> Vec<String> {
+    let fields = before.as_object().into_iter().flatten();
+    let properties = fields.filter(|(name, _)| !name.starts_with('$'));
+    properties
+        .flat_map(|(name, old)| {
+            let path = format!("{path}.{name}");
+            match after.get(name) {
+                Some(new) => removed_paths(&path, old, new),
+                None => vec![path],
+            }
+        })
+        .collect()
 }
 
 /// The request body, with the user's JSON kept verbatim.

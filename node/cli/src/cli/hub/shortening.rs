@@ -1,0 +1,75 @@
+//! Finds the changes of settings that make a hub drop data sooner.
+
+use roost::settings::Settings;
+use roost_model::{ByteSize, duration};
+use serde_json::Value;
+
+use super::format_value;
+
+/// The settings that bound how much is kept, each with the data that it bounds.
+const BOUNDS: [(&str, &str); 4] = [
+    ("retention.age", "events"),
+    ("retention.partition_size", "events"),
+    ("files.max_age", "files"),
+    ("jobs.job_history_seconds", "ended jobs"),
+];
+
+/// Describes each bound that is lower in `after` than in `before`. `after` may omit unchanged settings.
+pub(super) fn describe(before: &Settings, after: &Settings) -> Vec<String> {
+    let describe = |(name, data): (&str, &str)| {
+        let (old, new) = (before.get(name)?, after.get(name)?);
+        (amount(name, new)? < amount(name, old)?).then(|| {
+            let (old, new) = (format_value(old), format_value(new));
+            format!("changing {name} from {old} to {new} permanently deletes the {data} beyond that limit")
+        })
+    };
+    BOUNDS.into_iter().filter_map(describe).collect()
+}
+
+/// Returns a bound in seconds or bytes, or `None` if it is invalid.
+fn amount(name: &str, value: &Value) -> Option<u64> {
+    let Some(text) = value.as_str() else {
+        return value.as_u64();
+    };
+    if name.ends_with("_size") {
+        return text.parse::<ByteSize>().ok().map(ByteSize::bytes);
+    }
+    match duration::parse(text).ok()?.as_secs() {
+        // An age of zero keeps files for ever.
+        0 => Some(u64::MAX),
+        seconds => Some(seconds),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_lower_bound_on_stored_data_is_described() {
+        for (name, old, new, is_lower) in [
+            ("retention.age", json!("1day"), json!("1m"), true),
+            ("retention.age", json!("1day"), json!("24h"), false),
+            ("retention.age", json!("2h"), json!("1day"), false),
+            (
+                "retention.partition_size",
+                json!("4 GiB"),
+                json!("900 MiB"),
+                true,
+            ),
+            ("files.max_age", json!("0s"), json!("30d"), true),
+            ("files.max_age", json!("30d"), json!("0s"), false),
+            ("jobs.job_history_seconds", json!(600), json!(60), true),
+            ("limits.max_twin_depth", json!(10), json!(5), false),
+        ] {
+            let [before, after] = [old, new].map(|value| Settings::from([(name.into(), value)]));
+            assert_eq!(
+                describe(&before, &after).len(),
+                usize::from(is_lower),
+                "{after:?}"
+            );
+        }
+    }
+}
