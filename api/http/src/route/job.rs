@@ -216,7 +216,10 @@ fn upgrade_warning(call: &Call, spec: &JobSpec) -> Option<String> {
 }
 
 fn respond_with(call: &Call, view: JobView) -> HandlerResult {
-    respond::document(&JobDocument::new(view, now(call)))
+    let warning = upgrade_warning(call, &view.spec).filter(|_| !view.job.has_ended());
+    let mut document = JobDocument::new(view, now(call));
+    document.warnings.extend(warning);
+    respond::document(&document)
 }
 
 fn now(call: &Call) -> Timestamp {
