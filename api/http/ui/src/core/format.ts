@@ -45,10 +45,13 @@ export function duration(seconds: Maybe): string {
 
 export const secondsSince = (time: string): number => (now() - Date.parse(time)) / 1000;
 
-/** The local time of day, with the date unless it is today's. */
+/** The local time of day and its zone, with the date unless it is today's: `2026-01-31 23:59:59+01:00`. */
 export function clock(time: string | number): string {
-  const [day, timeOfDay] = local(new Date(time));
-  return day === local(new Date(now()))[0] ? timeOfDay : `${day} ${timeOfDay}`;
+  const date = new Date(time);
+  const [day, timeOfDay] = local(date);
+  const offset = -date.getTimezoneOffset();
+  const zone = offset ? (offset < 0 ? "-" : "+") + new Date(Math.abs(offset) * 60_000).toISOString().slice(11, 16) : "Z";
+  return (day === local(new Date(now()))[0] ? "" : `${day} `) + timeOfDay + zone;
 }
 
 /** `2026-01-31` and `23:59:59` */
