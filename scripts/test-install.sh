@@ -337,9 +337,7 @@ lose_all_machines() {
 }
 
 run_restore() {
-  on 1 'install -m 600 -o roost backup.key /run/backup.key
-    runuser -u roost -- roost restore - --key /run/backup.key --config /etc/roost/node.toml < hub.backup
-    rm /run/backup.key'
+  on 1 'roost restore hub.backup --key backup.key --config /etc/roost/node.toml'
 }
 
 restore_onto_full_disk() {
@@ -365,6 +363,17 @@ restore_one_device() {
   operate 'roost device delete lamp-1
     roost restore /var/backups/roost/*.backup --key backup.key --device lamp-1'
   assert_nothing_lost
+}
+
+# Runs the commands of the three pages on backups, on a machine that is node, follower and operator at once.
+follow_backup_guides() {
+  create_machine 6
+  copy_package 6 new
+  on 6 'apt install ./roost_*.deb'
+  python3 -B "$scripts/../tests/tests/python/backup_guides.py" installed "$work/6/root" \
+    nsenter --target "$(pgrep -x -P "${supervisor[6]}" systemd)" --all env -i -C /root HOME=/root PATH=/usr/bin:/usr/sbin
+  on 6 '! find /var/lib/roost ! -user roost | grep .'
+  destroy_machine 6
 }
 
 remove_and_purge() {
@@ -402,7 +411,8 @@ for step in install_tools bootstrap_debian build_packages create_network \
   make_certificates start_three_nodes upgrade_under_load check_hardening \
   give_the_hub_an_address cut_power_of_the_holder take_backup \
   lose_two_machines_and_rescue add_two_nodes recover_owner_key \
-  lose_all_machines restore_onto_full_disk restore_hub restore_one_device remove_and_purge; do
+  lose_all_machines restore_onto_full_disk restore_hub restore_one_device remove_and_purge \
+  follow_backup_guides; do
   printf '\n=== %s (at %d s)\n' "${step//_/ }" "$SECONDS"
   "$step"
 done

@@ -173,6 +173,25 @@ async fn the_quickstart_and_the_guides_run_in_order_on_one_hub() {
     assert!(output.status.success(), "{commands}\n{error}");
 }
 
+/// `make test-install` runs the same pages under systemd.
+#[tokio::test]
+async fn the_backup_guides_run_as_written_except_for_systemctl() {
+    let output = Command::new(interpreter().await)
+        .arg("-B")
+        .arg(tree::root().join("tests/tests/python/backup_guides.py"))
+        .arg("local")
+        .arg(roost_binary().unwrap())
+        .arg(scratch("it-backup-guides"))
+        .arg("127.0.85.11")
+        .kill_on_drop(true)
+        .output()
+        .await
+        .unwrap();
+    let commands = String::from_utf8_lossy(&output.stdout);
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{commands}\n{error}");
+}
+
 #[tokio::test]
 async fn the_pytest_fixture_starts_a_hub_with_fixed_connection_strings() {
     let output = Command::new(interpreter().await)

@@ -33,6 +33,7 @@ class Expect:
     background: bool = False  # the reader leaves it running in another terminal
     repeat: bool = False  # it depends on background work, so it runs until it passes
     others_print: tuple[str, ...] = ()  # new output of background commands
+    before: tuple[str, ...] = ()  # what the text tells the reader to do first; each command runs until it passes
 
 
 # By page, then by a regular expression for the command. The first match applies.
@@ -130,8 +131,13 @@ def split_commands(block):
     assert not command, f"incomplete command: {command}"
 
 
-def commands(page):
-    for language, block in re.findall(r"```(sh|python)\n(.*?) *```", page.read_text(), re.DOTALL):
+def skipped_blocks(text):
+    """Returns the first line of each block that `commands` leaves out."""
+    return [line.strip() for line in re.findall(r"```(?:sh|python) .*\n(.*)", text)]
+
+
+def commands(text):
+    for language, block in re.findall(r"```(sh|python)\n(.*?) *```", text, re.DOTALL):
         code = textwrap.dedent(block)
         if language == "python":
             yield "python -c " + shlex.quote(f"import os; globals().update(os.environ)\n{code}")
@@ -140,9 +146,12 @@ def commands(page):
 
 
 class Shell:
-    """A bash process that writes each command's output to a separate file."""
+    """A bash process that writes each command's output to a separate file.
 
-    def __init__(self, folder):
+    `launcher` may start it on another machine, where `folder` must be the home folder.
+    """
+
+    def __init__(self, folder, launcher=()):
         self.logs = folder / "output"
         self.logs.mkdir()
         self.count = 0
@@ -150,11 +159,11 @@ class Shell:
         environment = {
             "HOME": str(folder),
             "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
-            "NODE_PATH": os.environ["NODE_PATH"],
+            "NODE_PATH": os.environ.get("NODE_PATH", ""),
             "PYTHONUNBUFFERED": "1",
         }
         self.process = subprocess.Popen(
-            ["bash", "--norc"],
+            [*launcher, "bash", "--norc"],
             cwd=folder,
             env=environment,
             stdin=subprocess.PIPE,
@@ -175,7 +184,7 @@ class Shell:
         """Returns the command's exit status and output file."""
         self.count += 1
         log = self.logs / str(self.count)
-        line = f"{{ {command}\n}} </dev/null >{shlex.quote(str(log))} 2>&1; echo $?"
+        line = f"{{ {command}\n}} </dev/null >~/output/{self.count} 2>&1; echo $?"
         print(line, file=self.process.stdin, flush=True)
         ready, _, _ = select.select([self.process.stdout], [], [], HANG_SECONDS)
         assert ready, f"{command} hangs:\n{log.read_text()}"
@@ -204,15 +213,19 @@ class Shell:
             self.run(f"export {name}={shlex.quote(value)}")
 
 
-def follow(shell, address):
-    unused = {(page, pattern) for page, patterns in EXPECTED.items() for pattern in patterns}
-    for page in pages():
-        expected = EXPECTED.get(page.stem, {})
-        for command in commands(page):
-            print(f"{page.name}: {command.splitlines()[0]}", flush=True)
+def follow(shell, texts, expectations, adapt):
+    """Runs the commands of each (page name, text), as `adapt` rewrites them."""
+    unused = {(page, pattern) for page, patterns in expectations.items() for pattern in patterns}
+    for page, text in texts:
+        expected = expectations.get(page, {})
+        for command in commands(text):
+            print(f"{page}.md: {command.splitlines()[0]}", flush=True)
             pattern = next((pattern for pattern in expected if re.search(pattern, command)), None)
-            unused.discard((page.stem, pattern))
-            shell.check(command.replace("127.0.0.1", address), expected.get(pattern, Expect()))
+            unused.discard((page, pattern))
+            expect = expected.get(pattern, Expect())
+            for step in expect.before:
+                shell.check(adapt(step), Expect(repeat=True))
+            shell.check(adapt(command), expect)
     assert not unused, f"no command matches {unused}"
 
 
@@ -226,7 +239,8 @@ def main():
     with contextlib.closing(Shell(folder)) as shell:
         # Test clusters emit change events, which a reader's hub does not.
         shell.check("./roost hub set events= limits.feedback_batch_seconds=1", Expect())
-        follow(shell, address)
+        texts = [(page.stem, page.read_text()) for page in pages()]
+        follow(shell, texts, EXPECTED, lambda command: command.replace("127.0.0.1", address))
         shell.check("cmp LICENSE copy.txt", Expect())
         # The bad firmware reached only its first wave, and the wrong job was undone.
         pumps = "SELECT COUNT() AS n FROM devices WHERE properties.desired.fw.version = '2.0'"

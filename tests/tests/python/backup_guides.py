@@ -1,0 +1,195 @@
+"""Follows backup.md, continuous-backup.md and point-in-time.md on a cluster of one node.
+
+Usage: backup_guides.py installed HOME LAUNCHER...    as root, on a machine with the package and systemd
+       backup_guides.py local ROOST FOLDER ADDRESS    as any user
+
+On an installed machine every command runs as written, except for the placeholders in `PLACEHOLDERS` and the blocks in
+`NOT_RUN`. A local run also moves /etc and /var into FOLDER, gives the trial the address after ADDRESS, and replaces the
+commands in `WITHOUT_SYSTEMD`.
+"""
+
+import contextlib
+import ipaddress
+import re
+import shutil
+import sys
+from pathlib import Path
+
+from guides import ROOT, Expect, Shell, follow, skipped_blocks
+
+# The first line of each block that is marked `no_run`.
+NOT_RUN = []
+
+PLACEHOLDERS = {
+    "age1…": "$RECIPIENT",
+    "2026-05-01T09:59:30Z": "$TIME",
+    "2026-05-01T10:02:11.482Z": '"$CHANGE"',
+}
+
+START_NODE = "systemctl enable --now roost"
+STOP_NODE = "systemctl stop roost"
+START_FOLLOWER = "systemctl enable --now roost-backup@archive"
+STOP_FOLLOWER = "systemctl disable --now roost-backup@archive"
+WITHOUT_SYSTEMD = {
+    START_NODE: "roost node --config /etc/roost/node.toml & node=$!",
+    STOP_NODE: "kill $node; wait $node || true",
+    START_FOLLOWER: """mkdir -p /var/lib/roost-backup/archive
+        (set -a; . /etc/roost/backup-archive.env; exec roost backup /var/lib/roost-backup/archive --follow $OPTIONS) &
+        follower=$!""",
+    STOP_FOLLOWER: "kill $follower; wait $follower || true",
+}
+
+NODE_CONFIG = """
+[cluster]
+node_id = 1
+listen = "{address}:7600"
+peers = [{{ id = 1, address = "{address}:7600" }}]
+certificates = {{ ca = "ca.pem", certificate = "node-1.pem", key = "node-1-key.pem" }}
+[storage]
+dir = "/var/lib/roost"
+[hub]
+name = "hub.example.com"
+aliases = ["{address}"]
+replication = 1
+policies_file = "policies.toml"
+[tls]
+certificate = "server.pem"
+key = "server-key.pem"
+[mqtt]
+listen = ["{address}:8883"]
+[amqp]
+listen = ["{address}:5671"]
+[https]
+listen = ["{address}:443"]
+"""
+
+LOSE_CLUSTER = (STOP_NODE, "find /var/lib/roost -mindepth 1 -delete")
+CREATE_HUB = (
+    START_NODE,
+    "roost cluster status",
+    *(f"roost device create {device}" for device in ("lamp-1", "lamp-2", "thermostat-1", "valve-1")),
+    """roost twin update thermostat-1 --desired '{"interval": 60}'""",
+)
+STOP_TRIAL = "kill $trial; wait $trial || true"
+TRIAL = Expect("This is a trial", background=True)
+HAS_OLD_TWIN = """roost twin show thermostat-1 | grep '"interval": 60\\b'"""
+RECIPIENT = Expect(r"(?P<RECIPIENT>age1\w+)")
+
+EXPECTED = {
+    "backup": {
+        "backup key": RECIPIENT,
+        "verify": Expect(r"devices +4\b"),
+        "--trial": TRIAL,
+        "device list": Expect("lamp-1", before=("trial=$!",)),
+        "--device": Expect("restored lamp-1, lamp-2", before=(STOP_TRIAL, "roost device delete lamp-1")),
+        "second.backup": Expect(
+            r"hub +hub\.example\.com.*hub +copy\.example\.com.*new cluster key",
+            before=(
+                'roost backup second.backup --via $ADDRESS --connection-string "${OWNER/hub.example/copy.example}"',
+                *LOSE_CLUSTER,
+            ),
+        ),
+        "--config": Expect(r"restored into .*devices +4\b", before=LOSE_CLUSTER),
+        "cluster status": Expect(repeat=True),
+        "cluster key": Expect(before=("roost device show lamp-1",)),
+        "--cluster": Expect(r"restored into the cluster.*copy\.example\.com"),
+    },
+    "continuous-backup": {
+        "backup key": Expect(RECIPIENT.prints, before=(LOSE_CLUSTER[1], *CREATE_HUB)),
+        "backup list": Expect("restorable", repeat=True),
+        # The page's last section, which runs after point-in-time.md.
+        "disable": Expect(
+            before=(HAS_OLD_TWIN, "roost device show valve-1", START_FOLLOWER, "roost backup slot list | grep archive")
+        ),
+    },
+    "point-in-time": {
+        "backup list": Expect(
+            before=(
+                "TIME=$(date -u +%FT%T.%3NZ)",
+                """roost job create typo --where '*' --desired '{"interval": 6000}' --wait""",
+                "roost device delete valve-1",
+                "roost restore $ARCHIVE --key archive.key --at latest --list devices >listed && ! grep valve-1 listed",
+            )
+        ),
+        "--trial": TRIAL,
+        "twin show": Expect(r'"interval": 60\b', before=("trial=$!",)),
+        "--before-job": Expect("update thermostat-1: desired", before=(STOP_TRIAL,)),
+        "--device": Expect("restored thermostat-1", before=(HAS_OLD_TWIN,)),
+        "roost events": Expect(r"(?P<CHANGE>\S+ \S+)  Information.*valve-1"),
+        "--before-change": Expect("create valve-1"),
+        "--config": Expect(r"restored into .*devices +4\b", before=(STOP_FOLLOWER, *LOSE_CLUSTER)),
+    },
+}
+
+
+def texts():
+    names = ["backup", "continuous-backup", "point-in-time"]
+    pages = {name: (ROOT / f"docs/operations/{name}.md").read_text() for name in names}
+    skipped = [line for text in pages.values() for line in skipped_blocks(text)]
+    assert skipped == NOT_RUN, skipped
+    pages["continuous-backup"], turning_off = pages["continuous-backup"].split("## Turn it off")
+    return [*pages.items(), ("continuous-backup", turning_off)]
+
+
+def fill_in(command):
+    for placeholder, value in PLACEHOLDERS.items():
+        command = command.replace(placeholder, value)
+    return command
+
+
+def install_node(shell, address, adapt):
+    """Does what install.md says, for one node. The owner of the data folder gets the keys."""
+    for command in [
+        "roost pki init --pki pki --hub hub.example.com >pki.txt",
+        "roost pki issue node --pki pki --id 1",
+        f"roost pki issue server --pki pki --dns hub.example.com --dns copy.example.com --ip {address}",
+        "mkdir -p /etc/roost /var/lib/roost",
+        "install -m 600 -o $(stat -c %u /var/lib/roost) pki/{ca,node-1,node-1-key,server,server-key}.pem /etc/roost",
+        "install -m 600 -o $(stat -c %u /var/lib/roost) pki/policies.toml /etc/roost",
+        f"cat >/etc/roost/node.toml <<END{NODE_CONFIG.format(address=address)}END",
+        f"""ADDRESS={address} OWNER=$(grep -o -m 1 "HostName=.*=iothubowner;[^' ]*" pki.txt)""",
+        "export ROOST_CONNECTION_STRING=${OWNER/hub.example.com/$ADDRESS} ROOST_CA=$PWD/pki/ca.pem",
+    ]:
+        shell.check(adapt(command), Expect())
+    for command in CREATE_HUB:
+        shell.check(adapt(command), Expect(repeat=True))
+
+
+def run(shell, address, adapt):
+    with contextlib.closing(shell):
+        install_node(shell, address, adapt)
+        follow(shell, texts(), EXPECTED, adapt)
+    print(f"blocks that were not run: {NOT_RUN}")
+
+
+def run_locally(binary, folder, address):
+    folder = Path(folder).resolve()
+    shutil.rmtree(folder, ignore_errors=True)
+    (folder / "bin").mkdir(parents=True)
+    (folder / "bin/roost").symlink_to(Path(binary).resolve())
+    trial_address = ipaddress.ip_address(address) + 1
+
+    def adapt(command):
+        if command.startswith("systemctl"):
+            command = WITHOUT_SYSTEMD[command]
+        command = command.replace("--trial trial", f"--trial trial --first-address {trial_address}")
+        return fill_in(re.sub(r"(?<![\w.])/(etc|var)/", rf"{folder}/\1/", command))
+
+    shell = Shell(folder)
+    shell.run("PATH=~/bin:$PATH")
+    run(shell, address, adapt)
+    print(f"commands that were replaced: {list(WITHOUT_SYSTEMD)}")
+
+
+def main():
+    match sys.argv[1:]:
+        case ["local", binary, folder, address]:
+            run_locally(binary, folder, address)
+        case ["installed", home, *launcher]:
+            run(Shell(Path(home), launcher), "127.0.0.2", fill_in)
+        case _:
+            sys.exit(__doc__)
+
+
+if __name__ == "__main__":
+    main()
