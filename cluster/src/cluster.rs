@@ -368,9 +368,7 @@ impl Shared {
             }
         });
         shared.track_memory();
-        if let Some(origin) = origin {
-            shared.adopt_origin(origin);
-        }
+        shared.adopt_origin(origin);
         shared.update_peers();
         shared.open_meta(machine).await.map_err(StartError::Meta)?;
         Ok(shared)

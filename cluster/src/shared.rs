@@ -245,8 +245,8 @@ impl Shared {
         self.network.identify(identity(&self.config, &meta));
         if let Some(ours) = self.network.cluster().filter(|ours| before != Some(*ours)) {
             // A node without a cluster id links with anyone, so repeat those handshakes. Nodes that have formed a
-            // cluster together keep their links. A recovered cluster has no initial placement.
-            let is_recovered = meta.units.values().any(|unit| unit.initial.is_empty());
+            // cluster together keep their links.
+            let is_recovered = meta.is_recovered();
             self.network
                 .disconnect(|theirs| theirs.map_or(is_recovered, |theirs| theirs != ours));
         }

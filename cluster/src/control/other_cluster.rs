@@ -20,6 +20,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use roost_model::NodeId;
+use roost_model::lineage::Lineage;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -64,7 +65,14 @@ impl Cluster {
 
 impl Shared {
     /// Applies the origin of a restored or rescued node. Must precede the first dial.
-    pub(crate) fn adopt_origin(&self, origin: &Origin) {
+    pub(crate) fn adopt_origin(&self, origin: Option<&Origin>) {
+        let Some(origin) = origin else {
+            let meta = self.meta_state();
+            if let Some(id) = meta.cluster.filter(|_| meta.is_recovered()) {
+                self.network.set_lineage(Lineage::with_unknown_parent(id));
+            }
+            return;
+        };
         self.network.set_lineage(origin.lineage.clone());
         if !origin.is_established {
             self.network.set_standing(Standing::Provisional);

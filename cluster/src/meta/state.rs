@@ -107,6 +107,11 @@ impl MetaState {
         self.cluster.is_some()
     }
 
+    /// Returns whether the cluster was restored or rescued, which leaves its hubs without an initial placement.
+    pub(crate) fn is_recovered(&self) -> bool {
+        self.units.values().any(|unit| unit.initial.is_empty())
+    }
+
     /// The replicas of a partition, the preferred leader first.
     pub fn replicas(&self, unit: UnitId, partition: PartitionId) -> &[NodeId] {
         self.units

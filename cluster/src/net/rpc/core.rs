@@ -31,7 +31,7 @@ pub(crate) struct Core {
     pub(crate) identity: RwLock<Option<ClusterIdentity>>,
     /// The standing that later handshakes carry.
     pub(crate) standing: RwLock<Standing>,
-    /// The cluster's ancestry. Only the node that was restored or rescued knows it.
+    /// The cluster's ancestry. Set only in a recovered cluster; only the recovered node knows the parent.
     pub(crate) lineage: OnceLock<Lineage<u128>>,
     pub(crate) foreign: ForeignNodes,
     pub(crate) transport: Arc<dyn Transport>,

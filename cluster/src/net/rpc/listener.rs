@@ -4,6 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use roost_model::Level;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
@@ -111,7 +112,7 @@ fn admit(core: &Core, ours: &Hello, theirs: &Hello) -> Result<(), HandshakeError
             standing: theirs.standing,
         };
         core.foreign.record(peer, node);
-        if !(core.is_removed(peer) && supersedes(core, other, theirs.standing)) {
+        if !(core.is_removed(peer) && supersedes(core, other, theirs)) {
             return Err(HandshakeError::OtherCluster {
                 peer,
                 ours,
@@ -127,11 +128,21 @@ fn admit(core: &Core, ours: &Hello, theirs: &Hello) -> Result<(), HandshakeError
 
 /// Returns whether this cluster's removals also apply to the nodes of `cluster`, so that the nodes that a rescue has
 /// declared lost exit. They do not while the rescue is provisional and the former cluster turns out to have a quorum.
-fn supersedes(core: &Core, cluster: u128, standing: Standing) -> bool {
+fn supersedes(core: &Core, cluster: u128, theirs: &Hello) -> bool {
+    // Releases below level 8 did not record which cluster they rescued, but that cluster is below level 8 too.
+    let is_parent_unknown = core
+        .lineage
+        .get()
+        .is_some_and(|ours| ours.ids().count() == 1);
+    let is_older = theirs
+        .identity
+        .as_ref()
+        .is_some_and(|theirs| theirs.level < Level::V0_5);
+    let is_former = core.descends_from(cluster) || (is_parent_unknown && is_older);
     let has_quorum = |node: &ForeignNode| node.standing == Standing::Quorum;
     let gives_way = *core.standing.read() == Standing::Provisional
         && core.foreign.current().values().any(has_quorum);
-    core.descends_from(cluster) && standing != Standing::Provisional && !gives_way
+    is_former && theirs.standing != Standing::Provisional && !gives_way
 }
 
 /// Rejects a connection from an earlier run of a peer, so that it cannot replace one from the current run.

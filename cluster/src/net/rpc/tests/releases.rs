@@ -1,6 +1,7 @@
 //! Nodes of two releases, and of two clusters.
 
 use roost_model::Level;
+use roost_model::lineage::Lineage;
 
 use super::*;
 use crate::net::rpc::ClusterIdentity;
@@ -73,6 +74,18 @@ async fn both_sides_learn_the_other_cluster_even_if_it_has_removed_the_dialer() 
 
     let member = memory_node(&net, A, cluster(8)).network;
     let error = with_timeout(member.meet(B, &address(B))).await.unwrap_err();
+    assert!(error.contains("removed this node"), "{error}");
+}
+
+#[tokio::test]
+async fn a_node_that_an_earlier_release_declared_lost_is_still_told_that_it_was_removed() {
+    let cluster = |number| options_with_identity(number, Level::V0_4, Level::V0_5);
+    let net = MemoryNetwork::new();
+    let survivor = memory_node(&net, B, cluster(8)).network;
+    survivor.set_lineage(Lineage::with_unknown_parent(8));
+    survivor.turn_away(&[A].into());
+    let lost = memory_node(&net, A, cluster(7)).network;
+    let error = with_timeout(lost.meet(B, &address(B))).await.unwrap_err();
     assert!(error.contains("removed this node"), "{error}");
 }
 
