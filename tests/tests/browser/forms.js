@@ -220,9 +220,10 @@ async function rollOutFirmware() {
   assert.equal((await hub.request("GET", "/admin/files/firmware/9.2")).text, "an image with a bug");
   await fill({ Devices: "*" });
   await refuse("Dry run", "Waves", "50%, 10%");
-  await fill({ Waves: "1, 100%" });
+  await fill({ Waves: "1, 100%", Devices: "properties.reported.fw.version < '9.2'" });
   await tab.push("Dry run");
   await tab.sees("Nothing has changed yet");
+  await tab.sees(/orders versions as text/);
   // A change needs another dry run.
   await fill({ Devices: "STARTSWITH(deviceId, 'form-pump')" });
   await tab.push("Dry run");
@@ -231,7 +232,7 @@ async function rollOutFirmware() {
   assert.doesNotMatch((await hub.request("GET", "/jobs/v2/query")).text, /fw-9\.2/);
   const command = await shownCommand();
   await submit("Start");
-  await tab.sees(/1 of 1 .*failed/);
+  await tab.sees(/1 of 1 .*failed.* form-pump-\d: failWhen holds/);
   await row("Outcomes", "ReportedFailure").waitFor();
   await row("Outcomes", "Pending").first().waitFor({ state: "detached" });
   await tab.push("Cancel job");
@@ -242,6 +243,8 @@ async function rollOutFirmware() {
   const copy = await hub.call("POST", "/jobs/v2/fw-copy/cancel");
   const job = await hub.call("GET", "/jobs/v2/fw-9.2");
   for (const name of ["queryCondition", "updateTwin", "rollout"]) assert.deepEqual(copy[name], job[name]);
+  assert.match(job.rollout.failWhen, /connectionState = 'Disconnected'/);
+  assert.equal(job.rollout.soakSeconds, 600);
 }
 
 async function scheduleMethod() {

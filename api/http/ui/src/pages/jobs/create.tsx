@@ -43,8 +43,13 @@ function inputs({ task }: Fields, isRollout: boolean): Inputs {
     },
     { name: "failedPercent", label: "Halt above (% failed)", type: "number", half: true, advanced },
     { name: "succeedWhen", label: "A device succeeds when", advanced },
-    { name: "failWhen", label: "A device fails when", advanced },
-    { name: "soakSeconds", label: "Seconds between waves", type: "number", half: true, advanced: true },
+    {
+      name: "failWhen",
+      label: "A device fails when",
+      advanced,
+      hint: "Its connection is checked only at the end of the time between waves.",
+    },
+    { name: "soakSeconds", label: "Seconds between waves", type: "number", half: true, advanced },
     { name: "ratePerMinute", label: "Devices per minute", type: "number", half: true, advanced: true },
     { name: "startTime", label: "Start (local time)", type: "datetime-local", half: true, advanced: true },
     { name: "maxExecutionTimeInSeconds", label: "Time limit in seconds", type: "number", half: true, advanced: true },
@@ -127,7 +132,8 @@ export function openRollout(file: string, version = file.replace(/.*\//, "")): v
     waves: "1, 10%, 100%",
     failedPercent: "5",
     succeedWhen: `properties.reported.fw.version = ${quote(version)}`,
-    failWhen: "properties.reported.fw.state = 'failed'",
+    failWhen: "properties.reported.fw.state = 'failed' OR connectionState = 'Disconnected'",
+    soakSeconds: "600",
   });
   openEditor(`Roll out ${file}`, form);
 }
