@@ -3,6 +3,7 @@
 mod bulk_audit;
 mod c2d;
 mod ca;
+mod changes;
 mod cluster;
 mod device;
 mod diagnose;

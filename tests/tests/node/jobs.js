@@ -84,7 +84,7 @@ async function futureJob({ registry, jobs, name, ids, condition }) {
     (await rows(jobs.createQuery(type, status, 1))).map((job) => job.jobId).filter((found) => found.startsWith(name));
   const start = new Date(Date.now() + 3600000);
   const { jobStatus } = await jobs.scheduleTwinUpdate(id, condition, { properties: { desired: { late: 1 } } }, start, 60);
-  assert.strictEqual(jobStatus.status, 'scheduled');
+  assert.strictEqual(jobStatus.status, 'queued');
   assert.deepStrictEqual(await listed('scheduleUpdateTwin', 'scheduled'), [id]);
   assert.deepStrictEqual(await listed('scheduleDeviceMethod', 'completed'), [`${name}-method`]);
   await jobs.cancelJob(id);

@@ -119,7 +119,7 @@ def method_job(hub):
 def future_job(hub):
     job_id = f"{hub.name}-future"
     job = hub.schedule(job_id, start_time=datetime.now(UTC) + timedelta(hours=1), **twin_update(late=1))
-    assert job.status == "scheduled", job
+    assert job.status == "queued", job
     hub.jobs.cancel_scheduled_job(job_id)
     assert hub.ended(job_id).status == "cancelled"
     assert "late" not in hub.desired(hub.ids[0])

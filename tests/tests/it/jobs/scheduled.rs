@@ -55,7 +55,8 @@ async fn a_job_waits_for_its_start_and_can_be_cancelled() {
     let path = "/jobs/v2/job-later";
     let mut job = twin_job("deviceId = 'nobody'", json!({"a": 1}));
     job["startTime"] = "2999-01-01T00:00:00Z".into();
-    assert_eq!(call(Method::PUT, path, job).await["status"], "scheduled");
+    assert_eq!(call(Method::PUT, path, job).await["status"], "queued");
+    assert_eq!(get(path).await["status"], "scheduled");
     let scheduled = get("/jobs/v2/query?jobStatus=scheduled&jobType=scheduleUpdateTwin").await;
     assert!(
         scheduled
@@ -66,6 +67,24 @@ async fn a_job_waits_for_its_start_and_can_be_cancelled() {
     );
     let cancelled = call(Method::POST, &format!("{path}/cancel"), Value::Null).await;
     assert_eq!(cancelled["status"], "cancelled");
+}
+
+#[tokio::test]
+async fn a_job_and_its_dry_run_warn_of_versions_that_are_ordered_as_text() {
+    let path = "/jobs/v2/job-versions";
+    let mut job = twin_job(
+        "deviceId = 'nobody' AND tags.os < '2.10'",
+        json!({"fw": "3.10"}),
+    );
+    job["rollout"] = json!({
+        "succeedWhen": "properties.reported.fw >= properties.desired.fw",
+        "failWhen": "properties.reported.fw > '3.10'",
+    });
+    for path in [&format!("{path}?dryRun=true"), path] {
+        let warnings = call(Method::PUT, path, job.clone()).await["warnings"].to_string();
+        assert_eq!(warnings.matches("as text").count(), 3, "{warnings}");
+        assert!(warnings.contains("tags.os IN ['2.10']"), "{warnings}");
+    }
 }
 
 #[tokio::test]

@@ -84,6 +84,34 @@ async fn a_parent_must_be_an_edge_device_of_the_hub() {
 }
 
 #[tokio::test]
+async fn free_text_is_refused_only_where_it_would_replace_a_parent() {
+    let (_, parent) = put(0, "scopes-hall-parent", edge(), false).await;
+    let scope = |text: &str| json!({"deviceScope": text});
+    let child = scope(parent["deviceScope"].as_str().unwrap());
+    assert_eq!(put(0, "scopes-hall-child", child, false).await.0, 200);
+    let (status, refusal) = put(1, "scopes-hall-child", scope("hall-4"), true).await;
+    assert_eq!(status, 400, "{refusal}");
+    assert!(refusal.to_string().contains("parent scopes-hall-parent"));
+    let operations =
+        json!([{"id": "scopes-hall-child", "importMode": "update", "deviceScope": "hall-4"}]);
+    let (status, _) = fetch_json(json_request(0, Method::POST, "/devices", &operations)).await;
+    assert_eq!(status, 400);
+
+    for (id, text, is_update) in [
+        ("scopes-hall-new", "hall-4", false),
+        ("scopes-hall-new", "hall-5", true),
+        ("scopes-hall-child", "", true),
+        ("scopes-hall-child", "hall-4", true),
+    ] {
+        assert_eq!(
+            put(2, id, scope(text), is_update).await.0,
+            200,
+            "{id} {text}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn edge_devices_nest_without_cycles() {
     let (_, upper) = put(0, "scopes-upper", edge(), false).await;
     let mut below = edge();

@@ -1,5 +1,7 @@
 //! Checks the rules of rollouts on a simulated cluster, with scripted cases and against a model.
 
+mod connections;
+
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
