@@ -74,6 +74,7 @@ async fn a_rescued_survivor_serves_all_hubs_and_rejects_the_lost_nodes() -> anyh
     hub.send_from(&namesake, 3, b"of the second hub").await?;
     let events = second.events(0, 0).await?;
     assert!(!events.is_empty());
+    let original = get(&second, "/admin/whoami").await?["lineage"].take();
     hub.assert_fails(&rescue, "already runs a node").await?;
     hub.fleet.kill(3)?;
     hub.assert_fails(&rescue, "node 2 runs at").await?;
@@ -106,6 +107,9 @@ async fn a_rescued_survivor_serves_all_hubs_and_rejects_the_lost_nodes() -> anyh
     hub.fleet.start(3, 1..=3)?;
     hub.wait_until_healthy(3..=3).await?;
     hub.assert_contents(3, &before).await?;
+    let caller = get(&hub.fleet.service_as(3, &owner)?, "/admin/whoami").await?;
+    assert_eq!(caller["lineage"]["ancestors"][0], original["id"]);
+    assert_ne!(caller["lineage"]["id"], original["id"]);
     fails_to_start(&mut hub, 1, REMOVED).await?;
 
     for id in [4, 5] {

@@ -1,3 +1,5 @@
+mod identity;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 

@@ -13,6 +13,7 @@ use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use roost_cluster::{HubRecord, HubRecordReader};
 use roost_model::file::{FileContent, FilePiece};
+use roost_model::lineage::Relation;
 use roost_model::{CodecError, PartitionId, Timestamp};
 use roost_partition::{BackupCounts, BackupRow, PartitionBackup};
 
@@ -132,8 +133,11 @@ impl Contents {
                 backup.hub.cluster == hub.cluster,
                 "it contains data from two different clusters"
             );
+            let lineages = backup.hub.lineage().zip(hub.lineage());
+            let is_same =
+                lineages.is_none_or(|(first, last)| first.relation_to(&last) == Relation::Same);
             ensure!(
-                backup.hub.unit.partitions == hub.unit.partitions,
+                is_same && backup.hub.unit.partitions == hub.unit.partitions,
                 "it contains data from two different hubs"
             );
             backup.hub = hub;

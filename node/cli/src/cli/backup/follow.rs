@@ -20,7 +20,8 @@ pub(super) struct FollowArgs {
     #[arg(long, conflicts_with_all = ["no_events", "no_files"], help_heading = HEADING)]
     follow: bool,
 
-    /// The name of the slot, which makes the hub keep its log until it is archived; each archive needs its own
+    /// The name of the slot, which makes the hub keep its log until it is archived; each archive needs its own, and
+    /// refuses any other
     #[arg(long, value_name = "NAME", default_value = "archive", requires = "follow", help_heading = HEADING)]
     slot: String,
 
