@@ -226,6 +226,28 @@ const STORIES = {
     assert.ok((await hub.request("GET", "/twins/pump-1")).text.includes("[1.0,2.5]"));
   },
 
+  async "an import shows its changes first, and keeps what a line omits"({ hub, tab }) {
+    await hub.call("PUT", "/devices/key-1", { status: "disabled", statusReason: "stolen" });
+    await hub.call("PATCH", "/twins/key-1", { tags: { site: "south", floor: 2 } });
+    const buffer = Buffer.from('{"id":"key-1","tags":{"site":"north"}}');
+    await tab.go("devices");
+    await tab.push("Import");
+    await tab.getByLabel("File", { exact: true }).setInputFiles({ name: "tags.txt", mimeType: "text/plain", buffer });
+    await tab.push("Dry run");
+    await tab.sees("0 to create, 1 to update");
+    const changes = tab.getByRole("region", { name: "Changes" });
+    await changes.getByText('tags.site: "south" → "north"').waitFor();
+    await changes.getByText("tags.floor: removed (was 2)").waitFor();
+    await audit(tab, "import preview");
+    assert.equal((await hub.call("GET", "/twins/key-1")).tags.site, "south");
+    await tab.push("Import", tab.getByRole("dialog"));
+    await tab.sees("1 line imported, 0 failed");
+    const { status, statusReason, tags } = await hub.call("GET", "/twins/key-1");
+    assert.deepEqual([status, statusReason, tags], ["disabled", "stolen", { site: "north" }]);
+    await tab.push("Close");
+    await hub.call("POST", "/devices", [{ id: "key-1", importMode: "delete" }]);
+  },
+
   async "devices are imported, found, and changed together"({ hub, tab }) {
     const lines = ["tank-1", "tank-2", "tank-3", MARKUP].map((id) => JSON.stringify({ id, statusReason: "new" }));
     await tab.go("devices");
@@ -234,7 +256,7 @@ const STORIES = {
       .getByLabel("File", { exact: true })
       .setInputFiles({ name: "devices.txt", mimeType: "text/plain", buffer: Buffer.from(lines.join("\r\n")) });
     await tab.push("Dry run");
-    await tab.sees("This affects 4 devices");
+    await tab.sees("3 to create, 0 to update, 0 to delete, 0 unchanged, 1 would fail");
     await tab.push("Import", tab.getByRole("dialog"));
     await tab.sees("3 lines imported, 1 failed");
     await tab.getByRole("region", { name: "Failed lines" }).getByText(MARKUP).first().waitFor();

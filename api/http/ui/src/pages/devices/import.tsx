@@ -4,24 +4,27 @@ import { saveFile } from "../../core/download";
 import { count, isObject, plural } from "../../core/format";
 import { type Failure, send } from "../../core/http";
 import { roost } from "../../core/shell";
-import { Affected } from "../../parts/affected";
 import { Button } from "../../parts/controls";
 import { type EditorProps, FieldError, type Files } from "../../parts/editor";
-import { Facts, Notice } from "../../parts/layout";
+import { Notice } from "../../parts/layout";
 import { show } from "../../parts/overlay";
 import { Table } from "../../parts/table";
 import type { ImportReport } from "../../schemas";
+import { type LineReport, preview } from "./import-preview";
 
 /** The file is read into memory. */
 const LARGEST_FILE_MIB = 100;
 /** A browser reads no response until it has sent the whole request, so a long one could block both sides. */
 const LINES_PER_REQUEST = 1000;
+/** A dry run waits for its response to be read, so its request must fit into the buffers of the connection. */
+const CHARACTERS_PER_REQUEST = 2 ** 17;
 const SHOWN_ERRORS = 20;
 
 interface Outcome {
   succeeded: number;
   failed: number;
-  errors: Extract<ImportReport, { type: "error" }>[];
+  /** The failed lines, and in a dry run also those that would change something. */
+  reports: LineReport[];
   /** Why the import ended early. */
   interruption?: string;
 }
@@ -30,58 +33,61 @@ async function readLines({ file }: Files): Promise<string[]> {
   if (!file || file.size > LARGEST_FILE_MIB * 2 ** 20) {
     throw new FieldError("file", `Choose a file of at most ${LARGEST_FILE_MIB} MiB, or use roost import`);
   }
-  return (await file.text()).trimEnd().split("\n");
-}
-
-function parseLine(line: string, number: number): Record<string, unknown> {
-  try {
-    const document: unknown = JSON.parse(line);
-    if (isObject(document)) return document;
-  } catch {
-    // Reported below.
-  }
-  throw new FieldError("file", `Line ${number} is not a JSON object. For tables and other formats, use roost import`);
-}
-
-/** Counts the devices in a file, and its lines by their `importMode`. */
-function preview(lines: string[]): VNode {
-  const documents = lines.flatMap((line, index) => (line.trim() ? [parseLine(line, index + 1)] : []));
-  if (!documents.length) throw new FieldError("file", "The file is empty");
-  const modes = Map.groupBy(documents, ({ importMode }) => `${importMode ?? "createOrUpdate"}`);
-  return (
-    <>
-      <Affected devices={new Set(documents.map(({ id, deviceId }) => id ?? deviceId)).size} />
-      <Facts facts={Object.fromEntries([...modes].map(([mode, { length }]) => [mode, plural(length, "line")]))} />
-    </>
+  const text = (await file.text()).trimEnd();
+  if (!text) throw new FieldError("file", "The file is empty");
+  const lines = text.split("\n");
+  const invalid = lines.findIndex((line) => line.trim() && !isDocument(line));
+  if (invalid < 0) return lines;
+  throw new FieldError(
+    "file",
+    `Line ${invalid + 1} is not a JSON object. For tables and other formats, use roost import`,
   );
 }
 
-async function upload(lines: string[]): Promise<Outcome> {
-  const outcome: Outcome = { succeeded: 0, failed: 0, errors: [] };
-  for (let start = 0; start < lines.length && !outcome.interruption; start += LINES_PER_REQUEST) {
+function isDocument(line: string): boolean {
+  try {
+    return isObject(JSON.parse(line));
+  } catch {
+    return false;
+  }
+}
+
+/** Returns the lines of the request that begins at the index `start`. */
+function batch(lines: string[], start: number): string[] {
+  let size = 0;
+  return lines.slice(start, start + LINES_PER_REQUEST).filter((line, index) => {
+    size += line.length;
+    return index === 0 || size <= CHARACTERS_PER_REQUEST;
+  });
+}
+
+async function upload(lines: string[], isDryRun: boolean): Promise<Outcome> {
+  const outcome: Outcome = { succeeded: 0, failed: 0, reports: [] };
+  for (let start = 0; start < lines.length && !outcome.interruption; ) {
+    const sent = batch(lines, start);
     try {
-      const body = `${lines.slice(start, start + LINES_PER_REQUEST).join("\n")}\n`;
-      const response = await send(`/api/admin/import?firstLine=${start + 1}`, {
-        body,
+      const response = await send(`/api/admin/import?firstLine=${start + 1}${isDryRun ? "&dryRun=true" : ""}`, {
+        body: `${sent.join("\n")}\n`,
         headers: { "content-type": "application/x-ndjson" },
       });
       const reports = (await response.text())
         .split("\n")
         .flatMap((line): ImportReport[] => (line ? [JSON.parse(line)] : []));
       const result = reports.find((report) => report.type === "result");
-      outcome.errors.push(...reports.filter((report) => report.type === "error"));
+      outcome.reports.push(...reports.filter((report) => report.type === "error" || report.type === "change"));
       outcome.succeeded += result?.succeeded ?? 0;
       outcome.failed += result?.failed ?? 0;
       if (!result?.complete) throw new Error(result?.reason ?? "The response ended early");
     } catch (failure) {
-      if (start === 0 && (failure as Failure).status) throw failure;
+      if (isDryRun || (start === 0 && (failure as Failure).status)) throw failure;
       outcome.interruption = `${(failure as Error).message}. The lines from ${start + 1} on may not have been imported.`;
     }
+    start += sent.length;
   }
   return outcome;
 }
 
-const report = ({ succeeded, failed, errors, interruption }: Outcome): VNode => (
+const report = ({ succeeded, failed, reports: errors, interruption }: Outcome): VNode => (
   <>
     <Notice
       tone={interruption ? "bad" : failed ? "warn" : "good"}
@@ -95,7 +101,7 @@ const report = ({ succeeded, failed, errors, interruption }: Outcome): VNode => 
       columns={[
         ["Line", (row) => row.line, "number"],
         ["Device", (row) => row.deviceId, "wrap"],
-        ["Error", (row) => row.errorStatus, "wide"],
+        ["Error", (row) => row.type === "error" && row.errorStatus, "wide"],
       ]}
     />
     {errors.length > SHOWN_ERRORS && (
@@ -115,7 +121,8 @@ const report = ({ succeeded, failed, errors, interruption }: Outcome): VNode => 
 
 export const importEditor = (): EditorProps => ({
   submit: "Import",
-  intro: "A line replaces the device with its id, unless its importMode says otherwise.",
+  intro:
+    "A line creates or updates the device with its id, unless its importMode says otherwise. Fields that it omits keep their values; tags that it gives replace the old ones.",
   inputs: [
     {
       name: "file",
@@ -126,6 +133,9 @@ export const importEditor = (): EditorProps => ({
     },
   ],
   command: ({ file }) => roost("import", [file]),
-  dryRun: async (_, files) => preview(await readLines(files)),
-  run: async (_, files) => show("Result of the import", report(await upload(await readLines(files)))),
+  dryRun: async (_, files) => {
+    const { succeeded, reports } = await upload(await readLines(files), true);
+    return preview(succeeded, reports);
+  },
+  run: async (_, files) => show("Result of the import", report(await upload(await readLines(files), false))),
 });

@@ -1,0 +1,65 @@
+// The result of an import's dry run.
+import type { VNode } from "preact";
+import { saveFile } from "../../core/download";
+import { count, plural } from "../../core/format";
+import { Button } from "../../parts/controls";
+import { Notice } from "../../parts/layout";
+import { Table } from "../../parts/table";
+import type { ImportFieldChange, ImportReport } from "../../schemas";
+
+const SHOWN_LINES = 50;
+/** The order of the table, so that a long list of creations hides nothing. */
+const ACTIONS = ["fail", "delete", "update", "create"] as const;
+
+export type LineReport = Extract<ImportReport, { type: "error" | "change" }>;
+
+const actionOf = (report: LineReport): (typeof ACTIONS)[number] => (report.type === "error" ? "fail" : report.action);
+
+function describe({ field, effect, old, new: value }: ImportFieldChange): string {
+  const [before, after] = [JSON.stringify(old), JSON.stringify(value)];
+  if (before && after) return `${field}: ${before} → ${after}`;
+  return `${field}: ${effect}${before ? ` (was ${before})` : after ? ` ${after}` : ""}`;
+}
+
+function details(report: LineReport): string[] {
+  if (report.type === "error") return [report.errorStatus];
+  const more = report.unlistedFields ? [`and ${count(report.unlistedFields)} more`] : [];
+  return [...report.fields.map(describe), ...more];
+}
+
+/** Shows the totals and the first changes. `succeeded` also counts the lines that would change nothing. */
+export function preview(succeeded: number, reports: LineReport[]): VNode {
+  const groups = Map.groupBy(reports, actionOf);
+  const total = (action: (typeof ACTIONS)[number]): number => groups.get(action)?.length ?? 0;
+  const changes = (["create", "update", "delete"] as const).map((action) => `${count(total(action))} to ${action}`);
+  const unchanged = succeeded - (reports.length - total("fail"));
+  const shown = ACTIONS.flatMap((action) => groups.get(action)?.slice(0, SHOWN_LINES) ?? []);
+  const download = (): void =>
+    void saveFile(
+      "import-changes.jsonl",
+      reports.map((report) => `${JSON.stringify(report)}\n`),
+    );
+  return (
+    <>
+      <Notice
+        tone={total("fail") ? "warn" : "good"}
+        title={`${changes.join(", ")}, ${count(unchanged)} unchanged, ${count(total("fail"))} would fail`}
+      >
+        Nothing has been changed yet.
+      </Notice>
+      <Table
+        label="Changes"
+        rows={{ data: shown }}
+        columns={[
+          ["Line", (row) => row.line, "number"],
+          ["Device", (row) => [row.deviceId, row.moduleId].filter(Boolean).join("/"), "wrap"],
+          ["Action", actionOf],
+          ["Fields", (row) => details(row).map((text, index) => <div key={index}>{text}</div>), "wide"],
+        ]}
+      />
+      {reports.length > shown.length && (
+        <Button onClick={download}>Download all {plural(reports.length, "line")}</Button>
+      )}
+    </>
+  );
+}
