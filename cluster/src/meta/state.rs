@@ -107,7 +107,7 @@ impl MetaState {
         self.cluster.is_some()
     }
 
-    /// Returns whether the cluster was restored or rescued, which leaves its hubs without an initial placement.
+    /// Returns whether the cluster or one of its hubs was restored or rescued, which leaves no initial placement.
     pub(crate) fn is_recovered(&self) -> bool {
         self.units.values().any(|unit| unit.initial.is_empty())
     }
