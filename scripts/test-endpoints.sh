@@ -11,5 +11,5 @@ if [ ! -x "$servers/conda/bin/minio" ] || [ ! -x "$servers/conda/bin/rabbitmq-se
 fi
 
 export ROOST_TARGETS=${ROOST_TARGETS:-all} PATH=$PATH:$servers/conda/bin
-scripts/it.sh it --nocapture routes:: routed_ files::object_store point_in_time::
+scripts/it.sh it --nocapture routes:: routed_ files::object_store point_in_time:: archive_store::
 scripts/it.sh routes --nocapture

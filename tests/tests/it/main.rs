@@ -6,6 +6,7 @@
 #![expect(clippy::unwrap_used, reason = "test helpers panic on failure")]
 
 mod amqp;
+mod archive_store;
 mod c2d;
 mod cli;
 mod dashboard;

@@ -1,4 +1,5 @@
 mod identity;
+mod pruning;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,0 +1,243 @@
+"""An archive in an unreliable store, with temporary keys, damaged bases and a changing retention period.
+
+Arguments: the `roost` binary, a folder, the first address, and optionally names of stories.
+"""
+
+import base64
+import contextlib
+import json
+import os
+import random
+import shutil
+import sys
+import time
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime
+from pathlib import Path
+
+from plain.harness import Hub, equal, run_stories, until
+from point_in_time import catch_up, follow, new_hub, options_of, send, serving
+
+# isort: split
+from files import Azurite, Minio
+from follower import read_backup
+from proxy import Faults, proxy
+from server import PASSWORD, USER
+
+SEGMENTS_IN_A_DAY = 17_280
+LONG_TIMEOUT = 600
+
+
+def replace(path, text):
+    path.with_suffix(".new").write_text(text)
+    path.with_suffix(".new").replace(path)
+
+
+def temporary_s3_key(store, url, path):
+    """Writes a new key to `path`. Returns the command's options, and a part of each request that uses the key."""
+    import urllib3
+    from minio.credentials import AssumeRoleProvider
+
+    pool = urllib3.PoolManager(ca_certs=store.ca)
+    service = store.endpoint()["serviceUrl"]
+    key = AssumeRoleProvider(service, USER, PASSWORD, region="us-east-1", http_client=pool).retrieve()
+    fields = {"access_key_id": key.access_key, "secret_access_key": key.secret_key, "session_token": key.session_token}
+    replace(path, "[default]\n" + "".join(f"aws_{name} = {value}\n" for name, value in fields.items()))
+    return ["--service-url", url, "--credentials", str(path)], key.access_key
+
+
+def temporary_sas(store, url, path):
+    """Like `temporary_s3_key`."""
+    from azure.storage.blob import generate_container_sas
+
+    year = datetime.now(UTC).year + (3 if path.exists() else 2)
+    expiry = datetime(year, 1, 1, tzinfo=UTC)
+    key = base64.b64encode(PASSWORD.encode()).decode()
+    sas = generate_container_sas(USER, "events", account_key=key, permission="racwdl", expiry=expiry)
+    replace(path, f"BlobEndpoint={url}/{USER};SharedAccessSignature={sas}\n")
+    return ["--endpoint-connection-string", f"@{path}"], f"se={year}-"
+
+
+def check_unreliable_store(cluster, kind, target, issue_key):
+    name = kind.__name__.lower()
+    hub = new_hub(cluster, name)
+    # With these limits, a part has 8 MiB. The file does not compress, so the base has two.
+    hub.run("hub", "set", "files.max_total_size=1GiB", "files.max_file_size=1GiB", *options_of(hub))
+    content = hub.folder / f"{name}.bin"
+    content.write_bytes(random.Random(1).randbytes(9 << 20))
+    hub.run("files", "put", content, "--as", "sender/large.bin", *options_of(hub))
+    planned = {"list": ["503", "cut"], "part": ["500"], "complete": ["503", "lost"], "PUT": ["lost"]}
+    faults = Faults(1, planned | ({"start": ["503", "lost"]} if kind is Minio else {}))
+    key_file = hub.folder / f"{name}.key"
+    with serving(kind, hub) as store, proxy(store.host, store.port, store.ca, faults) as url:
+        options, first_key = issue_key(store, url, key_file)
+        with follow(hub, name, target=target, store_options=options) as follower:
+            until("a base", lambda: "stored base" in follower.log.read_text(), timeout=LONG_TIMEOUT)
+            equal([fault for rest in faults.planned.values() for fault in rest], [])
+
+            _, second_key = issue_key(store, url, key_file)
+            until("the new key", lambda: second_key in faults.requests[-1].path + faults.requests[-1].headers)
+            faults.is_refused = lambda request: first_key in request.path + request.headers
+            for number in range(30):
+                send(hub, f"event {number}")
+                count = len(faults.requests)
+                until("another request", lambda count=count: len(faults.requests) > count)
+            faults.planned["GET"] = ["cut", "dropped", "cut"]
+            follower.compare()
+            assert "is whole" in follower.run("backup", "verify", target, *options).decode()
+            log = follower.log.read_text()
+            assert log.count("taking base") == 1 and "cannot write" not in log, log
+            check_refused_deletes(follower, faults)
+
+
+def check_refused_deletes(follower, faults):
+    follower.kill()
+    faults.is_refused = lambda request: request.kind() == "delete"
+    follower.follow_options += ["--base-every", "1s"]
+    follower.start()
+    until("a second base", lambda: follower.log.read_text().count("stored base") >= 2, timeout=LONG_TIMEOUT)
+    follower.kill()
+    follower.follow_options[-2:] = ["--keep", "1s", "--prune-now"]
+    faults.requests.clear()
+    follower.start()
+    until("refused deletes", lambda: follower.log.read_text().count("cannot delete") >= 3, timeout=LONG_TIMEOUT)
+    first_reads = [one for one in faults.requests if "/base-" in one.path and "bytes=0-" in one.headers]
+    downloads = Counter(one.path.split("?")[0] for one in first_reads if not one.fault)
+    equal(set(downloads.values()), {1})
+    faults.is_refused = lambda _: False
+    until("pruning", lambda: " pruned " in follower.log.read_text(), timeout=LONG_TIMEOUT)
+    follower.kill()
+    assert b"event 29" in follower.restore("latest", "--out", "-")
+
+
+def azurite_may_fail_one_request_in_twenty(cluster):
+    check_unreliable_store(cluster, Azurite, "azure://events/a", temporary_sas)
+
+
+def minio_may_fail_one_request_in_twenty(cluster):
+    check_unreliable_store(cluster, Minio, "s3://events/a", temporary_s3_key)
+
+
+def bases_of(follower):
+    return sorted(Path(follower.target).glob("*/base-*"))
+
+
+def a_restore_falls_back_on_an_older_base(cluster):
+    hub = new_hub(cluster, "damaged")
+    content = hub.folder / "damaged.bin"
+    content.write_bytes(random.Random(1).randbytes(600_000))
+    hub.run("files", "put", content, "--as", "sender/a.bin", *options_of(hub))
+    key = str(hub.folder / "damaged.key")
+    public = hub.run("backup", "key", key).strip()
+    with follow(hub, "damaged", "--base-every", "1s", "--encrypt-to", public, key_options=["--key", key]) as follower:
+        until("three bases", lambda: len(bases_of(follower)) >= 3)
+        follower.kill()
+        follower.follow_options[-4:-2] = []
+        follower.start()
+        hub.rest("PATCH", "/twins/sender", {"tags": {"state": "wanted"}})
+        catch_up(follower)
+    restore = ["restore", follower.target, "--at", "latest", "--key", key]
+    intact = follower.attempt(*restore, "--out", "-")
+    assert b"warning" not in intact.stderr, intact.stderr
+
+    *_, older, newest = bases_of(follower)
+    original = newest.read_bytes()
+    # The header of the encryption, the body after the rows, the footer and the format.
+    for position in (30, len(original) - 2000, len(original) - 100, len(original) - 1):
+        damaged = bytearray(original)
+        damaged[position] ^= 1
+        newest.write_bytes(damaged)
+        restored = follower.attempt(*restore, "--out", "-")
+        assert newest.name.encode() in restored.stderr and older.name.encode() in restored.stderr, restored.stderr
+        equal(read_backup(restored.stdout), read_backup(intact.stdout))
+    assert newest.name in hub.run("backup", "verify", follower.target, fails=True)
+
+    for base, position in ((newest, 30), (older, -2000)):
+        damaged = bytearray(original if base == newest else base.read_bytes())
+        damaged[position] ^= 1
+        base.write_bytes(damaged)
+    hub.rest("PATCH", "/twins/sender", {"tags": {"state": "mistaken"}})
+    hub.run(*restore, "--device", "sender", *options_of(hub))
+    equal(hub.rest("GET", "/twins/sender")["tags"], {"state": "wanted"})
+
+    other_key = hub.folder / "other.key"
+    hub.run("backup", "key", other_key)
+    refusal = hub.run(*restore[:-1], other_key, "--out", "-", fails=True)
+    assert "falling back" not in refusal, refusal
+
+
+def a_shorter_or_omitted_keep_prunes_nothing_at_once(cluster):
+    hub = new_hub(cluster, "kept")
+
+    def restart(*options):
+        """Waits until the command has pruned, and then taken a base."""
+        follower.kill()
+        follower.log.write_text("")
+        follower.follow_options[4:] = options
+        follower.start()
+        until("two bases", lambda: follower.log.read_text().count("stored base") >= 2)
+        return follower.log.read_text()
+
+    with follow(hub, "kept", "--base-every", "1s", "--keep", "30d") as follower:
+        until("three bases", lambda: len(bases_of(follower)) >= 3)
+        oldest = bases_of(follower)[0]
+        assert "shortened: 30d until" in restart("--keep", "1s")
+        assert "retention is 30d" in restart()
+        assert oldest.exists()
+        equal(json.loads(hub.run("backup", "list", follower.target, "--json"))[0]["keepSeconds"], 30 * 86400)
+        assert "pruned" in restart("--keep", "1s", "--prune-now")
+        assert not oldest.exists()
+        assert "shortened" not in restart("--keep", "1s")
+
+
+def record_a_day(cluster, folder):
+    """Archives as many segments as a day has, at fifty times the default rate."""
+    hub = new_hub(cluster, "day")
+    with follow(hub, "day") as follower:
+        follower.wait_for(0)
+        [timeline] = {base.parent for base in bases_of(follower)}
+        while not (timeline / f"log-{SEGMENTS_IN_A_DAY:010}").exists():
+            assert follower.process.poll() is None, follower.log.read_text()
+            send(hub, "x" * 1000)
+            # This sets the rate of events.
+            time.sleep(0.04)
+    shutil.move(follower.target, folder)
+
+
+def the_segments_of_a_day_are_replayed(cluster):
+    folder = Path(os.environ.get("ROOST_ARCHIVE_OF_A_DAY", cluster.folder / "day-archive"))
+    if not folder.exists():
+        record_a_day(cluster, folder)
+    files = [path for path in folder.rglob("*") if path.is_file()]
+    faults = Faults(1)
+    with serving(Minio, cluster) as store, proxy(store.host, store.port, store.ca, faults) as url:
+        client = store.client()
+        with ThreadPoolExecutor(8) as pool:
+            list(pool.map(lambda path: client.fput_object("events", f"a/{path.relative_to(folder)}", path), files))
+        print(f"{len(files):,} objects, {sum(path.stat().st_size for path in files):,} bytes")
+        options = ["s3://events/a", "--service-url", url, "--username", USER, "--password", PASSWORD]
+        for command in ("backup list", "backup verify", f"restore --at latest --out {cluster.folder}/day.backup"):
+            faults.requests.clear()
+            began = time.monotonic()
+            cluster.run(*command.split(), *options)
+            failed = sum(request.fault is not None for request in faults.requests)
+            print(f"{command}: {time.monotonic() - began:.1f} s, {len(faults.requests):,} requests, {failed} failed")
+
+
+def main():
+    binary, folder, first_address, *chosen = sys.argv[1:]
+    stories = [
+        azurite_may_fail_one_request_in_twenty,
+        a_restore_falls_back_on_an_older_base,
+        a_shorter_or_omitted_keep_prunes_nothing_at_once,
+    ]
+    if {"all", "minio"} & set(os.environ.get("ROOST_TARGETS", "").split(",")):
+        stories.append(minio_may_fail_one_request_in_twenty)
+    with contextlib.closing(Hub(binary, folder, first_address)) as hub:
+        hub.run("cluster", "key")
+        run_stories(hub, stories, [the_segments_of_a_day_are_replayed] if chosen else [], chosen)
+
+
+if __name__ == "__main__":
+    main()
