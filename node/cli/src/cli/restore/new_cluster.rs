@@ -182,6 +182,16 @@ fn warn_of_unreadable_certificates(config: &NodeConfig) {
     }
 }
 
+/// Rejects a home with fewer nodes than the hub has replicas.
+pub(super) fn check_home_size(hub: &HubRecord) -> anyhow::Result<()> {
+    let (copies, nodes) = (hub.unit.replication, hub.home.len());
+    ensure!(
+        nodes == 0 || nodes >= usize::from(copies),
+        MetaRejection::TooFewNodes { copies, nodes }
+    );
+    Ok(())
+}
+
 /// Rejects a home that the new cluster cannot provide and, if there are other hubs, a hub name that is a node's address.
 fn check_nodes(hub: &HubRecord, config: &NodeConfig, has_other_hubs: bool) -> anyhow::Result<()> {
     let cluster = &config.cluster;
@@ -194,11 +204,7 @@ fn check_nodes(hub: &HubRecord, config: &NodeConfig, has_other_hubs: bool) -> an
             "{name} is assigned to node {node}, which is not among cluster.peers: list it there, or move the hub afterwards"
         );
     }
-    let (copies, nodes) = (hub.unit.replication, hub.home.len());
-    ensure!(
-        nodes == 0 || nodes >= copies.into(),
-        MetaRejection::TooFewNodes { copies, nodes }
-    );
+    check_home_size(hub)?;
     let mut addresses = cluster
         .peers
         .iter()

@@ -8,6 +8,7 @@ use roost_cluster::{CLUSTER_KEY_NAME, HubAdminError, HubRecord, MetaRejection, M
 use roost_http::RestoreOptions;
 use roost_model::{HubName, NodeId};
 
+use super::new_cluster::check_home_size;
 use super::space::Space;
 use crate::service::{ServiceClient, TargetArgs};
 
@@ -65,12 +66,7 @@ impl RunningCluster {
             .chain([hub.unit.partitions]);
         MetaState::check_capacity(hubs.len() + 1, partitions.map(usize::from).sum())?;
         self.check_nodes(hub.home.iter())?;
-        let (copies, nodes) = (hub.unit.replication, hub.home.len());
-        ensure!(
-            nodes == 0 || nodes >= copies.into(),
-            MetaRejection::TooFewNodes { copies, nodes }
-        );
-        Ok(())
+        check_home_size(hub)
     }
 
     fn check_names<'a>(&self, names: impl Iterator<Item = &'a HubName>) -> anyhow::Result<()> {
