@@ -106,14 +106,14 @@ pub(super) async fn hub_name(client: &ServiceClient) -> anyhow::Result<String> {
 }
 
 pub(super) async fn hub_record(client: &ServiceClient) -> anyhow::Result<HubRecord> {
-    name_in(&fetch_record(client).await?)
+    decode_record(&fetch_record(client).await?)
 }
 
-fn name_in(record: &[Bytes]) -> anyhow::Result<String> {
+fn decode_record(pieces: &[Bytes]) -> anyhow::Result<HubRecord> {
     let mut reader = HubRecordReader::default();
-    for piece in record {
+    for piece in pieces {
         if let Some(hub) = reader.push(piece)? {
-            return Ok(hub.unit.settings.configuration.name.to_string());
+            return Ok(hub);
         }
     }
     bail!("the hub's record is incomplete")
@@ -272,8 +272,9 @@ impl Shipper<'_> {
     async fn add_page(&mut self, id: PartitionId, page: &LogPage) -> anyhow::Result<()> {
         if self.revision < Some(page.revision) {
             let record = fetch_record(self.session.client).await?;
-            if let Ok(name) = name_in(&record) {
-                self.writer.set_hub_name(name);
+            if let Ok(hub) = decode_record(&record) {
+                let name = &hub.unit.settings.configuration.name;
+                self.writer.set_hub_name(name.to_string());
             }
             for piece in record {
                 self.writer.push(Kind::Hub, PartitionId(0), piece);
