@@ -149,7 +149,8 @@ impl Coordinator {
         let Some(rollout) = spec.rollout.as_ref().filter(|_| is_needed) else {
             return SoakEndCheck::NotNeeded;
         };
-        if !job.is_soak_end_check_due(rollout, now) {
+        // Devices may not reach a restored hub yet, so its jobs are checked once they are resumed.
+        if self.suspended.contains(&job.number) || !job.is_soak_end_check_due(rollout, now) {
             return SoakEndCheck::Pending;
         }
         let context = &self.leadership.context;
