@@ -9,6 +9,7 @@ mod directory;
 mod filter;
 mod oidc;
 mod principal;
+mod reauthorize;
 mod receive;
 mod select;
 

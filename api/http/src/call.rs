@@ -1,11 +1,13 @@
 //! A handler's view of its request: hub, caller, parameters and body.
 
+use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix_web::http::header::{AUTHORIZATION, HeaderMap};
 use actix_web::web::{self, Bytes};
 use actix_web::{HttpMessage, HttpRequest};
+use futures::future::LocalBoxFuture;
 use roost_actors::client::HubClient;
 use roost_cluster::Cluster;
 use roost_edge::client_exceptions::http::HttpClient;
@@ -41,6 +43,10 @@ pub(crate) struct Call {
     pub(crate) unknown_fields: UnknownFields,
     /// The limit that the route declares for the body. Without one, the body cannot be read.
     pub(crate) size: Option<Size>,
+    /// Checks the credential of a gateway or of a module's device again. It is awaited once the body has arrived.
+    pub(crate) device_check: Option<LocalBoxFuture<'static, Result<(), ApiError>>>,
+    /// The actions that the handler has been granted, in addition to the route's. The request ends if it loses one.
+    granted: Cell<Actions>,
     /// The edge handle for the request's hub, or for the first hub on cluster routes.
     edge: Edge,
     payload: Option<web::Payload>,
@@ -83,6 +89,22 @@ impl Caller {
         &self,
         work: impl Future<Output = T>,
     ) -> Result<T, Refusal> {
+        self.watch(work, true).await
+    }
+
+    /// Like [`Caller::while_authorized`], but lets the token expire.
+    pub(crate) async fn until_revoked<T>(
+        &self,
+        work: impl Future<Output = T>,
+    ) -> Result<T, Refusal> {
+        self.watch(work, false).await
+    }
+
+    async fn watch<T>(
+        &self,
+        work: impl Future<Output = T>,
+        ends_with_token: bool,
+    ) -> Result<T, Refusal> {
         let Some(principal) = &self.principal else {
             return Ok(work.await);
         };
@@ -90,14 +112,22 @@ impl Caller {
         let mut meta = self.edge.unit().cluster().meta();
         loop {
             // Wait in short steps, because the clock may be adjusted in the meantime.
-            let remaining = self.edge.token_left(principal).min(REVALIDATION_INTERVAL);
+            let remaining = if ends_with_token {
+                self.edge.token_left(principal).min(REVALIDATION_INTERVAL)
+            } else {
+                REVALIDATION_INTERVAL
+            };
             let output = tokio::select! {
                 biased;
                 output = tokio::time::timeout(remaining, &mut work) => output.ok(),
                 refusal = self.edge.deleted() => return Err(refusal),
                 Ok(()) = meta.changed() => None,
             };
-            self.edge.revalidate_token(principal)?;
+            if ends_with_token {
+                self.edge.revalidate_token(principal)?;
+            } else {
+                self.edge.revalidate(principal)?;
+            }
             if let Some(output) = output {
                 return Ok(output);
             }
@@ -129,6 +159,8 @@ impl Call {
             params,
             query,
             principal,
+            device_check: None,
+            granted: Cell::new(Actions::NONE),
             edge,
             payload: Some(payload),
             shared,
@@ -147,10 +179,15 @@ impl Call {
         &self.edge
     }
 
+    /// Returns the caller of a long-running request, which must keep the actions that were granted so far.
     pub(crate) fn caller(&self) -> Caller {
+        let mut principal = self.principal.clone();
+        if let Some(principal) = &mut principal {
+            principal.rely_on(self.granted.get());
+        }
         Caller {
             edge: self.edge().clone(),
-            principal: self.principal.clone(),
+            principal,
             ends_silently_on_expiry: self.back_end().needs_silent_expiry(),
         }
     }
@@ -164,11 +201,32 @@ impl Call {
     pub(crate) fn allows(&self, action: Action) -> bool {
         let is_hidden =
             action == Action::ReadKeys && self.request.extensions().contains::<HideKeys>();
-        !is_hidden
+        let is_allowed = !is_hidden
             && self
                 .principal
                 .as_ref()
-                .is_some_and(|principal| principal.allows(action))
+                .is_some_and(|principal| principal.allows(action));
+        if is_allowed {
+            self.grant(action);
+        }
+        is_allowed
+    }
+
+    fn grant(&self, action: Action) {
+        self.granted.set(self.granted.get().union(action.into()));
+    }
+
+    /// Checks the caller again, and leaves it only the permissions that its credential still has. The client decides
+    /// how long its body takes, so this must follow every read of one.
+    pub(crate) async fn reauthorize(&mut self) -> Result<(), ApiError> {
+        if let Some(principal) = &mut self.principal {
+            principal.rely_on(self.granted.get());
+            self.edge.reauthorize(principal)?;
+        }
+        match self.device_check.take() {
+            Some(check) => check.await,
+            None => Ok(()),
+        }
     }
 
     /// Checks that the caller may perform `action`, in addition to the action that the route requires.
@@ -179,7 +237,9 @@ impl Call {
             let text = format!("this needs {}", action.requirement());
             return Err(ApiError::new(ErrorCode::IotHubUnauthorizedAccess, text));
         };
-        Ok(principal.check(action)?)
+        principal.check(action)?;
+        self.grant(action);
+        Ok(())
     }
 
     /// Returns whether an authenticated caller's token is for the whole hub. Only a policy's token can be limited to a
@@ -309,7 +369,9 @@ impl Call {
     /// Reads the whole body. A body can be read only once, by any of these methods.
     pub(crate) async fn body(&mut self) -> Result<Bytes, ApiError> {
         let payload = self.take_declared(Size::Buffered)?;
-        body::read(&self.request, payload, self.shared.body).await
+        let body = body::read(&self.request, payload, self.shared.body).await?;
+        self.reauthorize().await?;
+        Ok(body)
     }
 
     /// Parses the body as a JSON document whose values the hub will store.
@@ -350,7 +412,9 @@ impl Call {
     /// Reads a JSON body without parsing it.
     pub(crate) async fn json_body(&mut self) -> Result<Bytes, ApiError> {
         let payload = self.take_declared(Size::Buffered)?;
-        body::read_json(&self.request, payload, self.shared.body).await
+        let body = body::read_json(&self.request, payload, self.shared.body).await?;
+        self.reauthorize().await?;
+        Ok(body)
     }
 
     /// Like [`Call::json_body`], but also accepts a body that is declared as `text/plain`.

@@ -23,7 +23,7 @@ use crate::throttle::{self, Admitted};
 use crate::transport::connection;
 use crate::{files, filter, headers, respond};
 use expiry::PresentedToken;
-use guard::{authorization, guard, identity, is_module_owner, revalidate_device};
+use guard::{authorization, device_check, guard, identity, is_module_owner, revalidate_device};
 
 /// Handles every request: finds its route, authorizes the caller and runs the handler.
 pub(crate) async fn dispatch(request: HttpRequest, payload: web::Payload) -> HandlerResult {
@@ -119,6 +119,7 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Han
         && matches!(query.get("wait"), Ok(Some(seconds)) if seconds != "0");
     let handler = found.route.handler;
     let device = (found.route.access == Access::Device).then(|| identity(&found.params));
+    let device_check = device_check(&request, &found, &edge);
     let mut call = Call::new(
         request,
         payload,
@@ -135,6 +136,7 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Han
             (found.route.method.as_str(), found.route.template),
         )?;
     }
+    call.device_check = device_check;
     call.unknown_fields = found.route.unknown_fields();
     call.size = found.route.bounds().map(|bounds| bounds.size);
     let outcome = handler(call).await.map_err(|error| {

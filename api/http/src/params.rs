@@ -1,7 +1,7 @@
 //! The parameters in a request's path.
 
 /// Decoded path parameters, by the name between the braces of the template.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Params(pub(crate) Vec<(&'static str, String)>);
 
 impl Params {

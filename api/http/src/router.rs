@@ -20,7 +20,7 @@ const REST_PARAMETER: &str = "path";
 const SCOPE_PARAMETER: &str = "scope";
 
 /// A route and the values of the parameters in its path.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Match {
     pub(crate) route: &'static Route,
     pub(crate) params: Params,

@@ -9,6 +9,7 @@ mod ip_filter;
 mod least_privilege;
 mod links;
 mod long_packets;
+mod open_requests;
 mod permissions;
 mod policies;
 mod reload;

@@ -192,6 +192,14 @@ impl Edge {
     /// 401003 when the credential is no longer valid or lacks a needed action, 401001 when the hub was deleted.
     pub fn revalidate(&self, principal: &Principal) -> Result<(), Refusal> {
         self.check_peer(ClientKind::Service)?;
+        self.current_permissions(principal).map(drop)
+    }
+
+    /// Returns the permissions that the caller's credential has now. Fails if they do not suffice for its request.
+    pub(super) fn current_permissions(
+        &self,
+        principal: &Principal,
+    ) -> Result<Permissions, Refusal> {
         if self.scope.devices.settings().is_none() {
             return Err(self.unavailable_error());
         }
@@ -200,7 +208,7 @@ impl Edge {
             .revalidate_credential(&principal.credential(), principal.needed)
             .map_err(|error| Refusal::new(error.code(), error.to_string()))?;
         if permissions.contains(principal.needed_rights) {
-            return Ok(());
+            return Ok(permissions);
         }
         let reason = format!("the policy {} was changed or deleted", principal.policy);
         Err(Refusal::new(ErrorCode::IotHubUnauthorized, reason))

@@ -64,6 +64,13 @@ impl Principal {
             .union(self.permissions.actions().intersection(actions));
     }
 
+    /// Makes revalidation also check a right that admitted the caller in place of the request's actions.
+    #[doc(hidden)]
+    pub fn relying_on_right(mut self, right: Permissions) -> Self {
+        self.needed_rights = self.needed_rights.union(right);
+        self
+    }
+
     /// Returns whether the caller had the action when it was authorized.
     pub fn allows(&self, action: Action) -> bool {
         self.permissions.allows(action)

@@ -4,6 +4,7 @@ use std::fmt;
 
 use actix_web::http::header;
 use actix_web::{HttpMessage, HttpRequest};
+use futures::future::LocalBoxFuture;
 use roost_actors::auth::AuthError;
 use roost_edge::{Credential, Edge, Principal, Refusal};
 use roost_model::{
@@ -61,10 +62,29 @@ pub(super) async fn guard(
     // Record the caller first, so that the audit log names it even if permission is denied.
     Record::set_caller(request, Some(&principal), "");
     let other_right = found.route.other_right();
-    if other_right.is_some_and(|right| principal.permissions.contains(right)) {
-        return Ok(Some(principal));
+    if let Some(right) = other_right.filter(|right| principal.permissions.contains(*right))
+        && !principal.permissions.allows_all(needed)
+    {
+        return Ok(Some(principal.relying_on_right(right)));
     }
     Ok(Some(principal.require(needed)?))
+}
+
+/// Returns a future that repeats [`guard`], if the caller is a gateway or a module's device. The handlers of other
+/// devices' routes check the credential themselves.
+pub(super) fn device_check(
+    request: &HttpRequest,
+    found: &Match,
+    edge: &Edge,
+) -> Option<LocalBoxFuture<'static, Result<(), ApiError>>> {
+    let access = found.route.access;
+    if access != Access::Gateway && !is_module_owner(request, access) {
+        return None;
+    }
+    let (request, found, edge) = (request.clone(), found.clone(), edge.clone());
+    Some(Box::pin(async move {
+        guard(&request, &found, &edge).await.map(drop)
+    }))
 }
 
 /// Checks that a device's credential was not revoked while its request waited. The token may have expired meanwhile.

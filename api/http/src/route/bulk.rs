@@ -40,8 +40,8 @@ const MAX_OBJECTS_AT_ONCE: usize = 10_000;
         (status = 401, body = ErrorBody))))]
 pub(crate) async fn post(mut call: Call) -> HandlerResult {
     let limits = call.edge().limits();
-    let can_write_twins = call.allows(Action::WriteTwins);
     let body = call.json_body().await?;
+    let can_write_twins = call.allows(Action::WriteTwins);
     let size = body.len();
     let unknown_fields = call.unknown_fields;
     let read = move || {

@@ -92,6 +92,8 @@ pub(crate) async fn finish(mut call: Call) -> HandlerResult {
     call.admit(&call.device()?).await?;
     let device = call.device_id()?;
     let result: FileUploadResult = call.json().await?;
+    // The credential may have been revoked while the body was on its way.
+    call.admit(&call.device()?).await?;
     let id = Some(call.params.get("correlationId")).filter(|id| !id.is_empty());
     let id = id.or(result.correlation_id.as_deref());
     let id = id.ok_or_else(|| {

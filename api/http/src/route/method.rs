@@ -81,7 +81,9 @@ pub(super) async fn call_device(
 ) -> Result<MethodAnswer, ApiError> {
     let max_payload_bytes = call.edge().limits().max_method_payload_bytes;
     let method = request.into_call(max_payload_bytes)?;
-    let result = call.hub().invoke_method(identity, method).await;
+    // A call can wait minutes for its device to connect. Dropping it withdraws it.
+    let invocation = Box::pin(call.hub().invoke_method(identity, method));
+    let result = call.caller().until_revoked(invocation).await?;
     // Always report the actual reason: "try again" is bad advice if the device may have run the method.
     result.map_err(|error| ApiError::new(error.code(), error.to_string()))
 }

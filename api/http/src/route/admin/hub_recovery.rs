@@ -53,20 +53,31 @@ pub(crate) async fn restore(mut call: Call) -> HandlerResult {
     let mut restoring = admin.restore(backup, options);
     let restored = tokio::select! {
         restored = &mut restoring => restored,
-        () = forward(payload, chunks) => restoring.await,
+        forwarded = forward(&mut call, payload, chunks) => {
+            let restored = restoring.await;
+            forwarded?;
+            restored
+        }
     }?;
     Record::set_subject(&call.request, &restored.name);
     Record::set_hub(&call.request, &restored.name);
     respond::with_status(StatusCode::CREATED, &restored)
 }
 
-/// Forwards the body until it ends, fails or stalls. In the last two cases the reader sees a truncated backup.
-async fn forward(mut payload: Payload, chunks: mpsc::Sender<Bytes>) {
+/// Forwards the body until it ends, fails or stalls. In the last two cases the reader sees a truncated backup, as it
+/// does if the caller's key is revoked.
+async fn forward(
+    call: &mut Call,
+    mut payload: Payload,
+    chunks: mpsc::Sender<Bytes>,
+) -> Result<(), ApiError> {
     while let Ok(Some(Ok(chunk))) = timeout(UPLOAD_IDLE_TIMEOUT, payload.next()).await {
+        call.reauthorize().await?;
         if chunks.send(chunk).await.is_err() {
-            return;
+            break;
         }
     }
+    Ok(())
 }
 
 fn restore_options(query: &Query) -> Result<RestoreOptions, ApiError> {
