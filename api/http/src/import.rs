@@ -12,6 +12,8 @@ mod feed;
 mod lines;
 mod logins;
 mod new_keys;
+mod options;
+mod preview;
 mod reader;
 mod report;
 mod work;
@@ -21,50 +23,60 @@ use std::convert::Infallible;
 use actix_web::web::{self, Bytes};
 use futures::{Stream, stream};
 use tokio::sync::mpsc;
-use tokio_util::sync::CancellationToken;
 
 use crate::audit::Record;
 use crate::call::Call;
 use crate::error::ApiError;
 use crate::login_guard::LoginGuard;
 pub(crate) use logins::PendingLogins;
+use options::ImportParams;
+pub(crate) use options::Options;
 pub(crate) use reader::{Content, Item, Reader};
 use report::Reports;
-use work::ImportParams;
 pub(crate) use work::{operation, resolve_line};
 
 /// The number of request body chunks buffered ahead of the import task.
 const BUFFERED_CHUNKS: usize = 16;
 
-/// Starts an import and returns the response body.
+/// Starts an import or its dry run, and returns the response body.
 ///
 /// Errors: ServiceUnavailable before the cluster is formed, and GenericConflict if generations cannot be kept yet.
 pub(crate) fn start(
     call: &Call,
     payload: web::Payload,
-    first_line: u64,
-    stop_on_disconnect: bool,
-    keep_generations: bool,
-    shutdown: CancellationToken,
+    options: Options,
 ) -> Result<impl Stream<Item = Result<Bytes, Infallible>> + use<>, ApiError> {
     let hub = call.hub();
     let (reports, receiver) = Reports::new();
-    let importer = if keep_generations {
+    // A dry run submits nothing to the importer, but is refused whenever the import would be.
+    let importer = if options.keep_generations {
         hub.importer_keeping_generations(reports.on_failure())?
     } else {
         hub.importer(reports.on_failure())?
     };
     let (send, chunks) = mpsc::channel(BUFFERED_CHUNKS);
-    actix_web::rt::spawn(feed::run(payload, send, shutdown));
+    actix_web::rt::spawn(feed::run(payload, send, call.shutdown().clone()));
     let params = ImportParams {
         caller: call.caller(),
         guard: LoginGuard::for_call(call),
-        record: Record::take(&call.request),
-        first_line,
-        stop_on_disconnect,
-        keep_generations,
+        options,
     };
-    hub.spawn(work::run(chunks, importer, reports, hub.clone(), params));
+    let receiver = if options.is_dry_run {
+        let (response, receiver) = mpsc::channel(preview::BUFFERED_CHUNKS);
+        hub.spawn(preview::run(chunks, response, hub.clone(), params));
+        receiver
+    } else {
+        let record = Record::take(&call.request);
+        hub.spawn(work::run(
+            chunks,
+            importer,
+            reports,
+            hub.clone(),
+            params,
+            record,
+        ));
+        receiver
+    };
     Ok(stream::unfold(receiver, |mut receiver| async move {
         let line = receiver.recv().await?;
         Some((Ok(line), receiver))

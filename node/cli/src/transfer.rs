@@ -12,9 +12,11 @@ mod export;
 mod feed;
 mod import;
 mod journal;
+mod preview;
 mod report;
 mod source;
 
 pub(crate) use enrollments::{export_enrollments, import_enrollments};
 pub(crate) use export::{export, export_to_temporary};
 pub(crate) use import::{Generations, Import, Imported};
+pub(crate) use preview::Preview;

@@ -9,6 +9,7 @@ mod device;
 mod diagnose;
 mod files;
 mod generations;
+mod import_updates;
 mod method;
 mod monitor_events;
 mod pasted;

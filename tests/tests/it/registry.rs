@@ -3,6 +3,7 @@
 mod bulk;
 mod connection;
 mod keys;
+pub(crate) mod merge;
 mod own_modules;
 mod queries;
 mod scopes;

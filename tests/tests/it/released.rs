@@ -10,6 +10,7 @@ mod commands;
 mod document;
 mod fleet;
 mod generations;
+mod imports;
 mod jobs;
 mod offered;
 mod repartition;

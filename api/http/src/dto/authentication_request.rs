@@ -4,6 +4,7 @@ use roost_model::text::tidy;
 use roost_model::{Authentication, SymmetricKey, SymmetricKeys, Thumbprints};
 use serde::Deserialize;
 
+use super::deserialize_nullable;
 use crate::error::ApiError;
 
 /// The requested credentials of an identity. Without `type`, it is inferred from the fields that have values.
@@ -39,8 +40,12 @@ pub(crate) struct SymmetricKeyRequest {
 #[cfg_attr(test, schema(as = X509ThumbprintUpdate))]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ThumbprintRequest {
-    primary_thumbprint: Option<String>,
-    secondary_thumbprint: Option<String>,
+    #[serde(default, deserialize_with = "deserialize_nullable")]
+    #[cfg_attr(test, schema(value_type = Option<String>))]
+    primary_thumbprint: Option<Option<String>>,
+    #[serde(default, deserialize_with = "deserialize_nullable")]
+    #[cfg_attr(test, schema(value_type = Option<String>))]
+    secondary_thumbprint: Option<Option<String>>,
 }
 
 /// The credentials that a request asks for.
@@ -75,6 +80,18 @@ impl AuthenticationRequest {
             && !self.has_empty_keys()
     }
 
+    /// Returns whether `x509Thumbprint` is present but lacks the primary, and likewise the secondary thumbprint.
+    pub(crate) fn omitted_thumbprints(&self) -> [bool; 2] {
+        self.x509_thumbprint.as_ref().map_or([false; 2], |both| {
+            [&both.primary_thumbprint, &both.secondary_thumbprint].map(Option::is_none)
+        })
+    }
+
+    /// Returns whether the type and the sections for both keys and thumbprints are present, as in an export.
+    pub(crate) fn has_all_fields(&self) -> bool {
+        self.kind.is_some() && self.symmetric_key.is_some() && self.x509_thumbprint.is_some()
+    }
+
     /// Errors: ArgumentNull when one of a pair of keys or every thumbprint is missing, ArgumentInvalid for an invalid
     /// key, thumbprint or type.
     pub(crate) fn parse(self) -> Result<RequestedCredentials, ApiError> {
@@ -88,8 +105,8 @@ impl AuthenticationRequest {
         };
         let (primary_thumbprint, secondary_thumbprint) = match self.x509_thumbprint {
             Some(thumbprints) => (
-                non_empty(thumbprints.primary_thumbprint),
-                non_empty(thumbprints.secondary_thumbprint),
+                non_empty(thumbprints.primary_thumbprint.flatten()),
+                non_empty(thumbprints.secondary_thumbprint.flatten()),
             ),
             None => (None, None),
         };

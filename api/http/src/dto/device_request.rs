@@ -114,7 +114,7 @@ pub(super) fn check_id_matches(name: &str, body: Option<&str>, path: &str) -> Re
     }
 }
 
-fn check_length(name: &str, text: Option<&str>, limit: usize) -> Result<(), ApiError> {
+pub(super) fn check_length(name: &str, text: Option<&str>, limit: usize) -> Result<(), ApiError> {
     match text {
         Some(text) if text.chars().count() > limit => Err(ApiError::invalid(format!(
             "{name} is longer than {limit} characters"

@@ -28,12 +28,18 @@ pub(crate) struct ExportLine {
     authentication: AuthenticationDocument,
     /// Modules have it too, because programs that use the C# SDK read it on every line.
     capabilities: Capabilities,
+    /// Only for devices. Null if there is none, so that importing the line removes a parent that was set since.
+    #[cfg_attr(test, schema(value_type = Option<String>))]
     #[serde(skip_serializing_if = "Option::is_none")]
-    device_scope: Option<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    parent_scopes: Vec<String>,
+    device_scope: Option<Option<String>>,
+    /// Only for devices.
+    #[cfg_attr(test, schema(nullable = false))]
     #[serde(skip_serializing_if = "Option::is_none")]
-    managed_by: Option<String>,
+    parent_scopes: Option<Vec<String>>,
+    /// Only for modules.
+    #[cfg_attr(test, schema(value_type = Option<String>))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    managed_by: Option<Option<String>>,
     /// The twin is included only for policies that also have ServiceConnect.
     #[serde(rename = "twinETag", skip_serializing_if = "Option::is_none")]
     twin_etag: Option<String>,
@@ -120,6 +126,7 @@ impl ExportLine {
         let record = exported.record;
         let twin = contents.twins.then_some(exported.twin);
         let module_id = record.identity.module.as_ref().map(ToString::to_string);
+        let is_module = module_id.is_some();
         ExportLine {
             twin_etag: twin.as_ref().map(|twin| twin.view().etag.to_string()),
             tags: twin.clone().map(TagsDocument),
@@ -138,9 +145,9 @@ impl ExportLine {
                 iot_edge: record.iot_edge,
             },
             module_id,
-            device_scope: record.device_scope,
-            parent_scopes: record.parent_scopes,
-            managed_by: record.managed_by,
+            device_scope: (!is_module).then_some(record.device_scope),
+            parent_scopes: (!is_module).then_some(record.parent_scopes),
+            managed_by: is_module.then_some(record.managed_by),
             mqtt: login.map(|login| LoginLine {
                 profile: login.profile,
                 primary_password_hash: hash(login.primary),

@@ -4,7 +4,7 @@ use actix_web::web::Bytes;
 use roost_actors::client::ImportProgress;
 use serde::Serialize;
 
-use super::UncheckedIds;
+use super::{FieldChange, ImportAction, ImportTotals, UncheckedIds};
 use crate::error::ApiError;
 
 /// Ids in reports are truncated to this length, because reports are queued and stored. No valid id is longer.
@@ -12,6 +12,7 @@ const MAX_ID_CHARS: usize = 256;
 const MAX_STATUS_CHARS: usize = 2048;
 
 /// A line of an import's response: `progress` periodically, `error` for each failed line, and one final `result`.
+/// A dry run also has `change` for each line that would change something.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 // utoipa does not read `rename_all_fields`, so each variant renames its own.
@@ -38,6 +39,17 @@ pub(crate) enum ImportReport {
         error_status: String,
     },
     #[serde(rename_all = "camelCase")]
+    Change {
+        line: u64,
+        device_id: String,
+        module_id: Option<String>,
+        action: ImportAction,
+        /// Empty for a deletion.
+        fields: Vec<FieldChange>,
+        /// Further changed fields, which did not fit into the report.
+        unlisted_fields: u64,
+    },
+    #[serde(rename_all = "camelCase")]
     Result {
         /// The last line.
         line: u64,
@@ -54,6 +66,9 @@ pub(crate) enum ImportReport {
         /// With `keepGenerations`, the lines that may create an identity and have no `generationId`; absent if none.
         #[serde(skip_serializing_if = "Option::is_none")]
         without_generation: Option<u64>,
+        /// Only in a dry run.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        totals: Option<ImportTotals>,
         /// Whether the whole request was read.
         complete: bool,
         /// Why the import is incomplete.
@@ -98,6 +113,7 @@ impl ImportReport {
             new_keys,
             deleted: None,
             without_generation: None,
+            totals: None,
             complete: abort_reason.is_none(),
             reason: abort_reason,
         }
@@ -116,6 +132,13 @@ impl ImportReport {
         } = &mut self
         {
             *without_generation = (count > 0).then_some(count);
+        }
+        self
+    }
+
+    pub(crate) fn with_totals(mut self, counted: ImportTotals) -> Self {
+        if let Self::Result { totals, .. } = &mut self {
+            *totals = Some(counted);
         }
         self
     }

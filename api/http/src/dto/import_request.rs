@@ -1,5 +1,7 @@
 //! One operation of an import or a bulk call.
 
+mod omitted;
+
 use roost_actors::PutMode;
 use roost_actors::client::{BulkOperation, IdentityDraft, TwinDraft};
 use roost_broker::LoginChange;
@@ -13,7 +15,9 @@ use super::bulk_result::UncheckedIds;
 use super::device_request::{DeviceRequest, managed_by};
 use super::export_line::LoginLine;
 use super::import_twin::ImportTwin;
-use super::{AuthenticationRequest, Capabilities, ImportMode, ImportProperties};
+use super::{
+    AuthenticationRequest, Capabilities, ImportMode, ImportProperties, deserialize_nullable,
+};
 use crate::error::ApiError;
 
 /// The highest generation that can be imported. Later identities get higher ones, and a backup takes a counter above
@@ -21,6 +25,9 @@ use crate::error::ApiError;
 const MAX_GENERATION: u64 = 1 << 61;
 
 /// One operation of a bulk call, or one line of `devices.txt`.
+///
+/// A bulk call resets the fields that an operation omits. In an import, an existing identity keeps them, and null
+/// removes a reason, parent, manager or thumbprint.
 #[derive(Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
 #[cfg_attr(test, schema(as = ExportImportDevice))]
@@ -40,14 +47,23 @@ pub(crate) struct ImportRequest {
     import_mode: Option<String>,
     /// `enabled` (default) or `disabled`. Ignored for modules.
     status: Option<String>,
-    status_reason: Option<String>,
+    #[serde(default, deserialize_with = "deserialize_nullable")]
+    #[cfg_attr(test, schema(value_type = Option<String>))]
+    status_reason: Option<Option<String>>,
     /// If no keys are given, an existing identity keeps its credentials and a new one gets generated keys.
     /// In the modes `update` and `updateIfMatchETag`, `{"type":"sas"}` generates keys for an identity without any.
     authentication: Option<AuthenticationRequest>,
-    capabilities: Option<Capabilities>,
-    device_scope: Option<String>,
-    parent_scopes: Option<Vec<String>>,
-    managed_by: Option<String>,
+    #[cfg_attr(test, schema(value_type = Option<Capabilities>))]
+    capabilities: Option<CapabilitiesRequest>,
+    #[serde(default, deserialize_with = "deserialize_nullable")]
+    #[cfg_attr(test, schema(value_type = Option<String>))]
+    device_scope: Option<Option<String>>,
+    #[serde(default, deserialize_with = "deserialize_nullable")]
+    #[cfg_attr(test, schema(value_type = Option<Vec<String>>))]
+    parent_scopes: Option<Option<Vec<String>>>,
+    #[serde(default, deserialize_with = "deserialize_nullable")]
+    #[cfg_attr(test, schema(value_type = Option<String>))]
+    managed_by: Option<Option<String>>,
     /// The twin's ETag, which the `IfMatchETag` modes check if it is present.
     #[serde(rename = "twinETag")]
     twin_etag: Option<String>,
@@ -61,7 +77,24 @@ pub(crate) struct ImportRequest {
     mqtt: Option<LoginLine>,
 }
 
+/// Like [`Capabilities`], but tells an absent flag from `false`.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct CapabilitiesRequest {
+    iot_edge: Option<bool>,
+}
+
 impl ImportRequest {
+    fn is_module(&self) -> bool {
+        self.module_id
+            .as_ref()
+            .is_some_and(|module| !module.is_empty())
+    }
+
+    fn iot_edge(&self) -> Option<bool> {
+        self.capabilities.as_ref()?.iot_edge
+    }
+
     /// Returns the ids in the line, for error messages.
     pub(crate) fn name(&self) -> UncheckedIds {
         let mode = self.import_mode.clone();
@@ -105,11 +138,7 @@ impl ImportRequest {
         let Some(login) = self.mqtt.take() else {
             return Ok(None);
         };
-        if self
-            .module_id
-            .as_ref()
-            .is_some_and(|module| !module.is_empty())
-        {
+        if self.is_module() {
             return Err(ApiError::invalid(
                 "mqtt is a field of devices, not of modules",
             ));
@@ -191,7 +220,7 @@ impl ImportRequest {
         twin: Option<Box<TwinDraft>>,
     ) -> Result<BulkOperation, ApiError> {
         let authentication = AuthenticationRequest::for_new(self.authentication)?;
-        let managed_by = managed_by(self.managed_by)?;
+        let managed_by = managed_by(self.managed_by.flatten())?;
         let mut draft = IdentityDraft::new(identity);
         draft.authentication = authentication;
         if draft.identity.is_module() {
@@ -199,10 +228,12 @@ impl ImportRequest {
         } else {
             let request = DeviceRequest {
                 status: self.status,
-                status_reason: self.status_reason,
-                capabilities: self.capabilities,
-                device_scope: self.device_scope,
-                parent_scopes: self.parent_scopes,
+                status_reason: self.status_reason.flatten(),
+                capabilities: self.capabilities.map(|given| Capabilities {
+                    iot_edge: given.iot_edge.unwrap_or_default(),
+                }),
+                device_scope: self.device_scope.flatten(),
+                parent_scopes: self.parent_scopes.flatten(),
                 ..DeviceRequest::default()
             };
             let device = draft.identity.device.clone();

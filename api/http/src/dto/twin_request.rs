@@ -3,8 +3,9 @@
 use roost_actors::client::TwinChange;
 use roost_model::twin::{Object, SectionChange};
 use roost_model::{Limits, Patch, Precondition};
-use serde::{Deserialize, Deserializer};
+use serde::Deserialize;
 
+use super::deserialize_nullable;
 use crate::error::ApiError;
 
 /// A twin update. Fields that only the hub or the device may write are ignored.
@@ -29,13 +30,6 @@ pub(crate) struct TwinRequestProperties {
     #[serde(default, deserialize_with = "deserialize_nullable")]
     #[cfg_attr(test, schema(value_type = Option<serde_json::Value>))]
     desired: Option<Option<Object>>,
-}
-
-/// Distinguishes an explicit `null` from an absent field.
-fn deserialize_nullable<'de, D: Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Option<Option<Object>>, D::Error> {
-    Option::deserialize(deserializer).map(Some)
 }
 
 impl TwinRequest {

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use actix_web::web::Bytes;
 use roost_actors::PutMode;
-use roost_actors::client::{BulkOperation, HubClient, ImportProgress, Importer};
+use roost_actors::client::{BulkOperation, HubClient, ImportProgress, Importer, OmittedFields};
 use roost_broker::LoginChange;
 use roost_edge::TimeSlice;
 use roost_model::twin::check_object_count;
@@ -12,33 +12,21 @@ use roost_model::{Action, Generation, Limits};
 use tokio::sync::mpsc;
 
 use super::feed::BodyError;
+use super::options::ImportParams;
 use super::reader::{self, Content, Item, Reader};
 use super::report::Reports;
 use crate::audit::{Record, check_capacity};
-use crate::call::Caller;
 use crate::dto::{ImportRequest, UncheckedIds};
 use crate::error::ApiError;
-use crate::login_guard::LoginGuard;
 use crate::rights::check_twin;
 use crate::{json, metrics, offload};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The caller and the parameters of an import.
-pub(super) struct ImportParams {
-    pub(super) caller: Caller,
-    pub(super) guard: LoginGuard,
-    /// The audit record, written when the import ends.
-    pub(super) record: Option<Record>,
-    pub(super) first_line: u64,
-    /// Whether lines that were already received are dropped when the client disconnects.
-    pub(super) stop_on_disconnect: bool,
-    /// Whether new identities get the generations that their lines name.
-    pub(super) keep_generations: bool,
-}
-
 struct ImportTask {
     params: ImportParams,
+    /// The audit record, written when the import ends.
+    record: Option<Record>,
     reported_at: Instant,
     importer: Importer,
     reports: Reports,
@@ -56,11 +44,13 @@ pub(super) async fn run(
     reports: Reports,
     hub: HubClient,
     params: ImportParams,
+    record: Option<Record>,
 ) {
-    let mut reader = Reader::new(params.first_line);
+    let mut reader = Reader::new(params.options.first_line);
     let can_write_twins = params.caller.allows(Action::WriteTwins);
     let mut work = ImportTask {
         params,
+        record,
         reported_at: Instant::now(),
         importer,
         reports,
@@ -99,6 +89,8 @@ pub(super) async fn run(
             }
         }
     };
+    // The lines that wait in the importer must not outlive the credential either.
+    let abort_reason = work.revalidate().err().or(abort_reason);
     let reports = work.reports;
     let progress = work.importer.finish().await;
     let progress = store_logins(&reports, &work.hub, progress, &mut work.failed_logins).await;
@@ -106,7 +98,7 @@ pub(super) async fn run(
     let reason = abort_reason.clone();
     let progress = reports.result(progress, abort_reason).await;
     metrics::imported(progress.succeeded, progress.failed);
-    if let Some(record) = work.params.record {
+    if let Some(record) = work.record {
         record
             .with_items(items)
             .end(progress.succeeded, progress.failed, reason.as_deref());
@@ -136,10 +128,27 @@ async fn store_logins(
 #[derive(Debug)]
 pub(crate) struct ParsedLine {
     operation: BulkOperation,
+    /// The fields that an existing identity keeps.
+    pub(crate) omitted: OmittedFields,
     login: Option<LoginChange>,
     has_chosen_type: bool,
     /// An error only if the import keeps generations: all others ignore the field.
     generation: Result<Option<Generation>, ApiError>,
+}
+
+impl ParsedLine {
+    /// Returns whether the line has keys or thumbprints, or a type that needs neither.
+    pub(super) fn has_credentials(&self) -> bool {
+        matches!(&self.operation, BulkOperation::Put { draft, .. } if draft.authentication.is_some())
+    }
+
+    /// Returns the generation to keep for the line's identity.
+    pub(super) fn take_generation(&mut self) -> Result<Option<Generation>, ApiError> {
+        match self.operation {
+            BulkOperation::Put { .. } => std::mem::replace(&mut self.generation, Ok(None)),
+            _ => Ok(None),
+        }
+    }
 }
 
 /// Returns a line's operation and login. Generates keys if the line switches an existing identity to SAS
@@ -179,16 +188,19 @@ pub(crate) fn operation(
     let login = request.take_login();
     let has_chosen_type = request.has_chosen_type();
     let generation = request.generation();
-    let operation = request.operation(limits).and_then(|operation| {
-        check_twin(&operation, can_write_twins)?;
-        let is_put = matches!(operation, BulkOperation::Put { .. });
-        Ok(ParsedLine {
-            operation,
-            login: login?.filter(|_| is_put),
-            has_chosen_type,
-            generation,
-        })
-    });
+    let operation = request
+        .merging_operation(limits)
+        .and_then(|(operation, omitted)| {
+            check_twin(&operation, can_write_twins)?;
+            let is_put = matches!(operation, BulkOperation::Put { .. });
+            Ok(ParsedLine {
+                operation,
+                omitted,
+                login: login?.filter(|_| is_put),
+                has_chosen_type,
+                generation,
+            })
+        });
     (name, operation)
 }
 
@@ -202,13 +214,14 @@ impl ImportTask {
         for item in items {
             // Progress counts whole lines, and a line can hold several documents.
             if previous_line.replace(item.line) != Some(item.line) {
-                if self.params.stop_on_disconnect && self.reports.is_closed() {
+                if self.params.options.stop_on_disconnect && self.reports.is_closed() {
                     return Err("the client disconnected".to_owned());
                 }
                 if self.reported_at.elapsed() >= PROGRESS_INTERVAL {
                     self.report_progress().await?;
                 }
             }
+            self.revalidate()?;
             let started = Instant::now();
             self.import_item(item).await;
             self.slice.spend(started.elapsed()).await;
@@ -219,14 +232,12 @@ impl ImportTask {
     /// Stores the logins of the finished lines, audits those lines and reports progress. An error means that the import
     /// must stop, and gives the reason.
     async fn report_progress(&mut self) -> Result<(), String> {
-        if let Err(refusal) = self.params.caller.revalidate() {
-            return Err(refusal.to_string());
-        }
+        self.revalidate()?;
         let progress = self.importer.progress();
         let progress =
             store_logins(&self.reports, &self.hub, progress, &mut self.failed_logins).await;
         let items = self.reports.finished_items(progress.line);
-        if let Some(record) = &self.params.record {
+        if let Some(record) = &self.record {
             record.write_items(&items);
         }
         self.reports.progress(progress);
@@ -235,6 +246,14 @@ impl ImportTask {
             return Err("the audit log of this node cannot be written".to_owned());
         }
         Ok(())
+    }
+
+    /// Checks that the caller is still authorized. If not, the lines that have not started fail.
+    fn revalidate(&self) -> Result<(), String> {
+        self.params.caller.revalidate().map_err(|refusal| {
+            self.importer.revoke();
+            refusal.to_string()
+        })
     }
 
     async fn import_item(&mut self, item: Item) {
@@ -254,6 +273,7 @@ impl ImportTask {
                 Ok(found) => found,
                 Err(error) => return self.refuse(line, &name, &error),
             };
+        let omitted = operation.omitted;
         let operation = resolve_line(&self.hub, Ok(operation)).await;
         let operation = self.params.guard.check_line(&self.hub, operation).await;
         match operation.and_then(|parsed| self.reports.logins.register(&self.hub, line, parsed)) {
@@ -263,7 +283,7 @@ impl ImportTask {
                     self.importer.push(line, probe, 0).await;
                 }
                 self.importer
-                    .push_line(line, operation, Default::default(), generation, size)
+                    .push_line(line, operation, omitted, generation, size)
                     .await;
             }
             Err(error) => self.refuse(line, &name, &error),
@@ -278,10 +298,10 @@ impl ImportTask {
         let BulkOperation::Put { mode, .. } = line.operation else {
             return Ok((line, None));
         };
-        if !self.params.keep_generations {
+        if !self.params.options.keep_generations {
             return Ok((line, None));
         }
-        let generation = std::mem::replace(&mut line.generation, Ok(None))?;
+        let generation = line.take_generation()?;
         if generation.is_none() && mode != PutMode::Update {
             self.reports.count_missing_generation();
         }

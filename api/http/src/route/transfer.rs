@@ -33,19 +33,17 @@ const STOP_ON_DISCONNECT: &str = "roost-stop-on-disconnect";
                 description = "`twins` for a policy without ServiceConnect"))),
         (status = 400, body = ErrorBody), (status = 401, body = ErrorBody),
         (status = 503, body = ErrorBody))))]
-pub(crate) async fn export(mut call: Call) -> HandlerResult {
-    call.rely_on(Action::ReadTwins.into());
-    let caller = call.caller();
+pub(crate) async fn export(call: Call) -> HandlerResult {
     let contents = Contents {
         keys: !call.query.flag("excludeKeys")?,
-        twins: caller.allows(Action::ReadTwins),
+        twins: call.allows(Action::ReadTwins),
     };
     if contents.keys {
         call.require(Action::ReadKeys)?;
     }
     let details = format!("keys={}; twins={}", contents.keys, contents.twins);
     Record::set_details(&call.request, &details);
-    let stream = export::start(call.hub(), caller, contents)?;
+    let stream = export::start(call.hub(), call.caller(), contents)?;
     let mut response = HttpResponse::Ok();
     response.insert_header((CONTENT_TYPE, NDJSON));
     if !contents.twins {
@@ -58,12 +56,14 @@ pub(crate) async fn export(mut call: Call) -> HandlerResult {
 ///
 /// The response starts immediately and streams until the import ends. A failed line is reported and counted, and does
 /// not stop the others. Lines about one device and its modules run in order. Lines with a twin also need
-/// ServiceConnect.
+/// ServiceConnect. An existing identity keeps the fields that its line omits.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/import", tag = "registry", operation_id = "importDevices",
     params(("firstLine" = Option<u64>, Query, minimum = 1,
         description = "The number of the body's first line; 1 when absent"),
         ("keepGenerations" = Option<bool>, Query,
         description = "Gives new identities the `generationId` of their lines. Needs the right to manage the hub"),
+        ("dryRun" = Option<bool>, Query,
+        description = "Changes nothing, and reports what each line would change. Read the response while sending"),
         ("roost-stop-on-disconnect" = Option<bool>, Header,
         description = "Whether a disconnect also drops the lines that were received and have not started")),
     request_body(content = ImportRequest, content_type = NDJSON,
@@ -80,12 +80,17 @@ pub(crate) async fn import(mut call: Call) -> HandlerResult {
         Action::ReadEvents,
         Action::SendMessages,
     ]));
-    let first = call.query.number("firstLine", 1..=u64::MAX, 1)?;
+    let first_line = call.query.number("firstLine", 1..=u64::MAX, 1)?;
     let keep_generations = call.query.flag("keepGenerations")?;
     if keep_generations {
         // Back ends rely on the generation to tell a device from an earlier one with its id.
         call.require(Action::ManageHub)?;
-        call.rely_on(Action::ManageHub.into());
+    }
+    let is_dry_run = call.query.flag("dryRun")?;
+    if is_dry_run {
+        call.require(Action::ReadDevices)?;
+        call.rely_on(Action::ReadTwins.into());
+        Record::set_details(&call.request, "dry run");
     }
     let stop_on_disconnect = call
         .headers()
@@ -93,15 +98,13 @@ pub(crate) async fn import(mut call: Call) -> HandlerResult {
         .is_some_and(|value| value == "true");
     body::refuse_compressed(&call.request)?;
     let payload = call.take_payload()?;
-    let shutdown = call.shutdown().clone();
-    let stream = import::start(
-        &call,
-        payload,
-        first,
+    let options = import::Options {
+        first_line,
         stop_on_disconnect,
         keep_generations,
-        shutdown,
-    )?;
+        is_dry_run,
+    };
+    let stream = import::start(&call, payload, options)?;
     Ok(HttpResponse::Ok()
         .insert_header((CONTENT_TYPE, NDJSON))
         .streaming(stream))

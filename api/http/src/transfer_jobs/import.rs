@@ -195,12 +195,18 @@ impl Import<'_> {
         let guard = LoginGuard::for_job(self.hub, self.job.origin().unwrap_or_default());
         let items = PendingItems::default();
         for (line, size, (name, operation)) in lines.await.map_err(internal)? {
+            let omitted = operation
+                .as_ref()
+                .map(|parsed| parsed.omitted)
+                .unwrap_or_default();
             let operation = crate::import::resolve_line(self.hub, operation).await;
             let operation = guard.check_line(self.hub, operation).await;
             match operation.and_then(|parsed| logins.register(self.hub, line, parsed)) {
                 Ok(operation) => {
                     items.register(line, &operation);
-                    importer.push(line, operation, size).await;
+                    importer
+                        .push_line(line, operation, omitted, None, size)
+                        .await;
                 }
                 Err(error) => refused.push(RefusedLine::new(line, name, error)),
             }

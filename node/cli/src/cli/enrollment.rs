@@ -71,7 +71,7 @@ enum EnrollmentCommand {
         #[command(flatten)]
         confirm: Confirm,
     },
-    /// Create or replace enrollments and groups from a file
+    /// Create or update enrollments and groups from a file; fields that it omits keep their values
     Import {
         /// JSON documents of the service API, or CSV with a header such as registrationId,primaryKey,secondaryKey; `-` is standard input
         #[arg(value_name = "FILE")]

@@ -18,6 +18,7 @@ const DEFAULT_ERROR_FILE: &str = "roost-import.errors";
 const EXAMPLES: &str = "\
 Examples:
   roost import devices.txt
+  roost import devices.txt --dry-run               show what would change
   roost import devices.txt --errors failed.txt
   roost import devices.txt --first-line 250001     resume an interrupted import
   roost import devices.txt --keep-generations      keep IoT Edge modules working
@@ -28,7 +29,10 @@ Examples:
 The file has the format of `roost export` and of Azure IoT Hub's exports: one JSON document per
 line, each a device or a module, with an optional importMode (createOrUpdate by default). Also
 accepted: multi-line documents, a JSON array of documents, the output of `az iot hub state export`,
-and a table whose first line names the columns (id, status, …).";
+and a table whose first line names the columns (id, status, …).
+
+An existing device keeps the fields that its line omits. Tags and properties that a line gives
+replace the old ones.";
 
 /// Create, change or delete the devices listed in a file
 #[derive(Debug, Args)]
@@ -75,6 +79,10 @@ pub(super) struct ImportArgs {
     #[arg(long)]
     keep_generations: bool,
 
+    /// Show what each line would change, field by field, and change nothing; fails if a line would
+    #[arg(long, conflicts_with = "errors")]
+    dry_run: bool,
+
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -83,11 +91,11 @@ impl ImportArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         if let (Some(passwords), Some(profile)) = (&self.mosquitto_passwords, &self.profile) {
             let client = ServiceClient::new(&self.target.resolve()?)?;
-            return mosquitto::import(&client, passwords, profile).await;
+            return mosquitto::import(&client, passwords, profile, self.dry_run).await;
         }
         if let (Some(passwords), Some(acl)) = (&self.mosquitto_passwords, &self.mosquitto_acl) {
             let client = ServiceClient::new(&self.target.resolve()?)?;
-            return mosquitto::import_with_acl(&client, passwords, acl).await;
+            return mosquitto::import_with_acl(&client, passwords, acl, self.dry_run).await;
         }
         let file = self.file.context("name a file to import")?;
         ensure!(
@@ -97,7 +105,11 @@ impl ImportArgs {
         );
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let errors = self.errors.unwrap_or_else(|| error_file_for(&file));
-        let import = Import::new(client, &file, &errors, self.first_line)?;
+        let import = if self.dry_run {
+            Import::dry_run(client, &file, self.first_line)?
+        } else {
+            Import::new(client, &file, &errors, self.first_line)?
+        };
         let generations = if self.keep_generations {
             Generations::Keep
         } else {
@@ -114,6 +126,9 @@ impl ImportArgs {
             let parts = imported.skipped_parts.join(" and ");
             let parts = one_line(&parts);
             eprintln!("the file's {parts} do not describe devices, and were not imported");
+        }
+        if let Some(totals) = imported.dry_run {
+            return totals.report();
         }
         // Standard output keeps the one line that scripts parse.
         match imported.deleted {

@@ -229,13 +229,17 @@ impl ServiceClient {
         &self,
         first_line: u64,
         keep_generations: bool,
+        is_dry_run: bool,
         body: Body,
     ) -> Result<Response, ServiceError> {
         let first_line = first_line.to_string();
         let mut query = vec![("firstLine", first_line.as_str())];
-        // Releases before 0.5 refuse the parameter, whatever its value.
+        // Releases before 0.5 refuse these parameters, whatever their values.
         if keep_generations {
             query.push(("keepGenerations", "true"));
+        }
+        if is_dry_run {
+            query.push(("dryRun", "true"));
         }
         let request = self
             .request(Method::POST, &["admin", "import"], &query)

@@ -1,34 +1,21 @@
 //! Imports and exports enrollments and enrollment groups.
 
+mod batch;
+mod merge;
+
 use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::bail;
-use reqwest::Method;
 use roost::files::{self, FileError, PartFile, Target};
 use roost::output::{JsonLines, one_line};
-use roost_admin::provisioning::{BulkEnrollmentOperation, BulkEnrollmentResult, Enrollment};
-use roost_model::ErrorCode;
+use roost_admin::provisioning::Enrollment;
 
 use super::source::{Item, Piece, Source};
-use crate::service::{ServiceClient, enrollments_path};
-
-/// The limits of one request; a node accepts 1 MiB by default.
-const BATCH_ITEMS: usize = 1000;
-const BATCH_BYTES: usize = 512 * 1024;
-const MAX_ATTEMPTS: u32 = 10;
-const RETRY_BACKOFF: Duration = Duration::from_secs(1);
-
-/// Enrollments of one kind that are sent together.
-#[derive(Debug, Default)]
-struct Batch {
-    is_group: bool,
-    /// The enrollments with their line numbers.
-    items: Vec<(u64, Enrollment)>,
-    bytes: usize,
-}
+use crate::service::ServiceClient;
+use batch::{BATCH_BYTES, BATCH_ITEMS, Batch, id_of};
+use merge::Given;
 
 #[derive(Debug, Default)]
 struct Counts {
@@ -81,8 +68,8 @@ pub(crate) async fn export_enrollments(client: &ServiceClient, file: &Path) -> a
     Ok(count)
 }
 
-/// Creates or replaces the enrollments of a file, and returns how many were imported and how many failed. Each failure
-/// is printed with its line.
+/// Creates or updates the enrollments of a file, and returns how many were imported and how many failed. An existing one
+/// keeps the fields that the file omits. Each failure is printed with its line.
 ///
 /// # Errors
 /// The file cannot be read, or the hub refuses a whole request or cannot be reached.
@@ -100,16 +87,17 @@ pub(crate) async fn import_enrollments(
             Piece::End(end) => break end,
         };
         for item in items {
-            let (enrollment, bytes) = match read(&item) {
+            let (given, bytes) = match read(&item) {
                 Ok(read) => read,
                 Err(error) => {
                     counts.fail(item.line, &error.to_string());
                     continue;
                 }
             };
+            let enrollment = &given.enrollment;
             let is_group = enrollment.enrollment_group_id.is_some();
             // The hub notices a repeated id only within one batch.
-            let id = id_of(&enrollment).unwrap_or_default();
+            let id = id_of(enrollment).unwrap_or_default();
             let line = item.line;
             if let Some(earlier) = lines_by_id.insert((is_group, id.to_ascii_lowercase()), line) {
                 eprintln!("warning: lines {earlier} and {line} both have the id {id:?}");
@@ -118,15 +106,15 @@ pub(crate) async fn import_enrollments(
                 || batch.items.len() == BATCH_ITEMS
                 || batch.bytes + bytes > BATCH_BYTES
             {
-                std::mem::take(&mut batch).send(client, &mut counts).await?;
+                counts.import(client, std::mem::take(&mut batch)).await?;
             }
-            counts.without_keys += u64::from(lacks_keys(&enrollment));
+            counts.without_keys += u64::from(lacks_keys(enrollment));
             batch.is_group = is_group;
             batch.bytes += bytes;
-            batch.items.push((item.line, enrollment));
+            batch.items.push((item.line, given));
         }
     };
-    batch.send(client, &mut counts).await?;
+    counts.import(client, batch).await?;
     if counts.without_keys > 0 {
         let count = counts.without_keys;
         eprintln!(
@@ -142,17 +130,10 @@ pub(crate) async fn import_enrollments(
 }
 
 /// Parses an enrollment, and returns it with its size in bytes.
-fn read(item: &Item) -> anyhow::Result<(Enrollment, usize)> {
+fn read(item: &Item) -> anyhow::Result<(Given, usize)> {
     let text = item.document.as_ref().map_err(Clone::clone)?;
     let enrollment = roost_http::read_enrollment(text).map_err(anyhow::Error::msg)?;
-    Ok((enrollment, text.len()))
-}
-
-fn id_of(enrollment: &Enrollment) -> Option<&str> {
-    enrollment
-        .enrollment_group_id
-        .as_deref()
-        .or(enrollment.registration_id.as_deref())
+    Ok((Given::new(enrollment, text), text.len()))
 }
 
 fn lacks_keys(enrollment: &Enrollment) -> bool {
@@ -170,76 +151,17 @@ fn lacks_keys(enrollment: &Enrollment) -> bool {
 }
 
 impl Counts {
+    async fn import(&mut self, client: &ServiceClient, batch: Batch) -> anyhow::Result<()> {
+        let failures = Box::pin(batch.send(client)).await?;
+        self.imported += batch.items.len().saturating_sub(failures.len()) as u64;
+        for (line, reason) in failures {
+            self.fail(line, &reason);
+        }
+        Ok(())
+    }
+
     fn fail(&mut self, line: u64, reason: &str) {
         self.failed += 1;
         eprintln!("line {line}: {}", one_line(reason));
-    }
-}
-
-impl Batch {
-    /// Sends the batch, and repeats all of it after a transient error, since replacing an enrollment is idempotent.
-    async fn send(self, client: &ServiceClient, counts: &mut Counts) -> anyhow::Result<()> {
-        if self.items.is_empty() {
-            return Ok(());
-        }
-        let documents = Some(
-            self.items
-                .iter()
-                .map(|(_, enrollment)| enrollment.clone())
-                .collect(),
-        );
-        let mut operation = BulkEnrollmentOperation {
-            mode: Some("update".to_owned()),
-            ..BulkEnrollmentOperation::default()
-        };
-        if self.is_group {
-            operation.enrollment_groups = documents
-        } else {
-            operation.enrollments = documents
-        }
-        let path = [enrollments_path(self.is_group)];
-        let mut attempts = 1;
-        let result = loop {
-            let sent = async {
-                client
-                    .send_json(Method::POST, &path, &operation)
-                    .await?
-                    .json::<BulkEnrollmentResult>()
-                    .await
-            };
-            let sent = sent.await;
-            let is_transient = match &sent {
-                Ok(result) => result
-                    .errors
-                    .iter()
-                    .filter_map(|error| ErrorCode::from_number(error.error_code))
-                    .any(ErrorCode::is_transient),
-                Err(error) => error.is_transient(),
-            };
-            if !is_transient || attempts == MAX_ATTEMPTS {
-                break sent?;
-            }
-            attempts += 1;
-            tokio::time::sleep(RETRY_BACKOFF).await;
-        };
-        for error in &result.errors {
-            let id = error
-                .enrollment_group_id
-                .as_deref()
-                .or(error.registration_id.as_deref())
-                .unwrap_or_default();
-            // If two lines have the same id, the hub refuses the later one. The hub truncates an id that is too long.
-            let lines = || self.items.iter().rev();
-            let found = lines().find(|(_, item)| id_of(item) == Some(id));
-            let found = found.or_else(|| {
-                lines().find(|(_, item)| id_of(item).is_some_and(|full_id| full_id.starts_with(id)))
-            });
-            counts.fail(
-                found.map_or(0, |(line, _)| *line),
-                &format!("{id}: {}", error.error_status),
-            );
-        }
-        counts.imported += self.items.len().saturating_sub(result.errors.len()) as u64;
-        Ok(())
     }
 }

@@ -13,6 +13,7 @@ use futures::{Stream, stream};
 use serde_json::{Map, Value, json};
 use tokio::time::timeout;
 
+use super::preview::Change;
 use super::source::{End, Item, Piece, Source};
 
 /// The approximate size of a body chunk.
@@ -29,6 +30,8 @@ pub(super) struct Processed {
     pub(super) line: u64,
     /// Why it failed, if it did.
     pub(super) error: Option<Map<String, Value>>,
+    /// What it would change, in a dry run.
+    pub(super) change: Option<Box<Change>>,
 }
 
 /// Supplies devices to successive requests until all are processed.
@@ -54,6 +57,7 @@ struct Entry {
     item: Item,
     /// The error that the hub reported.
     error: Option<Map<String, Value>>,
+    change: Option<Box<Change>>,
 }
 
 impl Feed {
@@ -134,19 +138,23 @@ impl Feed {
 
     /// Records the hub's error for a line.
     pub(super) fn record_error(&self, number: u64, error: Map<String, Value>) {
-        let mut pending = self.pending();
-        let index = number
-            .checked_sub(pending.first)
-            .and_then(|index| usize::try_from(index).ok());
-        if let Some(entry) = index.and_then(|index| pending.entries.get_mut(index)) {
+        if let Some(entry) = self.pending().entry(number) {
             entry.error = Some(error);
         }
     }
 
-    /// Clears the errors of unprocessed entries, which are resent after a broken connection.
-    pub(super) fn clear_errors(&self) {
+    /// Records what a line of a dry run would change.
+    pub(super) fn record_change(&self, number: u64, change: Change) {
+        if let Some(entry) = self.pending().entry(number) {
+            entry.change = Some(Box::new(change));
+        }
+    }
+
+    /// Clears the reports about unprocessed entries, which are resent after a broken connection.
+    pub(super) fn clear_reports(&self) {
         for entry in &mut self.pending().entries {
             entry.error = None;
+            entry.change = None;
         }
     }
 
@@ -155,7 +163,11 @@ impl Feed {
         let mut pending = self.pending();
         let mut done = Vec::new();
         while pending.first <= number
-            && let Some(Entry { item, error }) = pending.entries.pop_front()
+            && let Some(Entry {
+                item,
+                error,
+                change,
+            }) = pending.entries.pop_front()
         {
             pending.first += 1;
             pending.bytes = pending.bytes.saturating_sub(size(&item));
@@ -167,6 +179,7 @@ impl Feed {
             done.push(Processed {
                 line: item.line,
                 error: error.or(fault),
+                change,
             });
         }
         done
@@ -181,13 +194,22 @@ impl Feed {
 }
 
 impl Pending {
+    fn entry(&mut self, number: u64) -> Option<&mut Entry> {
+        let index = usize::try_from(number.checked_sub(self.first)?).ok()?;
+        self.entries.get_mut(index)
+    }
+
     fn push_piece(&mut self, piece: Piece) {
         match piece {
             Piece::End(end) => self.end = Some(end),
             Piece::Items(items) => {
                 self.next_line = items.last().map_or(self.next_line, |item| item.line + 1);
                 self.bytes += items.iter().map(size).sum::<usize>();
-                let entries = items.into_iter().map(|item| Entry { item, error: None });
+                let entries = items.into_iter().map(|item| Entry {
+                    item,
+                    error: None,
+                    change: None,
+                });
                 self.entries.extend(entries);
             }
         }
@@ -270,12 +292,13 @@ mod tests {
         assert_eq!(feed.ready().await, None);
         feed.record_error(1, Map::new());
         feed.record_error(7, Map::new());
-        feed.clear_errors();
+        feed.clear_reports();
         assert_eq!(
             feed.confirm(1),
             [Processed {
                 line: 1,
-                error: None
+                error: None,
+                change: None
             }]
         );
     }

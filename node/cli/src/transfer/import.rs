@@ -14,6 +14,7 @@ use roost_model::ErrorCode;
 use super::causes::Causes;
 use super::feed::Feed;
 use super::journal::Journal;
+use super::preview::{Preview, Totals};
 use super::report::{Parser, Report};
 use super::source::{End as SourceEnd, Source};
 use crate::service::{ServiceClient, ServiceError, next_chunk};
@@ -32,11 +33,19 @@ pub(crate) struct Import {
     feed: Arc<Feed>,
     /// Bytes of the file that have been read.
     read: Arc<AtomicU64>,
-    journal: Journal,
+    output: Output,
     imported: Imported,
     /// Whether the user can resume it with `--first-line`.
     is_resumable: bool,
     generations: Generations,
+}
+
+/// Where the outcome of each line goes.
+#[derive(Debug)]
+enum Output {
+    /// An import writes its errors to a file.
+    Errors(Journal),
+    DryRun(Preview),
 }
 
 /// The generations of the identities that an import creates.
@@ -73,6 +82,8 @@ pub(crate) struct Imported {
     pub(crate) is_line_delimited: bool,
     /// Skipped parts of the file that do not describe devices.
     pub(crate) skipped_parts: Vec<String>,
+    /// The totals, if this was a dry run.
+    pub(crate) dry_run: Option<Totals>,
 }
 
 /// How one connection ended.
@@ -97,13 +108,34 @@ impl Import {
                 file.display()
             );
         }
-        Self::from_source(
-            client,
-            Source::open(file, first_line)?,
-            file,
-            errors,
-            first_line,
-        )
+        let source = Source::open(file, first_line)?;
+        let output = Output::Errors(Journal::new(errors, first_line)?);
+        Ok(Self::from_source(client, source, file, output, first_line))
+    }
+
+    /// Creates a dry run, which prints what each line would change.
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub(crate) fn dry_run(
+        client: ServiceClient,
+        file: &Path,
+        first_line: u64,
+    ) -> anyhow::Result<Self> {
+        let source = Source::open(file, first_line)?;
+        let output = Output::DryRun(Preview::default());
+        Ok(Self::from_source(client, source, file, output, first_line))
+    }
+
+    /// Creates a dry run of lines that were made from `file`.
+    pub(crate) fn dry_run_of_lines(
+        client: ServiceClient,
+        lines: Vec<u8>,
+        file: &Path,
+        preview: Preview,
+    ) -> Self {
+        let source = Source::new(Box::new(std::io::Cursor::new(lines)), 1);
+        Self::from_source(client, source, file, Output::DryRun(preview), 1)
     }
 
     /// Creates an import of lines already read from `file`.
@@ -117,7 +149,8 @@ impl Import {
         errors: &Path,
     ) -> anyhow::Result<Self> {
         let source = Source::new(Box::new(std::io::Cursor::new(lines)), 1);
-        Self::from_source(client, source, file, errors, 1)
+        let output = Output::Errors(Journal::new(errors, 1)?);
+        Ok(Self::from_source(client, source, file, output, 1))
     }
 
     /// Creates an import of a temporary file. `earlier_lines` is the number of lines that this command has already
@@ -137,7 +170,7 @@ impl Import {
             file: PathBuf::from("-"),
             read: source.progress(),
             feed: Arc::new(Feed::new(source, 1)),
-            journal: Journal::new(errors, earlier_lines + 1)?,
+            output: Output::Errors(Journal::new(errors, earlier_lines + 1)?),
             imported: Imported::default(),
             is_resumable: false,
             generations: Generations::New,
@@ -148,19 +181,23 @@ impl Import {
         client: ServiceClient,
         source: Source,
         file: &Path,
-        errors: &Path,
+        output: Output,
         first_line: u64,
-    ) -> anyhow::Result<Self> {
-        Ok(Self {
+    ) -> Self {
+        Self {
             client,
             file: file.to_owned(),
             read: source.progress(),
             feed: Arc::new(Feed::new(source, first_line)),
-            journal: Journal::new(errors, first_line)?,
+            is_resumable: matches!(output, Output::Errors(_)),
+            output,
             imported: Imported::default(),
-            is_resumable: true,
             generations: Generations::New,
-        })
+        }
+    }
+
+    fn is_dry_run(&self) -> bool {
+        matches!(self.output, Output::DryRun(_))
     }
 
     pub(crate) fn with_generations(self, generations: Generations) -> Self {
@@ -175,9 +212,10 @@ impl Import {
     /// # Errors
     /// The hub refuses or remains unreachable, file I/O fails, or Ctrl-C is pressed. The error says where to resume.
     pub(crate) async fn run(mut self) -> anyhow::Result<Imported> {
-        let bar = Bar::of_file(&self.file);
+        // A dry run shows its progress by its output.
+        let bar = (!self.is_dry_run()).then(|| Bar::of_file(&self.file));
         let sent = tokio::select! {
-            sent = self.send_all(&bar) => sent,
+            sent = self.send_all(bar.as_ref()) => sent,
             _ = tokio::signal::ctrl_c() => Err(anyhow!("interrupted")),
         };
         let end = sent.map_err(|error| match (self.imported.total, self.feed.line()) {
@@ -188,10 +226,13 @@ impl Import {
             }
         })?;
         drop(bar);
-        self.journal.close()?;
+        match self.output {
+            Output::Errors(journal) => journal.close()?,
+            Output::DryRun(preview) => self.imported.dry_run = Some(preview.totals()),
+        }
         if let Some(reason) = end.read_error {
             let before = match self.imported.total {
-                0 => String::new(),
+                total if total == 0 || self.imported.dry_run.is_some() => String::new(),
                 total => format!("; the lines before it were imported ({total})"),
             };
             bail!(
@@ -206,7 +247,7 @@ impl Import {
         })
     }
 
-    async fn send_all(&mut self, bar: &Bar) -> anyhow::Result<SourceEnd> {
+    async fn send_all(&mut self, bar: Option<&Bar>) -> anyhow::Result<SourceEnd> {
         let mut attempts = 0;
         loop {
             if let Some(end) = self.feed.ready().await {
@@ -222,19 +263,24 @@ impl Import {
                 if attempts >= MAX_ATTEMPTS {
                     bail!("the connection broke: {reason}");
                 }
-                self.feed.clear_errors();
-                bar.say(&format!("line {}: {reason}, again", self.feed.line()));
+                self.feed.clear_reports();
+                if let Some(bar) = bar {
+                    bar.say(&format!("line {}: {reason}, again", self.feed.line()));
+                }
                 tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     }
 
-    async fn attempt(&mut self, bar: &Bar) -> anyhow::Result<AttemptEnd> {
+    async fn attempt(&mut self, bar: Option<&Bar>) -> anyhow::Result<AttemptEnd> {
         let (first, body) = self.feed.body();
         let keep_generations = self.generations != Generations::New;
-        let request = self
-            .client
-            .start_import(first, keep_generations, Body::wrap_stream(body));
+        let request = self.client.start_import(
+            first,
+            keep_generations,
+            self.is_dry_run(),
+            Body::wrap_stream(body),
+        );
         let mut response = match request.await {
             Ok(response) => response,
             Err(error) if error.is_transient() => {
@@ -253,7 +299,9 @@ impl Import {
                             return Ok(end);
                         }
                     }
-                    self.show(bar);
+                    if let Some(bar) = bar {
+                        self.show(bar);
+                    }
                 }
                 Ok(None) => {
                     return Ok(AttemptEnd::Interrupted(
@@ -267,6 +315,11 @@ impl Import {
 
     /// Fails with the hub's refusal, unless the import may go on with new generations.
     fn handle_refusal(&mut self, error: ServiceError) -> anyhow::Result<AttemptEnd> {
+        if self.is_dry_run() && error.is(ErrorCode::ArgumentInvalid) {
+            return Err(
+                anyhow::Error::new(error).context("--dry-run needs a node of release 0.5 or later")
+            );
+        }
         let cause = if error.lacks_rights() {
             "keeping generation ids needs the owner's rights"
         } else if error.is_conflict() || error.is(ErrorCode::ArgumentInvalid) {
@@ -298,6 +351,7 @@ impl Import {
                 self.imported.deleted = deleted_before + deleted;
             }
             Report::Error { line, rest } => self.feed.record_error(line, rest),
+            Report::Change { line, change } => self.feed.record_change(line, change),
             Report::Result {
                 line,
                 unlisted_errors,
@@ -325,10 +379,17 @@ impl Import {
     fn confirm(&mut self, line: u64) -> anyhow::Result<()> {
         for done in self.feed.confirm(line) {
             self.imported.total += 1;
-            if let Some(error) = done.error {
+            if let Some(error) = &done.error {
                 self.imported.failed += 1;
-                self.imported.causes.add(done.line, &error);
-                self.journal.write(done.line, &error)?;
+                self.imported.causes.add(done.line, error);
+            }
+            match (&mut self.output, &done.error) {
+                (Output::Errors(journal), Some(error)) => journal.write(done.line, error)?,
+                (Output::Errors(_), None) => {}
+                (Output::DryRun(preview), Some(error)) => preview.print_error(done.line, error),
+                (Output::DryRun(preview), None) => {
+                    preview.print_change(done.line, done.change.map(|change| *change))
+                }
             }
         }
         Ok(())

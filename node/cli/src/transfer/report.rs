@@ -3,6 +3,8 @@
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::preview::Change;
+
 /// One line of the response.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(
@@ -23,6 +25,12 @@ pub(super) enum Report {
         /// The other fields, which go to the error file.
         #[serde(flatten)]
         rest: serde_json::Map<String, Value>,
+    },
+    /// Sent only by a dry run.
+    Change {
+        line: u64,
+        #[serde(flatten)]
+        change: Change,
     },
     Result {
         line: u64,

@@ -42,9 +42,10 @@ async fn the_registry_is_imported_from_the_hubs_own_files_and_exported_to_them()
         "{missing}"
     );
 
-    let line = r#"{"id":"transferred","importMode":"create","tags":{"a":1}}"#;
+    let line = r#"{"id":"transferred","importMode":"create","status":"disabled","tags":{"a":1}}"#;
+    let update = r#"{"id":"transferred","statusReason":"stolen"}"#;
     let put = owner(0).authorized(Method::PUT, "/admin/files/transfers/devices.txt");
-    put.body(format!("{line}\r\n\r\n{line}\r\nnonsense"))
+    put.body(format!("{line}\r\n\r\n{line}\r\nnonsense\r\n{update}"))
         .send()
         .await
         .unwrap();
@@ -73,6 +74,10 @@ async fn the_registry_is_imported_from_the_hubs_own_files_and_exported_to_them()
         .find(|line| line["id"] == "transferred")
         .unwrap();
     assert_eq!(device["tags"], json!({"a": 1}));
+    assert_eq!(
+        [&device["status"], &device["statusReason"]],
+        ["disabled", "stolen"]
+    );
     assert_eq!(
         device["authentication"]["symmetricKey"]["primaryKey"],
         Value::Null

@@ -97,7 +97,7 @@ proptest! {
             }),
             repeated_key: None,
             x509_thumbprint: Some(super::ThumbprintRequest {
-                primary_thumbprint: thumbprint,
+                primary_thumbprint: Some(thumbprint),
                 secondary_thumbprint: None,
             }),
             kind,

@@ -10,6 +10,7 @@ use crate::audit::Record;
 use crate::call::Call;
 #[cfg(test)]
 use crate::dto::ErrorBody;
+use crate::dto::deserialize_nullable;
 use crate::error::ApiError;
 use crate::login_guard::LoginGuard;
 use crate::offload;
@@ -56,13 +57,6 @@ impl LoginUpdate {
                 self.secondary_password_hash.as_deref(),
             )
     }
-}
-
-/// Distinguishes an explicit `null` from an absent field.
-fn deserialize_nullable<'de, D: Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Option<Option<String>>, D::Error> {
-    Option::deserialize(deserializer).map(Some)
 }
 
 /// Deserializes a password field. Also accepts the booleans that responses contain: `true` keeps the password, and

@@ -26,7 +26,8 @@ routes! {
     GET    "/admin/export"                             ExportDevices  => transfer::export
         ["excludeKeys"] {extension, audit("export"), bounds(Empty, Exempt, Nothing)},
     POST   "/admin/import"                             WriteDevices   => transfer::import
-        ["firstLine" "keepGenerations"] {extension, audit("import"), bounds(Streamed, PerItem, Identities)},
+        ["firstLine" "keepGenerations" "dryRun"]
+        {extension, audit("import"), bounds(Streamed, PerItem, Identities)},
     GET    "/admin/backup/hub"                         ManageHub      => backup::hub
         {extension, audit("back up settings"), bounds(Empty, Exempt, Nothing)},
     GET    "/admin/backup/record"                      ManageHub      => backup::record

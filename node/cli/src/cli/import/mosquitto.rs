@@ -21,6 +21,7 @@ use self::acl::Acl;
 use self::passwords::User;
 use crate::cli::profile;
 use crate::service::{DeviceDraft, ServiceClient};
+use crate::transfer::{Import, Preview};
 
 const CONCURRENCY: usize = 16;
 
@@ -30,6 +31,7 @@ pub(super) async fn import(
     client: &ServiceClient,
     file: &Path,
     profile_name: &str,
+    is_dry_run: bool,
 ) -> anyhow::Result<()> {
     let profile = profile::read(client, profile_name)
         .await
@@ -41,6 +43,10 @@ pub(super) async fn import(
     };
     let users =
         passwords::parse(&files::read(file)?, check).with_context(|| nothing_imported(file))?;
+    if is_dry_run {
+        let groups = vec![(profile_name.to_owned(), users)];
+        return preview(client, file, groups, &[]).await;
+    }
     import_users(client, users, profile_name).await
 }
 
@@ -49,6 +55,7 @@ pub(super) async fn import_with_acl(
     client: &ServiceClient,
     file: &Path,
     acl_file: &Path,
+    is_dry_run: bool,
 ) -> anyhow::Result<()> {
     let users = passwords::parse(&files::read(file)?, |_| Ok(()))
         .with_context(|| nothing_imported(file))?;
@@ -77,18 +84,59 @@ pub(super) async fn import_with_acl(
         .await?
         .json()
         .await?;
+    let known = stored.len();
     let count = groups.len();
     let mut named_groups = Vec::new();
     for (profile, members) in groups.into_values() {
-        let name = find_or_create_profile(client, &mut stored, &profile).await;
+        let name = find_or_create_profile(client, &mut stored, &profile, is_dry_run).await;
         let name =
             name.with_context(|| format!("no user was imported (profiles needed: {count})"))?;
         named_groups.push((name, members));
+    }
+    if is_dry_run {
+        let new_profiles = stored[known..]
+            .iter()
+            .filter_map(|new| new["name"].as_str());
+        return preview(client, file, named_groups, &Vec::from_iter(new_profiles)).await;
     }
     for (name, members) in named_groups {
         import_users(client, members, &name).await?;
     }
     Ok(())
+}
+
+/// Prints what importing the users of each profile would change.
+async fn preview(
+    client: &ServiceClient,
+    file: &Path,
+    groups: Vec<(String, Vec<User>)>,
+    new_profiles: &[&str],
+) -> anyhow::Result<()> {
+    for name in new_profiles {
+        outln!("create the profile {name}");
+    }
+    let mut preview = Preview::default();
+    let mut lines = Vec::new();
+    for (profile, users) in groups {
+        for User {
+            line, device, hash, ..
+        } in users
+        {
+            let mut login = json!({"primaryPasswordHash": hash.to_string()});
+            if new_profiles.contains(&profile.as_str()) {
+                preview.add_new_profile(line as u64, device.to_string(), profile.clone());
+            } else {
+                login["profile"] = profile.as_str().into();
+            }
+            // Each document is on its user's line, so that the output has the file's line numbers.
+            lines.resize(lines.len().max(line), String::new());
+            lines[line - 1] = json!({"id": device.as_str(), "mqtt": login}).to_string();
+        }
+    }
+    let lines = lines.join("\n").into_bytes();
+    let import = Import::dry_run_of_lines(client.clone(), lines, file, preview);
+    let imported = Box::pin(import.run()).await?;
+    imported.dry_run.unwrap_or_default().report()
 }
 
 fn nothing_imported(file: &Path) -> String {
@@ -100,6 +148,7 @@ async fn find_or_create_profile(
     client: &ServiceClient,
     stored: &mut Vec<Value>,
     content: &Value,
+    is_dry_run: bool,
 ) -> anyhow::Result<String> {
     let existing = stored
         .iter()
@@ -111,6 +160,10 @@ async fn find_or_create_profile(
         .map(|number| format!("acl-{number}"))
         .find(|name| stored.iter().all(|other| other["name"] != name.as_str()))
         .context("no profile name is free")?;
+    if is_dry_run {
+        stored.push(json!({"name": name}));
+        return Ok(name);
+    }
     let created = client
         .send_json(Method::PUT, &["admin", "profiles", name.as_str()], content)
         .await?;

@@ -191,7 +191,7 @@ impl Table {
     }
 
     /// An empty cell names no field, so an import keeps the stored value. The exceptions are the reason beside a status
-    /// and one thumbprint beside the other, which become null.
+    /// and one certificate beside the other, which become null.
     fn clear_empty_companions(&self, document: &mut Map<String, Value>) {
         for path in self.columns.iter().flatten() {
             let (section, name) = match *path {
@@ -202,6 +202,11 @@ impl Table {
                     let outer = document.get_mut(*outer);
                     let inner = outer.and_then(|outer| outer.get_mut(*inner));
                     (inner.and_then(Value::as_object_mut), name)
+                }
+                [outer, inner, pair @ "clientCertificates", name, ..] => {
+                    let outer = document.get_mut(*outer);
+                    let pair = outer.and_then(|outer| outer.get_mut(*inner)?.get_mut(*pair));
+                    (pair.and_then(Value::as_object_mut), name)
                 }
                 _ => continue,
             };

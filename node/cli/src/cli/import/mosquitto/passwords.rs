@@ -12,6 +12,7 @@ use super::lines::{entries, parse_each};
 /// One line of the file.
 #[derive(Debug)]
 pub(super) struct User {
+    pub(super) line: usize,
     pub(super) name: String,
     pub(super) device: DeviceId,
     pub(super) hash: PasswordHash,
@@ -30,8 +31,8 @@ pub(super) fn parse(
     };
     let mut users = Vec::new();
     let mut devices = BTreeSet::new();
-    parse_each(text, |_, line| {
-        let user = parse_line(line, hint)?;
+    parse_each(text, |number, line| {
+        let user = parse_line(number, line, hint)?;
         check(&user.device)?;
         let is_new = devices.insert(user.device.clone());
         ensure!(is_new, "the user {} is listed twice", user.device);
@@ -48,7 +49,7 @@ fn has_hash(line: &str) -> bool {
         .is_some_and(|(_, secret)| secret.matches('$').count() >= 3)
 }
 
-fn parse_line(line: &str, hint: &str) -> anyhow::Result<User> {
+fn parse_line(number: usize, line: &str, hint: &str) -> anyhow::Result<User> {
     let (name, hash) = line.split_once(':').context("expected USER:HASH")?;
     let name = name.trim_end();
     let device = device_of_user(name).with_context(|| {
@@ -60,6 +61,7 @@ fn parse_line(line: &str, hint: &str) -> anyhow::Result<User> {
         .parse::<PasswordHash>()
         .map_err(|error| anyhow!("{error}; {hint}"))?;
     Ok(User {
+        line: number,
         name: name.to_owned(),
         device,
         hash,

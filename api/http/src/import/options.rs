@@ -1,0 +1,22 @@
+//! The parameters of an import request.
+
+use crate::call::Caller;
+use crate::login_guard::LoginGuard;
+
+/// The options of an import request.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Options {
+    pub(crate) first_line: u64,
+    /// Whether lines that were already received are dropped when the client disconnects.
+    pub(crate) stop_on_disconnect: bool,
+    /// Whether new identities get the generations that their lines name.
+    pub(crate) keep_generations: bool,
+    pub(crate) is_dry_run: bool,
+}
+
+/// The caller and the options of an import.
+pub(super) struct ImportParams {
+    pub(super) caller: Caller,
+    pub(super) guard: LoginGuard,
+    pub(super) options: Options,
+}

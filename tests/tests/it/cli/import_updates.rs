@@ -1,0 +1,190 @@
+//! Imports of devices and enrollments that exist, and the dry run.
+
+use std::fs;
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::{folder, path_in, roost, roost_with_input, run};
+use crate::fixture::owner;
+use crate::registry::merge::import;
+
+const KEY: &str = "bmV3IGtleSBmb3IgdGhlIGltcG9ydCB0ZXN0cw==";
+
+async fn get(path: &str) -> Value {
+    owner(0).call(Method::GET, path, None).await.unwrap()
+}
+
+#[tokio::test]
+async fn a_table_of_new_keys_leaves_a_stolen_device_disabled() {
+    let stolen = json!({"id": "table-stolen", "status": "disabled", "statusReason": "stolen"});
+    import(&owner(0), &[stolen]).await;
+    for (table, expected) in [
+        (
+            format!("id,primaryKey,secondaryKey\ntable-stolen,{KEY},{KEY}"),
+            json!(["disabled", "stolen"]),
+        ),
+        (
+            "id,status,statusReason\ntable-stolen,,".into(),
+            json!(["disabled", "stolen"]),
+        ),
+        (
+            "id,status,statusReason\ntable-stolen,enabled,".into(),
+            json!(["enabled", null]),
+        ),
+    ] {
+        roost_with_input(&["import", "-"], table.as_bytes()).await;
+        let device = get("/devices/table-stolen").await;
+        assert_eq!(
+            json!([device["status"], device["statusReason"]]),
+            expected,
+            "{table}"
+        );
+        assert_eq!(device["authentication"]["symmetricKey"]["primaryKey"], KEY);
+    }
+}
+
+#[tokio::test]
+async fn a_dry_run_lists_each_change_without_keys_and_changes_nothing() {
+    let old = json!({"id": "dry-old", "status": "disabled", "tags": {"site": "south", "floor": 2}});
+    import(
+        &owner(0),
+        &[old, json!({"id": "dry-same"}), json!({"id": "dry-gone"})],
+    )
+    .await;
+    let before = get("/twins/dry-old").await;
+    let keys = json!({"symmetricKey": {"primaryKey": KEY, "secondaryKey": KEY}});
+    let lines = [
+        json!({"id": "dry-old", "authentication": keys, "tags": {"site": "north"}}),
+        json!({"id": "dry-same"}),
+        json!({"id": "dry-gone", "importMode": "delete"}),
+        json!({"id": "dry-new"}),
+        json!({"id": "dry-new", "moduleId": "m", "authentication": {"type": "none"}}),
+        json!({"id": "dry-new", "status": "disabled"}),
+        json!({"id": "dry-gone", "moduleId": "m"}),
+        json!({"id": "dry-same", "importMode": "create"}),
+    ];
+    let folder = folder("dry-run");
+    let file = path_in(&folder, "devices.txt");
+    fs::write(&file, lines.map(|line| line.to_string()).join("\n")).unwrap();
+    let errors = format!("{file}.errors");
+    fs::write(&errors, "earlier").unwrap();
+
+    let output = run(&["import", &file, "--dry-run"], b"").await;
+    let expected = r#"line 1: update dry-old
+  authentication.symmetricKey.primaryKey: changed
+  authentication.symmetricKey.secondaryKey: changed
+  tags.floor: removed (was 2)
+  tags.site: "south" -> "north"
+line 3: delete dry-gone
+line 4: create dry-new
+  authentication.type: added "sas"
+  authentication.symmetricKey: generated
+line 5: create dry-new/m
+  authentication.type: added "none"
+line 6: update dry-new
+  status: "enabled" -> "disabled"
+line 7: fail dry-gone/m
+  dry-gone is not registered
+line 8: fail dry-same
+  dry-same is already registered
+2 to create, 2 to update, 1 to delete, 1 unchanged, 2 would fail; this dry run changed nothing
+"#;
+    let sorted = |text: &str| {
+        let mut lines = Vec::from_iter(text.lines().map(str::to_owned));
+        lines.sort();
+        lines
+    };
+    assert_eq!(
+        sorted(&String::from_utf8_lossy(&output.stdout)),
+        sorted(expected),
+        "{output:?}"
+    );
+    assert!(!output.status.success());
+    assert_eq!(get("/twins/dry-old").await, before);
+    get("/devices/dry-gone").await;
+    assert!(owner(0).device(&"dry-new".parse().unwrap()).await.is_err());
+    assert_eq!(fs::read_to_string(&errors).unwrap(), "earlier");
+
+    println!("the import fails at the same lines");
+    run(&["import", &file], b"").await;
+    let errors = fs::read_to_string(&errors).unwrap();
+    let line = |text| serde_json::from_str::<Value>(text).unwrap()["line"].take();
+    assert_eq!(Vec::from_iter(errors.lines().map(line)), [7, 8]);
+}
+
+#[tokio::test]
+async fn a_dry_run_reports_every_line_of_a_long_file() {
+    let rows = (0..10_000).map(|number| format!("dry-many-{number}\n"));
+    let table = format!("id\n{}", String::from_iter(rows));
+    let file = path_in(&folder("dry-run-long"), "devices.csv");
+    fs::write(&file, table).unwrap();
+    let output = roost(&["import", &file, "--dry-run"]).await;
+    assert_eq!(output.matches(": create dry-many-").count(), 10_000);
+    assert!(
+        output
+            .lines()
+            .last()
+            .unwrap()
+            .starts_with("10000 to create, 0 to update")
+    );
+}
+
+#[tokio::test]
+async fn a_table_of_new_keys_leaves_the_rest_of_an_enrollment() {
+    let import = async |text: String| {
+        roost_with_input(&["enrollment", "import", "-"], text.as_bytes()).await
+    };
+    for (path, column, device) in [
+        (
+            "/enrollments/table-kept",
+            "registrationId",
+            json!("table-kept-pump"),
+        ),
+        (
+            "/enrollmentGroups/table-kept",
+            "enrollmentGroupId",
+            Value::Null,
+        ),
+    ] {
+        let enrollment = json!({
+            column: "table-kept", "deviceId": device, "provisioningStatus": "disabled",
+            "capabilities": {"iotEdge": true}, "initialTwin": {"tags": {"line": 1}},
+            "reprovisionPolicy": {"migrateDeviceData": false},
+        });
+        import(enrollment.to_string()).await;
+        let mut before = get(path).await;
+        import(format!(
+            "{column},primaryKey,secondaryKey\ntable-kept,{KEY},{KEY}"
+        ))
+        .await;
+        let after = get(path).await;
+        for field in ["etag", "lastUpdatedDateTimeUtc"] {
+            before[field] = after[field].clone();
+        }
+        assert_eq!(after, before);
+        let keys = format!("{path}/attestationmechanism");
+        let keys: Value = owner(0).call(Method::POST, &keys, None).await.unwrap();
+        assert_eq!(keys["symmetricKey"]["primaryKey"], KEY);
+
+        println!("a line changes what it names");
+        import(
+            json!({column: "table-kept", "provisioningStatus": "enabled", "initialTwin": null})
+                .to_string(),
+        )
+        .await;
+        let changed = get(path).await;
+        assert_eq!(changed["provisioningStatus"], "enabled");
+        assert_eq!(
+            (&changed["initialTwin"], &changed["deviceId"]),
+            (&Value::Null, &device)
+        );
+
+        println!("an exported document removes what was added since");
+        import(enrollment.to_string()).await;
+        import(changed.to_string()).await;
+        assert_eq!(get(path).await["initialTwin"], Value::Null);
+        let delete = owner(0).authorized(Method::DELETE, path);
+        assert_eq!(delete.send().await.unwrap().status(), 204);
+    }
+}

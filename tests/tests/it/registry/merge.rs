@@ -1,0 +1,161 @@
+//! An import changes only the fields that its lines name.
+
+use reqwest::Method;
+use roost_chaos::harness::ServiceClient;
+use serde_json::{Value, json};
+
+use crate::fixture::owner;
+
+const KEY: &str = "bmV3IGtleSBmb3IgdGhlIGltcG9ydCB0ZXN0cw==";
+
+/// Imports the lines, and asserts that all succeed.
+pub(crate) async fn import(hub: &ServiceClient, lines: &[Value]) {
+    let body = String::from_iter(lines.iter().map(|line| format!("{line}\n")));
+    let request = hub.authorized(Method::POST, "/admin/import").body(body);
+    let report = request.send().await.unwrap().text().await.unwrap();
+    let expected = format!(
+        r#""type":"result","line":{0},"succeeded":{0},"failed":0"#,
+        lines.len()
+    );
+    assert!(report.contains(&expected), "{report}");
+}
+
+async fn get(hub: &ServiceClient, path: &str) -> Value {
+    hub.call(Method::GET, path, None).await.unwrap()
+}
+
+/// Returns the status, reason, Edge flag and parent of a device.
+async fn state(hub: &ServiceClient, id: &str) -> Value {
+    let device = get(hub, &format!("/devices/{id}")).await;
+    let edge = &device["capabilities"]["iotEdge"];
+    json!([
+        device["status"],
+        device["statusReason"],
+        edge,
+        device["parentScopes"][0]
+    ])
+}
+
+pub(crate) async fn assert_omitted_fields_are_kept(hub: &ServiceClient) {
+    let edge = json!({"iotEdge": true});
+    import(hub, &[json!({"id": "kept-top", "capabilities": edge})]).await;
+    let top = get(hub, "/devices/kept-top").await["deviceScope"].take();
+    let keys = json!({"symmetricKey": {"primaryKey": KEY, "secondaryKey": KEY}});
+    let both = json!({"primaryThumbprint": "A".repeat(64), "secondaryThumbprint": "B".repeat(64)});
+    let second = json!({"x509Thumbprint": {"secondaryThumbprint": "C".repeat(64)}});
+
+    println!("later lines of the same request see the earlier ones");
+    let lines = [
+        json!({"id": "kept-leaf", "status": "disabled", "statusReason": "stolen", "deviceScope": top}),
+        json!({"id": "kept-gate", "capabilities": edge, "parentScopes": [top]}),
+        json!({"id": "kept-gate", "moduleId": "m", "managedBy": "me", "authentication": {"x509Thumbprint": both}}),
+        json!({"id": "kept-leaf", "authentication": keys, "status": null}),
+        json!({"id": "kept-gate", "importMode": "update", "status": "disabled"}),
+        json!({"id": "kept-gate", "moduleId": "m", "authentication": second}),
+    ];
+    import(hub, &lines).await;
+    assert_eq!(
+        state(hub, "kept-leaf").await,
+        json!(["disabled", "stolen", false, top])
+    );
+    assert_eq!(
+        state(hub, "kept-gate").await,
+        json!(["disabled", null, true, top])
+    );
+    let leaf = get(hub, "/devices/kept-leaf").await;
+    assert_eq!(leaf["authentication"]["symmetricKey"]["primaryKey"], KEY);
+    get(hub, "/devices/kept-gate/modules/$edgeHub").await;
+    let module = get(hub, "/devices/kept-gate/modules/m").await;
+    assert_eq!(module["managedBy"], "me");
+    assert_eq!(
+        module["authentication"]["x509Thumbprint"],
+        json!({"primaryThumbprint": "A".repeat(64), "secondaryThumbprint": "C".repeat(64)})
+    );
+
+    println!("a line changes what it names");
+    let lines = [
+        json!({"id": "kept-leaf", "status": "enabled", "statusReason": null, "deviceScope": null}),
+        json!({"id": "kept-gate", "parentScopes": []}),
+        json!({"id": "kept-gate", "moduleId": "m", "managedBy": null}),
+    ];
+    import(hub, &lines).await;
+    assert_eq!(
+        state(hub, "kept-leaf").await,
+        json!(["enabled", null, false, null])
+    );
+    assert_eq!(
+        state(hub, "kept-gate").await,
+        json!(["disabled", null, true, null])
+    );
+    let module = get(hub, "/devices/kept-gate/modules/m").await;
+    assert_eq!(module["managedBy"], Value::Null);
+
+    println!("an export, also in the format of release 0.4, restores a device without a parent");
+    let export = hub.authorized(Method::GET, "/admin/export").send();
+    let export = export.await.unwrap().text().await.unwrap();
+    let saved = export
+        .lines()
+        .find(|line| line.starts_with(r#"{"id":"kept-leaf""#));
+    let saved: Value = serde_json::from_str(saved.unwrap()).unwrap();
+    let mut earlier = saved.clone();
+    for field in ["generationId", "deviceScope", "parentScopes"] {
+        earlier.as_object_mut().unwrap().remove(field);
+    }
+    for line in [saved, earlier] {
+        import(
+            hub,
+            &[json!({"id": "kept-leaf", "statusReason": "moved", "parentScopes": [top]})],
+        )
+        .await;
+        assert_eq!(
+            state(hub, "kept-leaf").await,
+            json!(["enabled", "moved", false, top])
+        );
+        import(hub, &[line]).await;
+        assert_eq!(
+            state(hub, "kept-leaf").await,
+            json!(["enabled", null, false, null])
+        );
+    }
+
+    println!("the bulk call still replaces");
+    let bulk = json!([{"id": "kept-gate", "importMode": "update"}]);
+    let _: Value = hub
+        .call(Method::POST, "/devices", Some(&bulk))
+        .await
+        .unwrap();
+    assert_eq!(
+        state(hub, "kept-gate").await,
+        json!(["enabled", null, false, null])
+    );
+}
+
+pub(crate) async fn assert_concurrent_disables_stay(hub: &ServiceClient) {
+    let ids = Vec::from_iter((0..40).map(|number| format!("kept-race-{number}")));
+    let lines = Vec::from_iter(ids.iter().map(|id| json!({"id": id})));
+    import(hub, &lines).await;
+    let disable = async {
+        for id in &ids {
+            let request = hub.authorized(Method::PUT, &format!("/devices/{id}"));
+            let request = request
+                .header("If-Match", "*")
+                .json(&json!({"status": "disabled"}));
+            assert_eq!(request.send().await.unwrap().status(), 200);
+        }
+    };
+    let repeated = Vec::from_iter(lines.iter().cycle().take(20 * lines.len()).cloned());
+    tokio::join!(import(hub, &repeated), disable);
+    for id in &ids {
+        assert_eq!(state(hub, id).await[0], "disabled", "{id}");
+    }
+}
+
+#[tokio::test]
+async fn an_import_keeps_the_fields_that_a_line_omits() {
+    assert_omitted_fields_are_kept(&owner(1)).await;
+}
+
+#[tokio::test]
+async fn an_import_does_not_undo_a_concurrent_disable() {
+    assert_concurrent_disables_stay(&owner(2)).await;
+}
