@@ -90,7 +90,7 @@ impl Pruning {
     async fn prune(&mut self, session: &Session<'_>, now: Timestamp) -> anyhow::Result<()> {
         let retention = match self.retention {
             Some(retention) => retention,
-            None => *self.retention.insert(store_retention(session, now).await?),
+            None => *self.retention.insert(store_retention(session).await?),
         };
         let cutoff = now.saturating_sub(retention.period_at(now));
         let pruned = session.writer.prune(cutoff, &self.checked).await?;
@@ -110,7 +110,9 @@ impl Pruning {
     }
 }
 
-async fn store_retention(session: &Session<'_>, now: Timestamp) -> anyhow::Result<Retention> {
+async fn store_retention(session: &Session<'_>) -> anyhow::Result<Retention> {
+    // After an outage, the archived log is far behind. A grace period that began at its end could be over already.
+    let now = hub_record(session.client).await?.at;
     let request = session.options.retention;
     let retention = session.writer.update_retention(request, now).await?;
     if retention.period_at(now) > retention.keep {
