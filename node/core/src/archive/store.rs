@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
+use roost_model::routing::Failure;
 use roost_sinks::BlockingBucket;
 
 use super::options::StoreArgs;
@@ -252,6 +253,15 @@ impl Archive {
             drop(fs::remove_dir(self.target.join(name)));
         }
     }
+}
+
+/// Returns whether a bucket has failed or refused a request, which says nothing about the object.
+pub(super) fn is_failed_request(error: &anyhow::Error) -> bool {
+    let error = error.downcast_ref::<io::Error>();
+    let cause = error
+        .filter(|error| error.kind() != ErrorKind::NotFound)
+        .and_then(io::Error::get_ref);
+    cause.is_some_and(|cause| cause.is::<Failure>())
 }
 
 pub(super) fn is_timeline(name: &str) -> bool {

@@ -12,10 +12,13 @@ use roost_partition::BackupRow;
 use super::late_files::{FileEnd, FileTracker};
 use super::object::{self, Damaged, LOG, Object, decode};
 use super::plan::{LogItem, read_segment};
-use super::store::Archive;
+use super::store::{Archive, is_failed_request};
 use super::timeline::{Chain, Timeline, format_time};
 use crate::backup::{Found, read_frames};
 use crate::output::{Bar, reasons};
+
+/// A chain is abandoned once the requests for this many consecutive segments have failed, each after its retries.
+const MAX_FAILED_REQUESTS: u32 = 5;
 
 /// The result of [`Archive::verify`].
 #[derive(Debug, Default)]
@@ -98,6 +101,7 @@ impl Files {
 impl Verifier<'_> {
     fn check_chain(&mut self, timeline: &Timeline, chain: &Chain) {
         let mut previous = None;
+        let mut failed_requests = 0;
         // The end time of the oldest intact base (full backup) since the last problem.
         let mut base_time: Option<u64> = None;
         let sizes = timeline.segments.range(chain.numbers.clone());
@@ -116,6 +120,14 @@ impl Verifier<'_> {
                 }
             }
             let name = object::key(&timeline.id, LOG, *number);
+            let has_failed = segment.as_ref().is_err_and(is_failed_request);
+            failed_requests = if has_failed { failed_requests + 1 } else { 0 };
+            if failed_requests > MAX_FAILED_REQUESTS {
+                let problem = format!(
+                    "the store keeps failing, so {name} and the rest of its chain were not checked"
+                );
+                return self.result.problems.push(problem);
+            }
             match segment.and_then(|segment| self.check_segment(segment, previous.as_ref())) {
                 Ok(segment) => previous = Some(segment),
                 Err(error) => {
