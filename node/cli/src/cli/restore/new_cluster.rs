@@ -1,6 +1,7 @@
 //! `roost restore --config`: restores hubs into the empty data folder of a new cluster's first node.
 
 use std::fs::File;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
@@ -14,6 +15,7 @@ use roost_cluster::recovery::Restore;
 use roost_cluster::{HubRecord, MetaRejection, MetaState};
 use roost_model::document::RestoreGrace;
 use roost_model::{NodeId, UnitId};
+use rustix::fs::{Access, AtFlags, CWD, accessat};
 
 use super::owner::AsOwner;
 use super::space::Space;
@@ -37,6 +39,7 @@ impl DataFolder {
         let files_instance = if files_dir.exists() {
             run::claim_files(&config).await?
         } else {
+            warn_unless_creatable(&files_dir);
             None
         };
         // With a separate folder for files, it is unknown which of the two disks needs the space.
@@ -160,6 +163,18 @@ pub(super) fn print_next_steps(has_several_hubs: bool) {
         outln!(
             "The cluster has a new cluster key: `roost policy recover --cluster` prints it once the node runs."
         );
+    }
+}
+
+/// Only warns, because the backup may have no files.
+fn warn_unless_creatable(files_dir: &Path) {
+    if let Some(parent) = files_dir.ancestors().find(|folder| folder.exists())
+        && let Err(error) = accessat(CWD, parent, Access::WRITE_OK, AtFlags::EACCESS)
+    {
+        input::warn(&format!(
+            "files cannot be restored, because {} cannot be created: {error}",
+            files_dir.display()
+        ));
     }
 }
 
