@@ -126,9 +126,22 @@ fn find_larger_hub<'a>(newest: &Timeline, timelines: &[&'a Timeline]) -> Option<
         let relation = other.lineage().map(|other| lineage.relation_to(other));
         was_restored && relation == Some(Relation::CommonAncestor)
     };
+    // A timeline of an earlier release records neither its hub's lineage nor its devices. But a hub that was created
+    // empty descends from no other, and one that is still empty has nothing to restore.
+    let is_original = lineage.has_root() && lineage.ids().count() == 1;
+    let is_other_hub = |other: &Timeline| {
+        newest
+            .continues(other)
+            .map_or(is_original, |continues| !continues)
+    };
+    let is_larger = |other: &Timeline| {
+        other
+            .devices()
+            .map_or(devices == 0, |count| count > devices)
+    };
     others
-        .filter(|other| !other.ranges.is_empty() && other.devices() > Some(devices))
-        .filter(|other| newest.continues(other) == Some(false) && !is_superseded(other))
+        .filter(|other| !other.ranges.is_empty() && is_larger(other))
+        .filter(|other| is_other_hub(other) && !is_superseded(other))
         .max_by_key(|other| other.devices())
 }
 

@@ -47,6 +47,8 @@ async fn latest_demands_a_timeline_only_for_a_smaller_hub_that_does_not_descend(
         (vec![(unrecorded, 9), (new, 8)], true),
         (vec![(lost, 9), (new, 0), (new, 0)], true),
         (vec![(restored, 9), (lost, 8)], true),
+        (vec![(None, 9), (new, 0)], true),
+        (vec![(None, 9), (restored, 0)], false),
         (vec![(lost, 9), (new, 9)], false),
         (vec![(lost, 9), (lost, 0)], false),
         (vec![(lost, 9), (new, 0), (restored, 8)], false),
