@@ -73,7 +73,7 @@ const CLUSTER: Layers = &[
 ];
 
 const NODE: Layers = &[
-    &["clock", "output", "settings", "signals"],
+    &["clock", "output", "settings", "signals", "toml_errors"],
     &["files"],
     &["backup", "policies"],
     &["archive", "daemon"],
