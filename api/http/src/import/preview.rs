@@ -135,8 +135,10 @@ impl Preview {
         for (number, (name, line)) in parsed.await? {
             lines.push((number, name, Box::pin(self.check(line)).await));
         }
-        let valid = Vec::from_iter(lines.iter().filter_map(|(.., line)| line.as_ref().ok()));
-        let stored = stored::read(&self.hub, &valid).await?;
+        let valid = lines.iter().filter_map(|(.., line)| line.as_ref().ok());
+        let named = valid.map(|line| (line.operation.identity().clone(), line.login.is_some()));
+        let named = Vec::from_iter(named);
+        let stored = stored::read(&self.hub, named).await?;
         self.params.caller.revalidate()?;
         let hub = self.hub.clone();
         let mut simulation = std::mem::take(&mut self.simulation);

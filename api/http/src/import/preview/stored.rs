@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use roost_actors::client::HubClient;
+use roost_actors::client::{HubClient, HubError};
 use roost_model::plain::Login;
 use roost_model::{ErrorCode, Identity, IdentityRecord, Twin};
 
-use super::simulation::Line;
 use crate::error::ApiError;
 
 const CONCURRENT_READS: usize = 64;
@@ -24,14 +23,16 @@ pub(super) struct State {
 /// The identities that exist, among those that were read.
 pub(super) type Stored = BTreeMap<Identity, State>;
 
-/// Reads the identity of each line, and the device of each module.
-pub(super) async fn read(hub: &HubClient, lines: &[&Line]) -> Result<Stored, ApiError> {
+/// Reads the identities, and the device of each module. The flag says whether the login is needed too.
+pub(super) async fn read(
+    hub: &HubClient,
+    identities: Vec<(Identity, bool)>,
+) -> Result<Stored, ApiError> {
     let mut needs_login: BTreeMap<Identity, bool> = BTreeMap::new();
-    for line in lines {
-        let identity = line.operation.identity();
+    for (identity, with_login) in identities {
         let device = Identity::device(identity.device.clone());
-        *needs_login.entry(device).or_default() |= line.login.is_some();
-        needs_login.entry(identity.clone()).or_default();
+        *needs_login.entry(device).or_default() |= with_login;
+        needs_login.entry(identity).or_default();
     }
     let mut reads = Vec::new();
     for (identity, with_login) in needs_login {
@@ -60,7 +61,7 @@ async fn read_one(
         if with_login {
             state.login = Box::pin(hub.login(&identity.device)).await?.login;
         }
-        Ok::<_, roost_actors::client::HubError>(state)
+        Ok::<_, HubError>(state)
     };
     match read.await {
         Ok(state) => Ok(Some(state)),
