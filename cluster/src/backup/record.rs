@@ -16,7 +16,9 @@ use bincode::de::Decoder;
 use bincode::error::DecodeError;
 use bytes::Bytes;
 use roost_model::codec::{self, CodecError, Version};
-use roost_model::document::{Ceilings, DocumentKey, FormerPartitions, StoredDocument};
+use roost_model::document::{
+    Ceilings, ContinuousBackup, DocumentKey, FormerPartitions, StoredDocument,
+};
 use roost_model::limits::{
     MAX_AUTHORITIES, MAX_CONSUMER_GROUP_CHARS, MAX_PARTITIONS, MAX_REPLICATION,
 };
@@ -108,6 +110,12 @@ impl HubRecord {
     #[doc(hidden)]
     pub fn lineage(&self) -> Option<HubLineage> {
         self.documents.lineage()
+    }
+
+    /// Makes the hub that is restored from this record expect a backup slot.
+    #[doc(hidden)]
+    pub fn expect_slot(&mut self) {
+        Arc::make_mut(&mut self.documents).set(&ContinuousBackup);
     }
 
     fn needs_nesting(&self) -> bool {

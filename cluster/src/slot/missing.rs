@@ -10,7 +10,6 @@ use roost_model::{Level, UnitId, codec};
 use tokio::time::timeout;
 
 use super::SlotError;
-use crate::backup::HubRecord;
 use crate::hub::Hub;
 use crate::meta::{MetaCommand, MetaState};
 
@@ -60,14 +59,6 @@ impl Hub {
         };
         let changed = Box::pin(self.cluster().change_hubs(command)).await;
         changed.map_err(|_| SlotError::NoMetaLeader)
-    }
-}
-
-impl HubRecord {
-    /// Makes the hub that is restored from this record expect a slot.
-    #[doc(hidden)]
-    pub fn expect_slot(&mut self) {
-        Arc::make_mut(&mut self.documents).set(&ContinuousBackup);
     }
 }
 

@@ -20,9 +20,12 @@ use super::{
 use crate::audit::{JobAudit, PendingItems, check_capacity};
 use crate::dto::{ImportReport, UncheckedIds};
 use crate::error::ApiError;
-use crate::import::{Content, Item, PendingLogins, Reader, operation};
+use crate::import::{Content, Item, ParsedLine, PendingLogins, Reader, operation};
 use crate::login_guard::LoginGuard;
 use crate::{metrics, offload};
+
+/// A line's number and size, the ids that it names, and its operation.
+type BatchLine = (u64, usize, (UncheckedIds, Result<ParsedLine, ApiError>));
 
 const BATCH_LINES: u64 = 8192;
 const BATCH_BYTES: usize = 8 << 20;
@@ -173,19 +176,7 @@ impl Import<'_> {
         let is_repeated = self.checkpoint.done < self.repeated_until;
         self.checkpoint.begun = self.items_read;
         self.save().await?;
-        let batch = std::mem::take(&mut self.batch);
-        let limits = self.hub.limits();
-        let can_write_twins = self.job.spec.has_twins;
-        self.batch_bytes = 0;
-        let parse = move |Item { line, content }| match content {
-            Content::Empty => None,
-            Content::Document(text) => {
-                Some((line, text.len(), operation(&text, &limits, can_write_twins)))
-            }
-            Content::Invalid(error) => Some((line, 0, (UncheckedIds::default(), Err(error)))),
-        };
-        let lines =
-            offload::always(move || Ok(Vec::from_iter(batch.into_iter().filter_map(parse))));
+        let lines = self.parse_batch().await?;
         let (send, mut failures) = mpsc::channel(BATCH_LINES as usize);
         let mut importer = self
             .hub
@@ -194,7 +185,7 @@ impl Import<'_> {
         let logins = PendingLogins::default();
         let guard = LoginGuard::for_job(self.hub, self.job.origin().unwrap_or_default());
         let items = PendingItems::default();
-        for (line, size, (name, operation)) in lines.await.map_err(internal)? {
+        for (line, size, (name, operation)) in lines {
             let omitted = operation
                 .as_ref()
                 .map(|parsed| parsed.omitted)
@@ -248,6 +239,24 @@ impl Import<'_> {
         self.record_refusals(refused);
         self.checkpoint.done = self.items_read;
         Ok(())
+    }
+
+    /// Takes the current batch, and parses it on another thread.
+    async fn parse_batch(&mut self) -> Result<Vec<BatchLine>, JobError> {
+        let batch = std::mem::take(&mut self.batch);
+        let limits = self.hub.limits();
+        let can_write_twins = self.job.spec.has_twins;
+        self.batch_bytes = 0;
+        let parse = move |Item { line, content }| match content {
+            Content::Empty => None,
+            Content::Document(text) => {
+                Some((line, text.len(), operation(&text, &limits, can_write_twins)))
+            }
+            Content::Invalid(error) => Some((line, 0, (UncheckedIds::default(), Err(error)))),
+        };
+        let lines =
+            offload::always(move || Ok(Vec::from_iter(batch.into_iter().filter_map(parse))));
+        lines.await.map_err(internal)
     }
 
     fn record_refusals(&mut self, mut refused: Vec<RefusedLine>) {

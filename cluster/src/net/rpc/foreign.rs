@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::identity::Standing;
 
 /// How long an entry lasts without another handshake. Longer than a dial's timeout plus its backoff.
-const EXPIRY: Duration = Duration::from_secs(5);
+const ENTRY_LIFETIME: Duration = Duration::from_secs(5);
 
 /// What a node of another cluster has said in a handshake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -33,7 +33,7 @@ pub(crate) struct ForeignNodes {
 impl ForeignNodes {
     pub(super) fn record(&self, id: NodeId, node: ForeignNode) {
         self.seen.send_modify(|seen| {
-            seen.retain(|_, (_, at)| at.elapsed() < EXPIRY);
+            seen.retain(|_, (_, at)| at.elapsed() < ENTRY_LIFETIME);
             seen.insert(id, (node, Instant::now()));
         });
     }
@@ -45,7 +45,9 @@ impl ForeignNodes {
 
     pub(crate) fn current(&self) -> BTreeMap<NodeId, ForeignNode> {
         let seen = self.seen.borrow();
-        let recent = seen.iter().filter(|(_, (_, at))| at.elapsed() < EXPIRY);
+        let recent = seen
+            .iter()
+            .filter(|(_, (_, at))| at.elapsed() < ENTRY_LIFETIME);
         recent.map(|(id, (node, _))| (*id, *node)).collect()
     }
 

@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::time::restore_time;
 use crate::service::ServiceClient;
 
-const MILLISECOND: Duration = Duration::from_millis(1);
+const TIME_RESOLUTION: Duration = Duration::from_millis(1);
 
 /// Parses the time of an audit record. A time without a fraction, as the dashboard shows it, covers its whole second.
 pub(super) fn record_time(text: &str) -> Result<Range<Timestamp>, &'static str> {
@@ -21,7 +21,7 @@ pub(super) fn record_time(text: &str) -> Result<Range<Timestamp>, &'static str> 
         return Err("expected the time of a record of `roost events --category Administrative`");
     };
     let precision = if text.contains(['.', ',']) {
-        MILLISECOND
+        TIME_RESOLUTION
     } else {
         Duration::from_secs(1)
     };
@@ -41,7 +41,7 @@ pub(super) async fn job(client: &ServiceClient, id: &str) -> anyhow::Result<Time
         .max()
         .context("the job has no start time")?;
     eprintln!("job {} started at {}", one_line(id), format_time(start));
-    Ok(start.saturating_sub(MILLISECOND))
+    Ok(start.saturating_sub(TIME_RESOLUTION))
 }
 
 /// Returns the last time before the requests whose audit records are dated within `times`.
@@ -49,7 +49,7 @@ pub(super) async fn change(
     client: &ServiceClient,
     times: &Range<Timestamp>,
 ) -> anyhow::Result<Timestamp> {
-    let from = times.start.saturating_sub(MILLISECOND).to_iso();
+    let from = times.start.saturating_sub(TIME_RESOLUTION).to_iso();
     let query = [
         ("category", "Administrative"),
         ("from", from.as_str()),
@@ -79,7 +79,7 @@ pub(super) async fn change(
         one_line(request.trim_end()),
         format_time(start)
     );
-    Ok(start.saturating_sub(MILLISECOND))
+    Ok(start.saturating_sub(TIME_RESOLUTION))
 }
 
 /// Returns the accepted request that began first among those that ended within `times`, and its start.

@@ -73,11 +73,8 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
     let last_used = config.storage.last_used();
     let cluster = start_cluster(&config).await?;
     state.started(cluster.clone());
-    tokio::spawn(
-        shutdown
-            .clone()
-            .run_until_cancelled_owned(memory::sample_periodically()),
-    );
+    let sampling = memory::sample_periodically();
+    tokio::spawn(shutdown.clone().run_until_cancelled_owned(sampling));
     hub::warn_of_ignored_settings(&cluster, config.hub_configuration());
     let started = folders::protect_files(&config, &cluster, last_used)
         .and_then(|()| Listeners::start(&config, &cluster, files, &shutdown));

@@ -56,7 +56,7 @@ const CLUSTER: Layers = &[
         "store",
         "zone",
     ],
-    &["local_addresses", "time"],
+    &["drains", "local_addresses", "time"],
     &["metrics"],
     &["net"],
     &["config", "meta"],
