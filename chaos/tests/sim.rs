@@ -47,12 +47,6 @@ fn a_run_that_deletes_and_recreates_a_hub_is_deterministic() {
     assert!(one.stdout == simulate(seed, 3).stdout, "two runs differ");
 }
 
-/// In this run a node with a wrong clock wakes, refuses a token and exits, all within 20 ms.
-#[test]
-fn a_wrong_time_that_lasts_only_a_moment_is_recorded() {
-    assert_success(694, &simulate(694, 20));
-}
-
 #[test]
 fn no_seed_breaks_a_promise() {
     for seed in 100..108 {

@@ -21,6 +21,7 @@ mod returning;
 mod routes;
 mod settings;
 mod upgrades;
+mod wrong_time;
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -151,7 +151,8 @@ impl Timekeeping {
             time: self.last_correct_at..u64::MAX,
             largest_error: error,
         });
-        let why = self.exemption.map_or("not judged yet", Exemption::why);
+        let exemption = self.exemption.or_else(|| self.reason(world, world.now));
+        let why = exemption.map_or("for no reason", Exemption::why);
         for (node, ahead) in off {
             let what = format_args!("the time of n{node} is off by {ahead} ms: {why}");
             world.history.note(what);
