@@ -64,7 +64,9 @@ impl Shell {
     pub(crate) async fn until_printed(&self, line: &str, text: &str) -> anyhow::Result<()> {
         let prints = async || match self.run(line).await {
             Ok(output) if output.contains(text) => Ok(()),
-            other => Err(format!("{other:?}")),
+            // The output may be a whole backup.
+            Ok(output) => Err(output.chars().take(500).collect()),
+            Err(error) => Err(error.to_string()),
         };
         until(text, WAIT_TIMEOUT, prints).await
     }

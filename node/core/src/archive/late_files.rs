@@ -18,8 +18,8 @@ const RETRY_PERIOD: Duration = Duration::from_secs(2 * 3600);
 /// Follows a sequence of file pieces, and recognizes the complete files.
 #[derive(Debug, Default)]
 pub(super) struct FileTracker {
-    /// The file that has begun, and the number of its bytes so far.
-    current: Option<(FileContent, u64)>,
+    /// The file that has begun.
+    current: Option<FileContent>,
 }
 
 /// The end of a file in a sequence of pieces.
@@ -39,21 +39,15 @@ struct Search<F> {
 
 impl FileTracker {
     pub(super) fn push(&mut self, piece: &FilePiece) -> Option<FileEnd> {
-        match (piece, self.current.take()) {
-            (FilePiece::Begin(content), _) => self.current = Some((*content, 0)),
-            (FilePiece::Bytes(bytes), Some((content, size))) => {
-                self.current = Some((content, size + bytes.len() as u64));
+        match piece {
+            FilePiece::Begin(content) => {
+                self.current = Some(*content);
+                None
             }
-            // The size differs if a segment in the middle of the file is missing.
-            (FilePiece::End, Some((content, size))) if size == content.size => {
-                return Some(FileEnd::Complete(content));
-            }
-            (FilePiece::Unreadable(_), Some((content, _))) => {
-                return Some(FileEnd::Unreadable(content));
-            }
-            _ => {}
+            FilePiece::Bytes(_) => None,
+            FilePiece::End => self.current.take().map(FileEnd::Complete),
+            FilePiece::Unreadable(_) => self.current.take().map(FileEnd::Unreadable),
         }
-        None
     }
 }
 
@@ -79,20 +73,17 @@ impl RestorePlan {
             Timestamp(base.footer.time).saturating_add(RETRY_PERIOD)
         });
         let later = self.later_segments.iter().copied();
+        let mut previous: Option<Object> = None;
         for segment in Object::read_ahead(&self.archive, &self.timeline, later) {
-            let is_last = segment
-                .as_ref()
-                .is_ok_and(|segment| segment.footer.time > until.0);
             let read = segment.and_then(|segment| {
-                read_segment(&segment, key, |item| {
-                    if let LogItem::File(_, piece) = item {
-                        search.push(piece);
-                    }
-                    Ok(())
-                })
+                search.read_segment(&segment, previous.as_ref(), key)?;
+                Ok(segment)
             });
-            read.unwrap_or_else(|error| warn("a later segment", &error));
-            if is_last || search.has_ended() {
+            previous = read
+                .inspect_err(|error| warn("a later segment", error))
+                .ok();
+            let is_past = |segment: &Object| segment.footer.time > until.0;
+            if previous.as_ref().is_some_and(is_past) || search.has_ended() {
                 break;
             }
         }
@@ -115,11 +106,32 @@ impl<F: FnMut(FilePiece) -> anyhow::Result<()>> Search<F> {
     fn push(&mut self, piece: FilePiece) {
         let is_wanted = match self.tracker.push(&piece) {
             Some(FileEnd::Complete(content)) => self.wanted.remove(&content),
-            _ => (self.tracker.current).is_some_and(|(content, _)| self.wanted.contains(&content)),
+            _ => self
+                .tracker
+                .current
+                .is_some_and(|content| self.wanted.contains(&content)),
         };
         if is_wanted && self.failure.is_none() {
             self.failure = (self.visit)(piece).err();
         }
+    }
+
+    fn read_segment(
+        &mut self,
+        segment: &Object,
+        previous: Option<&Object>,
+        key: Option<&Path>,
+    ) -> anyhow::Result<()> {
+        if previous.is_none_or(|previous| segment.require_follows(previous).is_err()) {
+            // A file cannot be continued across a missing segment.
+            self.tracker = FileTracker::default();
+        }
+        read_segment(segment, key, |item| {
+            if let LogItem::File(_, piece) = item {
+                self.push(piece);
+            }
+            Ok(())
+        })
     }
 
     fn read_base(&mut self, base: &Object, key: Option<&Path>) -> anyhow::Result<()> {
