@@ -33,7 +33,7 @@ use options::ImportParams;
 pub(crate) use options::Options;
 pub(crate) use reader::{Content, Item, Reader};
 use report::Reports;
-pub(crate) use work::{operation, resolve_line};
+pub(crate) use work::{ParsedLine, operation, resolve_line};
 
 /// The number of request body chunks buffered ahead of the import task.
 const BUFFERED_CHUNKS: usize = 16;
