@@ -43,11 +43,14 @@ def with_name(hub, name):
 
 
 def rename(hub, name):
+    """Renames a hub, and frees its former name."""
+    former = hub.rest("GET", "/admin/whoami")["hub"]
     hub.run("hub", "set", f"name={name}.local", *options_of(hub))
     renamed = with_name(hub, name)
     for node in range(len(hub.nodes)):
         command = [hub.binary, "whoami", *options_of(renamed)[:-1], hub.nodes[node]]
         until("the new name", lambda command=command: subprocess.run(command, capture_output=True).returncode == 0)
+    hub.run("hub", "alias", "remove", former)
     return renamed
 
 
