@@ -58,6 +58,8 @@ async fn a_drained_node_keeps_its_vote_and_gives_up_everything_else_until_it_res
         );
         let readiness = hub.probes(2).readiness().await.unwrap();
         assert!(format!("{readiness:?}").contains("the node is drained"));
+        let over_https = hub.owner_at(2).request(Method::GET, "/readyz").send();
+        assert_eq!(over_https.await.unwrap().status(), 503);
         let status = roost(&hub, "cluster status --wait").await.unwrap();
         assert!(status.contains("roost node resume --id 2"), "{status}");
 
