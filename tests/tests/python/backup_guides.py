@@ -70,7 +70,7 @@ CREATE_HUB = (
     *(f"roost device create {device}" for device in ("lamp-1", "lamp-2", "thermostat-1", "valve-1")),
     """roost twin update thermostat-1 --desired '{"interval": 60}'""",
 )
-STOP_TRIAL = "kill $trial; wait $trial || true"
+STOP_TRIAL = '[ -z "$trial" ] || { kill $trial; wait $trial; trial=; }'
 TRIAL = Expect("This is a trial", background=True)
 HAS_OLD_TWIN = """roost twin show thermostat-1 | grep '"interval": 60\\b'"""
 RECIPIENT = Expect(r"(?P<RECIPIENT>age1\w+)")
@@ -92,7 +92,10 @@ EXPECTED = {
         "--config": Expect(r"restored into .*devices +4\b", before=LOSE_CLUSTER),
         "cluster status": Expect(repeat=True),
         "cluster key": Expect(before=("roost device show lamp-1",)),
-        "--cluster": Expect(r"restored into the cluster.*copy\.example\.com"),
+        # The hub's name has no DNS record.
+        "--cluster": Expect(
+            r"restored into the cluster.*copy\.example\.com", before=("sed -i s/hub.example.com/$ADDRESS/ cluster.key",)
+        ),
     },
     "continuous-backup": {
         "backup key": Expect(RECIPIENT.prints, before=(LOSE_CLUSTER[1], *CREATE_HUB)),
@@ -134,7 +137,8 @@ def texts():
 def fill_in(command):
     for placeholder, value in PLACEHOLDERS.items():
         command = command.replace(placeholder, value)
-    return command
+    # A trial runs in the background, and `$!` must be its process.
+    return f"exec {command}" if "--trial" in command else command
 
 
 def install_node(shell, address, adapt):
@@ -157,8 +161,13 @@ def install_node(shell, address, adapt):
 
 def run(shell, address, adapt):
     with contextlib.closing(shell):
-        install_node(shell, address, adapt)
-        follow(shell, texts(), EXPECTED, adapt)
+        # The trial's node has its own process group, so only the trial can stop it.
+        shell.run(f"trap '{STOP_TRIAL}; kill -KILL -- -$$' EXIT")
+        try:
+            install_node(shell, address, adapt)
+            follow(shell, texts(), EXPECTED, adapt)
+        finally:
+            shell.run(STOP_TRIAL)
     print(f"blocks that were not run: {NOT_RUN}")
 
 

@@ -113,11 +113,12 @@ def a_trial_needs_no_cluster_key_and_reaches_no_server(hub):
         hub.rest("POST", "/devices/lamp/messages/events", "original", status=204)
         until("a delivery of the original hub", lambda: received)
         hub.run("job", "create", "later", "--where", "*", "--tags", '{"a": 1}', "--start", "2099-01-01T00:00:00Z")
-        hub.run("hub", "set", "access.service_policies=iothubowner")
+        hub.run("hub", "set", "access.service_policies=iothubowner,reader,registry")
         hub.catch_up()
         # The second trial replaces the first, and `roost dev` starts it again.
         with running(hub, folder, *start, "--partitions", 6) as trial:
             assert hub.owner.split("SharedAccessKey=")[1] not in trial.owner
+            assert "reader" in hub.run("hub", "show") and "reader" not in trial.run("hub", "show")
             assert "paused" in trial.run("endpoint", "list")
             assert "paused" in trial.run("job", "show", "later")
             trial.run("device", "create", "only-in-the-trial")
@@ -130,12 +131,17 @@ def a_trial_needs_no_cluster_key_and_reaches_no_server(hub):
             until("a refusal", lambda: "denied_networks" in trial.run("endpoint", "show", "hook", "--json"))
         equal(len(received), 1)
         hub.run("route", "delete", "all")
-        hub.run("hub", "set", "access.service_policies=*")
     hub.run("cluster", "status", "--connection-string", hub.owner)
     hub.refuses_at_once("holds no earlier trial", *hub.latest, "--trial", hub.archive)
     unused = hub.folder / "unused"
     hub.refuses_at_once("another process listens", *hub.latest, "--trial", unused, "--first-address", hub.nodes[0])
     assert not unused.exists()
+
+
+def options_of_policy(hub, name, rights):
+    hub.run("policy", "create", name, "--rights", rights)
+    key = hub.rest("GET", f"/admin/policies/{name}")["primaryKey"]
+    return ["--connection-string", f"HostName={hub.nodes[0]};SharedAccessKeyName={name};SharedAccessKey={key}"]
 
 
 def a_wrong_input_or_right_is_refused_before_the_replay(hub):
@@ -149,9 +155,11 @@ def a_wrong_input_or_right_is_refused_before_the_replay(hub):
     hub.refuses_at_once("above the backup's 4", *hub.latest, "--cluster", "--partitions", 4)
     hub.refuses_at_once("invalid --where", *hub.latest, "--where", "tags.a = = 1")
     hub.refuses_at_once("cannot reach", *hub.latest, "--missing", "--via", hub.spare_address)
-    reader = ["--connection-string", hub.recover("--policy", "registryRead").replace("roost.local", hub.nodes[0])]
+    reader = options_of_policy(hub, "reader", "RegistryRead,ServiceConnect")
+    registry = options_of_policy(hub, "registry", "RegistryRead,RegistryWrite")
     hub.refuses_at_once("needs write-devices", *hub.latest, "--device", "lamp", *reader)
-    hub.refuses_at_once("write-files", *hub.latest, "--file", "a.txt", *reader)
+    hub.refuses_at_once("needs read-twins", *hub.latest, "--missing", *registry)
+    hub.refuses_at_once("write-files", *hub.latest, "--file", "a.txt", *registry)
     hub.run(*hub.latest, "--missing", "--dry-run", *reader)
 
 

@@ -5,7 +5,7 @@ use roost_model::Action;
 
 use super::condition::Condition;
 use super::{Listing, UndoArgs};
-use crate::cli::whoami;
+use crate::cli::{input, whoami};
 use crate::service::{ServiceClient, TargetArgs};
 
 impl UndoArgs {
@@ -34,15 +34,20 @@ impl UndoArgs {
             Err(error) if error.is_not_found() => return Ok(()),
             caller => caller?,
         };
-        let needed = self.needed_actions().into_iter().map(Action::name);
-        let missing =
-            Vec::from_iter(needed.filter(|name| !caller.actions.iter().any(|has| has == name)));
+        let lacks = |action: &Action| !caller.actions.iter().any(|name| name == action.name());
+        let needed = self.needed_actions();
+        let missing = Vec::from_iter(needed.iter().copied().filter(lacks).map(Action::name));
         ensure!(
             missing.is_empty(),
             "this restore needs {}, which `roost whoami --json` does not list: use the connection string of the \
              hub's owner",
             missing.join(" and ")
         );
+        if needed.contains(&Action::WriteDevices) && lacks(&Action::WriteTwins) {
+            input::warn(
+                "without write-twins, devices that have tags or properties cannot be restored",
+            );
+        }
         Ok(())
     }
 
@@ -55,6 +60,8 @@ impl UndoArgs {
             (Action::ReadFiles, has_files),
             (Action::WriteFiles, has_files && writes),
             (Action::ExportDevices, !has_files && !overwrites),
+            (Action::ReadTwins, !has_files && !overwrites),
+            (Action::ReadKeys, !has_files && !overwrites),
             (Action::WriteDevices, !has_files && writes),
             (Action::WriteTwins, self.only.is_some() && writes),
         ];
