@@ -142,7 +142,11 @@ impl HubRecord {
             || !self.addresses.is_empty();
         match (&self.certificate, &self.routing) {
             both if has_level_6_fields => {
-                codec::encode(meta::version_of(Level::DOCUMENTS), &(fields, both, later))
+                // The layout is the same, but release 0.4 then reports a later release instead of an unknown kind.
+                let kinds = self.documents.iter().map(|(key, _)| key.kind.level());
+                let level = kinds.max().filter(|level| *level > Level::V0_4);
+                let version = meta::version_of(level.unwrap_or(Level::DOCUMENTS));
+                codec::encode(version, &(fields, both, later))
             }
             (None, None) => codec::encode(meta::version_of(Level(2)), &fields),
             (own, None) => codec::encode(meta::version_of(Level::HUBS), &(fields, own)),
