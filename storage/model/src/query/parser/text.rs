@@ -50,14 +50,16 @@ impl<'t> QueryText<'t> {
     }
 
     fn warnings_of(self, origin: Origin, desired: &Json) -> Vec<String> {
-        if !self.as_str().contains(['-', '<', '>']) {
+        // The author of a query sees its rows, but a condition acts on devices unseen.
+        let is_condition = matches!(self, Self::Condition(..));
+        if !is_condition && !self.as_str().contains('-') {
             return Vec::new();
         }
         let Some((parser, query)) = self.parse(origin) else {
             return Vec::new();
         };
         let mut warnings = parser.warnings();
-        if let Some(filter) = &query.filter {
+        if is_condition && let Some(filter) = &query.filter {
             warnings.extend(versions::warnings(filter, desired));
         }
         warnings
