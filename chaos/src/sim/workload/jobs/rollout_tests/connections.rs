@@ -49,7 +49,12 @@ impl Fixture {
     fn send_message(&mut self, number: usize) {
         let session = self.sessions.remove(&number).unwrap();
         let session = self.run(async move {
-            session.send(Event::default()).await.unwrap().await.unwrap();
+            // The simulation reads every body as a number.
+            let event = Event {
+                body: "0".into(),
+                ..Event::default()
+            };
+            session.send(event).await.unwrap().await.unwrap();
             session
         });
         self.sessions.insert(number, session);
