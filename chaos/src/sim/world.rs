@@ -56,6 +56,8 @@ pub(super) struct World {
     newcomers: BTreeSet<NodeId>,
     /// Nodes that have been or will be removed permanently.
     leaving: BTreeSet<NodeId>,
+    /// Whether removed nodes go on being restarted. Otherwise they are deleted once they have exited.
+    pub(super) keeps_removed_nodes: bool,
     /// The operator commands already started in each process.
     issued_commands: BTreeSet<IssuedCommand>,
     pub(super) conditions: Conditions,
@@ -97,6 +99,7 @@ impl World {
             scheduled_crashes: Vec::new(),
             newcomers: BTreeSet::new(),
             leaving: BTreeSet::new(),
+            keeps_removed_nodes: false,
             issued_commands: BTreeSet::new(),
             upgrade: Upgrade::new(Random::new(seed, "upgrade"), conditions.initial_level),
             conditions,
@@ -244,7 +247,9 @@ impl World {
                 self.ended.insert(node.id(), now + RESTART_AFTER);
             }
         }
-        self.drop_removed_nodes();
+        if !self.keeps_removed_nodes {
+            self.drop_removed_nodes();
+        }
         self.issue_commands();
         let due = self.ended.iter().filter(|(_, at)| **at <= now);
         let due: Vec<NodeId> = due.map(|(node, _)| *node).collect();

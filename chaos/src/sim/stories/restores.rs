@@ -49,6 +49,7 @@ struct Site {
 impl Site {
     fn new(seed: u64, name: &str) -> Site {
         let mut world = formed(seed, name);
+        world.keeps_removed_nodes = true;
         advance_time(&mut world, 2_000);
         let record = read_part(&mut world, BackupPart::HubWithDocuments);
         let rows =
@@ -270,7 +271,7 @@ fn two_clusters_never_acknowledge_writes_once_their_nodes_can_reach_each_other()
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "takes minutes; `make chaos` runs it"]
 fn two_clusters_never_acknowledge_writes_in_many_more_orders() {
     let _in_place = InPlace::enter();
     (17..=200).for_each(run_in_random_order);
