@@ -59,7 +59,9 @@ class Minio(Files):
 
     def command(self):
         (self.folder / "certs").mkdir(exist_ok=True)
-        shutil.copy(self.certificate, self.folder / "certs/public.crt")
+        # MinIO takes every block for a certificate, including the revocation list that follows it.
+        with open(self.certificate) as chain:
+            (self.folder / "certs/public.crt").write_text(chain.read().split("-----BEGIN X509 CRL-----")[0])
         shutil.copy(self.key, self.folder / "certs/private.key")
         return [program("minio"), "server", "--address", f"{self.host}:{self.port}", "--certs-dir", "certs", "data"]
 
