@@ -41,7 +41,8 @@ def temporary_s3_key(store, url, path):
 
     pool = urllib3.PoolManager(ca_certs=store.ca)
     service = store.endpoint()["serviceUrl"]
-    key = AssumeRoleProvider(service, USER, PASSWORD, region="us-east-1", http_client=pool).retrieve()
+    login = {"access_key": USER, "secret_key": PASSWORD, "region": "us-east-1"}
+    key = AssumeRoleProvider(sts_endpoint=service, http_client=pool, **login).retrieve()
     fields = {"access_key_id": key.access_key, "secret_access_key": key.secret_key, "session_token": key.session_token}
     replace(path, "[default]\n" + "".join(f"aws_{name} = {value}\n" for name, value in fields.items()))
     return ["--service-url", url, "--credentials", str(path)], key.access_key
@@ -77,8 +78,8 @@ def check_unreliable_store(cluster, kind, target, issue_key):
             equal([fault for rest in faults.planned.values() for fault in rest], [])
 
             _, second_key = issue_key(store, url, key_file)
-            until("the new key", lambda: second_key in faults.requests[-1].path + faults.requests[-1].headers)
-            faults.is_refused = lambda request: first_key in request.path + request.headers
+            until("the new key", lambda: any(one.method == "PUT" and second_key in str(one) for one in faults.requests))
+            faults.is_refused = lambda request: first_key in str(request)
             for number in range(30):
                 send(hub, f"event {number}")
                 count = len(faults.requests)
