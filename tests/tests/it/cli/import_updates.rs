@@ -188,3 +188,31 @@ async fn a_table_of_new_keys_leaves_the_rest_of_an_enrollment() {
         assert_eq!(delete.send().await.unwrap().status(), 204);
     }
 }
+
+#[tokio::test]
+async fn a_dry_run_of_mosquitto_files_creates_neither_devices_nor_profiles() {
+    const HASH: &str = "$6$MDEyMzQ1Njc4OWFi$6gIAZlno0asb6KpNvw+3v6JvBGnbjLHSSeG/9tqGDYloMFHFCQhslZiB1YFdgbIiv/4q22zjtc9bcN5ggGlxvQ==";
+    let folder = folder("dry-run-mosquitto");
+    let [passwords, acl] = ["passwd", "acl"].map(|name| path_in(&folder, name));
+    fs::write(&passwords, format!("# users\ndry-user:{HASH}\n")).unwrap();
+    fs::write(&acl, "user dry-user\ntopic write dry/run\n").unwrap();
+    let output = roost(&[
+        "import",
+        "--mosquitto-passwords",
+        &passwords,
+        "--mosquitto-acl",
+        &acl,
+        "--dry-run",
+    ])
+    .await;
+    for expected in [
+        "create the profile acl-",
+        "line 2: create dry-user",
+        "mqtt.primaryPasswordHash: added",
+    ] {
+        assert!(output.contains(expected), "{output}");
+    }
+    assert!(!output.contains("$6$"), "{output}");
+    assert!(owner(0).device(&"dry-user".parse().unwrap()).await.is_err());
+    assert!(!get("/admin/profiles").await.to_string().contains("dry/run"));
+}
