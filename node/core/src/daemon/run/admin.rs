@@ -95,6 +95,12 @@ impl NodeAdmin {
             }
         }
         let cluster = self.hub.cluster();
+        // A node that is out of service collects no reports, not even its own.
+        let me = status.answered_by;
+        if let Some(node) = status.nodes.iter_mut().find(|node| node.id == me) {
+            node.release
+                .get_or_insert_with(|| env!("CARGO_PKG_VERSION").to_owned());
+        }
         let links = MissingLinks {
             withdrawn: cluster.has_withdrawn(),
             other_cluster_nodes: cluster
