@@ -22,8 +22,8 @@ NOT_RUN = []
 
 PLACEHOLDERS = {
     "age1…": "$RECIPIENT",
-    "2026-05-01T09:59:30Z": "$TIME",
-    "2026-05-01T10:02:11.482Z": '"$CHANGE"',
+    "2026-12-30T04:25:40Z": "$TIME",
+    "2026-12-30T04:25:40.996Z": '"$CHANGE"',
 }
 
 START_NODE = "systemctl enable --now roost"
@@ -116,8 +116,8 @@ EXPECTED = {
         ),
         "--trial": TRIAL,
         "twin show": Expect(r'"interval": 60\b', before=("trial=$!",)),
-        "--before-job": Expect("update thermostat-1: desired", before=(STOP_TRIAL,)),
-        "--device": Expect("restored thermostat-1", before=(HAS_OLD_TWIN,)),
+        "--device": Expect("restored thermostat-1", before=(STOP_TRIAL,)),
+        "--before-job": Expect("update lamp-1: desired", before=(HAS_OLD_TWIN,)),
         "roost events": Expect(r"(?P<CHANGE>\S+ \S+)  Information.*valve-1"),
         "--before-change": Expect("create valve-1"),
         "--config": Expect(r"restored into .*devices +4\b", before=(STOP_FOLLOWER, *LOSE_CLUSTER)),
