@@ -74,7 +74,7 @@ impl PointArgs {
         }
         ensure!(
             is_archive(input),
-            "--at needs the folder or bucket of `roost backup --follow`, and {name} is neither"
+            "a restore to a point in time needs the folder or bucket of `roost backup --follow`, and {name} is neither"
         );
         let archive = Archive::open(input, &self.store)?;
         let at = match self.at {

@@ -48,7 +48,7 @@ impl DataFolder {
         } else {
             0
         };
-        Space { min_bytes, ..space }.check_path(dir, "free some, or change storage.dir")?;
+        Space { min_bytes, ..space }.check_path(dir, "free some, or use another folder")?;
         warn_of_unreadable_certificates(&config);
         Ok(Self {
             config,
