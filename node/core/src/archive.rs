@@ -29,7 +29,7 @@ pub use options::{StoreArgs, is_archive, is_bucket};
 pub use owner::{Admission, Subscriber, WrongArchive};
 pub use plan::{LogItem, RestorePlan};
 pub use prune::{CheckedBases, Pruned};
-pub use retention::{Retention, RetentionRequest};
+pub use retention::{ArchiveRetention, RetentionRequest};
 pub use select::RestoreTime;
 pub use store::{Archive, WriteLock};
 pub use timeline::{RestorableRange, Timeline, format_time};

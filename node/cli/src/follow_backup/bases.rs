@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use indicatif::HumanBytes;
-use roost::archive::{CheckedBases, Retention};
+use roost::archive::{ArchiveRetention, CheckedBases};
 use roost::output::reasons;
 use roost_model::Timestamp;
 use tokio::time::sleep;
@@ -24,7 +24,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(600);
 #[derive(Default)]
 struct Pruning {
     /// `None` until it has been stored in the archive.
-    retention: Option<Retention>,
+    retention: Option<ArchiveRetention>,
     checked: CheckedBases,
 }
 
@@ -110,7 +110,7 @@ impl Pruning {
     }
 }
 
-async fn store_retention(session: &Session<'_>) -> anyhow::Result<Retention> {
+async fn store_retention(session: &Session<'_>) -> anyhow::Result<ArchiveRetention> {
     // After an outage, the archived log is far behind. A grace period that began at its end could be over already.
     let now = hub_record(session.client).await?.at;
     let request = session.options.retention;

@@ -25,7 +25,7 @@ const PRUNING_LAG: Duration = Duration::from_secs(2 * 3600);
 /// An archive's retention period. Displays as `7d`, or `30d until TIME, then 7d`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Retention {
+pub struct ArchiveRetention {
     #[serde(with = "duration")]
     pub keep: Duration,
     /// Whether a command line has ever named a period.
@@ -51,7 +51,7 @@ pub struct RetentionRequest {
     pub is_immediate: bool,
 }
 
-impl Retention {
+impl ArchiveRetention {
     /// Returns the period that applies at `now`.
     pub fn period_at(self, now: Timestamp) -> Duration {
         let previous = self.previous.filter(|previous| now.0 < previous.until);
@@ -93,7 +93,7 @@ impl Retention {
     }
 }
 
-impl fmt::Display for Retention {
+impl fmt::Display for ArchiveRetention {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(previous) = self.previous {
             let until = format_time(Timestamp(previous.until));
@@ -118,12 +118,12 @@ impl Archive {
     ///
     /// # Errors
     /// The archive is unreadable.
-    pub async fn retention(&self) -> anyhow::Result<Option<Retention>> {
+    pub async fn retention(&self) -> anyhow::Result<Option<ArchiveRetention>> {
         self.run(|archive| Ok(archive.read_retention()?.1)).await
     }
 
     /// Returns the number of the newest retention object, or 0, and its contents unless they are damaged.
-    fn read_retention(&self) -> anyhow::Result<(u64, Option<Retention>)> {
+    fn read_retention(&self) -> anyhow::Result<(u64, Option<ArchiveRetention>)> {
         let names = self
             .list_top_level()
             .with_context(|| format!("cannot list {self}"))?;
@@ -148,7 +148,7 @@ impl TimelineWriter {
         &self,
         request: RetentionRequest,
         now: Timestamp,
-    ) -> anyhow::Result<Retention> {
+    ) -> anyhow::Result<ArchiveRetention> {
         self.archive
             .run(move |archive| {
                 let (number, stored) = archive.read_retention()?;
@@ -161,7 +161,7 @@ impl TimelineWriter {
                         .max(),
                 };
                 let retention =
-                    Retention::updated(stored, unpruned.unwrap_or_default(), request, now);
+                    ArchiveRetention::updated(stored, unpruned.unwrap_or_default(), request, now);
                 if stored != Some(retention) {
                     let name = format!("{PREFIX}{:010}", number + 1);
                     let json = serde_json::to_vec(&retention)?;
@@ -193,12 +193,12 @@ mod tests {
     use super::*;
 
     /// Starts on day `today` with `--keep DAYS`.
-    fn start(stored: Option<Retention>, days: Option<u64>, today: u64) -> Retention {
+    fn start(stored: Option<ArchiveRetention>, days: Option<u64>, today: u64) -> ArchiveRetention {
         let request = RetentionRequest {
             keep: days.map(|days| Duration::from_secs(days * DAY)),
             is_immediate: false,
         };
-        Retention::updated(
+        ArchiveRetention::updated(
             stored,
             Duration::ZERO,
             request,
@@ -206,7 +206,7 @@ mod tests {
         )
     }
 
-    fn days_on(retention: Retention, day: u64) -> u64 {
+    fn days_on(retention: ArchiveRetention, day: u64) -> u64 {
         retention
             .period_at(Timestamp::from_secs(day * DAY))
             .as_secs()
@@ -243,8 +243,12 @@ mod tests {
     fn an_archive_without_a_stored_period_waits_only_if_it_reaches_further_back() {
         for (unpruned, expected) in [(29, 30), (7, 7)] {
             let unpruned = Duration::from_secs(unpruned * DAY);
-            let retention =
-                Retention::updated(None, unpruned, RetentionRequest::default(), Timestamp(0));
+            let retention = ArchiveRetention::updated(
+                None,
+                unpruned,
+                RetentionRequest::default(),
+                Timestamp(0),
+            );
             assert_eq!(
                 (days_on(retention, 0), days_on(retention, 1)),
                 (expected, 7)

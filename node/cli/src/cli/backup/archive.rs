@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::ensure;
 use clap::Args;
-use roost::archive::{Archive, Retention, StoreArgs, Timeline, format_time};
+use roost::archive::{Archive, ArchiveRetention, StoreArgs, Timeline, format_time};
 use roost::output::{Paint, one_line, out, outln, pretty_json};
 use serde_json::{Value, json};
 
@@ -51,7 +51,7 @@ impl ListArgs {
     }
 }
 
-fn to_json(timeline: &Timeline, retention: Option<Retention>) -> Value {
+fn to_json(timeline: &Timeline, retention: Option<ArchiveRetention>) -> Value {
     let ranges = timeline
         .ranges
         .iter()
