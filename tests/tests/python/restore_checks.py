@@ -113,12 +113,12 @@ def a_trial_needs_no_cluster_key_and_reaches_no_server(hub):
         hub.rest("POST", "/devices/lamp/messages/events", "original", status=204)
         until("a delivery of the original hub", lambda: received)
         hub.run("job", "create", "later", "--where", "*", "--tags", '{"a": 1}', "--start", "2099-01-01T00:00:00Z")
-        hub.run("hub", "set", "access.service_policies=iothubowner,reader,registry")
+        hub.run("hub", "set", "access.service_policies=iothubowner,reader,registry", "--force")
         hub.catch_up()
         # The second trial replaces the first, and `roost dev` starts it again.
         with running(hub, folder, *start, "--partitions", 6) as trial:
             assert hub.owner.split("SharedAccessKey=")[1] not in trial.owner
-            assert "reader" in hub.run("hub", "show") and "reader" not in trial.run("hub", "show")
+            assert "iothubowner" in hub.run("hub", "show") and "iothubowner" not in trial.run("hub", "show")
             assert "paused" in trial.run("endpoint", "list")
             assert "paused" in trial.run("job", "show", "later")
             trial.run("device", "create", "only-in-the-trial")
