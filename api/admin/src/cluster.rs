@@ -37,7 +37,7 @@ pub struct JoinNode {
 pub struct NodeDrain {
     /// Whether the node was told to drain.
     pub drained: bool,
-    /// Whether its MQTT and AMQP listeners, or connections to them, are open.
+    /// Whether its MQTT, AMQP and HTTPS listeners, or connections to them, are open.
     pub serves_devices: bool,
     /// The Raft groups that it leads, other than those of which it has the only replica.
     pub leaderships: u32,

@@ -31,7 +31,7 @@ const NOTICE_LIFETIME: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub struct DrainProgress {
     pub is_drained: bool,
-    /// Whether its MQTT and AMQP listeners, or connections to them, are open.
+    /// Whether its MQTT, AMQP and HTTPS listeners, or connections to them, are open.
     pub serves_devices: bool,
     /// The groups that it leads, other than those in which it is the only voter.
     pub leaderships: u32,
@@ -115,6 +115,17 @@ impl Shared {
             .is_some_and(|at| at.elapsed() < NOTICE_LIFETIME)
     }
 
+    /// Returns why `node` must not be stopped, if all other reachable nodes are drained.
+    pub(crate) fn why_node_must_serve(&self, node: NodeId) -> Option<String> {
+        let meta = self.meta_state();
+        let nodes = meta.nodes.keys().copied();
+        let others = Vec::from_iter(nodes.filter(|other| *other != node && self.reaches(*other)));
+        let is_last = !self.is_drained(node)
+            && !others.is_empty()
+            && others.iter().all(|other| self.is_drained(*other));
+        is_last.then(|| describe_last_node(node))
+    }
+
     /// Returns a note for each node that is drained and reachable.
     pub(crate) fn describe_drains(&self) -> Vec<String> {
         let meta = self.meta_state();
@@ -173,14 +184,16 @@ async fn check_others_can_serve(shared: &Arc<Shared>, node: NodeId) -> Result<()
         .map(|(other, _)| other)
         .collect();
     if serving.is_empty() {
-        return Err(HubAdminError::Impossible(format!(
-            "node {node} is the only node that serves devices: start or resume another node first"
-        )));
+        return Err(HubAdminError::Impossible(describe_last_node(node)));
     }
     for (ip, _) in Vec::from_iter(meta.addresses_at(node)) {
         shared.eligible_holders(ip, &serving).await?;
     }
     Ok(())
+}
+
+fn describe_last_node(node: NodeId) -> String {
+    format!("node {node} is the only node that serves devices: start or resume another node first")
 }
 
 async fn send(

@@ -89,7 +89,8 @@ impl Hub {
             node.needed = checked
                 .err()
                 .map(|error| error.to_string())
-                .or_else(|| stores.why_node_is_needed(NodeId(node.id), &meta));
+                .or_else(|| stores.why_node_is_needed(NodeId(node.id), &meta))
+                .or_else(|| shared.why_node_must_serve(NodeId(node.id)));
             if !stores.0.contains_key(&NodeId(node.id)) {
                 status
                     .problems

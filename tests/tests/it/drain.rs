@@ -59,17 +59,35 @@ async fn a_drained_node_keeps_its_vote_and_gives_up_everything_else_until_it_res
         let readiness = hub.probes(2).readiness().await.unwrap();
         assert!(format!("{readiness:?}").contains("the node is drained"));
         let over_https = hub.owner_at(2).request(Method::GET, "/readyz").send();
-        assert_eq!(over_https.await.unwrap().status(), 503);
+        // WebSocket clients try the next address only if this port refuses them too.
+        assert!(over_https.await.unwrap_err().is_connect());
         let status = roost(&hub, "cluster status --wait").await.unwrap();
         assert!(status.contains("roost node resume --id 2"), "{status}");
 
         println!("resume, round {round}");
         roost(&hub, "node resume --id 2").await.unwrap();
         until_leading(&hub, 2).await;
+        hub.owner_at(2)
+            .request(Method::GET, "/readyz")
+            .send()
+            .await
+            .unwrap();
     }
 
+    println!("the last node that serves devices may not be stopped");
+    for id in [2, 3] {
+        roost(&hub, &format!("node drain --id {id}")).await.unwrap();
+    }
+    let is_refused = async || match roost(&hub, "cluster status --may-stop 1").await {
+        Err(error) if error.contains("the only node that serves devices") => Ok(()),
+        other => Err(format!("{other:?}")),
+    };
+    until("--may-stop refuses", WAIT_TIMEOUT, is_refused)
+        .await
+        .unwrap();
+    roost(&hub, "node resume --id 3").await.unwrap();
+
     println!("the drained node's vote still counts");
-    roost(&hub, "node drain --id 2").await.unwrap();
     hub.kill(3);
     let connects = async || match hub.connack(1, &device).1 {
         Some(ACCEPTED) => Ok(()),

@@ -9,8 +9,8 @@
 
 mod admin;
 mod certificates;
+mod client_listeners;
 mod deleted_hubs;
-mod device_listeners;
 mod files;
 mod folders;
 mod full_disk;

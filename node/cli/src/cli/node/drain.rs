@@ -18,8 +18,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Move a running node's devices, leaderships and floating IPs to the other nodes
 ///
-/// The node closes its MQTT and AMQP ports, disconnects its devices gradually, and reports that it is not ready. It
-/// keeps its replicas and votes, and answers HTTPS. It stays drained until it restarts, or until `roost node resume`.
+/// The node closes its MQTT, AMQP and HTTPS ports, disconnects its clients gradually, and reports that it is not ready.
+/// It keeps its replicas and votes. It stays drained until it restarts, or until `roost node resume`.
 #[derive(Debug, Args)]
 pub(super) struct DrainArgs {
     #[command(flatten)]
@@ -97,7 +97,13 @@ impl NodeChoice {
                 );
             }
             sleep(POLL_INTERVAL).await;
-            response = client.get(&path, &[]).await?;
+            response = match client.get(&path, &[]).await {
+                Err(error) if is_draining && error.is_unreachable() => bail!(
+                    "node {id} is draining, but this command has lost contact: a drained node closes its ports, so \
+                     run the command again with --via and another node ({error})"
+                ),
+                result => result?,
+            };
         }
     }
 }

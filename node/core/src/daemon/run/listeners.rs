@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::admin::NodeAdmin;
 use super::certificates::{self, Certificates};
-use super::device_listeners::DeviceListeners;
+use super::client_listeners::ClientListeners;
 use super::files::FileLimit;
 use crate::daemon::address_daemon::AddressDaemonClient;
 use crate::daemon::config::NodeConfig;
@@ -20,8 +20,7 @@ use crate::daemon::owner_socket;
 
 /// The listeners of a node; each resolves when it has ended.
 pub(super) struct Listeners {
-    devices: DeviceListeners,
-    https: roost_http::ServerHandle,
+    clients: ClientListeners,
     dashboard: Option<roost_http::ServerHandle>,
 }
 
@@ -43,8 +42,6 @@ impl Listeners {
         owner_socket::serve_with(dir, cluster, Some(edge.clone()), shutdown.child_token());
         start_background_tasks(config, &hubs, &edge, shutdown)?;
 
-        let devices =
-            DeviceListeners::start(config, cluster, tls.config(), edge.clone(), &hubs, shutdown)?;
         let admin = NodeAdmin::new(cluster.clone(), certificates, config.file_storage());
         let state = HttpState {
             edge,
@@ -52,17 +49,18 @@ impl Listeners {
             admin: Arc::new(admin),
             tunnels: tunnels(config),
         };
+        let clients =
+            ClientListeners::start(config, cluster, tls.config(), state.clone(), shutdown)?;
         let dashboard = roost_http::serve_dashboard(
             &config.dashboard,
             &config.https,
             tls.config(),
-            state.clone(),
+            state,
             shutdown.child_token(),
         );
         let listeners = Self {
-            devices,
+            clients,
             dashboard: dashboard.context("dashboard")?,
-            https: roost_http::serve(&config.https, tls.config(), state, shutdown.child_token())?,
         };
         listeners.announce(config, cluster);
         Ok(listeners)
@@ -70,20 +68,20 @@ impl Listeners {
 
     /// Logs the addresses, and lets the cluster give this node floating IPs for them.
     fn announce(&self, config: &NodeConfig, cluster: &Cluster) {
-        let plaintext = self.devices.mqtt().plaintext_addresses();
+        let plaintext = self.clients.mqtt().plaintext_addresses();
         let dashboard = self.dashboard.as_ref().map(|handle| handle.addresses());
         tracing::info!(
-            mqtt = ?self.devices.mqtt().addresses(),
-            amqp = ?self.devices.amqp().addresses(),
-            https = ?self.https.addresses(),
+            mqtt = ?self.clients.mqtt().addresses(),
+            amqp = ?self.clients.amqp().addresses(),
+            https = ?self.clients.https().addresses(),
             mqtt_plaintext = (!plaintext.is_empty()).then(|| tracing::field::debug(plaintext)),
             dashboard = dashboard.map(tracing::field::debug),
             "listening"
         );
         let bound = [
-            self.devices.mqtt().addresses(),
-            self.devices.amqp().addresses(),
-            self.https.addresses(),
+            self.clients.mqtt().addresses(),
+            self.clients.amqp().addresses(),
+            self.clients.https().addresses(),
         ];
         let daemon = AddressDaemonClient::new(&config.addresses, &bound);
         cluster.hold_addresses(Arc::new(daemon));
@@ -91,15 +89,14 @@ impl Listeners {
 
     /// Resolves when all listeners have shut down, or one has failed.
     pub(super) async fn ended(self) -> anyhow::Result<()> {
-        let https = async { self.https.finished().await.context("HTTPS") };
         let dashboard = async {
             match self.dashboard {
                 Some(dashboard) => dashboard.finished().await.context("dashboard"),
                 None => Ok(()),
             }
         };
-        match tokio::try_join!(self.devices.run(), https, dashboard) {
-            Ok(((), (), ())) => Ok(()),
+        match tokio::try_join!(self.clients.run(), dashboard) {
+            Ok(((), ())) => Ok(()),
             Err(error) => bail!("a listener has failed: {error:#}"),
         }
     }

@@ -1,4 +1,4 @@
-//! The MQTT and AMQP listeners, which are closed while the node is drained.
+//! The MQTT, AMQP and HTTPS listeners, which are closed while the node is drained.
 //!
 //! Clients try their name's next address only if a connection is refused, so a drained node closes its ports instead of
 //! refusing requests. Its connections end as they do when the node stops.
@@ -6,15 +6,14 @@
 use std::sync::Arc;
 
 use anyhow::Context;
-use roost_actors::{HubClient, Hubs};
 use roost_cluster::Cluster;
-use roost_edge::Edge;
+use roost_http::HttpState;
 use tokio_util::sync::CancellationToken;
 
 use crate::daemon::config::NodeConfig;
 
 /// The open listeners, and what it takes to open them again.
-pub(super) struct DeviceListeners {
+pub(super) struct ClientListeners {
     settings: Settings,
     open: OpenListeners,
 }
@@ -22,26 +21,26 @@ pub(super) struct DeviceListeners {
 struct Settings {
     mqtt: (roost_mqtt::MqttConfig, roost_mqtt::ServeOptions),
     amqp: roost_amqp::AmqpConfig,
+    https: roost_http::HttpConfig,
     tls: Arc<rustls::ServerConfig>,
     cluster: Cluster,
-    edge: Edge,
-    hub: HubClient,
+    state: HttpState,
     shutdown: CancellationToken,
 }
 
 struct OpenListeners {
     mqtt: roost_mqtt::ServerHandle,
     amqp: roost_amqp::ServerHandle,
+    https: roost_http::ServerHandle,
     close: CancellationToken,
 }
 
-impl DeviceListeners {
+impl ClientListeners {
     pub(super) fn start(
         config: &NodeConfig,
         cluster: &Cluster,
         tls: &Arc<rustls::ServerConfig>,
-        edge: Edge,
-        hubs: &Hubs,
+        state: HttpState,
         shutdown: &CancellationToken,
     ) -> anyhow::Result<Self> {
         let settings = Settings {
@@ -49,8 +48,8 @@ impl DeviceListeners {
             amqp: config.amqp.clone(),
             tls: Arc::clone(tls),
             cluster: cluster.clone(),
-            edge,
-            hub: hubs.first().hub(),
+            https: config.https.clone(),
+            state,
             shutdown: shutdown.clone(),
         };
         let open = settings.open()?;
@@ -63,6 +62,10 @@ impl DeviceListeners {
 
     pub(super) fn amqp(&self) -> &roost_amqp::ServerHandle {
         &self.open.amqp
+    }
+
+    pub(super) fn https(&self) -> &roost_http::ServerHandle {
+        &self.open.https
     }
 
     /// Closes and reopens the listeners as the node is drained and resumed. Resolves when they have shut down with the
@@ -94,7 +97,7 @@ impl DeviceListeners {
                 return Ok(());
             }
             open = settings.open()?;
-            tracing::info!("listening for devices again");
+            tracing::info!("listening for clients again");
         }
     }
 }
@@ -107,18 +110,29 @@ impl Settings {
             mqtt_config,
             mqtt_options,
             Arc::clone(&self.tls),
-            self.edge.clone(),
+            self.state.edge.clone(),
             close.child_token(),
         )?;
         let amqp = roost_amqp::serve(
             self.amqp.clone(),
             Arc::clone(&self.tls),
-            self.edge.clone(),
-            self.hub.clone(),
+            self.state.edge.clone(),
+            self.state.hub.clone(),
+            close.child_token(),
+        )?;
+        let https = roost_http::serve(
+            &self.https,
+            &self.tls,
+            self.state.clone(),
             close.child_token(),
         )?;
         self.cluster.set_serves_devices(true);
-        Ok(OpenListeners { mqtt, amqp, close })
+        Ok(OpenListeners {
+            mqtt,
+            amqp,
+            https,
+            close,
+        })
     }
 }
 
@@ -126,6 +140,7 @@ impl OpenListeners {
     async fn stopped(self) -> anyhow::Result<()> {
         let mqtt = async { self.mqtt.stopped().await.context("MQTT") };
         let amqp = async { self.amqp.stopped().await.context("AMQP") };
-        tokio::try_join!(mqtt, amqp).map(drop)
+        let https = async { self.https.finished().await.context("HTTPS") };
+        tokio::try_join!(mqtt, amqp, https).map(drop)
     }
 }
