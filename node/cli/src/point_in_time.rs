@@ -120,6 +120,9 @@ pub(crate) async fn replay_into(
     let file = out.map_or_else(|| folder.path().join("replayed.backup"), Path::to_owned);
     let output = Output::open(&file, Vec::new())?;
     let work = tempfile::tempdir_in(folder.path())?;
+    if let Some(warning) = &plan.warning {
+        Bar::bytes(None).note(&format!("warning: {warning}"));
+    }
     Bar::bytes(None).note(&format!(
         "replaying timeline {} up to {} in {}",
         plan.label,

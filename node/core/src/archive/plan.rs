@@ -14,7 +14,7 @@ use roost_model::{PartitionId, Timestamp};
 use roost_partition::LogPage;
 
 use super::object::{self, Damaged, LOG, Object, decode};
-use super::select::{RestoreTime, select};
+use super::select::{RestoreTime, select, warn_of_other_hub};
 use super::store::Archive;
 use super::timeline::{Chain, Timeline, format_time};
 use crate::backup::{Backup, Found, FrameReader, Kind, read_frames_with_context};
@@ -27,6 +27,8 @@ pub struct RestorePlan {
     pub timeline: String,
     /// The timeline's id and hub. For `latest`, also its number of devices.
     pub label: String,
+    /// Set if `latest` may have selected another hub than was meant.
+    pub warning: Option<String>,
     /// The stored size of the base and the segments.
     pub bytes: u64,
     pub(super) archive: Archive,
@@ -86,7 +88,11 @@ impl Archive {
         let timeline_id = timeline.map(str::to_owned);
         self.run(move |archive| {
             let (timeline, chain) = select(archive, &timelines, at, timeline_id.as_deref())?;
-            RestorePlan::new(archive, timeline, chain, at)
+            let mut plan = RestorePlan::new(archive, timeline, chain, at)?;
+            if at == RestoreTime::Latest && timeline_id.is_none() {
+                plan.warning = warn_of_other_hub(timeline, &timelines);
+            }
+            Ok(plan)
         })
         .await
     }
@@ -130,6 +136,7 @@ impl RestorePlan {
             at,
             timeline: timeline.id.clone(),
             label: timeline.label(time),
+            warning: None,
             bytes: base.size + segments.iter().map(|(_, size)| size).sum::<u64>(),
             archive: archive.clone(),
             base: base.clone(),

@@ -112,37 +112,59 @@ fn find_chain<'a>(
     Ok((timeline, chain))
 }
 
-/// Returns the restorable timeline with the most devices, of those that have more than `newest` and whose hub `newest`
-/// does not continue. Nodes that were started empty after a loss leave such a pair.
+/// Returns the timeline with the most devices, of those that have more than `newest` and are of another hub. Nodes that
+/// were started empty after a loss leave such a pair.
 fn find_larger_hub<'a>(newest: &Timeline, timelines: &[&'a Timeline]) -> Option<&'a Timeline> {
-    let (lineage, devices) = newest.lineage().zip(newest.devices())?;
+    let devices = newest.devices()?;
+    // A timeline of an earlier release does not record its devices, but an empty hub has nothing to restore.
+    let is_larger = |other: &&Timeline| {
+        other
+            .devices()
+            .map_or(devices == 0, |count| count > devices)
+    };
+    let others = other_hubs(newest, timelines).into_iter();
+    others.filter(is_larger).max_by_key(|other| other.devices())
+}
+
+/// Returns a warning if `latest` has selected a hub that was restored from none of the archive's other hubs.
+pub(super) fn warn_of_other_hub(newest: &Timeline, timelines: &[Timeline]) -> Option<String> {
+    let timelines = Vec::from_iter(timelines);
+    let other = other_hubs(newest, &timelines).pop();
+    let other = other.filter(|_| !was_restored(newest, &timelines))?;
+    Some(format!(
+        "the newest timeline is of another hub than timeline {}; --timeline {} restores that one",
+        other.label(RestoreTime::Latest),
+        other.id
+    ))
+}
+
+fn was_restored(newest: &Timeline, timelines: &[&Timeline]) -> bool {
+    let mut others = timelines.iter().filter(|other| other.id != newest.id);
+    others.any(|other| newest.continues(other) == Some(true))
+}
+
+/// Returns the timelines whose hub `newest` is known not to continue.
+fn other_hubs<'a>(newest: &Timeline, timelines: &[&'a Timeline]) -> Vec<&'a Timeline> {
+    let Some(lineage) = newest.lineage() else {
+        return Vec::new();
+    };
     let others = timelines.iter().copied();
-    let others = others.filter(|other| other.id != newest.id);
-    let was_restored = others
-        .clone()
-        .any(|other| newest.continues(other) == Some(true));
+    let was_restored = was_restored(newest, timelines);
     // A second restore of the same hub supersedes the first.
     let is_superseded = |other: &Timeline| {
         let relation = other.lineage().map(|other| lineage.relation_to(other));
         was_restored && relation == Some(Relation::CommonAncestor)
     };
-    // A timeline of an earlier release records neither its hub's lineage nor its devices. But a hub that was created
-    // empty descends from no other, and one that is still empty has nothing to restore.
+    // A timeline of an earlier release records no lineage, but a hub that was created empty descends from no other.
     let is_original = lineage.has_root() && lineage.ids().count() == 1;
     let is_other_hub = |other: &Timeline| {
         newest
             .continues(other)
             .map_or(is_original, |continues| !continues)
     };
-    let is_larger = |other: &Timeline| {
-        other
-            .devices()
-            .map_or(devices == 0, |count| count > devices)
-    };
     others
-        .filter(|other| !other.ranges.is_empty() && is_larger(other))
-        .filter(|other| is_other_hub(other) && !is_superseded(other))
-        .max_by_key(|other| other.devices())
+        .filter(|other| other.id != newest.id && is_other_hub(other) && !is_superseded(other))
+        .collect()
 }
 
 impl Timeline {

@@ -73,6 +73,24 @@ async fn latest_demands_a_timeline_only_for_a_smaller_hub_that_does_not_descend(
 }
 
 #[tokio::test]
+async fn latest_warns_of_a_hub_that_descends_from_no_earlier_one() {
+    let [lost, new] = [1, 2].map(|cluster| HubLineage::root(id(cluster)));
+    let restored = lost.child(id(3));
+    for (hubs, has_warning) in [
+        (vec![Some(&lost), Some(&new)], true),
+        (vec![None, Some(&new)], true),
+        (vec![Some(&lost), Some(&new), Some(&restored)], false),
+        (vec![Some(&lost), Some(&lost)], false),
+    ] {
+        let timelines = Vec::from_iter(hubs.iter().map(|hub| ("hub", *hub, 9)));
+        let fixture = archive_of(&timelines).await;
+        let archive = &fixture.writer.archive;
+        let plan = archive.resolve(RestoreTime::Latest, None).await.unwrap();
+        assert_eq!(plan.warning.is_some(), has_warning, "{hubs:?}");
+    }
+}
+
+#[tokio::test]
 async fn an_archive_accepts_its_hub_under_any_name_and_another_only_under_its_own() {
     let original = HubLineage::root(id(1));
     let restored = original.child(id(2));
