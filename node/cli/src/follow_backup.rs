@@ -72,7 +72,7 @@ async fn run_sessions(
     let mut source = Box::pin(retry_while_unavailable(&identify)).await?;
     let _lock = archive.lock(&source.admission.first_name).await?;
     let holder = holder_of(&archive.location()?);
-    source.check_target().await?;
+    source.check_target(&holder).await?;
     let acquire = async || source.acquire_slot(&holder).await;
     let mut slot = Box::pin(retry_while_unavailable(acquire)).await?;
     has_slot.store(true, Ordering::Relaxed);

@@ -245,6 +245,13 @@ def a_time_that_cannot_be_restored_is_refused(cluster):
             until("a refusal", lambda: "lacks the archive of the slot" in mistyped.log.read_text())
         assert hub.rest("GET", "/admin/backup/slots/archive")["replicatedTime"]
         hub.rest("DELETE", "/admin/backup/slots/archive", status=204)
+        with follow(hub, "newer"):
+            slots = "/admin/backup/slots"
+            until("a newer archive", lambda: any(slot["replicatedTime"] for slot in hub.rest("GET", slots)))
+        follower.start()
+        until("a refusal of the older archive", lambda: "ends before the slot" in follower.log.read_text())
+        follower.kill()
+        hub.rest("DELETE", "/admin/backup/slots/archive", status=204)
         send(hub, "unshipped")
         follower.start()
         catch_up(follower)

@@ -1,7 +1,8 @@
 //! Starts a session: identifies the hub, checks that the archive is its own, and only then acquires the slot.
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use roost::archive::{Admission, Archive, Subscriber, TimelineWriter, WrongArchive};
+use roost::output::one_line;
 use roost_admin::slot::{Slot, SlotRequest};
 
 use super::session::{FollowOptions, log};
@@ -58,14 +59,27 @@ impl<'a> Source<'a> {
 
     /// Checks the archive's contents and encryption. It precedes [`Self::acquire_slot`], which clears the slot's
     /// restorable time.
-    pub(super) async fn check_target(&self) -> anyhow::Result<()> {
+    pub(super) async fn check_target(&self, holder: &str) -> anyhow::Result<()> {
         let archived = self
             .slot
             .as_ref()
             .filter(|slot| slot.replicated_time.is_some());
         let timeline = archived.map_or("", |slot| slot.timeline.as_str());
         let name = archived.map(|slot| slot.name.as_str());
-        self.writer(timeline).check_target(name).await
+        let writer = self.writer(timeline);
+        writer.check_target(name).await?;
+        // An earlier archive of the same hub would advance the slot, and leave a gap in the current one.
+        if let Some(slot) = archived.filter(|slot| slot.lost.is_none() && slot.holder != holder) {
+            ensure!(
+                writer.reaches(&slot.positions).await?,
+                "{} ends before the slot {name}, which last wrote to {}: continue that archive, or first run \
+                 `roost backup slot delete {name}`",
+                self.archive,
+                one_line(&slot.holder),
+                name = slot.name
+            );
+        }
+        Ok(())
     }
 
     /// Acquires the slot, and records it in the archive. A slot that the hub refuses is not recorded.

@@ -137,6 +137,12 @@ pub(super) fn write_body(
 }
 
 impl Footer {
+    /// Returns whether the segment ends at or after each partition's position.
+    pub(super) fn reaches(&self, positions: &[u64]) -> bool {
+        let mut pairs = positions.iter().zip(&self.through);
+        positions.len() == self.through.len() && pairs.all(|(slot, stored)| slot <= stored)
+    }
+
     /// Writes the footer and trailer, and returns the footer's digest.
     pub(super) fn write(&self, out: &mut dyn Write) -> io::Result<String> {
         let json = serde_json::to_vec(self)?;

@@ -97,6 +97,16 @@ impl TimelineWriter {
         Ok(())
     }
 
+    /// Returns whether the archived log reaches the backup slot's `positions`, so that it can go on without a gap.
+    ///
+    /// # Errors
+    /// The archive is unreadable.
+    pub async fn reaches(&self, positions: &[u64]) -> anyhow::Result<bool> {
+        let timeline = self.scan().await?;
+        let last = timeline.open_chain().map(|chain| &chain.last);
+        Ok(last.is_some_and(|last| last.footer.reaches(positions)))
+    }
+
     /// Continues the log, or starts a new chain of segments if the backup slot's `positions` are past the end of the
     /// archived log.
     ///
@@ -119,11 +129,7 @@ impl TimelineWriter {
             ..self.footer()
         };
         if let Some(last) = timeline.open_chain().map(|chain| &chain.last)
-            && positions.len() == last.footer.through.len()
-            && positions
-                .iter()
-                .zip(&last.footer.through)
-                .all(|(slot, stored)| slot <= stored)
+            && last.footer.reaches(positions)
         {
             footer.chain_start = last.footer.chain_start;
             footer.previous = Some(last.digest.clone());
