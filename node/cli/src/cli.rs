@@ -59,7 +59,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::error::ContextValue;
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use roost_model::duration::InvalidDuration;
 
 const EXAMPLES: &str = "\
@@ -146,7 +146,11 @@ enum Command {
 impl Cli {
     /// Parses the command line. Exits on a usage error, or after printing help.
     pub(crate) fn from_arguments() -> Self {
-        Self::try_parse().unwrap_or_else(|error| redact_secrets(error).exit())
+        let parsed = Self::command().try_get_matches().and_then(|matches| {
+            ignored::overridden_folder(&matches);
+            Self::from_arg_matches(&matches).map_err(|error| error.format(&mut Self::command()))
+        });
+        parsed.unwrap_or_else(|error| redact_secrets(error).exit())
     }
 
     /// Runs the command to completion.
