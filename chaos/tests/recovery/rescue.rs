@@ -110,7 +110,7 @@ async fn a_rescued_survivor_serves_all_hubs_and_rejects_the_lost_nodes() -> anyh
     let caller = get(&hub.fleet.service_as(3, &owner)?, "/admin/whoami").await?;
     assert_eq!(caller["lineage"]["ancestors"][0], original["id"]);
     assert_ne!(caller["lineage"]["id"], original["id"]);
-    fails_to_start(&mut hub, 1, REMOVED).await?;
+    fails_to_start(&mut hub, 1, "move it aside").await?;
 
     for id in [4, 5] {
         hub.fleet.start(id, [3])?;

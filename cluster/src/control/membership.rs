@@ -82,8 +82,20 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 pub(crate) async fn watch_removal(shared: Arc<Shared>) {
     let mut expelled = shared.network.expelled();
     if expelled.wait_for(|expelled| *expelled).await.is_ok() {
-        shared.fail(removal_message(shared.me));
+        shared.fail(match shared.network.expelled_by() {
+            Some(cluster) => removal_by_rescue_message(shared.me, cluster),
+            None => removal_message(shared.me),
+        });
     }
+}
+
+fn removal_by_rescue_message(node: NodeId, cluster: u128) -> String {
+    format!(
+        "node {node} was removed from the cluster by a rescue or restore, which created another cluster \
+         ({cluster:032x}). This node's data folder may hold writes that the other cluster lacks: move it aside \
+         instead of deleting it, then join under a new id; see \"Two clusters under one name\" in \
+         docs/operations/disaster-recovery.md"
+    )
 }
 
 fn removal_message(node: NodeId) -> String {

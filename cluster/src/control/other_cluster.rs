@@ -10,6 +10,9 @@
 //! keeps its partitions closed and refuses meta proposals, which clients see as a hub without leaders. Its data stays
 //! as it is.
 //!
+//! A single node that a rescue has removed is told to exit instead. But once the former cluster has shown that it may
+//! have a quorum, the provisional node has *yielded*: it stores that fact, and gives way to every node of that cluster.
+//!
 //! A cluster that was formed from empty nodes is established from the start. An established cluster only reports the
 //! other one, so that one misplaced node cannot stop it.
 
@@ -74,6 +77,9 @@ impl Shared {
             return;
         };
         self.network.set_lineage(origin.lineage.clone());
+        if origin.has_yielded {
+            self.network.set_yielded();
+        }
         if !origin.is_established {
             self.network.set_standing(Standing::Provisional);
             self.withheld.send_replace(Some(CHECKING.to_owned()));
@@ -137,6 +143,13 @@ pub(crate) async fn run(shared: Arc<Shared>, origin: Option<Origin>) {
         let foreign = shared.network.foreign().current();
         report(&shared, &foreign, &mut reported);
         update_withheld(&shared, &foreign);
+        if let Some(origin) = &mut provisional
+            && !origin.has_yielded
+            && shared.network.has_yielded()
+        {
+            origin.has_yielded = true;
+            store(&shared, origin.clone()).await;
+        }
         tokio::select! {
             biased;
             Ok(()) = handshakes.changed() => {}
@@ -188,21 +201,27 @@ fn has_enough_nodes(meta: &MetaState) -> bool {
 
 async fn establish(shared: &Shared, mut origin: Origin) {
     origin.is_established = true;
+    store(shared, origin).await;
+    tracing::info!("the recovered cluster is established: most of its nodes have joined");
+}
+
+/// Writes the origin to disk, and fails the node if it cannot.
+async fn store(shared: &Shared, origin: Origin) {
     let state = shared.storage.state.clone();
-    match blocking::run(move || origin.write(&state)).await {
-        Ok(Err(error)) => shared.fail(error.to_string()),
-        _ => tracing::info!("the recovered cluster is established: most of its nodes have joined"),
+    if let Ok(Err(error)) = blocking::run(move || origin.write(&state)).await {
+        shared.fail(error.to_string());
     }
 }
 
 fn update_withheld(shared: &Shared, foreign: &BTreeMap<NodeId, ForeignNode>) {
     let meta = shared.meta_state();
-    // A removed node of the former cluster is told to exit instead, unless it has a quorum.
+    // A removed node of the former cluster is told to exit instead, unless this node has yielded.
     let is_rival = |(id, node): (&NodeId, &ForeignNode)| {
         let is_former = node
             .cluster
             .is_some_and(|cluster| shared.network.descends_from(cluster));
-        !(meta.retired.contains(id) && is_former && node.standing == Standing::Unknown)
+        shared.network.has_yielded()
+            || !(meta.retired.contains(id) && is_former && node.standing == Standing::Unknown)
     };
     let must_withhold = shared.is_provisional() && foreign.iter().any(is_rival);
     let reason = meta.cluster.filter(|_| must_withhold).map(|ours| {

@@ -151,6 +151,7 @@ fn record_origin(state: &StateStore, parent: u128, id: u128) -> Result<(), Recov
     let origin = Origin {
         lineage: parent.child(id),
         is_established: false,
+        has_yielded: false,
     };
     Ok(origin.write(state)?)
 }

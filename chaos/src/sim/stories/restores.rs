@@ -18,6 +18,8 @@ const ALL: [u64; 3] = [1, 2, 3];
 const WRITE_INTERVAL: u64 = 250;
 /// How long two nodes may take to meet, in milliseconds: a dial that times out, a backoff, and the next dial.
 const TIME_TO_MEET: u64 = 3_500;
+/// Longer than a rescued node waits before it tells a single lost node to exit.
+const PAST_REMOVAL_DELAY: Duration = Duration::from_secs(15);
 
 /// What a node's data folder holds when it is started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -194,6 +196,17 @@ impl Site {
         });
     }
 
+    /// Checks that `node` keeps running for longer than a lost node would.
+    fn assert_keeps_running(&mut self, node: u64) {
+        let has_exited = |world: &mut World| !world.nodes[&NodeId(node)].is_running();
+        assert!(
+            !self
+                .world
+                .run_until(PAST_REMOVAL_DELAY, has_exited)
+                .unwrap()
+        );
+    }
+
     fn problems(&mut self, node: u64) -> String {
         let survey = |cluster: Cluster| async move { cluster.first_hub().survey().await };
         command(&mut self.world, node, survey).problems.join("\n")
@@ -341,7 +354,7 @@ fn nodes_that_were_recovered_separately_all_wait_until_one_is_left() {
 }
 
 #[test]
-fn a_rescued_node_gives_way_to_lost_nodes_only_while_they_have_a_quorum() {
+fn a_rescued_node_gives_way_to_lost_nodes_that_have_had_a_quorum_until_all_are_stopped() {
     let _in_place = InPlace::enter();
     let mut site = Site::new(4, "rescued-by-mistake");
     site.prepare([Data::Old, Data::Old, Data::Rescued]);
@@ -355,8 +368,38 @@ fn a_rescued_node_gives_way_to_lost_nodes_only_while_they_have_a_quorum() {
     site.assert_names(1, 3);
     site.assert_names(3, 1);
 
+    // Node 1 has no quorum while node 2 restarts, and the rescued node restarts in that time too.
     site.stop(&[2]);
+    site.assert_keeps_running(1);
+    site.stop(&[3]);
+    site.start(&[3]);
+    site.assert_keeps_running(1);
+    assert_eq!(site.write_for(2_000), BTreeSet::new());
+    site.start(&[2]);
+    site.assert_serves_alone(1);
+
+    site.stop(&[1, 2]);
+    site.assert_serves_alone(3);
+}
+
+#[test]
+fn a_rescued_node_makes_a_single_lost_node_exit_but_not_two_that_start_together() {
+    let _in_place = InPlace::enter();
+    let mut site = Site::new(5, "lost-nodes-return");
+    site.prepare([Data::Old, Data::Old, Data::Rescued]);
+    site.start(&[3]);
+    site.assert_serves_alone(3);
+    let rescued = site.cluster_id(3).unwrap();
+
+    site.start(&[1]);
+    assert_eq!(site.write_for(4_000), BTreeSet::from([rescued]));
     let has_exited = |world: &mut World| !world.nodes[&NodeId(1)].is_running();
     assert!(site.world.run_until(LIMIT, has_exited).unwrap());
     site.assert_serves_alone(3);
+
+    // Node 1 is restarted after each exit, so it now meets node 2.
+    site.start(&[2]);
+    site.write_for(TIME_TO_MEET);
+    site.assert_keeps_running(2);
+    site.assert_serves_alone(1);
 }

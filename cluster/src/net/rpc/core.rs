@@ -1,7 +1,7 @@
 //! The shared state of a node's RPC multiplexer.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock};
@@ -15,7 +15,7 @@ use tokio_util::task::TaskTracker;
 use super::acceptor::Acceptor;
 use super::board::LinkRegistry;
 use super::connection::Connection;
-use super::foreign::ForeignNodes;
+use super::foreign::{ForeignNode, ForeignNodes};
 use super::handshake::{Established, HandshakeError, initiate_handshake};
 use super::hello::{Hello, LinkLane, MIN_WINDOW};
 use super::identity::{ClusterIdentity, Standing};
@@ -34,6 +34,8 @@ pub(crate) struct Core {
     /// The cluster's ancestry. Set only in a recovered cluster; only the recovered node knows the parent.
     pub(crate) lineage: OnceLock<Lineage<u128>>,
     pub(crate) foreign: ForeignNodes,
+    /// The former cluster has been seen with enough nodes to acknowledge writes. Never cleared.
+    pub(crate) has_yielded: AtomicBool,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) acceptor: Arc<dyn Acceptor>,
     pub(crate) link_registry: LinkRegistry,
@@ -47,6 +49,8 @@ pub(crate) struct Core {
     pub(crate) removed: RwLock<BTreeSet<NodeId>>,
     /// A peer has reported that this node was removed.
     pub(crate) expelled: watch::Sender<bool>,
+    /// The cluster of that peer, if it is not this node's.
+    pub(crate) expelled_by: OnceLock<u128>,
     /// While set, connections are neither dialed nor accepted.
     pub(crate) suspended: watch::Sender<bool>,
     pub(crate) tasks: TaskTracker,
@@ -76,6 +80,7 @@ impl Core {
             standing: RwLock::default(),
             lineage: OnceLock::new(),
             foreign: ForeignNodes::default(),
+            has_yielded: AtomicBool::new(false),
             options,
             transport,
             acceptor,
@@ -86,6 +91,7 @@ impl Core {
             certificates: Mutex::default(),
             removed: RwLock::default(),
             expelled: watch::Sender::new(false),
+            expelled_by: OnceLock::new(),
             suspended: watch::Sender::new(false),
             tasks: TaskTracker::new(),
             stop: CancellationToken::new(),
@@ -124,11 +130,30 @@ impl Core {
         match &result {
             Ok(_) => self.foreign.forget(to),
             Err(HandshakeError::RefusedByOtherCluster { peer, .. }) => {
-                self.foreign.record(to, *peer)
+                self.record_foreign(to, *peer)
             }
             Err(_) => {}
         }
         result
+    }
+
+    /// Records a node of another cluster, and yields if the former cluster may have a quorum.
+    ///
+    /// Two nodes are enough whatever the size of that cluster, because they may be the majority of a partition.
+    pub(super) fn record_foreign(&self, id: NodeId, node: ForeignNode) {
+        self.foreign.record(id, node);
+        let mut former = self.foreign.current();
+        former.retain(|_, node| {
+            node.cluster
+                .is_some_and(|cluster| self.descends_from(cluster))
+        });
+        if former.len() > 1
+            || former
+                .values()
+                .any(|node| node.standing == Standing::Quorum)
+        {
+            self.has_yielded.store(true, Ordering::Relaxed);
+        }
     }
 
     pub(crate) fn receive_window(&self) -> u32 {
@@ -188,6 +213,18 @@ impl Core {
         self.lineage
             .get()
             .is_some_and(|ours| ours.relation_to(&theirs) == Relation::Descendant)
+    }
+
+    /// Marks this node as expelled if `error` reports its removal.
+    pub(super) fn expel_if_removed(&self, error: &HandshakeError) {
+        match error {
+            HandshakeError::LocalNodeRemoved => {}
+            HandshakeError::RemovedByOtherCluster(cluster) => {
+                self.expelled_by.get_or_init(|| *cluster);
+            }
+            _ => return,
+        }
+        self.expelled.send_replace(true);
     }
 
     pub(crate) fn is_removed(&self, node: NodeId) -> bool {

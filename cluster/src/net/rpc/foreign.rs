@@ -22,10 +22,18 @@ pub(crate) struct ForeignNode {
     pub(crate) standing: Standing,
 }
 
+/// The handshakes with one node, without a gap of [`ENTRY_LIFETIME`].
+#[derive(Debug)]
+pub(crate) struct Entry {
+    node: ForeignNode,
+    first_seen: Instant,
+    last_seen: Instant,
+}
+
 /// The recently seen nodes of other clusters.
 #[derive(Debug, Default)]
 pub(crate) struct ForeignNodes {
-    seen: watch::Sender<BTreeMap<NodeId, (ForeignNode, Instant)>>,
+    seen: watch::Sender<BTreeMap<NodeId, Entry>>,
 }
 
 // === impl ForeignNodes ===
@@ -33,8 +41,15 @@ pub(crate) struct ForeignNodes {
 impl ForeignNodes {
     pub(super) fn record(&self, id: NodeId, node: ForeignNode) {
         self.seen.send_modify(|seen| {
-            seen.retain(|_, (_, at)| at.elapsed() < ENTRY_LIFETIME);
-            seen.insert(id, (node, Instant::now()));
+            seen.retain(|_, entry| entry.last_seen.elapsed() < ENTRY_LIFETIME);
+            let last_seen = Instant::now();
+            let first_seen = seen.get(&id).map_or(last_seen, |entry| entry.first_seen);
+            let entry = Entry {
+                node,
+                first_seen,
+                last_seen,
+            };
+            seen.insert(id, entry);
         });
     }
 
@@ -47,12 +62,19 @@ impl ForeignNodes {
         let seen = self.seen.borrow();
         let recent = seen
             .iter()
-            .filter(|(_, (_, at))| at.elapsed() < ENTRY_LIFETIME);
-        recent.map(|(id, (node, _))| (*id, *node)).collect()
+            .filter(|(_, entry)| entry.last_seen.elapsed() < ENTRY_LIFETIME);
+        recent.map(|(id, entry)| (*id, entry.node)).collect()
+    }
+
+    /// Returns the time between the first and the latest handshake with a node.
+    pub(super) fn seen_for(&self, id: NodeId) -> Duration {
+        let seen = self.seen.borrow();
+        seen.get(&id)
+            .map_or(Duration::ZERO, |entry| entry.last_seen - entry.first_seen)
     }
 
     /// Returns a receiver that is notified when a node is recorded or forgotten, but not when an entry expires.
-    pub(crate) fn subscribe(&self) -> watch::Receiver<BTreeMap<NodeId, (ForeignNode, Instant)>> {
+    pub(crate) fn subscribe(&self) -> watch::Receiver<BTreeMap<NodeId, Entry>> {
         self.seen.subscribe()
     }
 }

@@ -45,6 +45,8 @@ pub(crate) enum HandshakeError {
     RefusedByOtherCluster { reason: String, peer: ForeignNode },
     #[error("the cluster removed this node")]
     LocalNodeRemoved,
+    #[error("cluster {0:032x}, which was recovered from this node's cluster, removed this node")]
+    RemovedByOtherCluster(u128),
     #[error("node {0} was removed from the cluster")]
     Removed(NodeId),
     #[error("the peer claims to be node {0} but is not authenticated as that node")]
@@ -162,6 +164,12 @@ fn classify_refusal(
             Some(cluster) => (reason, Some(cluster), Standing::Unknown),
             None => return HandshakeError::Refused(reason),
         },
+        (HandshakeError::LocalNodeRemoved, Some((theirs, _))) => {
+            return match ours.conflict_with(&theirs) {
+                Some((_, other)) => HandshakeError::RemovedByOtherCluster(other),
+                None => HandshakeError::LocalNodeRemoved,
+            };
+        }
         // At this level, every member of this node's own cluster would have sent its identity.
         (HandshakeError::LocalNodeRemoved, None) if ours.level >= Level::V0_5 => {
             let reason = "it belongs to another cluster, which has removed a node with this id";

@@ -192,9 +192,7 @@ impl Link {
                     if !(is_restarting && error.is_peer_down()) {
                         self.log_failure(address, &error, &mut failures);
                     }
-                    if matches!(error, HandshakeError::LocalNodeRemoved) {
-                        core.expelled.send_replace(true);
-                    }
+                    core.expel_if_removed(&error);
                     address = addresses.next().unwrap_or_default();
                     self.set(State::Down);
                 }

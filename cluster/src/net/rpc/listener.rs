@@ -2,6 +2,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use roost_model::Level;
@@ -19,6 +20,8 @@ use crate::net::transport::{Incoming, TransportError};
 
 /// Pause after a failed accept: it usually means that the process is out of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
+/// How long a provisional node waits for further nodes of the former cluster before it tells a single one to exit.
+const REMOVAL_DELAY: Duration = Duration::from_secs(10);
 
 /// Accepts connections until the network shuts down.
 pub(crate) async fn listen(core: Arc<Core>) {
@@ -111,7 +114,7 @@ fn admit(core: &Core, ours: &Hello, theirs: &Hello) -> Result<(), HandshakeError
             cluster: Some(other),
             standing: theirs.standing,
         };
-        core.foreign.record(peer, node);
+        core.record_foreign(peer, node);
         if !(core.is_removed(peer) && supersedes(core, other, theirs)) {
             return Err(HandshakeError::OtherCluster {
                 peer,
@@ -127,7 +130,8 @@ fn admit(core: &Core, ours: &Hello, theirs: &Hello) -> Result<(), HandshakeError
 }
 
 /// Returns whether this cluster's removals also apply to the nodes of `cluster`, so that the nodes that a rescue has
-/// declared lost exit. They do not while the rescue is provisional and the former cluster turns out to have a quorum.
+/// declared lost exit. While the rescue is provisional, they apply only to a node that has stayed alone, and only if
+/// this node has never yielded to the former cluster.
 fn supersedes(core: &Core, cluster: u128, theirs: &Hello) -> bool {
     // Releases below level 8 did not record which cluster they rescued, but that cluster is below level 8 too.
     let is_parent_unknown = core
@@ -141,7 +145,9 @@ fn supersedes(core: &Core, cluster: u128, theirs: &Hello) -> bool {
     let is_former = core.descends_from(cluster) || (is_parent_unknown && is_older);
     let has_quorum = |node: &ForeignNode| node.standing == Standing::Quorum;
     let gives_way = *core.standing.read() == Standing::Provisional
-        && core.foreign.current().values().any(has_quorum);
+        && (core.has_yielded.load(Ordering::Relaxed)
+            || core.foreign.seen_for(theirs.node) < REMOVAL_DELAY
+            || core.foreign.current().values().any(has_quorum));
     is_former && theirs.standing != Standing::Provisional && !gives_way
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -150,6 +151,21 @@ impl Network {
     /// Sets the standing that later handshakes carry.
     pub(crate) fn set_standing(&self, standing: Standing) {
         *self.inner.core.standing.write() = standing;
+    }
+
+    /// Returns whether the former cluster has ever been seen with enough nodes to acknowledge writes.
+    pub(crate) fn has_yielded(&self) -> bool {
+        self.inner.core.has_yielded.load(Ordering::Relaxed)
+    }
+
+    /// Records that this node yielded to the former cluster in an earlier run.
+    pub(crate) fn set_yielded(&self) {
+        self.inner.core.has_yielded.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns the cluster that has reported this node's removal, if it is another than this node's.
+    pub(crate) fn expelled_by(&self) -> Option<u128> {
+        self.inner.core.expelled_by.get().copied()
     }
 
     /// Records the ancestry of a restored or rescued cluster. Only the first call has an effect.

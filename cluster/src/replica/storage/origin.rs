@@ -17,6 +17,8 @@ pub(crate) struct Origin {
     pub(crate) lineage: Lineage<u128>,
     /// Whether enough nodes have joined that the cluster no longer gives way to another.
     pub(crate) is_established: bool,
+    /// Whether the former cluster has since been seen with enough nodes to acknowledge writes.
+    pub(crate) has_yielded: bool,
 }
 
 // === impl Origin ===

@@ -86,6 +86,7 @@ async fn a_node_that_an_earlier_release_declared_lost_is_still_told_that_it_was_
     survivor.turn_away(&[A].into());
     let lost = memory_node(&net, A, cluster(7)).network;
     let error = with_timeout(lost.meet(B, &address(B))).await.unwrap_err();
+    assert!(error.contains(&format!("cluster {:032x}", 8)), "{error}");
     assert!(error.contains("removed this node"), "{error}");
 }
 
