@@ -110,12 +110,15 @@ fn nodes(status: &Received<ClusterStatus>) -> Table {
     table
 }
 
-/// Returns a node's version. Earlier releases do not report versions, so theirs is inferred from the newest format
-/// level that they support.
+/// Returns a node's version. Earlier releases and nodes that wait to join report none, so theirs is inferred from the
+/// newest format level that they support.
 fn release(status: &ClusterStatus, node: &NodeStatus) -> String {
     let inferred = match node.newest_level {
         Some(1) => "0.1.0",
         Some(2..=5) => "0.2.0",
+        Some(6) => "0.3.0",
+        Some(7) => "0.4.0",
+        Some(8) => "0.5.0",
         Some(_) => "later",
         None if status.problems.is_none() && node.id == status.answered_by => "0.1.0",
         None => "-",
