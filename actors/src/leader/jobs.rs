@@ -12,6 +12,7 @@
 //! | `soak` | fails targets that regress after their success |
 //! | `soak_end` | checks connection fields and `lastMessageTime` when a soak ends |
 //! | `halt_reason` | names the failures that have stopped a rollout |
+//! | `resume` | keeps the failures during a pause from escaping the abort threshold |
 //! | `selection` | finds a job's targets |
 //! | `steps` | fails targets whose steps can never be committed |
 //! | `call` | calls a method once |
@@ -26,6 +27,7 @@ mod halt_reason;
 mod link_binding;
 mod links;
 mod order;
+mod resume;
 mod rules;
 pub(super) mod runner;
 mod selection;
@@ -164,7 +166,16 @@ impl ServeAtLeader for ChangeCatalog {
         if matches!(self.0, CatalogCommand::Create { .. }) {
             check_history_quota(leadership).await?;
         }
-        let outcome = leadership.propose(JobCommand::Catalog(self.0)).await?;
+        let outcome = match Box::pin(resume::keeping_failures(leadership, &self.0)).await? {
+            // The request then finds the job running, and leaves its failure count alone.
+            Some(resumed) => {
+                let commands = [CatalogCommand::Advance(Box::new(resumed)), self.0];
+                let outcomes = leadership.propose_many(commands.map(JobCommand::Catalog));
+                let last = Box::pin(outcomes).await?.pop();
+                last.ok_or(Refused::Unknown)??
+            }
+            None => leadership.propose(JobCommand::Catalog(self.0)).await?,
+        };
         leadership.state.jobs.catalog_changed.notify_one();
         match outcome {
             JobOutcome::Job(job) => Ok(CatalogResponse::Job(job)),
