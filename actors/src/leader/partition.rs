@@ -9,7 +9,7 @@
 //!
 //! The actor lives for one term, and rebuilds its state from the partition's tables.
 
-mod lost;
+pub(super) mod lost;
 mod unconfirmed;
 
 use std::collections::HashMap;

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::failures::FailureCheck;
 use super::soak_end::{Inputs, WaveCheck};
+use crate::leader::partition::lost::held_at_edges;
 use crate::leader::{Leadership, ServeAtLeader};
 use crate::wire::error::{Refused, storage_error};
 use crate::wire::jobs::CheckSoakEnd;
@@ -22,6 +23,8 @@ use crate::wire::request::Answer;
 pub(super) const WATCHER_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 const SCAN_RECORDS: usize = 8192;
 const FAILURES_PER_ENTRY: usize = 1024;
+/// Shorter than the coordinator's timeout. An edge that misses it is asked again in the next step.
+const EDGE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Watches one rollout's targets in one partition.
 #[derive(Debug)]
@@ -169,8 +172,6 @@ impl Watcher {
         let key = (wave, (!is_last_wave).then_some(revision));
         let started = self.end_check.take().filter(|(started, _)| *started == key);
         let mut end_check = started.map_or_else(WaveCheck::default, |(_, check)| check);
-        let mut reachable = leadership.context.nodes();
-        reachable.retain(|node| leadership.context.is_reachable(*node));
         let now = leadership.now();
         let current = share.clone();
         let found = leadership.read(move |reader| {
@@ -180,15 +181,16 @@ impl Watcher {
                 share: &current,
                 now,
                 watched_since: self.opened_at,
-                reachable: &reachable,
             };
-            let steps = end_check.step(&inputs)?;
-            let is_complete = end_check.is_complete(&inputs);
-            self.end_check = Some((key, end_check));
-            Ok((self, steps, is_complete))
+            let findings = end_check.step(&inputs)?;
+            let is_scanned = end_check.is_scanned(&inputs);
+            Ok((self, end_check, findings, is_scanned))
         });
-        let (watcher, steps, is_complete) = found.await?;
-        commit_failures(leadership, share, &steps).await?;
+        let (mut watcher, mut end_check, findings, is_scanned) = found.await?;
+        commit_failures(leadership, share, &findings.failures).await?;
+        end_check.pass(&held_at_edges(leadership, findings.sessions, EDGE_TIMEOUT).await);
+        let is_complete = is_scanned && end_check.is_decided();
+        watcher.end_check = Some((key, end_check));
         Ok((watcher, is_complete))
     }
 

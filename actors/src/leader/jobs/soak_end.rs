@@ -4,14 +4,16 @@
 //! A wave's targets are checked together, when the coordinator asks. In the last wave each target's soak ends at its
 //! own time. A target that may be rebooting stays undecided for a grace period, and the wave waits for it.
 //!
+//! A stored session outlives a crash of its edge, so a connected target passes only once that edge confirms the session.
+//!
 //! Only failures are stored, so a new leader repeats the check.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use roost_model::job::{FieldKind, JobShare, TargetError, TargetRecord, TargetState};
-use roost_model::{Identity, NodeId, Timestamp};
-use roost_partition::{PartitionError, Reader, TargetStep, TwinRow};
+use roost_model::{Identity, Timestamp};
+use roost_partition::{DetachReason, EndedSession, PartitionError, Reader, TargetStep, TwinRow};
 
 use super::failures::{FailureCheck, fail_completed};
 
@@ -34,14 +36,21 @@ pub(super) struct Inputs<'a> {
     pub(super) now: Timestamp,
     /// Since when this leader has watched the rollout without interruption.
     pub(super) watched_since: Timestamp,
-    pub(super) reachable: &'a [NodeId],
+}
+
+/// The results of one step of the check.
+#[derive(Default)]
+pub(super) struct Findings {
+    pub(super) failures: Vec<TargetStep>,
+    /// The sessions of the targets that [pass](WaveCheck::pass) if their edges confirm them.
+    pub(super) sessions: Vec<EndedSession>,
 }
 
 /// The check of one wave's targets in one partition.
 #[derive(Debug, Default)]
 pub(super) struct WaveCheck {
     scan: Option<Scan>,
-    /// The targets in their grace period, each with the end of its soak.
+    /// The targets in their grace period or with an unconfirmed session, each with the end of its soak.
     undecided: BTreeMap<Identity, Timestamp>,
     /// The last undecided target that was rechecked, if there are more than fit in one step.
     recheck_after: Option<Identity>,
@@ -62,13 +71,14 @@ struct Scan {
 
 enum Verdict {
     Passed,
+    PassedIfHeld(EndedSession),
     Undecided,
     Failed(TargetError),
 }
 
 impl WaveCheck {
-    /// Checks a page of targets, and returns the steps that fail some of them. Performs blocking I/O.
-    pub(super) fn step(&mut self, inputs: &Inputs<'_>) -> Result<Vec<TargetStep>, PartitionError> {
+    /// Checks a page of targets. Performs blocking I/O.
+    pub(super) fn step(&mut self, inputs: &Inputs<'_>) -> Result<Findings, PartitionError> {
         self.start_scan_if_due(inputs);
         let mut soak_ends = self.next_rechecks();
         for (identity, soak_end) in self.scan_page(inputs)? {
@@ -80,7 +90,7 @@ impl WaveCheck {
             let was_undecided = self.undecided.contains_key(identity);
             inputs.examine(identity, twin, soak_ends[identity], was_undecided)
         })?;
-        let mut steps = Vec::new();
+        let mut findings = Findings::default();
         for ((identity, soak_end), found) in soak_ends.into_iter().zip(verdicts) {
             match found? {
                 (_, Verdict::Passed) => {
@@ -89,25 +99,38 @@ impl WaveCheck {
                 // A failed target stays undecided until a recheck finds the failure in its record.
                 (version, verdict) => {
                     self.undecided.entry(identity.clone()).or_insert(soak_end);
-                    if let Verdict::Failed(error) = verdict {
-                        steps.push(TargetStep {
+                    match verdict {
+                        Verdict::Failed(error) => findings.failures.push(TargetStep {
                             identity,
                             version,
                             action: fail_completed(error),
-                        });
+                        }),
+                        Verdict::PassedIfHeld(session) => findings.sessions.push(session),
+                        Verdict::Passed | Verdict::Undecided => {}
                     }
                 }
             }
         }
-        Ok(steps)
+        Ok(findings)
     }
 
-    /// Returns whether every target that has succeeded so far has been checked.
-    pub(super) fn is_complete(&self, inputs: &Inputs<'_>) -> bool {
-        let is_scanned = self.scan.as_ref().is_some_and(|scan| {
+    /// Passes the targets whose sessions have been confirmed.
+    pub(super) fn pass(&mut self, identities: &[Identity]) {
+        for identity in identities {
+            self.undecided.remove(identity);
+        }
+    }
+
+    /// Returns whether every target that the scan has found has a verdict.
+    pub(super) fn is_decided(&self) -> bool {
+        self.undecided.is_empty()
+    }
+
+    /// Returns whether the scan has found every target that has succeeded so far.
+    pub(super) fn is_scanned(&self, inputs: &Inputs<'_>) -> bool {
+        self.scan.as_ref().is_some_and(|scan| {
             scan.cursor.is_none() && scan.next_end.is_none() && scan.finished == inputs.finished()
-        });
-        is_scanned && self.undecided.is_empty()
+        })
     }
 
     fn start_scan_if_due(&mut self, inputs: &Inputs<'_>) {
@@ -221,7 +244,7 @@ impl Inputs<'_> {
         };
         let verdict = match twin.filter(|twin| twin.generation() == record.generation) {
             Some(twin) if self.check.is_superseded(self.reader, twin)? => Verdict::Passed,
-            Some(twin) => self.verdict(&record, twin, soak_end, was_undecided),
+            Some(twin) => self.verdict(&record, twin, soak_end, was_undecided)?,
             None if was_undecided => Verdict::Failed(TargetError::not_found()),
             // The soak watcher fails a target that is deleted before its soak ends.
             None => Verdict::Passed,
@@ -235,28 +258,33 @@ impl Inputs<'_> {
         twin: &TwinRow<'_>,
         soak_end: Timestamp,
         was_undecided: bool,
-    ) -> Verdict {
+    ) -> Result<Verdict, PartitionError> {
         let conditions = &self.check.rules.conditions;
         let regression = |fields| conditions.regression(record, twin, fields);
         let grace = self.check.rules.rollout.reconnect_grace();
         let Some(mut error) = regression(FieldKind::Connection) else {
-            // A session on a failed node is listed until it expires, but does not show that the device is alive.
             let session = self.reader.session(twin.identity());
-            let is_in_doubt = conditions.reads(FieldKind::Connection)
-                && session.is_some_and(|session| !self.reachable.contains(&session.node))
-                && self.now < soak_end.max(self.watched_since).saturating_add(grace);
-            return if is_in_doubt {
-                Verdict::Undecided
-            } else {
-                Verdict::Passed
-            };
+            return Ok(match session {
+                _ if !conditions.reads(FieldKind::Connection) => Verdict::Passed,
+                Some(session) => Verdict::PassedIfHeld(EndedSession {
+                    identity: twin.identity().clone(),
+                    epoch: session.epoch,
+                    node: session.node,
+                    incarnation: session.incarnation,
+                }),
+                // The session has ended since the twin was read.
+                None if twin.connection().0 => Verdict::Undecided,
+                None => Verdict::Passed,
+            });
         };
         let (is_connected, changed_at) = twin.connection();
         // Ignore what the soak watcher checks, and a connection that has changed only after the soak.
         let is_out_of_scope = regression(FieldKind::Written).is_some()
-            || changed_at > soak_end && regression(FieldKind::Activity).is_none();
+            || changed_at > soak_end
+                && regression(FieldKind::Activity).is_none()
+                && (is_connected || !self.was_lost_with_node(twin.identity())?);
         if is_out_of_scope && !was_undecided {
-            return Verdict::Passed;
+            return Ok(Verdict::Passed);
         }
         // The bound keeps a device that reboots again and again from delaying the verdict for ever.
         let interrupted_at = changed_at
@@ -264,7 +292,10 @@ impl Inputs<'_> {
             .max(self.watched_since);
         let was_interrupted = Some(interrupted_at) > record.started_at || !is_connected;
         if was_interrupted && self.now < interrupted_at.saturating_add(grace) {
-            return Verdict::Undecided;
+            return Ok(Verdict::Undecided);
+        }
+        if !twin.is_enabled() {
+            error.description += "; disabled";
         }
         let state = if is_connected {
             "connected"
@@ -278,6 +309,16 @@ impl Inputs<'_> {
                 at => format!(", last message at {}", at.to_iso()),
             };
         }
-        Verdict::Failed(error)
+        Ok(Verdict::Failed(error))
+    }
+
+    /// Returns whether the last session was lost with its node. Such a session ended earlier than its record says.
+    fn was_lost_with_node(&self, identity: &Identity) -> Result<bool, PartitionError> {
+        let record = self.reader.identity(identity)?;
+        let reason = record.and_then(|record| Some(record.last_ending?.reason));
+        Ok(matches!(
+            reason,
+            Some(DetachReason::NodeLost | DetachReason::GraceExpired)
+        ))
     }
 }

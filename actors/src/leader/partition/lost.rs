@@ -2,12 +2,14 @@
 //!
 //! A session is lost if its edge reports it missing or is unreachable. An edge that is only slow is asked again.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use roost_model::NodeId;
+use futures::future::join_all;
 use roost_model::feed::{Category, Operation, Severity};
+use roost_model::{Identity, NodeId};
 use roost_partition::{DetachReason, EndedSession};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::ask;
 use crate::leader::Leadership;
@@ -97,6 +99,58 @@ fn current(leadership: &Leadership, sessions: &[EndedSession]) -> Vec<EndedSessi
     sessions.iter().filter(is_current).cloned().collect()
 }
 
+/// Returns the identities of the sessions that their edges confirm within `limit`.
+pub(in crate::leader) async fn held_at_edges(
+    leadership: &Leadership,
+    sessions: Vec<EndedSession>,
+    limit: Duration,
+) -> Vec<Identity> {
+    let mut by_edge: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
+    for session in sessions {
+        by_edge.entry(session.node).or_default().push(session);
+    }
+    by_edge.retain(|edge, _| leadership.context.is_reachable(*edge));
+    let mut requests = Vec::new();
+    for (edge, sessions) in &by_edge {
+        for batch in sessions.chunks(BATCH) {
+            requests.push(timeout(limit, held_at_edge(leadership, *edge, batch)));
+        }
+    }
+    let answers = join_all(requests).await;
+    answers.into_iter().flatten().flatten().collect()
+}
+
+async fn held_at_edge(
+    leadership: &Leadership,
+    edge: NodeId,
+    sessions: &[EndedSession],
+) -> Vec<Identity> {
+    let held = ask_edge(leadership, edge, sessions).await;
+    let answers = sessions.iter().zip(held.unwrap_or_default());
+    answers
+        .filter(|(_, is_held)| *is_held)
+        .map(|(session, _)| session.identity.clone())
+        .collect()
+}
+
+/// Asks `edge` whether it holds each of the sessions. Returns `None` if it does not respond.
+async fn ask_edge(
+    leadership: &Leadership,
+    edge: NodeId,
+    sessions: &[EndedSession],
+) -> Option<Vec<bool>> {
+    let names = sessions
+        .iter()
+        .map(|session| (session.identity.clone(), session.epoch));
+    let request = CheckSessionsHeld {
+        partition: leadership.partition(),
+        sessions: names.collect(),
+    };
+    ask::node(&leadership.context, edge, request, REQUEST_TIMEOUT)
+        .await
+        .ok()
+}
+
 /// Returns the sessions that are current but not held by `edge`, or `None` if it does not respond.
 pub(super) async fn missing_at_edge(
     leadership: &Leadership,
@@ -105,17 +159,7 @@ pub(super) async fn missing_at_edge(
 ) -> Option<Vec<EndedSession>> {
     let mut sessions = current(leadership, sessions);
     if !sessions.is_empty() {
-        let names = sessions
-            .iter()
-            .map(|session| (session.identity.clone(), session.epoch));
-        let request = CheckSessionsHeld {
-            partition: leadership.partition(),
-            sessions: names.collect(),
-        };
-        let mut held = ask::node(&leadership.context, edge, request, REQUEST_TIMEOUT)
-            .await
-            .ok()?
-            .into_iter();
+        let mut held = ask_edge(leadership, edge, &sessions).await?.into_iter();
         sessions.retain(|_| held.next() != Some(true));
     }
     Some(sessions)

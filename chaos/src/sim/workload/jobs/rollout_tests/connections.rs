@@ -1,13 +1,17 @@
 //! Checks conditions on connections and messages, which are decided when a soak ends.
 
+use std::time::Duration;
+
 use roost_cluster::blocking::InPlace;
 use roost_edge::Departure;
-use roost_model::Event;
 use roost_model::job::RolloutState;
+use roost_model::{Event, NodeId};
 use serde_json::{Value, json};
 
-use super::Fixture;
-use crate::sim::stories::advance_time;
+use super::{Fixture, POLL_MILLIS, device, id, leaders};
+use crate::sim::disk::Loss;
+use crate::sim::stories::{LIMIT, advance_time, done};
+use crate::sim::workload::telemetry;
 
 const SOAK_MILLIS: u64 = 20_000;
 const IS_DISCONNECTED: &str = "connectionState = 'Disconnected'";
@@ -46,6 +50,39 @@ impl Fixture {
         self.run(async move { session.detach(Departure::Lost).await });
     }
 
+    /// Reconnects a device to `node`, where its session lasts until that node crashes.
+    fn move_to(&mut self, number: usize, node: NodeId) {
+        self.disconnect(number);
+        let node = &self.world.nodes[&node];
+        let client = self.workload.client(node.services().unwrap());
+        let attached = done(node, async move {
+            let session = loop {
+                if let Some(session) = telemetry::attach(&client, &device(number)).await {
+                    break session;
+                }
+                tokio::time::sleep(Duration::from_millis(POLL_MILLIS)).await;
+            };
+            tokio::spawn(async move {
+                let _session = session;
+                std::future::pending::<()>().await;
+            });
+        });
+        let is_attached = self.world.run_until(LIMIT, |_| attached.lock().is_some());
+        assert!(is_attached.unwrap());
+    }
+
+    fn pause(&mut self) {
+        let hub = self.hub.clone();
+        self.run(async move { hub.pause_job(&id(2).unwrap()).await })
+            .unwrap();
+    }
+
+    fn resume(&mut self) {
+        let hub = self.hub.clone();
+        self.run(async move { hub.resume_job(&id(2).unwrap()).await })
+            .unwrap();
+    }
+
     fn send_message(&mut self, number: usize) {
         let session = self.sessions.remove(&number).unwrap();
         let session = self.run(async move {
@@ -79,6 +116,55 @@ fn a_dead_or_deleted_canary_stops_the_rollout_across_a_change_of_leaders() {
 
     fixture.delete(canaries[1]);
     fixture.wait_for(2, |fixture| fixture.job(2).counts.failed);
+}
+
+#[test]
+fn a_session_lost_in_a_crash_just_before_the_soak_ends_passes_no_canary() {
+    let _in_place = InPlace::enter();
+    let mut fixture = Fixture::new(1, "rollout-stale-session", 4);
+    fixture.connect(0..4);
+    let canaries = fixture.start_canaries(2, json!({"failWhen": IS_DISCONNECTED}));
+    let (dead, alive) = (canaries[0], canaries[1]);
+    fixture.succeed(&canaries);
+    let node = leaders(&fixture.world)[0];
+    fixture.move_to(dead, node);
+    fixture.move_to(alive, node);
+    advance_time(&mut fixture.world, SOAK_MILLIS - 3_000);
+    fixture.world.crash(node, Loss::Unsynced).unwrap();
+    advance_time(&mut fixture.world, 1_000);
+    fixture.world.start(node).unwrap();
+    advance_time(&mut fixture.world, 5_000);
+    fixture.connect(alive..alive + 1);
+
+    fixture.wait_for_state(RolloutState::Paused);
+    let job = fixture.job(2);
+    let reason = job.reason.unwrap();
+    assert!(reason.contains(&format!("r{dead}: failWhen")), "{reason}");
+    assert_eq!((job.counts.failed, fixture.desiring(2).len()), (1, 2));
+}
+
+#[test]
+fn a_failure_during_a_pause_stops_the_resumed_rollout_once() {
+    let _in_place = InPlace::enter();
+    let mut fixture = Fixture::new(1, "rollout-paused", 3);
+    fixture.connect(0..3);
+    let canary = fixture.start_canaries(1, json!({"failWhen": IS_DISCONNECTED}))[0];
+    fixture.succeed(&[canary]);
+    fixture.pause();
+    fixture.resume();
+    fixture.wait_for_state(RolloutState::Soaking);
+
+    fixture.pause();
+    fixture.disconnect(canary);
+    fixture.wait_for(1, |fixture| fixture.job(2).counts.failed);
+    fixture.resume();
+    fixture.wait_for_state(RolloutState::Paused);
+    let reason = fixture.job(2).reason.unwrap();
+    assert!(reason.contains(&format!("r{canary}: failWhen")), "{reason}");
+    assert_eq!(fixture.desiring(2), [canary]);
+
+    fixture.resume();
+    fixture.wait_for(2, |fixture| fixture.job(2).counts.running);
 }
 
 #[test]
