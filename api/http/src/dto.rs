@@ -48,7 +48,9 @@ mod waiting_message;
 
 pub(crate) use crate::error::ErrorBody;
 pub(crate) use authentication::AuthenticationDocument;
-pub(crate) use authentication_request::{AuthenticationRequest, RequestedCredentials};
+pub(crate) use authentication_request::{
+    AuthenticationRequest, RequestedCredentials, ThumbprintChange,
+};
 pub(crate) use bulk_result::{BulkError, BulkResult, UncheckedIds};
 pub(crate) use capabilities::Capabilities;
 pub(crate) use checkpoint::CheckpointDocument;

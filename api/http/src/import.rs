@@ -8,6 +8,7 @@
 //! The response starts while the request is still being sent. If a client reads only after sending everything, errors
 //! beyond the first few thousand are counted instead of listed.
 
+mod authentication;
 mod feed;
 mod lines;
 mod logins;

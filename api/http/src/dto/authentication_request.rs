@@ -56,6 +56,15 @@ pub(crate) enum RequestedCredentials {
     Explicit(Authentication),
 }
 
+/// What a line of an import that has neither keys nor thumbprints says about the stored thumbprints.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ThumbprintChange {
+    /// Whether the line names the type `selfSigned`, so that the identity must have a thumbprint.
+    pub(crate) is_self_signed: bool,
+    pub(crate) removes_primary: bool,
+    pub(crate) removes_secondary: bool,
+}
+
 impl AuthenticationRequest {
     /// Returns the credentials for a new identity, or `None` if the hub should generate keys.
     pub(crate) fn for_new(request: Option<Self>) -> Result<Option<Authentication>, ApiError> {
@@ -84,6 +93,38 @@ impl AuthenticationRequest {
     pub(crate) fn omitted_thumbprints(&self) -> [bool; 2] {
         self.x509_thumbprint.as_ref().map_or([false; 2], |both| {
             [&both.primary_thumbprint, &both.secondary_thumbprint].map(Option::is_none)
+        })
+    }
+
+    /// Removes the part of a request that depends on the stored thumbprints, and leaves a request for any keys.
+    pub(crate) fn take_thumbprint_change(&mut self) -> Option<ThumbprintChange> {
+        let kind = tidy(self.kind.as_deref().unwrap_or_default()).to_ascii_lowercase();
+        let is_self_signed = kind == "selfsigned";
+        let key_sections = [&self.symmetric_key, &self.repeated_key];
+        let has_key_section = key_sections.iter().any(|section| section.is_some());
+        let keys = key_sections.into_iter().flatten();
+        let keys = keys.flat_map(|keys| [&keys.primary_key, &keys.secondary_key]);
+        let thumbprints = self.x509_thumbprint.as_ref().map_or([None; 2], |both| {
+            [&both.primary_thumbprint, &both.secondary_thumbprint].map(Option::as_ref)
+        });
+        let mut values = keys.chain(thumbprints.into_iter().flatten()).flatten();
+        if values.any(|value| !value.is_empty()) {
+            return None;
+        }
+        let [removes_primary, removes_secondary] = match thumbprints.map(|it| it.is_some()) {
+            // SDKs, and exports without keys, write null for every key and thumbprint.
+            [true, true] if has_key_section => [false; 2],
+            named => named,
+        };
+        let is_removal = kind.is_empty() && (removes_primary || removes_secondary);
+        if !is_self_signed && !is_removal {
+            return None;
+        }
+        self.kind = Some("sas".to_owned());
+        Some(ThumbprintChange {
+            is_self_signed,
+            removes_primary,
+            removes_secondary,
         })
     }
 

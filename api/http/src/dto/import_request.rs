@@ -16,7 +16,8 @@ use super::device_request::{DeviceRequest, managed_by};
 use super::export_line::LoginLine;
 use super::import_twin::ImportTwin;
 use super::{
-    AuthenticationRequest, Capabilities, ImportMode, ImportProperties, deserialize_nullable,
+    AuthenticationRequest, Capabilities, ImportMode, ImportProperties, ThumbprintChange,
+    deserialize_nullable,
 };
 use crate::error::ApiError;
 
@@ -110,6 +111,11 @@ impl ImportRequest {
         self.authentication
             .as_ref()
             .is_some_and(AuthenticationRequest::has_chosen_type)
+    }
+
+    /// See [`AuthenticationRequest::take_thumbprint_change`].
+    pub(crate) fn take_thumbprint_change(&mut self) -> Option<ThumbprintChange> {
+        self.authentication.as_mut()?.take_thumbprint_change()
     }
 
     /// Returns the generation that the line names.

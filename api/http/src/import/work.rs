@@ -11,12 +11,13 @@ use roost_model::twin::check_object_count;
 use roost_model::{Action, Generation, Limits};
 use tokio::sync::mpsc;
 
+use super::authentication::{change_thumbprints, check_has_keys};
 use super::feed::BodyError;
 use super::options::ImportParams;
 use super::reader::{self, Content, Item, Reader};
 use super::report::Reports;
 use crate::audit::{Record, check_capacity};
-use crate::dto::{ImportRequest, UncheckedIds};
+use crate::dto::{ImportRequest, ThumbprintChange, UncheckedIds};
 use crate::error::ApiError;
 use crate::rights::check_twin;
 use crate::{json, metrics, offload};
@@ -132,6 +133,7 @@ pub(crate) struct ParsedLine {
     pub(crate) omitted: OmittedFields,
     login: Option<LoginChange>,
     has_chosen_type: bool,
+    thumbprint_change: Option<ThumbprintChange>,
     /// An error only if the import keeps generations: all others ignore the field.
     generation: Result<Option<Generation>, ApiError>,
 }
@@ -152,13 +154,16 @@ impl ParsedLine {
 }
 
 /// Returns a line's operation and login. Generates keys if the line switches an existing identity to SAS
-/// authentication.
+/// authentication, and reads the stored thumbprints if the line depends on them.
 pub(crate) async fn resolve_line(
     hub: &HubClient,
     line: Result<ParsedLine, ApiError>,
 ) -> Result<(BulkOperation, Option<LoginChange>), ApiError> {
     let mut line = line?;
-    if line.has_chosen_type {
+    if let Some(change) = line.thumbprint_change {
+        Box::pin(change_thumbprints(hub, &mut line.operation, change)).await?;
+    } else if line.has_chosen_type {
+        Box::pin(check_has_keys(hub, &line.operation)).await?;
         crate::credentials::switch_to_keys(hub, &mut line.operation).await?;
     }
     Ok((line.operation, line.login))
@@ -187,6 +192,7 @@ pub(crate) fn operation(
     let name = request.name();
     let login = request.take_login();
     let has_chosen_type = request.has_chosen_type();
+    let thumbprint_change = request.take_thumbprint_change();
     let generation = request.generation();
     let operation = request
         .merging_operation(limits)
@@ -198,6 +204,7 @@ pub(crate) fn operation(
                 omitted,
                 login: login?.filter(|_| is_put),
                 has_chosen_type,
+                thumbprint_change,
                 generation,
             })
         });

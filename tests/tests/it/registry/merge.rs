@@ -8,11 +8,16 @@ use crate::fixture::owner;
 
 const KEY: &str = "bmV3IGtleSBmb3IgdGhlIGltcG9ydCB0ZXN0cw==";
 
-/// Imports the lines, and asserts that all succeed.
-pub(crate) async fn import(hub: &ServiceClient, lines: &[Value]) {
+/// Imports the lines, and returns the hub's report.
+async fn try_import(hub: &ServiceClient, lines: &[Value]) -> String {
     let body = String::from_iter(lines.iter().map(|line| format!("{line}\n")));
     let request = hub.authorized(Method::POST, "/admin/import").body(body);
-    let report = request.send().await.unwrap().text().await.unwrap();
+    request.send().await.unwrap().text().await.unwrap()
+}
+
+/// Imports the lines, and asserts that all succeed.
+pub(crate) async fn import(hub: &ServiceClient, lines: &[Value]) {
+    let report = try_import(hub, lines).await;
     let expected = format!(
         r#""type":"result","line":{0},"succeeded":{0},"failed":0"#,
         lines.len()
@@ -158,4 +163,55 @@ async fn an_import_keeps_the_fields_that_a_line_omits() {
 #[tokio::test]
 async fn an_import_does_not_undo_a_concurrent_disable() {
     assert_concurrent_disables_stay(&owner(2)).await;
+}
+
+#[tokio::test]
+async fn a_line_without_keys_or_thumbprints_takes_effect_or_fails() {
+    let hub = owner(0);
+    let line =
+        |authentication: Value| [json!({"id": "kept-x509", "authentication": authentication})];
+    let stored =
+        async || get(&hub, "/devices/kept-x509").await["authentication"]["x509Thumbprint"].take();
+    let both = json!({"primaryThumbprint": "A".repeat(64), "secondaryThumbprint": "B".repeat(64)});
+    let nulls = json!({"primaryThumbprint": null, "secondaryThumbprint": null});
+    let no_keys = json!({"primaryKey": null, "secondaryKey": null});
+    let report = try_import(&hub, &line(json!({"type": "selfSigned"}))).await;
+    assert!(report.contains("selfSigned needs"), "{report}");
+    import(&hub, &line(json!({"x509Thumbprint": both}))).await;
+
+    println!("the type alone, an export without keys and an SDK's defaults keep both thumbprints");
+    for authentication in [
+        json!({"type": "selfSigned"}),
+        json!({"type": "selfSigned", "symmetricKey": no_keys, "x509Thumbprint": nulls}),
+        json!({"type": "sas", "symmetricKey": no_keys, "x509Thumbprint": nulls}),
+    ] {
+        import(&hub, &line(authentication)).await;
+        assert_eq!(stored().await, both);
+    }
+
+    println!("null removes a thumbprint, unless it is the last");
+    let removal = json!({"x509Thumbprint": {"primaryThumbprint": null}});
+    import(&hub, &line(removal)).await;
+    for (authentication, cause) in [
+        (
+            json!({"x509Thumbprint": {"secondaryThumbprint": null}}),
+            "no thumbprint would remain",
+        ),
+        (
+            json!({"x509Thumbprint": nulls}),
+            "no thumbprint would remain",
+        ),
+        (json!({"type": "sas"}), "a change to sas needs"),
+    ] {
+        let report = try_import(&hub, &line(authentication)).await;
+        assert!(report.contains(cause), "{report}");
+    }
+    let left = stored().await;
+    assert_eq!(left["primaryThumbprint"], Value::Null);
+    assert_eq!(left["secondaryThumbprint"], "B".repeat(64));
+
+    println!("the type sas alone still creates and updates a device with keys");
+    let with_keys = [json!({"id": "kept-sas", "authentication": {"type": "sas"}})];
+    import(&hub, &with_keys).await;
+    import(&hub, &with_keys).await;
 }
