@@ -4,7 +4,7 @@ use roost_model::job::{
     Container, TransferJob, TransferKind, TransferOrigin, TransferSpec, TransferStatus,
 };
 use roost_model::routing::Secret;
-use roost_model::{Action, ErrorCode, Timestamp};
+use roost_model::{Action, ErrorCode, Level, Timestamp};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -17,6 +17,8 @@ use crate::respond::{self, HandlerResult};
 use crate::transfer_jobs::{file_names, will_write};
 
 const MAX_NAME_BYTES: usize = 4096;
+const UNFINISHED_UPGRADE: &str = "the cluster's upgrade to 0.5 is not finished: if a node of an earlier release runs \
+    this import job, it resets the fields that a line omits, which enables disabled devices and removes parents";
 
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
@@ -62,6 +64,9 @@ struct TransferJobDocument {
     include_configurations: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     failure_reason: Option<String>,
+    /// Only in the response that creates the job. A Roost extension.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 /// Enqueues an import or an export. An import needs RegistryWrite; twins, configurations and the hub's own files need
@@ -104,7 +109,13 @@ pub(crate) async fn create(mut call: Call) -> HandlerResult {
         }
     }
     let job = Box::pin(call.hub().create_transfer_as(id, spec, &origin)).await?;
-    respond::document(&TransferJobDocument::from(job))
+    let mut document = TransferJobDocument::from(job);
+    if document.kind == TransferKind::Import && call.hub().level() < Level::V0_5 {
+        let label = call.hub().unit().label();
+        tracing::warn!(hub = %label, job = document.job_id, "{UNFINISHED_UPGRADE}");
+        document.warnings.push(UNFINISHED_UPGRADE.to_owned());
+    }
+    respond::document(&document)
 }
 
 /// Returns the audit detail that names a container's host.
@@ -282,6 +293,7 @@ impl From<TransferJob> for TransferJobDocument {
             exclude_keys_in_export: job.spec.exclude_keys,
             include_configurations: job.spec.include_configurations,
             failure_reason: job.failure_reason,
+            warnings: Vec::new(),
         }
     }
 }

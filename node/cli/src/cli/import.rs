@@ -9,6 +9,7 @@ use clap::Args;
 use roost::output::{Paint, one_line, outln};
 use roost::{backup, files};
 
+use super::confirm::Confirm;
 use crate::service::{ServiceClient, TargetArgs};
 use crate::transfer::{Generations, Import, Imported};
 
@@ -32,7 +33,8 @@ accepted: multi-line documents, a JSON array of documents, the output of `az iot
 and a table whose first line names the columns (id, status, …).
 
 An existing device keeps the fields that its line omits. Tags and properties that a line gives
-replace the old ones.";
+replace the old ones. A node of a release before 0.5 resets omitted fields instead, so the command
+prefers an upgraded node. If it finds none, it warns, and asks on a terminal.";
 
 /// Create, change or delete the devices listed in a file
 #[derive(Debug, Args)]
@@ -84,6 +86,9 @@ pub(super) struct ImportArgs {
     dry_run: bool,
 
     #[command(flatten)]
+    confirm: Confirm,
+
+    #[command(flatten)]
     target: TargetArgs,
 }
 
@@ -115,7 +120,9 @@ impl ImportArgs {
         } else {
             Generations::New
         };
-        let imported = import.with_generations(generations).run().await?;
+        let import = import.with_generations(generations);
+        let confirmation = confirm_old_node(self.confirm, &file);
+        let imported = Box::pin(import.run_avoiding_old_nodes(confirmation)).await?;
         if imported.without_generation > 0 {
             let lines = format_count(imported.without_generation, &imported);
             eprintln!(
@@ -157,6 +164,24 @@ impl ImportArgs {
         let keys = keys.map(|keys| format!("; {keys}")).unwrap_or_default();
         outln!("{} {total}{keys}", Paint::stdout().good("imported"));
         Ok(())
+    }
+}
+
+/// Warns that the node resets omitted fields, and asks whether to go on unless standard input holds the lines.
+async fn confirm_old_node(confirm: Confirm, file: &Path) -> anyhow::Result<()> {
+    eprintln!(
+        "warning: the node runs a release before 0.5, and resets the fields that a line omits: it enables disabled \
+         devices and removes parents. To keep these fields, name an upgraded node with --via"
+    );
+    if files::is_standard(file) {
+        return Ok(());
+    }
+    // The import handles Ctrl-C, so the signal would not end a blocking read.
+    let (send, answer) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || drop(send.send(confirm.ask("Import through this node?"))));
+    tokio::select! {
+        answer = answer => answer?,
+        _ = tokio::signal::ctrl_c() => bail!("interrupted"),
     }
 }
 

@@ -57,6 +57,16 @@ impl ServiceClient {
         self.credential.hub()
     }
 
+    /// Returns the number of the hub's known addresses.
+    pub(crate) fn address_count(&self) -> usize {
+        self.nodes.count()
+    }
+
+    /// Makes the address that was used last the last choice for further requests.
+    pub(crate) fn prefer_other_addresses(&self) {
+        self.nodes.leave(&self.nodes.preferred());
+    }
+
     /// Sends a `GET` request. Path segments and query values are percent-encoded.
     ///
     /// # Errors
@@ -222,6 +232,7 @@ impl ServiceClient {
     }
 
     /// Starts an import that stops when its connection closes, so that it does not compete with a retry.
+    /// Nodes of releases before 0.5 refuse it unless `dry_run` is `None`.
     ///
     /// # Errors
     /// The hub is unreachable or rejects the request.
@@ -229,7 +240,7 @@ impl ServiceClient {
         &self,
         first_line: u64,
         keep_generations: bool,
-        is_dry_run: bool,
+        dry_run: Option<bool>,
         body: Body,
     ) -> Result<Response, ServiceError> {
         let first_line = first_line.to_string();
@@ -238,8 +249,8 @@ impl ServiceClient {
         if keep_generations {
             query.push(("keepGenerations", "true"));
         }
-        if is_dry_run {
-            query.push(("dryRun", "true"));
+        if let Some(is_dry_run) = dry_run {
+            query.push(("dryRun", if is_dry_run { "true" } else { "false" }));
         }
         let request = self
             .request(Method::POST, &["admin", "import"], &query)

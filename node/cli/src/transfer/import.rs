@@ -24,6 +24,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The limit on consecutive attempts without progress.
 const MAX_ATTEMPTS: u32 = 30;
+/// The limit on the addresses that are tried in search of an upgraded node.
+const MAX_OLD_NODES: usize = 16;
 
 /// An import of one file.
 #[derive(Debug)]
@@ -38,6 +40,19 @@ pub(crate) struct Import {
     /// Whether the user can resume it with `--first-line`.
     is_resumable: bool,
     generations: Generations,
+    old_nodes: OldNodes,
+}
+
+/// Whether an import uses nodes of releases before 0.5, which reset the fields that a line omits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum OldNodes {
+    Allowed,
+    /// Requests have a parameter that these nodes refuse.
+    Avoided {
+        refusals: usize,
+    },
+    /// No address leads to an upgraded node.
+    Unavoidable,
 }
 
 /// Where the outcome of each line goes.
@@ -173,6 +188,7 @@ impl Import {
             output: Output::Errors(Journal::new(errors, earlier_lines + 1)?),
             imported: Imported::default(),
             is_resumable: false,
+            old_nodes: OldNodes::Allowed,
             generations: Generations::New,
         })
     }
@@ -191,6 +207,7 @@ impl Import {
             feed: Arc::new(Feed::new(source, first_line)),
             is_resumable: matches!(output, Output::Errors(_)),
             output,
+            old_nodes: OldNodes::Allowed,
             imported: Imported::default(),
             generations: Generations::New,
         }
@@ -212,20 +229,53 @@ impl Import {
     /// # Errors
     /// The hub refuses or remains unreachable, file I/O fails, or Ctrl-C is pressed. The error says where to resume.
     pub(crate) async fn run(mut self) -> anyhow::Result<Imported> {
+        let end = self.send().await?;
+        self.finish(end)
+    }
+
+    /// Like [`Import::run`], but prefers a node that keeps the fields that a line omits. If there is none, awaits
+    /// `confirmation` before another node imports anything.
+    ///
+    /// # Errors
+    /// As [`Import::run`], or `confirmation` fails.
+    pub(crate) async fn run_avoiding_old_nodes(
+        mut self,
+        confirmation: impl Future<Output = anyhow::Result<()>>,
+    ) -> anyhow::Result<Imported> {
+        // Old nodes refuse the other kinds of import anyway.
+        if !self.is_dry_run() && self.generations == Generations::New {
+            self.old_nodes = OldNodes::Avoided { refusals: 0 };
+        }
+        let end = match self.send().await {
+            Err(stopped) if self.old_nodes == OldNodes::Unavoidable => {
+                let has_begun = self.imported.total > 0;
+                let confirmed = confirmation.await;
+                confirmed.map_err(|declined| if has_begun { stopped } else { declined })?;
+                self.old_nodes = OldNodes::Allowed;
+                self.send().await?
+            }
+            sent => sent?,
+        };
+        self.finish(end)
+    }
+
+    async fn send(&mut self) -> anyhow::Result<SourceEnd> {
         // A dry run shows its progress by its output.
         let bar = (!self.is_dry_run()).then(|| Bar::of_file(&self.file));
         let sent = tokio::select! {
             sent = self.send_all(bar.as_ref()) => sent,
             _ = tokio::signal::ctrl_c() => Err(anyhow!("interrupted")),
         };
-        let end = sent.map_err(|error| match (self.imported.total, self.feed.line()) {
+        sent.map_err(|error| match (self.imported.total, self.feed.line()) {
             (total, _) if total == 0 || !self.is_resumable => error,
             (_, line) => {
                 let message = output::reasons(&error);
                 anyhow!("{message}; resume with --first-line {line}")
             }
-        })?;
-        drop(bar);
+        })
+    }
+
+    fn finish(mut self, end: SourceEnd) -> anyhow::Result<Imported> {
         match self.output {
             Output::Errors(journal) => journal.close()?,
             Output::DryRun(preview) => self.imported.dry_run = Some(preview.totals()),
@@ -275,10 +325,12 @@ impl Import {
     async fn attempt(&mut self, bar: Option<&Bar>) -> anyhow::Result<AttemptEnd> {
         let (first, body) = self.feed.body();
         let keep_generations = self.generations != Generations::New;
+        let is_dry_run = self.is_dry_run();
+        let needs_new_node = is_dry_run || self.old_nodes != OldNodes::Allowed;
         let request = self.client.start_import(
             first,
             keep_generations,
-            self.is_dry_run(),
+            needs_new_node.then_some(is_dry_run),
             Body::wrap_stream(body),
         );
         let mut response = match request.await {
@@ -313,8 +365,21 @@ impl Import {
         }
     }
 
-    /// Fails with the hub's refusal, unless the import may go on with new generations.
+    /// Fails with the hub's refusal, unless the import may go on at another node or with new generations.
     fn handle_refusal(&mut self, error: ServiceError) -> anyhow::Result<AttemptEnd> {
+        if let OldNodes::Avoided { refusals } = self.old_nodes
+            && error.is(ErrorCode::ArgumentInvalid)
+        {
+            let reason = "the node runs a release before 0.5";
+            let refusals = refusals + 1;
+            if refusals >= self.client.address_count().min(MAX_OLD_NODES) {
+                self.old_nodes = OldNodes::Unavoidable;
+                return Err(anyhow!(reason));
+            }
+            self.old_nodes = OldNodes::Avoided { refusals };
+            self.client.prefer_other_addresses();
+            return Ok(AttemptEnd::Interrupted(reason.to_owned()));
+        }
         if self.is_dry_run() && error.is(ErrorCode::ArgumentInvalid) {
             return Err(
                 anyhow::Error::new(error).context("--dry-run needs a node of release 0.5 or later")

@@ -1,6 +1,8 @@
 //! Imports into a cluster whose upgrade from release 0.4 is not finished.
 
+use reqwest::Method;
 use roost_chaos::harness::{DevCluster, ServiceClient};
+use serde_json::{Value, json};
 use tokio::task::block_in_place;
 
 use super::RELEASES;
@@ -23,4 +25,17 @@ async fn an_import_keeps_omitted_fields_before_the_upgrade() {
         output.contains(r#"status: "disabled" -> "enabled""#),
         "{output}"
     );
+
+    println!("an import job warns that a node of 0.4 may run it");
+    let folder = format!("https://{}/files/imports", cluster.file().hostname);
+    let job = json!({"type": "import", "inputBlobContainerUri": folder, "outputBlobContainerUri": folder});
+    let upload = hub.authorized(Method::PUT, "/admin/files/imports/devices.txt");
+    let uploaded = upload.body(r#"{"id":"kept-job"}"#).send().await.unwrap();
+    assert!(uploaded.status().is_success(), "{uploaded:?}");
+    let job: Value = hub
+        .call(Method::POST, "/jobs/create", Some(&job))
+        .await
+        .unwrap();
+    let warnings = job["warnings"].to_string();
+    assert!(warnings.contains("enables disabled devices"), "{job}");
 }
