@@ -1,6 +1,6 @@
 //! `roost alarm …`
 
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 use roost::output::{Paint, Table, out, outln, pretty_json};
 use roost_admin::alarm::{AlarmPage, AlarmRule, AlarmRuleRequest};
 use roost_model::ErrorCode;
@@ -80,11 +80,12 @@ struct CreateArgs {
 }
 
 #[derive(Debug, Args)]
+#[command(group(ArgGroup::new("changes").args(["silent_for", "condition"]).required(true).multiple(true)))]
 struct UpdateArgs {
     /// The rule's name
     name: String,
     /// How long a device may be silent, such as 15m; at least 10s
-    #[arg(long, value_name = "DURATION", required_unless_present = "condition")]
+    #[arg(long, value_name = "DURATION")]
     silent_for: Option<String>,
     /// A condition on tags, reported properties or the id; '' selects all devices
     #[arg(long = "where", value_name = "CONDITION")]

@@ -116,6 +116,7 @@ async fn an_alarm_rule_keeps_what_an_update_omits_and_a_replacement_names_it() {
     roost(&["alarm", "rule", "delete", "cli-kept"]).await;
     let update = ["alarm", "rule", "update", "cli-kept", "--silent-for", "3h"];
     assert_refused(&update, "there is no alarm rule").await;
+    assert_refused(&update[..4], "--where").await;
 }
 
 #[tokio::test]
