@@ -193,7 +193,7 @@ pub(crate) async fn pause(call: Call) -> HandlerResult {
     respond_with(&call, call.hub().pause_job(&id(&call)?).await?)
 }
 
-/// Resumes a paused job. A rollout's failure count is reset. Roost extension.
+/// Resumes a paused job. The failures that stopped a rollout no longer count. Roost extension.
 #[cfg_attr(test, utoipa::path(post, path = "/jobs/v2/{id}/resume", tag = "service", operation_id = "resumeJob",
     params(("id" = String, Path, description = "Job id, case-sensitive")),
     responses(

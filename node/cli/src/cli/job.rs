@@ -49,7 +49,7 @@ enum JobCommand {
     Watch(JobRef),
     /// Pause a job; devices that have already started continue
     Pause(JobRef),
-    /// Resume a paused job; a rollout's failure count is reset
+    /// Resume a paused job; the failures that stopped a rollout no longer count
     Resume(JobRef),
     /// Cancel a job; changes already made to devices are not undone
     Cancel(JobRef),
