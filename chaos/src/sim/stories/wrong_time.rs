@@ -19,13 +19,13 @@ fn run_to(world: &mut World, time: u64) {
 #[test]
 fn a_node_that_wakes_with_a_wrong_time_is_recorded_even_if_it_exits_at_once() {
     let _in_place = InPlace::enter();
-    let founders = (1..=NODES).collect();
-    let mut world = unstarted(founders, Conditions::defaults(), 1, "wrong-time");
     // The first release uses its own clock.
-    for node in world.nodes.values_mut() {
-        node.install(Level::FIRST);
-    }
-    let mut world = started(world);
+    let conditions = Conditions {
+        initial_level: Level::FIRST,
+        ..Conditions::defaults()
+    };
+    let founders = (1..=NODES).collect();
+    let mut world = started(unstarted(founders, conditions, 1, "wrong-time"));
     let id = NodeId(2);
     let asleep_at = world.history().time().now().next_multiple_of(1_000);
     run_to(&mut world, asleep_at);
