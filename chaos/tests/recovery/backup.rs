@@ -210,7 +210,8 @@ async fn a_single_deleted_device_is_restored_from_a_backup() -> anyhow::Result<(
         operator.run(&["device", "delete", id]).await?;
     }
     let unknown = ["restore", &file, "--device", "lamp-10", "--device", "lamp"];
-    hub.assert_fails(&unknown, "has no device lamp;").await?;
+    let refusal = format!("{:?}", operator.run(&unknown).await);
+    assert!(refusal.contains("has no device lamp;"), "{refusal}");
     operator
         .run(&["restore", &file, "--device", "lamp-1"])
         .await?;
