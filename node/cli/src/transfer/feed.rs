@@ -91,7 +91,8 @@ impl Feed {
                     return Some(end.clone());
                 }
             }
-            let piece = self.source.lock().await.next().await;
+            let mut source = self.source.lock().await;
+            let piece = source.next().await;
             self.pending().push_piece(piece);
         }
     }
@@ -201,7 +202,8 @@ impl Pending {
 
     fn push_piece(&mut self, piece: Piece) {
         match piece {
-            Piece::End(end) => self.end = Some(end),
+            // An abandoned request and its successor may both wait for the source, which reports its end only once.
+            Piece::End(end) => self.end = self.end.take().or(Some(end)),
             Piece::Items(items) => {
                 self.next_line = items.last().map_or(self.next_line, |item| item.line + 1);
                 self.bytes += items.iter().map(size).sum::<usize>();
@@ -283,6 +285,16 @@ mod tests {
             "{fault:?}"
         );
         assert!(done[0].error.is_none() && feed.ready().await.is_some());
+    }
+
+    #[tokio::test]
+    async fn the_end_of_the_file_is_no_error_when_two_requests_wait_for_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let feed = feed(&folder.path().join("devices"), "");
+        let source = feed.source.lock().await;
+        let (abandoned, next, ()) = tokio::join!(text(&feed), text(&feed), async { drop(source) });
+        assert_eq!(abandoned, next);
+        assert_eq!(feed.ready().await.unwrap().read_error, None);
     }
 
     #[tokio::test]
