@@ -15,6 +15,7 @@ T ?=
 SUITE ?= it
 SECONDS_EACH ?= 300
 SKIP ?=
+SITE ?=
 CARGO := scripts/dev-cargo.sh
 SETUP := scripts/setup.sh
 PREFLIGHT := scripts/preflight.py
@@ -22,7 +23,7 @@ TEST := python3 -B scripts/test_runner
 CLUSTER = $(if $(NODES),--nodes $(NODES)) $(if $(ADDRESS),--first-address $(ADDRESS)) --data "$(patsubst ~/%,$(HOME)/%,$(DATA))"
 
 .DEFAULT_GOAL := help
-.PHONY: help setup build dev check unit it test test-unprivileged test-clients test-endpoints chaos package test-install fuzz bench fmt lint doc clean-data
+.PHONY: help setup build dev check unit it test test-unprivileged test-clients test-endpoints chaos package test-install fuzz bench fmt lint doc docs clean-data
 
 help: ## list the commands
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -77,8 +78,9 @@ chaos: ## break a cluster for MINUTES=10 (FAULTS=kill,pause,…; as root: networ
 	@scripts/build.sh
 	@scripts/chaos.sh --minutes $(MINUTES) $(if $(FAULTS),--faults $(FAULTS))
 
-package: ## build a Debian package and an archive with checksums into dist/, and test their binary (PROFILE=FILE or none)
+package: ## build a Debian package and an archive with checksums into dist/, and test their binary (PROFILE=FILE or none; SITE=none)
 	@$(SETUP) build nodes
+	@[ "$(SITE)" = none ] || scripts/build-manual.py >/dev/null || { echo "SITE=none packs the manual without its site" >&2; exit 1; }
 	@$(PREFLIGHT) dist
 	@built=$$(scripts/build-dist.sh) && install -s "$$built/roost" roost.new && mv -f roost.new roost
 	@"$$(scripts/python-env.sh)" scripts/smoke.py ./roost
@@ -108,6 +110,9 @@ lint: ## clippy on everything, warnings are errors
 doc: ## build the Rust docs, private items included; warnings are errors
 	@$(SETUP) build
 	@scripts/doc.sh
+
+docs: ## build the manual as a searchable site in target/manual, and check its links (needs mdbook or micromamba)
+	@scripts/build-manual.py
 
 clean-data: ## delete the development cluster's data (DATA=roost-data)
 	@scripts/clean-data.sh "$(DATA)"

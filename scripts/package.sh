@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Packs ./roost: a Debian package, and an archive for other systems, with their checksums, in dist/.
-# Needs no network; the same sources give the same files.
+# The same sources and mdBook give the same files. Only the first installation of mdBook needs the network.
+# Without mdBook, or with SITE=none, the manual is packed only as Markdown.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -27,9 +28,16 @@ done
 place 0644 node/package/roost.rules.yml $share/roost/prometheus/roost.rules.yml
 place 0644 node/package/roost.board.json $share/roost/grafana/roost.board.json
 place 0644 LICENSE $share/doc/roost/copyright
-for page in README.md SECURITY.md $(find docs -name "*.md" -o -name "*.svg" | sort); do
+for page in README.md CHANGELOG.md SECURITY.md $(find docs -name "*.md" -o -name "*.svg" -o -name "*.png" | sort); do
   place 0644 "$page" "$share/doc/roost/$page"
 done
+if [ "${SITE:-}" != none ]; then
+  if scripts/mdbook.sh >/dev/null; then
+    scripts/build-manual.py "$root/$share/doc/roost/html" >/dev/null
+  else
+    echo "no mdBook here: the manual is packed only as Markdown" >&2
+  fi
+fi
 "$binary" config example >"$work/node.toml"
 place 0644 "$work/node.toml" $share/doc/roost/examples/node.toml
 "$binary" manual "$root/$share/man/man1" >/dev/null
@@ -52,7 +60,7 @@ made=("$archive")
 
 if command -v dpkg-deb >/dev/null; then
   debian=$(dpkg --print-architecture)
-  mkdir "$root/DEBIAN"
+  mkdir -m 0755 "$root/DEBIAN"
   cat >"$root/DEBIAN/control" <<CONTROL
 Package: roost
 Version: $version
@@ -66,6 +74,7 @@ Description: IoT hub for your own machines
  Devices and back ends that were written for Azure IoT Hub connect with the SDKs they already use, to any node of a
  cluster.
 CONTROL
+  chmod 0644 "$root/DEBIAN/control"
   for script in postinst prerm postrm; do
     install -m 0755 "node/package/debian/$script" "$root/DEBIAN/$script"
   done
