@@ -89,7 +89,7 @@ EXPECTED = {
         "registration list": Expect("boiler-7"),
     },
     "iot-edge": {
-        "show plant": Expect(r"targetedCount\W+1\b", repeat=True),
+        "configuration list": Expect(r"filter +20 +1 +1\b.*plant +10 +1 +1\b", repeat=True),
         "explain": Expect("(?=.*plant)(?=.*filter)"),
     },
     "plug-and-play": {
@@ -102,7 +102,7 @@ EXPECTED = {
         "mosquitto_sub": Expect(background=True),
         "mosquitto_pub": Expect(repeat=True, others_print=('tele/lamp-1/STATE {"POWER":"ON"}',)),
     },
-    "routing": {"^find": Expect(r"(?i)archive/\S+\.json", repeat=True)},
+    "routing": {"^find": Expect(r"(?i)archive/\S+\.json", repeat=True), "test warm": Expect("warm +true")},
     "dashboard": {"roost dashboard": Expect("http://")},
     "undo": {
         "--only twins --dry-run": Expect("update thermostat-1: desired"),
