@@ -49,11 +49,12 @@ EXPECTED = {
     "telemetry": {
         "--max-time": Expect("thermostat-1", status=CURL_TIMED_OUT, repeat=True),
         "monitor-events": Expect("kitchen"),
+        "roost lag": Expect("billing.*checkpoint"),
     },
     "history": {"--latest|/series": Expect("temperature")},
     "twins": {
         "PATCH": Expect(others_print=("interval 3",)),
-        "roost query": Expect(r"thermostat-1\D+3\b", repeat=True),
+        "roost query": Expect(r"thermostat-1\D+10\b", repeat=True),
     },
     "cloud-to-device": {
         "heat": Expect(others_print=("message heat",)),
@@ -62,19 +63,32 @@ EXPECTED = {
     },
     "direct-methods": {"reboot": Expect("rebooting")},
     "file-upload": {"upload.py|files list": Expect("thermostat-1/LICENSE")},
-    "jobs": {"job list": Expect("scheduled"), "job cancel": Expect("cancelled")},
+    "jobs": {
+        "--dry-run": Expect("thermostat-1, valve-1"),
+        "job list": Expect("scheduled", repeat=True),
+        "job cancel": Expect("cancelled"),
+        "interval-30": Expect("1 succeeded", others_print=("interval 30",)),
+    },
     "firmware": {
         "firmware.py": Expect("10 devices are connected", background=True),
-        "roll_out 2.0": Expect(others_print=tuple(f"pump-{number} runs 2.0" for number in range(10))),
-        "roll_out 2.1": Expect(
+        "roll_out fw-2.0": Expect(others_print=tuple(f"pump-{number} runs 2.0" for number in range(10))),
+        "roll_out fw-2.1": Expect(
             "2 of 2 devices have failed, more than 5%",
             status=1,
             others_print=("stays at 2.0: the self-test failed",),
         ),
-        "job devices": Expect("ReportedFailure.*ReportedFailure"),
+        # The bad firmware reached only its first wave, so eight pumps need no attempt.
+        "job devices": Expect(r"(completed +0\b.*){8}"),
     },
-    "alarms": {"rule list": Expect("meters")},
-    "configurations": {"explain": Expect("north", repeat=True)},
+    "alarms": {
+        "alarm list": Expect("valve-1", repeat=True),
+        "rule list": Expect("valves +15m"),
+        "^find": Expect(r"overheated/\S+\.json", repeat=True),
+    },
+    "configurations": {
+        "list": Expect(r"base +0 +12 +12\b", repeat=True),
+        "explain": Expect("north +10 +base", repeat=True),
+    },
     "tunnels": {
         "^roost agent": Expect("connected"),
         "curl http:": Expect("layer.json", repeat=True),
@@ -242,9 +256,9 @@ def main():
         texts = [(page.stem, page.read_text()) for page in pages()]
         follow(shell, texts, EXPECTED, lambda command: command.replace("127.0.0.1", address))
         shell.check("cmp LICENSE copy.txt", Expect())
-        # The bad firmware reached only its first wave, and the wrong job was undone.
+        # All pumps are back at the good firmware, and the wrong job was undone.
         pumps = "SELECT COUNT() AS n FROM devices WHERE properties.desired.fw.version = '2.0'"
-        shell.check(f'roost query "{pumps}"', Expect(r"\b8\b"))
+        shell.check(f'roost query "{pumps}"', Expect(r"\b10\b"))
         shell.check("roost twin show thermostat-1", Expect(r'desired.*"interval": 10\b.*reported'))
 
 
