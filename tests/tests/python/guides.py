@@ -233,7 +233,7 @@ def follow(shell, texts, expectations, adapt):
     for page, text in texts:
         expected = expectations.get(page, {})
         for command in commands(text):
-            print(f"{page}.md: {command.splitlines()[0]}", flush=True)
+            print(f"{page}: {command.splitlines()[0]}", flush=True)
             pattern = next((pattern for pattern in expected if re.search(pattern, command)), None)
             unused.discard((page, pattern))
             expect = expected.get(pattern, Expect())
