@@ -133,12 +133,12 @@ node_pid() { # machine
 replace_package() { # machine, old or new
   local before
   before=$(node_pid "$1")
-  if is_unpackaged "$2"; then # "From release 0.1", going back
+  if is_unpackaged "$2"; then # "From a manual installation to the package" in CHANGELOG.md, going back
     on "$1" 'mv /var/backups/roost-0.1/roost /usr/local/bin/
       mv /var/backups/roost-0.1/roost.service /etc/systemd/system/
       systemctl daemon-reload
       systemctl reenable roost'
-  elif is_unpackaged old; then # "From release 0.1"
+  elif is_unpackaged old; then # "From a manual installation to the package"
     copy_package "$1" "$2"
     prints 'roost.service hides' on "$1" 'apt install --yes --reinstall ./roost_*.deb'
     on "$1" 'mkdir -p /var/backups/roost-0.1
@@ -365,7 +365,7 @@ restore_one_device() {
   assert_nothing_lost
 }
 
-# Runs the commands of the three pages on backups, on a machine that is node, follower and operator at once.
+# Runs the commands of the two pages on backups, on a machine that is node, follower and operator at once.
 follow_backup_guides() {
   create_machine 6
   copy_package 6 new
