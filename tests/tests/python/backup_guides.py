@@ -1,4 +1,4 @@
-"""Follows backup.md, continuous-backup.md and point-in-time.md on a cluster of one node.
+"""Follows operations/backup.md and reference/backup.md on a cluster of one node.
 
 Usage: backup_guides.py installed HOME LAUNCHER...    as root, on a machine with the package and systemd
        backup_guides.py local ROOST FOLDER ADDRESS    as any user
@@ -15,15 +15,17 @@ import shutil
 import sys
 from pathlib import Path
 
-from guides import ROOT, Expect, Shell, follow, skipped_blocks
+from guides import ROOT, Expect, Shell, commands, follow, skipped_blocks
+
+PAGES = ["docs/operations/backup.md", "docs/reference/backup.md"]
 
 # The first line of each block that is marked `no_run`.
 NOT_RUN = []
 
 PLACEHOLDERS = {
     "age1…": "$RECIPIENT",
-    "2026-12-30T04:25:40Z": "$TIME",
-    "2026-12-30T04:25:40.996Z": '"$CHANGE"',
+    "2026-12-30T14:23:22.858Z": "$TIME",
+    "2026-12-30 14:23:23.200": "$CHANGE",
 }
 
 START_NODE = "systemctl enable --now roost"
@@ -75,13 +77,25 @@ TRIAL = Expect("This is a trial", background=True)
 HAS_OLD_TWIN = """roost twin show thermostat-1 | grep '"interval": 60\\b'"""
 RECIPIENT = Expect(r"(?P<RECIPIENT>age1\w+)")
 
+# Every section that has commands, by its heading and in the order in which they run.
 EXPECTED = {
-    "backup": {
-        "backup key": RECIPIENT,
-        "verify": Expect(r"devices +4\b"),
-        "--trial": TRIAL,
-        "device list": Expect("lamp-1", before=("trial=$!",)),
+    "Taking a backup": {"backup key": RECIPIENT, "verify": Expect(r"devices +4\b")},
+    "Trying a backup": {"--trial": TRIAL, "device list": Expect("lamp-1", before=("trial=$!",))},
+    "Restoring single devices": {
         "--device": Expect("restored lamp-1, lamp-2", before=(STOP_TRIAL, "roost device delete lamp-1")),
+    },
+    "Restoring a hub": {
+        "--config": Expect(r"restored into .*devices +4\b", before=LOSE_CLUSTER),
+        "cluster status": Expect(repeat=True),
+    },
+    "Restoring a hub into a running cluster": {
+        "cluster key": Expect(before=("roost device show lamp-1",)),
+        # The hub's name has no DNS record.
+        "--cluster": Expect(
+            r"restored into the cluster.*copy\.example\.com", before=("sed -i s/hub.example.com/$ADDRESS/ cluster.key",)
+        ),
+    },
+    "Restoring several hubs": {
         "second.backup": Expect(
             r"hub +hub\.example\.com.*hub +copy\.example\.com.*new cluster key",
             before=(
@@ -89,23 +103,12 @@ EXPECTED = {
                 *LOSE_CLUSTER,
             ),
         ),
-        "--config": Expect(r"restored into .*devices +4\b", before=LOSE_CLUSTER),
-        "cluster status": Expect(repeat=True),
-        "cluster key": Expect(before=("roost device show lamp-1",)),
-        # The hub's name has no DNS record.
-        "--cluster": Expect(
-            r"restored into the cluster.*copy\.example\.com", before=("sed -i s/hub.example.com/$ADDRESS/ cluster.key",)
-        ),
     },
-    "continuous-backup": {
+    "Continuous backup": {
         "backup key": Expect(RECIPIENT.prints, before=(LOSE_CLUSTER[1], *CREATE_HUB)),
         "backup list": Expect("restorable", repeat=True),
-        # The page's last section, which runs after point-in-time.md.
-        "disable": Expect(
-            before=(HAS_OLD_TWIN, "roost device show valve-1", START_FOLLOWER, "roost backup slot list | grep archive")
-        ),
     },
-    "point-in-time": {
+    "Finding the time": {
         "backup list": Expect(
             before=(
                 "TIME=$(date -u +%FT%T.%3NZ)",
@@ -116,22 +119,32 @@ EXPECTED = {
         ),
         "--trial": TRIAL,
         "twin show": Expect(r'"interval": 60\b', before=("trial=$!",)),
+    },
+    "Going back to that time": {
         "--device": Expect("restored thermostat-1", before=(STOP_TRIAL,)),
         "--before-job": Expect("update lamp-1: desired", before=(HAS_OLD_TWIN,)),
         "roost events": Expect(r"(?P<CHANGE>\S+ \S+)  Information.*valve-1"),
         "--before-change": Expect("create valve-1"),
-        "--config": Expect(r"restored into .*devices +4\b", before=(STOP_FOLLOWER, *LOSE_CLUSTER)),
+    },
+    "Save a time as a backup": {},
+    "From an archive": {"--config": Expect(r"restored into .*devices +4\b", before=(STOP_FOLLOWER, *LOSE_CLUSTER))},
+    "Turn it off": {
+        "disable": Expect(
+            before=(HAS_OLD_TWIN, "roost device show valve-1", START_FOLLOWER, "roost backup slot list | grep archive")
+        ),
     },
 }
 
 
 def texts():
-    names = ["backup", "continuous-backup", "point-in-time"]
-    pages = {name: (ROOT / f"docs/operations/{name}.md").read_text() for name in names}
-    skipped = [line for text in pages.values() for line in skipped_blocks(text)]
-    assert skipped == NOT_RUN, skipped
-    pages["continuous-backup"], turning_off = pages["continuous-backup"].split("## Turn it off")
-    return [*pages.items(), ("continuous-backup", turning_off)]
+    """Returns the heading and text of each section that has commands, in the order of `EXPECTED`."""
+    text = "".join((ROOT / page).read_text() for page in PAGES)
+    assert skipped_blocks(text) == NOT_RUN, skipped_blocks(text)
+    _, *parts = re.split(r"^#+ (.*)\n", text, flags=re.MULTILINE)
+    sections = [(heading, body) for heading, body in zip(parts[::2], parts[1::2], strict=True) if any(commands(body))]
+    headings = [heading for heading, _ in sections]
+    assert sorted(headings) == sorted(EXPECTED), headings
+    return sorted(sections, key=lambda section: list(EXPECTED).index(section[0]))
 
 
 def fill_in(command):
