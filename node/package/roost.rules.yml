@@ -1,4 +1,4 @@
-# Alerts for Prometheus. What each one means, and what to do, stands in docs/reference/metrics.md, "What to watch".
+# Alerts for Prometheus. For more symptoms, see "What to watch" in docs/reference/metrics.md.
 #
 # Nodes of release 0.1 set no label `hub`. While one of them runs, the cluster has a single hub, and the
 # branches with `hub=""` add up the series of all nodes.
