@@ -7,9 +7,17 @@ import { type Content, ErrorNotice } from "./layout";
 /**
  * A title, the content of a row's cell, and classes: `number`, `wide` (takes the free width), `clip` (the same in
  * one line), `minor` (left out on phones), `extra` (also on tablets),
- * `actions` (buttons, without a visible title), `pick` (a checkbox).
+ * `actions` (buttons, without a visible title), `pick` (a checkbox). A column with a sort key can be sorted by.
  */
-export type Column<T> = [title: string, content: (row: T) => Content, classes?: string];
+export type Column<T> = [title: string, content: (row: T) => Content, classes?: string, sortKey?: string];
+
+/** The order of a table's rows. The table only shows it: the rows must arrive sorted. */
+export interface Order {
+  key?: string;
+  isDescending: boolean;
+  /** Returns the address of the list in another order. */
+  link: (key: string, isDescending: boolean) => string;
+}
 
 interface Props<T> {
   label: string;
@@ -20,10 +28,27 @@ interface Props<T> {
   rowKey?: (row: T) => string | number;
   /** What a row shows when it is opened. */
   detail?: (row: T) => Content;
+  /** Whether a phone shows each row as a block. */
+  stacked?: boolean;
+  order?: Order;
+}
+
+function header<T>([title, , classes, sortKey]: Column<T>, order?: Order): VNode {
+  const isSorted = sortKey !== undefined && sortKey === order?.key;
+  const direction = order?.isDescending ? "descending" : "ascending";
+  return (
+    <th key={title} class={classes} aria-sort={isSorted ? direction : undefined}>
+      {order && sortKey ? (
+        <a href={order.link(sortKey, isSorted && !order.isDescending)}>{title}</a>
+      ) : (
+        <span>{title}</span>
+      )}
+    </th>
+  );
 }
 
 /** A table with its states: loading, failed, empty, and one page of many. */
-export function Table<T>({ label, rows, columns, empty, rowKey, detail }: Props<T>): VNode {
+export function Table<T>({ label, rows, columns, empty, rowKey, detail, stacked, order }: Props<T>): VNode {
   const [opened, setOpened] = useState<string | number>();
   const { data, error, number, back, forward } = rows as Paged<T>;
   const shown = columns.filter((column) => column !== false);
@@ -44,7 +69,7 @@ export function Table<T>({ label, rows, columns, empty, rowKey, detail }: Props<
             </td>
           )}
           {shown.map(([title, content, classes]) => (
-            <td key={title} class={classes}>
+            <td key={title} class={classes} data-title={title}>
               {content(row)}
             </td>
           ))}
@@ -63,7 +88,7 @@ export function Table<T>({ label, rows, columns, empty, rowKey, detail }: Props<
       {data?.length ? (
         // biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll a wide table
         <section class="scroll" tabIndex={0} aria-label={label}>
-          <table>
+          <table class={stacked ? "stacked" : undefined}>
             <thead>
               <tr>
                 {detail && (
@@ -71,11 +96,7 @@ export function Table<T>({ label, rows, columns, empty, rowKey, detail }: Props<
                     <span>Details</span>
                   </th>
                 )}
-                {shown.map(([title, , classes]) => (
-                  <th key={title} class={classes}>
-                    <span>{title}</span>
-                  </th>
-                ))}
+                {shown.map((column) => header(column, order))}
               </tr>
             </thead>
             <tbody>{data.map(line)}</tbody>
