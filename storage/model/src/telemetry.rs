@@ -2,14 +2,25 @@
 
 mod csv;
 mod fields;
+mod items;
 mod latest;
+mod number;
 mod query;
 mod series;
+mod transient;
 
 pub use csv::csv_cell;
+#[doc(hidden)]
+pub use csv::spreadsheet_cell;
+#[doc(hidden)]
+pub use fields::Fields;
 pub use latest::LatestValues;
+#[doc(hidden)]
+pub use number::number_in;
 pub use query::{EventQuery, ScanSummary};
 pub use series::{Aggregates, Series};
+#[doc(hidden)]
+pub use series::{ExactIntegers, ExactSeries};
 
 #[cfg(test)]
 mod tests;

@@ -1,25 +1,109 @@
-//! Writes untrusted text to CSV (RFC 4180).
+//! Writes untrusted text to CSV (RFC 4180). The dashboard has the same rules in `core/csv.ts`.
+
+use serde_json::Value;
+
+use super::number::is_digits;
+
+/// The characters without which a formula can neither call a function nor start a program.
+const CALL_CHARACTERS: [char; 2] = ['(', '|'];
+/// Spreadsheets round numbers with more digits.
+const MAX_EXACT_DIGITS: usize = 15;
+/// Spreadsheets show longer numbers rounded, or with an exponent.
+const MAX_SHOWN_CHARACTERS: usize = 11;
+/// The characters that, with digits, can form a number, an amount, a date or a time.
+const NUMERIC_PUNCTUATION: &str = " .,:/-+%()$€£¥";
+const MONTHS: [&str; 12] = [
+    "january",
+    "february",
+    "march",
+    "april",
+    "may",
+    "june",
+    "july",
+    "august",
+    "september",
+    "october",
+    "november",
+    "december",
+];
 
 /// Returns `text` as a CSV cell that a spreadsheet does not evaluate.
 ///
 /// An apostrophe is inserted where a formula could begin: at the start, and after each semicolon, tab or line break. In
-/// some locales a spreadsheet splits the cell there despite its quotes. A number is returned unchanged.
+/// some locales a spreadsheet splits the cell there despite its quotes. A signed number is not a formula.
 pub fn csv_cell(text: &str) -> String {
-    if text.parse::<f64>().is_ok_and(f64::is_finite) {
-        return text.to_owned();
-    }
     let mut cell = String::with_capacity(text.len());
-    for part in text.split_inclusive([';', '\t', '\r', '\n']) {
-        let start =
-            part.trim_start_matches(|c: char| c.is_whitespace() || c.is_control() || c == '"');
-        if start.starts_with(['=', '+', '-', '@']) {
-            cell.push('\'');
+    for (number, line) in text.split_inclusive(['\r', '\n']).enumerate() {
+        // A formula that begins the cell continues after line breaks.
+        let may_call = if number == 0 { text } else { line }.contains(CALL_CHARACTERS);
+        for part in line.split_inclusive([';', '\t']) {
+            let start =
+                part.trim_start_matches(|c: char| c.is_whitespace() || c.is_control() || c == '"');
+            if start.starts_with(['=', '+', '-', '@']) && (may_call || !begins_with_number(start)) {
+                cell.push('\'');
+            }
+            cell.push_str(part);
         }
-        cell.push_str(part);
     }
     if cell.contains([',', '"', ';', '\t', '\r', '\n']) {
         format!("\"{}\"", cell.replace('"', "\"\""))
     } else {
         cell
     }
+}
+
+/// Like [`csv_cell`], but also puts an apostrophe before a value that a spreadsheet would change: a string such as
+/// `"007"`, `"1.10"` or `"3-4"`, or an integer with more than 15 digits.
+pub fn spreadsheet_cell(value: &Value) -> String {
+    let text = value
+        .as_str()
+        .map_or_else(|| value.to_string(), str::to_owned);
+    let is_changed = if value.is_string() {
+        is_converted(&text)
+    } else {
+        let digits = text.trim_start_matches('-');
+        is_digits(digits) && digits.len() > MAX_EXACT_DIGITS
+    };
+    if is_changed {
+        csv_cell(&format!("'{text}"))
+    } else {
+        csv_cell(&text)
+    }
+}
+
+/// Returns whether `text` is a number, or a list or JSON fragment that begins with one.
+fn begins_with_number(text: &str) -> bool {
+    let rest = text.trim_start_matches(|c: char| c.is_ascii_digit() || "+-.eE".contains(c));
+    let number = &text[..text.len() - rest.len()];
+    let rest = rest.trim_ascii_start();
+    number.parse::<f64>().is_ok()
+        && (rest.is_empty() || rest.starts_with([',', ';', ']', '}', '"']))
+}
+
+/// Returns whether a spreadsheet may show something other than `text`.
+fn is_converted(text: &str) -> bool {
+    let lower = text.trim_ascii().to_ascii_lowercase();
+    if text.starts_with('\'') || lower == "true" || lower == "false" {
+        return true;
+    }
+    let is_numeric_word = |word: &str| {
+        ["", "e", "am", "pm"].contains(&word)
+            || (word.len() >= 3 && MONTHS.iter().any(|month| month.starts_with(word)))
+    };
+    lower.contains(|c: char| c.is_ascii_digit())
+        && lower
+            .split(|c: char| c.is_ascii_digit() || NUMERIC_PUNCTUATION.contains(c))
+            .all(is_numeric_word)
+        && !is_shown_as_written(text)
+}
+
+/// Returns whether `text` is a short decimal number without needless zeros.
+fn is_shown_as_written(text: &str) -> bool {
+    let unsigned = text.strip_prefix('-').unwrap_or(text);
+    let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, "1"));
+    unsigned.len() <= MAX_SHOWN_CHARACTERS
+        && is_digits(whole)
+        && is_digits(fraction)
+        && (whole == "0" || !whole.starts_with('0'))
+        && !fraction.ends_with('0')
 }

@@ -1,10 +1,13 @@
-//! Flattens a message's JSON body into named values.
+//! Flattens a message's body into named values.
 
+use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use serde_json::Value;
 
-use crate::event::{Event, Record, SystemProperty};
+use super::items::{Selector, items_of};
+use crate::event::{Event, SystemProperty};
 use crate::plain::TOPIC_PROPERTY;
 
 /// A body with more values is ignored.
@@ -13,29 +16,117 @@ const MAX_VALUES: usize = 8192;
 const MAX_DEPTH: usize = 32;
 /// A value with a longer name is skipped.
 pub(super) const MAX_NAME_BYTES: usize = 512;
+/// The maximum number of fields that [`Fields::to_map`] returns.
+const MAX_LISTED_FIELDS: usize = 100;
+/// The maximum total length of their names, which can far exceed the size of the body.
+const MAX_LISTED_NAME_BYTES: usize = 16 << 10;
 
-/// Calls `visit` with the name and value of each scalar in a message. Returns `false` if the body is ignored.
-pub(super) fn visit_fields(record: &Record, visit: &mut dyn FnMut(&str, &Value)) -> bool {
-    let Ok(event) = record.event() else {
-        return false;
-    };
-    let Some(body) = parse(&event.body) else {
-        return false;
-    };
-    let mut name = prefix(&event).unwrap_or_default().to_owned();
-    if name.is_empty() && is_scalar(&body) {
-        return false;
-    }
-    walk(&body, &mut name, visit);
-    true
+/// The scalar values of a message. A value's name is the message's topic or component, followed by its path in the body.
+#[derive(Debug, Clone)]
+pub struct Fields<'a> {
+    prefix: Cow<'a, str>,
+    body: Value,
 }
 
-fn parse(body: &[u8]) -> Option<Value> {
-    let text = std::str::from_utf8(body).ok()?;
-    // Devices written in C often send the string's terminator.
-    let text = text.trim_start_matches('\u{feff}').trim_end_matches('\0');
-    let body = serde_json::from_str(text).ok()?;
-    (count_values(&body, MAX_DEPTH)? <= MAX_VALUES).then_some(body)
+/// How the items of arrays appear in names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ItemNames {
+    /// As `[n=temp]` if a member names the item, and otherwise by position.
+    ByMember,
+    /// As `[0]`.
+    ByPosition,
+}
+
+/// A depth-first traversal of a body.
+struct Walk<'w> {
+    name: String,
+    item_names: ItemNames,
+    visit: &'w mut dyn FnMut(&str, &Value),
+}
+
+impl<'a> Fields<'a> {
+    /// Reads a message, whatever its content type. Returns `None` if [`Fields::parse_body`] does.
+    pub fn of(event: &'a Event) -> Option<Self> {
+        Some(Self {
+            prefix: Cow::Borrowed(prefix(event).unwrap_or_default()),
+            body: Self::parse_body(&event.body)?,
+        })
+    }
+
+    /// Parses a body as JSON. Other text becomes a string. Returns `None` for binary data, and for JSON that has too
+    /// many values or levels.
+    pub fn parse_body(body: &[u8]) -> Option<Value> {
+        let text = std::str::from_utf8(body).ok()?;
+        // Devices written in C often send the string's terminator.
+        let text = text.trim_start_matches('\u{feff}').trim_end_matches('\0');
+        match serde_json::from_str::<Value>(text) {
+            Ok(body) => (count_values(&body, MAX_DEPTH)? <= MAX_VALUES).then_some(body),
+            Err(_) if text.contains(|c: char| c.is_control() && !c.is_whitespace()) => None,
+            Err(_) => Some(Value::from(text.trim_ascii())),
+        }
+    }
+
+    pub fn body(&self) -> &Value {
+        &self.body
+    }
+
+    pub fn into_body(self) -> Value {
+        self.body
+    }
+
+    pub fn into_owned(self) -> Fields<'static> {
+        Fields {
+            prefix: Cow::Owned(self.prefix.into_owned()),
+            body: self.body,
+        }
+    }
+
+    /// Returns the values with this name, in the order of their arrays. `[0]` in a name selects an item by position,
+    /// `[n=temp]` the items whose member `n` is `temp`, and `[*]` all items.
+    pub fn select(&self, name: &str) -> Vec<&Value> {
+        let mut found = Vec::new();
+        if let Some(path) = name.strip_prefix(&*self.prefix) {
+            select(&self.body, path, self.prefix.is_empty(), &mut found);
+        }
+        found
+    }
+
+    /// Returns the last value of [`Fields::select`], which is the newest of buffered readings.
+    pub fn last(&self, name: &str) -> Option<&Value> {
+        self.select(name).pop()
+    }
+
+    /// Returns the last value of each of the first 100 names. Items are named by a member where possible.
+    pub fn to_map(&self) -> BTreeMap<String, Value> {
+        let mut fields = BTreeMap::new();
+        let mut name_bytes = 0;
+        self.visit(ItemNames::ByMember, &mut |name, value| {
+            if let Some(earlier) = fields.get_mut(name) {
+                *earlier = value.clone();
+            } else if fields.len() < MAX_LISTED_FIELDS && name_bytes < MAX_LISTED_NAME_BYTES {
+                name_bytes += name.len();
+                fields.insert(name.to_owned(), value.clone());
+            }
+        });
+        fields
+    }
+
+    /// Returns `false` for a bare value that neither a topic nor a component names.
+    pub(super) fn has_names(&self) -> bool {
+        !self.prefix.is_empty() || self.body.is_array() || self.body.is_object()
+    }
+
+    /// Calls `visit` with each name and value.
+    pub(super) fn visit(&self, item_names: ItemNames, visit: &mut dyn FnMut(&str, &Value)) {
+        if self.has_names() {
+            let mut walk = Walk {
+                name: String::from(&*self.prefix),
+                item_names,
+                visit,
+            };
+            walk.descend(&self.body, None);
+        }
+    }
 }
 
 /// Returns the number of scalars, or `None` if one is nested more than `depth` levels deep.
@@ -63,37 +154,75 @@ fn prefix(event: &Event) -> Option<&str> {
     topic.as_deref()
 }
 
-fn is_scalar(value: &Value) -> bool {
-    !value.is_array() && !value.is_object()
+/// Adds the scalars at `path` below `value` to `found`. `is_start` tells that nothing precedes `path` in the name, so
+/// that a key needs no dot. Keys may contain dots and brackets, so they are compared with the path, which is not split.
+fn select<'v>(value: &'v Value, path: &str, is_start: bool, found: &mut Vec<&'v Value>) {
+    match value {
+        Value::Array(array) => {
+            let Some(selector) = Selector::parse(path) else {
+                return;
+            };
+            for item in items_of(array) {
+                if let Some(rest) = selector.apply(item) {
+                    select(item.value, rest, false, found);
+                }
+            }
+        }
+        Value::Object(members) => {
+            let Some(path) = path.strip_prefix(if is_start { "" } else { "." }) else {
+                return;
+            };
+            for (key, child) in members {
+                if let Some(rest) = path.strip_prefix(key.as_str()) {
+                    select(child, rest, is_start && key.is_empty(), found);
+                }
+            }
+        }
+        _ if path.is_empty() => found.push(value),
+        _ => {}
+    }
 }
 
-fn walk(value: &Value, name: &mut String, visit: &mut dyn FnMut(&str, &Value)) {
-    let length = name.len();
-    if length > MAX_NAME_BYTES {
-        return;
-    }
-    match value {
-        Value::Array(items) => {
-            for (index, item) in items.iter().enumerate() {
-                // Writing to a String can't fail.
-                let _ = write!(name, "[{index}]");
-                walk(item, name, visit);
-                name.truncate(length);
-            }
+impl Walk<'_> {
+    /// Visits the scalars in `value`, except for its member `skipped`.
+    fn descend(&mut self, value: &Value, skipped: Option<&str>) {
+        let length = self.name.len();
+        if length > MAX_NAME_BYTES {
+            return;
         }
-        Value::Object(fields) => {
-            // Arrays come last, so that a long one does not use up the caller's limit on fields.
-            let others = fields.iter().filter(|(_, child)| !child.is_array());
-            let arrays = fields.iter().filter(|(_, child)| child.is_array());
-            for (key, child) in others.chain(arrays) {
-                if length > 0 {
-                    name.push('.');
+        match value {
+            Value::Array(array) => {
+                for item in items_of(array) {
+                    let named = match self.item_names {
+                        ItemNames::ByMember => item.name(MAX_NAME_BYTES / 2),
+                        ItemNames::ByPosition => None,
+                    };
+                    // Writing to a String can't fail.
+                    let _ = match &named {
+                        Some((member, name)) => write!(self.name, "[{member}={name}]"),
+                        None => write!(self.name, "[{}]", item.index),
+                    };
+                    self.descend(item.value, named.map(|(member, _)| member));
+                    self.name.truncate(length);
                 }
-                name.push_str(key);
-                walk(child, name, visit);
-                name.truncate(length);
             }
+            Value::Object(members) => {
+                // Arrays come last, so that a long one does not use up the caller's limit on fields.
+                let others = members.iter().filter(|(_, child)| !child.is_array());
+                let arrays = members.iter().filter(|(_, child)| child.is_array());
+                for (key, child) in others.chain(arrays) {
+                    if skipped == Some(key.as_str()) {
+                        continue;
+                    }
+                    if length > 0 {
+                        self.name.push('.');
+                    }
+                    self.name.push_str(key);
+                    self.descend(child, None);
+                    self.name.truncate(length);
+                }
+            }
+            _ => (self.visit)(&self.name, value),
         }
-        _ => visit(name, value),
     }
 }

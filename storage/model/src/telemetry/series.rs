@@ -1,5 +1,6 @@
 //! Downsamples numeric fields into steps of equal length.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -7,7 +8,9 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use serde_json::Value;
 
-use super::fields::{MAX_NAME_BYTES, visit_fields};
+use super::fields::{Fields, ItemNames, MAX_NAME_BYTES};
+use super::number::{large_integer_in, number_in};
+use super::transient::Transient;
 use crate::event::Record;
 use crate::nearest::{Reach, nearest};
 use crate::time::Timestamp;
@@ -30,6 +33,25 @@ pub struct Series {
     other_names: BTreeSet<String>,
     /// The number of ignored bodies, and of requested values that are neither numbers nor booleans.
     pub ignored: u64,
+    /// The points that have integers which an `f64` would round. Only [`ExactSeries`] encodes them.
+    integers: Transient<Integers>,
+}
+
+type Integers = BTreeMap<(Timestamp, usize), ExactIntegers>;
+
+/// The digits of those [`Aggregates`] that are 64-bit integers, and too large for an `f64`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct ExactIntegers {
+    pub min: Option<i128>,
+    pub max: Option<i128>,
+    pub last: Option<i128>,
+}
+
+/// A [`Series`] whose encoding includes its [`ExactIntegers`]. Requires level 8.
+#[derive(Debug, Clone, Encode, Decode)]
+pub struct ExactSeries {
+    series: Series,
+    integers: Integers,
 }
 
 /// The aggregates of one field in one step.
@@ -61,16 +83,18 @@ impl Series {
             seen: BTreeSet::new(),
             other_names: BTreeSet::new(),
             ignored: 0,
+            integers: Transient::default(),
         }
     }
 
     /// Adds a message; call this from newest to oldest. Returns `Break` once there are too many points.
     pub fn add(&mut self, time: Timestamp, record: &Record) -> ControlFlow<()> {
         let start = Timestamp(time.0 - time.0 % self.step_ms.max(1));
-        let is_read = visit_fields(record, &mut |name, value| {
-            self.add_value(start, name, value)
-        });
-        self.ignored += u64::from(!is_read);
+        let event = record.event().ok();
+        match event.as_ref().and_then(Fields::of) {
+            Some(fields) if fields.has_names() => self.add_fields(start, &fields),
+            _ => self.ignored += 1,
+        }
         if self.has_too_many_points() {
             ControlFlow::Break(())
         } else {
@@ -78,23 +102,43 @@ impl Series {
         }
     }
 
-    fn add_value(&mut self, start: Timestamp, name: &str, value: &Value) {
-        let Some(index) = self.fields.iter().position(|field| field == name) else {
-            if self.other_names.len() < MAX_OTHER_NAMES && !self.other_names.contains(name) {
-                self.other_names.insert(name.to_owned());
+    fn add_fields(&mut self, start: Timestamp, fields: &Fields<'_>) {
+        for index in 0..self.fields.len() {
+            // The last item of an array is its newest.
+            for value in fields.select(&self.fields[index]).into_iter().rev() {
+                self.seen.insert(index);
+                self.add_value((start, index), value);
             }
+        }
+        let names = &mut self.other_names;
+        for item_names in [ItemNames::ByMember, ItemNames::ByPosition] {
+            if self.seen.len() < self.fields.len() && names.len() < MAX_OTHER_NAMES {
+                fields.visit(item_names, &mut |name, _| {
+                    if names.len() < MAX_OTHER_NAMES && !names.contains(name) {
+                        names.insert(name.to_owned());
+                    }
+                });
+            }
+        }
+    }
+
+    fn add_value(&mut self, key: (Timestamp, usize), value: &Value) {
+        let Some(number) = number_in(value).or_else(|| value.as_bool().map(f64::from)) else {
+            self.ignored += 1;
             return;
         };
-        self.seen.insert(index);
-        match value.as_f64().or_else(|| value.as_bool().map(f64::from)) {
-            Some(number) => {
-                self.points
-                    .entry((start, index))
-                    .and_modify(|point| point.add_older(number))
-                    .or_insert_with(|| Aggregates::of(number));
-            }
-            None => self.ignored += 1,
+        let integer = large_integer_in(value);
+        let integers = &mut self.integers.0;
+        let Some(point) = self.points.get_mut(&key) else {
+            self.points.insert(key, Aggregates::of(number));
+            integers.extend(integer.map(|integer| (key, ExactIntegers::of(integer))));
+            return;
+        };
+        if integer.is_some() || integers.contains_key(&key) {
+            let exact = integers.entry(key).or_default();
+            exact.add_older(point, number, integer);
         }
+        point.add_older(number);
     }
 
     /// Returns whether [`Series::MAX_POINTS`] was exceeded, which leaves the series incomplete.
@@ -109,6 +153,14 @@ impl Series {
         })
     }
 
+    /// Returns the exact integers of the point that [`Series::points`] yields with this start and field.
+    #[doc(hidden)]
+    pub fn exact_integers(&self, start: Timestamp, field: &str) -> ExactIntegers {
+        let index = self.fields.iter().position(|name| name == field);
+        let exact = index.and_then(|index| self.integers.0.get(&(start, index)));
+        exact.copied().unwrap_or_default()
+    }
+
     /// Returns the fields that no message has, each with the most similar name that occurs.
     pub fn unknown_fields(&self) -> Vec<(&str, Option<&str>)> {
         let fields = self.fields.iter().map(String::as_str).enumerate();
@@ -120,6 +172,52 @@ impl Series {
             .into_iter()
             .map(|(_, field)| (field, nearest(field, names.iter().copied(), Reach::Related)))
             .collect()
+    }
+}
+
+impl From<Series> for ExactSeries {
+    fn from(mut series: Series) -> Self {
+        let integers = std::mem::take(&mut series.integers.0);
+        Self { series, integers }
+    }
+}
+
+impl ExactSeries {
+    /// As [`Series::add`].
+    pub fn add(&mut self, time: Timestamp, record: &Record) -> ControlFlow<()> {
+        std::mem::swap(&mut self.series.integers.0, &mut self.integers);
+        let flow = self.series.add(time, record);
+        std::mem::swap(&mut self.series.integers.0, &mut self.integers);
+        flow
+    }
+
+    pub fn into_series(mut self) -> Series {
+        self.series.integers.0 = self.integers;
+        self.series
+    }
+}
+
+impl ExactIntegers {
+    fn of(integer: i128) -> Self {
+        Self {
+            min: Some(integer),
+            max: Some(integer),
+            last: Some(integer),
+        }
+    }
+
+    /// Adds a value that `point` does not include yet. `integer` is its exact form, if `number` is rounded.
+    fn add_older(&mut self, point: &Aggregates, number: f64, integer: Option<i128>) {
+        match number.total_cmp(&point.min) {
+            Ordering::Less => self.min = integer,
+            Ordering::Equal => self.min = self.min.into_iter().chain(integer).min(),
+            Ordering::Greater => {}
+        }
+        match number.total_cmp(&point.max) {
+            Ordering::Greater => self.max = integer,
+            Ordering::Equal => self.max = self.max.max(integer),
+            Ordering::Less => {}
+        }
     }
 }
 

@@ -1,0 +1,36 @@
+//! Reads numbers from the values of fields.
+
+use serde_json::Value;
+
+/// From this magnitude on, an `f64` cannot tell neighbouring integers apart.
+const MIN_INEXACT: u128 = 1 << f64::MANTISSA_DIGITS;
+
+/// Returns a JSON number, or the number in a string such as `"-21.5"`. A string with an exponent is not a number,
+/// because hexadecimal ids such as `"241408E4"` look the same.
+pub fn number_in(value: &Value) -> Option<f64> {
+    let Value::String(text) = value else {
+        return value.as_f64();
+    };
+    let text = text.trim_ascii();
+    let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
+    let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, "0"));
+    if !is_digits(whole) || !is_digits(fraction) {
+        return None;
+    }
+    text.parse::<f64>().ok().filter(|number| number.is_finite())
+}
+
+/// Returns a 64-bit integer that [`number_in`] would round.
+pub(super) fn large_integer_in(value: &Value) -> Option<i128> {
+    let integer = match value {
+        Value::Number(number) => number.as_i128()?,
+        Value::String(text) => text.trim_ascii().parse::<i128>().ok()?,
+        _ => return None,
+    };
+    let has_64_bits = (i128::from(i64::MIN)..=i128::from(u64::MAX)).contains(&integer);
+    (has_64_bits && integer.unsigned_abs() >= MIN_INEXACT).then_some(integer)
+}
+
+pub(super) fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
+}
