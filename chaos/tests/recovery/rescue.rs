@@ -92,14 +92,14 @@ async fn a_rescued_survivor_serves_all_hubs_and_rejects_the_lost_nodes() -> anyh
     for (more, cause) in [
         (["--lost", "1"], "exactly the nodes"),
         (["--lost", "1,2"], "not confirmed"),
-        (["--with", &hub.file("node-2")], "are a majority"),
+        (["--with", &hub.file("node-2")], "are a quorum"),
         (["--with", &hub.file("nowhere")], "holds no data"),
     ] {
         hub.assert_fails(&[&inspect[..], &more].concat(), cause)
             .await?;
     }
     hub.roost(&rescue).await?;
-    hub.assert_fails(&rescue, "are a majority").await?;
+    hub.assert_fails(&rescue, "are a quorum").await?;
     let foreign_data = ["--with", &hub.file("node-2")];
     let cause = "node-2 holds data of another cluster";
     hub.assert_fails(&[&rescue[..], &foreign_data].concat(), cause)
@@ -158,7 +158,7 @@ async fn a_rescue_from_several_survivors_uses_the_newest_replica_of_each_partiti
             &["--lost", "2", "--with", &third, "--with", &fourth],
         ]
         .concat(),
-        "are a majority",
+        "are a quorum",
     )
     .await?;
     let output = hub

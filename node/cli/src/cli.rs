@@ -49,7 +49,6 @@ mod route;
 mod sas;
 mod simulate;
 mod telemetry;
-mod time;
 mod tunnel;
 mod twin;
 mod user;
@@ -61,6 +60,8 @@ use anyhow::Context;
 use clap::error::ContextValue;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use roost_model::duration::InvalidDuration;
+
+use crate::time;
 
 const EXAMPLES: &str = "\
 Start here:

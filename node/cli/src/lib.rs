@@ -13,6 +13,7 @@ mod released_tests;
 mod service;
 mod simulate;
 mod style;
+mod time;
 mod transfer;
 
 use std::process::ExitCode;

@@ -6,20 +6,25 @@ use std::fmt::Display;
 use std::io::{self, IsTerminal as _};
 
 use roost::clock;
-use roost::output::{one_line, pretty_json, value_text};
+use roost::output::{Table, one_line, pretty_json, value_text};
 use roost_model::{ByteSize, Timestamp};
 use serde::Serialize;
 use serde_json::Value;
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc2822;
 
 /// The prefix of the timestamp that IoT Hub uses for "never".
 pub(crate) const NEVER: &str = "0001-";
+
+/// The significant digits of a computed number.
+const PRECISION: i32 = 7;
 
 /// Returns whether standard output is a terminal. Always false in unit tests, to keep them deterministic.
 pub(crate) fn is_terminal() -> bool {
     !cfg!(test) && io::stdout().is_terminal()
 }
 
-/// Formats an ISO 8601 time as `2026-05-01T10:00:00Z` or `never`. Other text is only escaped.
+/// Formats an ISO 8601 time or an HTTP date as `2026-05-01T10:00:00Z` or `never`. Other text is only escaped.
 pub(crate) fn time(time: impl Display) -> String {
     let text = time.to_string();
     let readable = readable_time(&text).filter(|_| is_terminal());
@@ -48,6 +53,23 @@ pub(crate) fn count(number: impl Display, singular: &str, plural: &str) -> Strin
         if is_terminal() { singular } else { plural },
         plural,
     )
+}
+
+/// Rounds a computed number, such as an average: `4.337398373983737` becomes `4.337398`. Other text is unchanged.
+pub(crate) fn number(text: &str) -> String {
+    let rounded = readable_number(text).filter(|_| is_terminal());
+    rounded.unwrap_or_else(|| text.to_owned())
+}
+
+/// Returns a label on a terminal, and the label that earlier releases print otherwise.
+pub(crate) fn label<'a>(on_terminal: &'a str, piped: &'a str) -> &'a str {
+    if is_terminal() { on_terminal } else { piped }
+}
+
+/// Creates a table whose header is in capitals in piped output. On a terminal it is in lower case, like all others.
+pub(crate) fn table<const N: usize>(piped_header: [&str; N]) -> Table {
+    let header = piped_header.map(|name| label(&name.to_lowercase(), name).to_owned());
+    Table::with_header(header.into())
 }
 
 /// Formats the value of a setting: `500000000 B` becomes `500 MB`.
@@ -95,7 +117,23 @@ fn readable_time(text: &str) -> Option<String> {
     if text.starts_with(NEVER) {
         return Some("never".to_owned());
     }
-    Timestamp::parse_iso(text).ok().map(clock::to_the_second)
+    let time = Timestamp::parse_iso(text).ok().or_else(|| {
+        let seconds = OffsetDateTime::parse(text, &Rfc2822).ok()?.unix_timestamp();
+        u64::try_from(seconds).ok().map(Timestamp::from_secs)
+    });
+    time.map(clock::to_the_second)
+}
+
+/// Rounds a decimal fraction to [`PRECISION`] digits, if that is shorter. Digits before the point are all kept.
+fn readable_number(text: &str) -> Option<String> {
+    let value = text.parse::<f64>().ok().filter(|value| value.is_normal())?;
+    let whole_digits = value.abs().log10().floor() as i32 + 1;
+    let decimals = usize::try_from(PRECISION - whole_digits)
+        .unwrap_or(0)
+        .max(1);
+    let rounded = format!("{value:.decimals$}");
+    let rounded = rounded.trim_end_matches('0').trim_end_matches('.');
+    (text.contains('.') && rounded.len() < text.len()).then(|| rounded.to_owned())
 }
 
 /// Returns a size in a decimal unit, if that is exact and shorter.
@@ -116,11 +154,39 @@ mod tests {
 
     #[test]
     fn times_are_in_utc_to_the_second() {
-        for text in ["2026-05-01T10:00:00.1230000Z", "2026-05-01T12:00:00+02:00"] {
+        for text in [
+            "2026-05-01T10:00:00.1230000Z",
+            "2026-05-01T12:00:00+02:00",
+            "Fri, 01 May 2026 10:00:00 GMT",
+        ] {
             assert_eq!(readable_time(text).unwrap(), "2026-05-01T10:00:00Z");
         }
         assert_eq!(readable_time("0001-01-01T00:00:00").unwrap(), "never");
         assert_eq!(readable_time(""), None);
+    }
+
+    #[test]
+    fn a_fraction_is_rounded_to_seven_significant_digits() {
+        for (text, rounded) in [
+            ("4.337398373983737", "4.337398"),
+            ("-0.00012345678912", "-0.0001234568"),
+            ("0.30000000000000004", "0.3"),
+            ("99.99999999", "100"),
+            ("123456789012.3456", "123456789012.3"),
+        ] {
+            assert_eq!(readable_number(text).unwrap(), rounded);
+        }
+        for text in [
+            "21.5",
+            "0",
+            "12345678901234567890",
+            "1.5e-30",
+            "NaN",
+            "a.b",
+            "",
+        ] {
+            assert_eq!(readable_number(text), None, "{text}");
+        }
     }
 
     #[test]

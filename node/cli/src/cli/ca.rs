@@ -148,7 +148,13 @@ impl ListArgs {
             outln!("there are no certificate authorities; `roost ca add` registers one");
             return Ok(());
         }
-        let mut table = Table::new(["authority", "verified", "subject", "expires", "revoked"]);
+        let mut table = Table::new([
+            style::label("CA", "authority"),
+            "verified",
+            "subject",
+            "expires",
+            "revoked",
+        ]);
         for authority in authorities.iter() {
             let revoked = authority.revocation_list.as_ref();
             table.row([

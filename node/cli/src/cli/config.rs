@@ -13,7 +13,7 @@ Examples:
   roost config print --config /etc/roost/node.toml
   ROOST_LOG__FORMAT=json roost config print --config node.toml    environment included";
 
-/// Show and check configurations
+/// Show and check a node's configuration file
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct ConfigArgs {

@@ -423,8 +423,13 @@ async fn explain(identity: &IdentityArgs, common: &CommonArgs) -> anyhow::Result
             note.to_owned(),
         ]);
     }
-    out!("{table}");
-    for entry in items(&document["configurations"]) {
+    let configurations = items(&document["configurations"]);
+    if !items(&document["paths"]).is_empty() || !crate::style::is_terminal() {
+        out!("{table}");
+    } else if configurations.is_empty() {
+        outln!("no configuration targets {}", identity.identity());
+    }
+    for entry in configurations {
         let id = value_text(&entry["id"]);
         match (entry["status"].as_str(), entry["isDeployment"] == true) {
             (Some("Refused"), _) => outln!("the twin has no room for {id}"),

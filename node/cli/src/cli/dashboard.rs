@@ -23,8 +23,8 @@ Examples:
   roost dashboard --url https://ops.example.com    for a dashboard behind a proxy or a tunnel
   xdg-open \"$(roost dashboard)\"
 
-The link holds no key. Whoever opens it within five minutes is signed in with the rights of the
-policy. A node serves the dashboard if its configuration has `listen` under [dashboard].";
+The link holds no key. Whoever opens it within five minutes is signed in with the permissions of
+the policy. A node serves the dashboard if its configuration has `listen` under [dashboard].";
 
 /// Print a link that signs in to the dashboard
 #[derive(Debug, Args)]

@@ -22,7 +22,7 @@ Examples:
   roost endpoint create kafka stream --url kafka://broker:9092 --topic telemetry
   roost endpoint create objects own --url hub://archive
   roost endpoint create objects archive --url folder://archive --encoding JSON --batch-frequency 60
-  roost endpoint test db                        find a wrong address, password, table or right
+  roost endpoint test db                        find a wrong address, password or table
   roost endpoint list                           health and backlog
   roost endpoint show db                        its last error and its latest dead letters
   roost endpoint update db --password @pw
@@ -91,7 +91,7 @@ enum EndpointCommand {
     Replay {
         #[command(flatten)]
         endpoint: EndpointRef,
-        /// `earliest`, or a time such as 2026-05-01T10:00:00Z
+        /// `earliest`, a time such as 2026-05-01T10:00:00Z, or a duration before now such as 2h
         #[arg(long, value_name = "TIME")]
         from: String,
     },
@@ -233,6 +233,7 @@ impl EndpointArgs {
                 ("deleted", endpoint)
             }
             EndpointCommand::Replay { endpoint, from } => {
+                let from = crate::time::start_position("--from", &from)?;
                 // Only a changed value triggers a replay, so first clear the value of any earlier one.
                 endpoint.set(&json!({"startAt": null})).await?;
                 endpoint.set(&json!({"startAt": from})).await?;

@@ -164,9 +164,9 @@ impl EventsArgs {
     }
 }
 
-/// Like [`time::time`], but a time without a zone is UTC, and `0` is a duration.
+/// Like [`time::time_or_utc`], but `0` is a duration.
 fn since(text: &str) -> Result<Timestamp, String> {
-    Timestamp::parse_iso(text).or_else(|_| time::time(if text == "0" { "0s" } else { text }))
+    time::time_or_utc(if text == "0" { "0s" } else { text })
 }
 
 fn with_upgrade_hint(error: ServiceError) -> anyhow::Error {
@@ -183,8 +183,12 @@ fn with_upgrade_hint(error: ServiceError) -> anyhow::Error {
 fn print_gaps(previous: &StreamPosition, current: &StreamPosition) {
     if current.skipped > 0 {
         eprintln!(
-            "up to {} records were dropped before they could be read",
-            current.skipped
+            "up to {} could be read",
+            style::count(
+                current.skipped,
+                "record was dropped before it",
+                "records were dropped before they"
+            )
         );
     }
     for source in current

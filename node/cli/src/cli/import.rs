@@ -72,8 +72,8 @@ pub(super) struct ImportArgs {
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     first_line: u64,
 
-    /// Give new identities the generation ids in the file, from which IoT Edge derives the keys of its modules; needs
-    /// the owner's rights
+    /// Give new identities the generation ids in the file, from which IoT Edge derives the keys of its modules; only
+    /// an owner may
     #[arg(long)]
     keep_generations: bool,
 

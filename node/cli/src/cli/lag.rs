@@ -6,6 +6,7 @@ use roost::output::{Table, out, outln, pretty_json};
 use roost_admin::monitor::{ConsumerGroupLag, ConsumerLag, LagBasis};
 
 use crate::service::{Received, ServiceClient, TargetArgs};
+use crate::style;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -61,7 +62,7 @@ impl LagArgs {
 }
 
 fn groups(groups: &[ConsumerGroupLag]) -> Table {
-    let mut table = Table::new(["GROUP", "UNREAD", "OLDEST", "READERS", "POSITION"]);
+    let mut table = style::table(["GROUP", "UNREAD", "OLDEST", "READERS", "POSITION"]);
     for group in groups {
         let readers: u32 = group.partitions.iter().map(|lag| lag.readers).sum();
         let mut bases: Vec<_> = group.partitions.iter().map(|lag| lag.basis).collect();
@@ -86,7 +87,7 @@ fn groups(groups: &[ConsumerGroupLag]) -> Table {
 }
 
 fn partitions(group: &ConsumerGroupLag) -> Table {
-    let mut table = Table::new([
+    let mut table = style::table([
         "PARTITION",
         "NEXT",
         "UNREAD",

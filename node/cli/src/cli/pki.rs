@@ -158,10 +158,15 @@ impl PkiArgs {
     }
 }
 
+fn print_certificate_file(authority: &Authority) {
+    let label = crate::style::label("CA", "authority");
+    outln!("{label:<11}{}", authority.certificate_file().display());
+}
+
 impl DeviceCaArgs {
     fn execute(self) -> anyhow::Result<()> {
         let authority = Authority::create_for_devices(&self.pki, &self.name, self.key.kind())?;
-        outln!("authority  {}", authority.certificate_file().display());
+        print_certificate_file(&authority);
         outln!("its key    {}", self.pki.join("ca-key.pem").display());
         Ok(())
     }
@@ -173,7 +178,7 @@ impl InitArgs {
         let authority = Authority::create(&self.pki, &name, self.key.kind())?;
         let policies_file = self.pki.join("policies.toml");
         let policies = Policies::load_or_generate(&policies_file)?;
-        outln!("authority  {}", authority.certificate_file().display());
+        print_certificate_file(&authority);
         outln!("its key    {}", self.pki.join("ca-key.pem").display());
         outln!("policies   {}", policies_file.display());
         outln!();

@@ -12,6 +12,7 @@ use roost_admin::{PolicyDocument, PolicyRequest};
 
 use super::confirm::Confirm;
 use crate::service::{Received, ServiceClient, TargetArgs};
+use crate::style;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -25,9 +26,9 @@ Examples:
   roost policy recover --config node.toml          as root on a node, when the key is lost
   roost policy recover --config node.toml --cluster
 
-Rights: RegistryRead, RegistryWrite (includes RegistryRead), ServiceConnect, DeviceConnect.
+Permissions: RegistryRead, RegistryWrite (includes RegistryRead), ServiceConnect, DeviceConnect.
 Roles: reader, consumer, twin-contributor, registry-contributor, contributor, tunnel-user, owner.
-Rights and roles add up. An update replaces both.
+Permissions and roles add up. An update replaces both.
 A change is applied on all nodes when the command exits. It closes device connections that were
 opened with a replaced or deleted key.";
 
@@ -96,7 +97,7 @@ impl ListArgs {
             outln!("{}", pretty_json(&policies)?);
             return Ok(());
         }
-        let mut table = Table::new(["policy", "rights"]);
+        let mut table = Table::new(["policy", style::label("permissions", "rights")]);
         for policy in policies.iter() {
             table.row([policy.key_name.clone(), permissions(policy)]);
         }
@@ -137,7 +138,7 @@ async fn put(
         .await?)
 }
 
-/// Lists a policy's rights and roles.
+/// Lists a policy's permissions and roles.
 fn permissions(policy: &PolicyDocument) -> String {
     let rights = Some(policy.rights.clone()).filter(|rights| !rights.is_empty());
     let roles = policy.roles.iter().map(|role| format!("role {role}"));
@@ -148,7 +149,9 @@ fn permissions(policy: &PolicyDocument) -> String {
 fn print(client: &ServiceClient, policy: &PolicyDocument) {
     let paint = Paint::stdout();
     outln!("{}", paint.strong(&policy.key_name));
-    outln!("  {:<11}{}", "rights", one_line(&permissions(policy)));
+    let label = style::label("permissions", "rights");
+    let width = if style::is_terminal() { 13 } else { 11 };
+    outln!("  {label:<width$}{}", one_line(&permissions(policy)));
     for (label, key) in [
         ("primary", &policy.primary_key),
         ("secondary", &policy.secondary_key),
@@ -158,6 +161,6 @@ fn print(client: &ServiceClient, policy: &PolicyDocument) {
         let name = &policy.key_name;
         let connection_string =
             format!("HostName={host};SharedAccessKeyName={name};SharedAccessKey={key}");
-        outln!("  {label:<11}{}", one_line(&connection_string));
+        outln!("  {label:<width$}{}", one_line(&connection_string));
     }
 }

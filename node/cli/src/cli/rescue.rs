@@ -28,12 +28,12 @@ Examples:
   roost rescue --config node.toml --lost 1,2       continue without nodes 1 and 2; asks first
   roost rescue --config node.toml --lost 1,2,3 --with /mnt/node-5
 
-Only for a cluster whose majority is permanently lost. A rescue can lose data, so bring a lost node
+Only for a cluster whose quorum is permanently lost. A rescue can lose data, so bring a lost node
 back instead if you can. Stop all surviving nodes first. This one becomes a cluster of its
 own, with the longest replica of each partition; all other machines join it under new ids.
 If only one hub has lost its quorum, `roost hub rescue` keeps the others available.";
 
-/// Form a working cluster from the surviving nodes' data, after the majority is permanently lost
+/// Form a working cluster from the surviving nodes' data, after the quorum is permanently lost
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct RescueArgs {
@@ -97,7 +97,7 @@ impl RescueArgs {
         outln!("{}", inventory(&rescue));
         ensure!(
             rescue.is_needed(),
-            "the nodes whose data is here are a majority of every group: start them, and nothing is lost"
+            "the nodes whose data is here are a quorum of every group: start them, and nothing is lost"
         );
         let lost = list(rescue.lost());
         if self.lost.is_empty() {
@@ -208,7 +208,7 @@ async fn ensure_lost_nodes_are_down(rescue: &Rescue, config: &NodeConfig) -> any
     )?;
     if let Some((node, address)) = rescue.find_living(&transport).await {
         bail!(
-            "node {node} runs at {address}: with it there may be a majority, so start this node and look at `roost \
+            "node {node} runs at {address}: with it there may be a quorum, so start this node and look at `roost \
              cluster status`. If there is none, stop node {node} and bring its folder with --with"
         );
     }

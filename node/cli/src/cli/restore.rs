@@ -320,12 +320,18 @@ impl RestoreArgs {
     fn add_partitions(&mut self, count: u16, folder: &Path) -> anyhow::Result<()> {
         let original = repartition(&mut self.input, count, folder).context(NOTHING_RESTORED)?;
         outln!(
-            "converted the backup from {} to {count} partitions",
-            original.partitions.len()
+            "converted the backup from {} to {}",
+            original.partitions.len(),
+            crate::style::count(count, "partition", "partitions")
         );
         let (_, missing_files) = original.count_files();
         if missing_files > 0 {
-            outln!("{missing_files} files are left out, because the backup lacks their content");
+            let files = crate::style::count(
+                missing_files,
+                "file is left out, because the backup lacks its",
+                "files are left out, because the backup lacks their",
+            );
+            outln!("{files} content");
         }
         Ok(())
     }

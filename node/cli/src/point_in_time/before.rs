@@ -4,23 +4,20 @@ use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use roost::archive::{RestoreTime, format_time};
+use roost::archive::format_time;
 use roost::output::one_line;
 use roost_admin::monitor::{Operation, OperationPage};
 use roost_model::Timestamp;
 use serde_json::Value;
 
-use super::time::restore_time;
 use crate::service::ServiceClient;
 
 const TIME_RESOLUTION: Duration = Duration::from_millis(1);
 
 /// Parses the time of an audit record. A time without a fraction, as the dashboard shows it, covers its whole second.
-pub(super) fn record_time(text: &str) -> Result<Range<Timestamp>, &'static str> {
-    let RestoreTime::At(start) = restore_time(text)? else {
-        return Err("expected the time of a record of `roost events --category Administrative`");
-    };
-    let precision = if text.contains(['.', ',']) {
+pub(super) fn record_time(text: &str) -> Result<Range<Timestamp>, String> {
+    let start = crate::time::time(text)?;
+    let precision = if text.contains(['.', ',']) || !start.as_millis().is_multiple_of(1000) {
         TIME_RESOLUTION
     } else {
         Duration::from_secs(1)

@@ -265,9 +265,9 @@ impl std::fmt::Display for Refusal {
                 "; this machine's clock is {} behind the hub's: correct it",
                 minutes(clock_lag)
             ),
-            (401, None) => {
-                f.write_str("; check the connection string's key and the permissions of its policy")
-            }
+            (401, None) => f.write_str(
+                "; check the connection string's key and the permissions and roles of its policy",
+            ),
             (429 | 503, _) => f.write_str("; try again in a moment"),
             _ => Ok(()),
         }

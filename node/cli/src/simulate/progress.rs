@@ -31,9 +31,9 @@ pub(super) async fn follow(stats: &Stats, plan: &Plan) {
         before = acknowledged;
         bar.0.set_position(bar.0.elapsed().as_secs());
         bar.0.set_message(format!(
-            "{} of {} devices, {acknowledged} acknowledged, {rate:.0}/s",
+            "{} of {}, {acknowledged} acknowledged, {rate:.0}/s",
             stats.connected(),
-            plan.devices
+            crate::style::quantity(plan.devices, "device", "devices")
         ));
     }
 }

@@ -108,10 +108,12 @@ pub(crate) async fn import_enrollments(
     };
     counts.import(client, batch).await?;
     if counts.without_keys > 0 {
-        let count = counts.without_keys;
-        eprintln!(
-            "warning: {count} enrollments of the file have no key: new ones got new keys, and the others kept theirs"
+        let count = crate::style::count(
+            counts.without_keys,
+            "enrollment of the file has",
+            "enrollments of the file have",
         );
+        eprintln!("warning: {count} no key: new ones got new keys, and the others kept theirs");
     }
     if let Some(reason) = end.read_error {
         let count = counts.imported;

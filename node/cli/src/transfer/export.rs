@@ -72,7 +72,7 @@ pub(crate) async fn export(
 pub(crate) async fn export_to_temporary(client: &ServiceClient) -> anyhow::Result<File> {
     let (file, exported) = write_temporary(client).await?;
     if exported.left_out.is_some() {
-        bail!("reading twins needs the right ServiceConnect or the role reader");
+        bail!("reading twins needs the permission ServiceConnect or the role reader");
     }
     Ok(file)
 }

@@ -386,7 +386,7 @@ impl Import {
             );
         }
         let cause = if error.lacks_rights() {
-            "keeping generation ids needs the owner's rights"
+            "keeping generation ids needs the owner's permissions"
         } else if error.is_conflict() || error.is(ErrorCode::ArgumentInvalid) {
             // A node of an earlier release refuses the parameter as unknown.
             "keeping generation ids needs release 0.5 on all nodes, and then `roost cluster upgrade`"

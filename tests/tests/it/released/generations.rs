@@ -35,7 +35,7 @@ async fn a_restore_keeps_generations_or_says_why_it_cannot() {
     assert!(output.contains("`roost cluster upgrade`"), "{output}");
     assert!(are_all_new(generations(&hub).await));
 
-    println!("without the owner's rights");
+    println!("without the owner's permissions");
     roost(&data, "cluster upgrade");
     let created = roost(
         &data,
@@ -47,7 +47,7 @@ async fn a_restore_keeps_generations_or_says_why_it_cannot() {
         .find(|word| word.starts_with("HostName="))
         .unwrap();
     let output = delete_and_restore(&data, &format!(" --connection-string {key}"));
-    assert!(output.contains("the owner's rights"), "{output}");
+    assert!(output.contains("the owner's permissions"), "{output}");
     assert!(are_all_new(generations(&hub).await));
 
     println!("as the owner");

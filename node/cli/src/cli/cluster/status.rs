@@ -33,7 +33,7 @@ pub(super) struct StatusArgs {
     #[arg(long)]
     partitions: bool,
 
-    /// Check only whether this node may be stopped now, that is, whether every partition has a majority without it
+    /// Check only whether this node may be stopped now, that is, whether every partition has a quorum without it
     #[arg(long, value_name = "NODE")]
     may_stop: Option<u64>,
 

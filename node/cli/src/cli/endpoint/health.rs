@@ -157,8 +157,8 @@ fn print_partitions(endpoint: &EndpointHealth) {
             entry.partition.to_string(),
             entry.next_sequence_number.to_string(),
             entry.backlog.to_string(),
-            entry.waiting_since.clone().unwrap_or_default(),
-            entry.failing_since.clone().unwrap_or_default(),
+            style::time(entry.waiting_since.as_deref().unwrap_or_default()),
+            style::time(entry.failing_since.as_deref().unwrap_or_default()),
             entry.dead_letter_count.to_string(),
             entry.lost_count.to_string(),
         ]);

@@ -111,6 +111,8 @@ impl SettingArgs {
             Ok((name.trim().to_owned(), json!(read_secret(value.trim())?)))
         });
         let headers = headers.collect::<anyhow::Result<Map<_, _>>>()?;
+        let start_at = self.start_at.as_deref();
+        let start_at = start_at.map(|text| crate::time::start_position("--start-at", text));
         let fields = [
             ("url", json!(self.url)),
             (
@@ -145,7 +147,7 @@ impl SettingArgs {
             ),
             ("maxBatchSize", json!(self.max_batch_size)),
             ("maxMessageSizeInBytes", json!(self.max_message_size)),
-            ("startAt", json!(self.start_at)),
+            ("startAt", json!(start_at.transpose()?)),
         ];
         let given = fields.into_iter().filter(|(_, value)| !value.is_null());
         Ok(given.map(|(key, value)| (key.to_owned(), value)).collect())

@@ -8,7 +8,7 @@ use roost_admin::{CheckOutcome, EndpointCheck, EndpointTestResult};
 use crate::cli::whoami::print_field;
 use crate::service::{Received, ServiceClient, TargetArgs, endpoint_named};
 
-/// Check an endpoint's address, certificate, credentials, target and rights; fails if one is wrong
+/// Check an endpoint's address, certificate, credentials, target and access; fails if one is wrong
 ///
 /// The node that answers connects to the endpoint's server; `--via` chooses that node.
 #[derive(Debug, Args)]

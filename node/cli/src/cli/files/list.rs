@@ -28,6 +28,8 @@ impl ListArgs {
         let mut page = client.list_files(&self.prefix, None).await?;
         if page.value.is_empty() && !self.json {
             eprintln!("there are no such files");
+        } else if !self.json && style::is_terminal() {
+            outln!("{:<20}  {:>11}  name", "modified", "size");
         }
         loop {
             if self.json {

@@ -3,7 +3,7 @@
 use anyhow::bail;
 use clap::Args;
 use indicatif::HumanBytes;
-use roost::output::{Table, one_line, out, outln, pretty_json};
+use roost::output::{one_line, out, outln, pretty_json};
 use roost_admin::{FileReport, FileStatus};
 
 use crate::service::{Received, ServiceClient, TargetArgs};
@@ -64,7 +64,7 @@ fn print(status: &FileStatus) {
         outln!("replicas       complete");
         return;
     }
-    let mut table = Table::new(["PARTITION", "NODE", "STATE"]);
+    let mut table = style::table(["PARTITION", "NODE", "STATE"]);
     for replica in &status.incomplete_replicas {
         let state = match (replica.repairable_files, replica.unavailable_files) {
             (None, _) => "down or catching up".to_owned(),
@@ -100,7 +100,8 @@ fn problems(status: &FileStatus) -> Vec<String> {
         && let (Some(since), Some(failure)) = (&store.failing_since, &store.failure)
     {
         problems.push(format!(
-            "copies to the object store have been failing since {since}: {failure}"
+            "copies to the object store have been failing since {}: {failure}",
+            style::time(since)
         ));
     }
     problems

@@ -66,10 +66,7 @@ impl CreateArgs {
 fn print(hub: &CreatedHub, target: &Target) {
     let paint = Paint::stdout();
     let name = one_line(&hub.name);
-    let partitions = match hub.partitions {
-        1 => "1 partition".to_owned(),
-        count => format!("{count} partitions"),
-    };
+    let partitions = crate::style::quantity(hub.partitions, "partition", "partitions");
     outln!(
         "{} hub {} with {partitions}\n",
         paint.good("created"),

@@ -45,8 +45,8 @@ pub(super) struct CreateArgs {
     #[arg(long, value_name = "TIME", value_parser = duration, requires = "method")]
     response_timeout: Option<Duration>,
 
-    /// The job's start time, such as 2027-03-01T02:00:00Z [default: now]
-    #[arg(long, value_name = "TIME", value_parser = Timestamp::parse_iso)]
+    /// The job's start time, such as 2027-03-01T02:00:00Z, or a delay such as 2h [default: now]
+    #[arg(long, value_name = "TIME", value_parser = crate::time::future_time)]
     start: Option<Timestamp>,
     /// The job's time limit [default: 1h, and 30 days for a rollout]
     #[arg(long = "for", value_name = "TIME", value_parser = duration)]

@@ -27,7 +27,7 @@ struct Rights {
     /// The policy: letters, digits, `-`, `.` and `_`
     name: String,
 
-    /// Its rights, comma-separated
+    /// Its permissions, comma-separated
     #[arg(long, value_name = "RIGHTS", required_unless_present = "role", value_delimiter = ',', value_parser = right)]
     rights: Vec<String>,
 

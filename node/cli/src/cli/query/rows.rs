@@ -1,8 +1,10 @@
 //! Formats query results as a table.
 
 use roost::output::Table;
-use roost_model::query::{Query, Source};
+use roost_model::query::{AggregateFunction, Projection, Query, Select, Source};
 use serde_json::Value;
+
+use crate::style;
 
 /// The maximum characters per cell. Longer values are truncated with an ellipsis.
 const MAX_CELL_CHARS: usize = 60;
@@ -22,9 +24,29 @@ pub(super) fn table(query: &Query, rows: &[Value]) -> Table {
     };
     let mut table = Table::with_header(columns.iter().map(|&name| name.to_owned()).collect());
     for row in rows {
-        table.push(columns.iter().map(|name| cell(row.get(name))).collect());
+        let cells = columns.iter().enumerate().map(|(index, name)| {
+            let text = cell(row.get(name));
+            if is_computed(query, index) {
+                style::number(&text)
+            } else {
+                text
+            }
+        });
+        table.push(cells.collect());
     }
     table
+}
+
+/// Returns whether a column is a sum or an average. Other columns have stored values, which are never rounded.
+fn is_computed(query: &Query, column: usize) -> bool {
+    let Select::Items(items) = &query.select else {
+        return false;
+    };
+    matches!(
+        items.get(column).map(|item| &item.projection),
+        Some(Projection::Aggregate(aggregate))
+            if matches!(aggregate.function, AggregateFunction::Avg | AggregateFunction::Sum)
+    )
 }
 
 fn cell(value: Option<&Value>) -> String {

@@ -155,7 +155,7 @@ impl Registry {
             },
         );
         warn(
-            "these devices are not in the files, but can still log in with their old rights",
+            "these devices are not in the files, but can still log in with their old profiles",
             absent.collect(),
         );
     }
@@ -194,7 +194,7 @@ async fn read_identities(client: &ServiceClient) -> anyhow::Result<Option<Vec<De
     let mut file = match export_identities_to_temporary(client).await {
         Err(error) if error.downcast_ref().is_some_and(ServiceError::lacks_rights) => {
             eprintln!(
-                "warning: without the right to export devices and their keys, the import cannot name the users that \
+                "warning: without permission to export devices and their keys, the import cannot name the users that \
                  were removed from the files, or restore existing devices if it fails"
             );
             return Ok(None);

@@ -9,7 +9,7 @@ use indicatif::HumanBytes;
 use reqwest::Body;
 use roost::backup::{Backup, Extract, Found, InputArgs};
 use roost::clock;
-use roost::output::{Paint, Table, one_line, out, outln};
+use roost::output::{Paint, one_line, out, outln};
 use roost_cluster::HubRecord;
 use roost_model::PartitionId;
 use roost_model::file::{FileContent, FileName, FilePiece, StoredFile};
@@ -41,7 +41,7 @@ pub(super) fn list(input: &InputArgs) -> anyhow::Result<()> {
             .iter()
             .flat_map(|partition| partition.files().missing_names()),
     );
-    let mut table = Table::new(["NAME", "SIZE", "MODIFIED", "CONTENT"]);
+    let mut table = crate::style::table(["NAME", "SIZE", "MODIFIED", "CONTENT"]);
     for (name, (_, file)) in &saved.rows {
         let location = match file.object {
             Some(_) => "in an object store",

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use roost::backup::{Found, InputArgs};
 use roost::clock;
-use roost::output::{Table, out};
+use roost::output::out;
 use roost_actors::client::ExportedIdentity;
 use roost_cluster::HubRecord;
 use roost_model::plain::{CLIENT_MODULE_OWNER, Login};
@@ -112,7 +112,7 @@ impl Selection<'_> {
 
 impl Saved {
     pub(super) fn print(&self) {
-        let mut table = Table::new(["DEVICE", "STATUS", "AUTHENTICATION", "MODULES"]);
+        let mut table = crate::style::table(["DEVICE", "STATUS", "AUTHENTICATION", "MODULES"]);
         for (id, device) in &self.devices {
             if let Some((identity, modules)) = device.identities.split_first() {
                 table.row([
