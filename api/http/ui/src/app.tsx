@@ -7,13 +7,15 @@ import { health, problemTone, useHealthPolling } from "./core/problems";
 import { isSignedIn, may, refreshSession, type Session, session, signInProblem, signOut } from "./core/session";
 import { createPreference } from "./core/store";
 import { useVitalsPolling, vitals } from "./core/vitals";
+import { showManual } from "./manual";
 import { type Entry, PAGES } from "./navigation";
 import { SignIn } from "./pages/sign-in";
 import { Button } from "./parts/controls";
 import { Icon } from "./parts/icon";
 import { type Content, Empty, ErrorNotice, Heading, Notice } from "./parts/layout";
-import { closeDialog, notify, notifyFailure, Overlays } from "./parts/overlay";
+import { interruptDialog, notify, notifyFailure, Overlays, resumeDialog } from "./parts/overlay";
 import { GlobalSearch } from "./parts/search";
+import { SavedWarnings } from "./parts/warnings";
 import { showShortcuts } from "./shortcuts";
 
 /** `light`, `dark`, or empty for the system's. */
@@ -79,7 +81,7 @@ function Page({ entry }: { entry?: Entry }): VNode {
     <>
       <Heading title={entry?.[2] ?? "No such page"} />
       <ErrorNotice error={error} />
-      {entry && !error && <Empty title="Your roles and rights do not include this page" />}
+      {entry && !error && <Empty title="Your roles and permissions do not include this page" />}
     </>
   );
 }
@@ -118,6 +120,9 @@ function Shell({ hub }: Session): VNode {
         {hub && <GlobalSearch />}
         <span class="grow" />
         {hub && may("read-devices") && <Health hub={hub.name} isShown={current !== PAGES[0]} />}
+        <Button look="plain" label="Manual" onClick={showManual}>
+          <Icon name="manual" />
+        </Button>
         <Button look="plain minor" label="Keyboard shortcuts" onClick={showShortcuts}>
           <Icon name="keyboard" />
         </Button>
@@ -139,6 +144,7 @@ function Shell({ hub }: Session): VNode {
       </aside>
       <main ref={main} tabIndex={-1}>
         <Outage />
+        <SavedWarnings />
         <Page key={`${hub?.name} ${key}`} entry={current} />
       </main>
     </div>
@@ -150,10 +156,8 @@ export function App(): Content {
   const hasSession = isSignedIn(state);
   document.documentElement.style.colorScheme = theme.use();
   useLayoutEffect(() => void (refused && refreshSession().catch(notifyFailure)), [refused]);
-  useLayoutEffect(
-    () => (!hasSession ? closeDialog() : problem ? notify(problem, "bad") : undefined),
-    [problem, hasSession],
-  );
+  useLayoutEffect(() => (hasSession ? resumeDialog() : interruptDialog()), [hasSession]);
+  useLayoutEffect(() => (hasSession && problem ? notify(problem, "bad") : undefined), [problem, hasSession]);
   return (
     state && [hasSession ? <Shell key="shell" {...state} /> : <SignIn key="sign-in" />, <Overlays key="overlays" />]
   );

@@ -19,6 +19,9 @@ export function useDraft(isDirty: boolean, scope: Scope = "page"): void {
 export const mayDiscard = (scope?: Scope): boolean =>
   ![...drafts].some((draft) => !scope || draft.scope === scope) || confirm("Discard your unsaved changes?");
 
+/** Drops all drafts, so that leaving the page needs no further confirmation. */
+export const discardDrafts = (): void => drafts.clear();
+
 addEventListener("beforeunload", (event) => drafts.size > 0 && event.preventDefault());
 
 // This listener must run before the router's, so `location.ts` imports this module.

@@ -1,6 +1,9 @@
 // Signing in and out. The key of a connection string signs a token here, and never leaves the browser.
+import { discardDrafts, mayDiscard } from "./draft";
 import { capitalize, Failure, send } from "./http";
 import { encode, readPlace } from "./location";
+import { forgetForms, keepForms, keptPage, releaseForms } from "./recovery";
+import { hmac } from "./signature";
 import { createStore } from "./store";
 
 /** `SessionDocument` in `api/http/src/dashboard/sign_in.rs`. */
@@ -63,7 +66,10 @@ export const isOperator = (): boolean => Boolean(session.value?.isOperator);
 export async function refreshSession(): Promise<void> {
   const state: Session = await (await send(`/session${location.search}`)).json();
   clockOffset = state.now - Date.now();
-  if (isSignedIn(session.value) && !isSignedIn(state)) {
+  const before = session.value;
+  if (before?.hub && !state.hub) keepForms(before.hub.name);
+  if (state.hub && !before?.hub) releaseForms(state.hub.name);
+  if (isSignedIn(before) && !isSignedIn(state)) {
     signInProblem.set("Your session has ended, or its access was revoked. Sign in again");
   }
   if (state.problem) signInProblem.set(capitalize(state.problem));
@@ -78,7 +84,7 @@ async function open(): Promise<void> {
   const fragment = location.hash.slice(1);
   const report = (error: Error): void => signInProblem.set(error.message);
   if (fragment.startsWith("sr=")) {
-    history.replaceState(null, "", "#/");
+    history.replaceState(null, "", keptPage() || "#/");
     readPlace();
     signInProblem.set("");
     for (const fields of fragment.split(",")) await redeem(fields).catch(report);
@@ -106,9 +112,18 @@ function restorePage(): void {
   }
 }
 
+async function resumeSession(): Promise<void> {
+  const state: Session = await (await send(`/session${location.search}`)).json();
+  if (!isSignedIn(state)) return;
+  signInProblem.set("");
+  await refreshSession();
+}
+
 export function startSession(): void {
   restorePage();
   addEventListener("hashchange", open);
+  // The user may have signed in again in another tab. A node that does not answer is reported at the next sign-in.
+  addEventListener("focus", () => session.value && keptPage() && resumeSession().catch(() => undefined));
   open();
 }
 
@@ -120,18 +135,15 @@ export async function signIn(connectionString: string): Promise<void> {
   if (!host || !policy || !secret) {
     throw new Failure("A connection string needs HostName, SharedAccessKeyName and SharedAccessKey");
   }
-  let bytes: Uint8Array<ArrayBuffer>;
   try {
-    bytes = Uint8Array.from(atob(secret), (character) => character.charCodeAt(0));
+    atob(secret);
   } catch {
     throw new Failure("SharedAccessKey is not base64. Copy all of it");
   }
   await refreshSession();
   const resource = encode(`${host}/ui/sign-in`);
   const expiry = Math.floor(now() / 1000) + SIGN_IN_SECONDS;
-  const key = await crypto.subtle.importKey("raw", bytes, { name: "HMAC", hash: "SHA-256" }, false, ["sign"]);
-  const digest = await crypto.subtle.sign("HMAC", key, new TextEncoder().encode(`${resource}\n${expiry}`));
-  const signature = encode(btoa(String.fromCharCode(...new Uint8Array(digest))));
+  const signature = encode(await hmac(secret, `${resource}\n${expiry}`));
   await redeem(`sr=${resource}&sig=${signature}&se=${expiry}&skn=${encode(policy)}`);
   signInProblem.set("");
   await refreshSession();
@@ -139,6 +151,9 @@ export async function signIn(connectionString: string): Promise<void> {
 }
 
 export async function signOut(): Promise<void> {
+  if (!mayDiscard()) return;
+  discardDrafts();
+  forgetForms();
   await send("/session", { method: "DELETE" });
   location.replace(`/${location.search}`);
 }

@@ -1,8 +1,9 @@
 import { Fragment, type VNode } from "preact";
+import { keptForms } from "../core/recovery";
 import { savePage, session, signIn, signInProblem } from "../core/session";
 import { Form } from "../parts/controls";
 import { Icon } from "../parts/icon";
-import { ErrorNotice } from "../parts/layout";
+import { ErrorNotice, Notice } from "../parts/layout";
 
 /** The field has no name, so that no submission of the form can carry the key. */
 export function SignInForm({ label }: { label: string }): VNode {
@@ -37,6 +38,7 @@ export function SignIn(): VNode {
       </div>
       <div class="card stack">
         {problem && <ErrorNotice error={new Error(problem)} />}
+        {keptForms().length > 0 && <Notice tone="info" title="What you typed is kept. Sign in here to continue." />}
         {issuers?.map(({ name, url }) => (
           <Fragment key={name}>
             <a class="button primary" href={url} onClick={savePage}>

@@ -1,13 +1,14 @@
 // Buttons, forms and filters.
 import type { VNode } from "preact";
-import { useLayoutEffect, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Failure } from "../core/http";
 import { changes } from "../core/load";
 import { place, setParams } from "../core/location";
+import { useRecovery } from "../core/recovery";
 import { type Content, ErrorNotice } from "./layout";
 
 interface ButtonProps {
-  /** Without it the button is disabled. */
+  /** Without it the button is disabled. If it returns a promise, the button is busy until that is settled. */
   onClick?: () => unknown;
   look?: string;
   /** The name of a button that shows only an icon. */
@@ -15,11 +16,28 @@ interface ButtonProps {
   children: Content;
 }
 
-export const Button = ({ onClick, look = "", label, children }: ButtonProps): VNode => (
-  <button type="button" class={`button ${look}`} disabled={!onClick} onClick={onClick} aria-label={label} title={label}>
-    {children}
-  </button>
-);
+export function Button({ onClick, look = "", label, children }: ButtonProps): VNode {
+  const [isBusy, setBusy] = useState(false);
+  const click = (): void => {
+    const result = !isBusy && onClick?.();
+    if (!(result instanceof Promise)) return;
+    setBusy(true);
+    result.finally(() => setBusy(false));
+  };
+  return (
+    <button
+      type="button"
+      class={`button ${look}`}
+      disabled={!onClick}
+      aria-disabled={isBusy || undefined}
+      onClick={click}
+      aria-label={label}
+      title={label}
+    >
+      {children}
+    </button>
+  );
+}
 
 export type Fields = Record<string, string>;
 
@@ -33,8 +51,20 @@ interface FormProps {
   children?: Content;
 }
 
+const namedFields = (form: HTMLFormElement | null): HTMLInputElement[] => [
+  ...(form?.querySelectorAll<HTMLInputElement>("input[name]:not([type=password]), textarea[name]") ?? []),
+];
+
 export function Form({ submit, look = "primary", onSubmit, actions, children }: FormProps): VNode {
   const [state, setState] = useState<{ isBusy?: boolean; error?: Error }>({});
+  const form = useRef<HTMLFormElement>(null);
+  const recovered = useRecovery(submit, () => {
+    const edited = namedFields(form.current).filter((field) => field.value !== field.defaultValue);
+    return edited.length ? { values: Object.fromEntries(edited.map(({ name, value }) => [name, value])) } : undefined;
+  });
+  useLayoutEffect(() => {
+    for (const field of namedFields(form.current)) field.value = recovered?.values[field.name] ?? field.value;
+  }, []);
   const run = async (event: SubmitEvent): Promise<void> => {
     event.preventDefault();
     if (state.isBusy) return;
@@ -48,7 +78,7 @@ export function Form({ submit, look = "primary", onSubmit, actions, children }: 
     }
   };
   return (
-    <form class="stack" method="post" onSubmit={run} spellcheck={false} autocapitalize="off">
+    <form ref={form} class="stack" method="post" onSubmit={run} spellcheck={false} autocapitalize="off">
       {children}
       <ErrorNotice error={state.error} />
       <div class="row end">

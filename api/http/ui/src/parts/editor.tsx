@@ -4,10 +4,12 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { useDraft } from "../core/draft";
 import { Failure } from "../core/http";
 import { changes } from "../core/load";
+import { isKept, keptForms, type Typed, useRecovery } from "../core/recovery";
 import { Button, type Fields } from "./controls";
 import { type Input, InputField } from "./input";
-import { type Content, ErrorNotice } from "./layout";
+import { type Content, ErrorNotice, Notice } from "./layout";
 import { closeDialog, copyButton, dialog, dismissDialog, notify, notifyFailure } from "./overlay";
+import { showWarnings } from "./warnings";
 
 export type Inputs = (Input | false)[];
 export type Files = Record<string, File | undefined>;
@@ -33,7 +35,9 @@ export interface EditorProps {
   command: (values: Fields) => string;
   /** Must succeed with the present values before the form can be submitted. Returns what to show. */
   dryRun?: (values: Fields, files: Files) => Promise<Content>;
-  /** Without it, the form only makes dry runs. */
+  /** Gives the dry run a button of its own, so that the form can be submitted without one. */
+  isDryRunOptional?: boolean;
+  /** Without it, the form only makes dry runs. If its result has `warnings`, they are shown on the page. */
   run?: (values: Fields, files: Files) => Promise<unknown>;
   /** The toast after a success. */
   done?: string;
@@ -106,18 +110,57 @@ interface Progress {
   checked?: { typed: Fields; report: Content };
 }
 
-export function Editor(props: EditorProps & { onClose?: () => void }): VNode {
-  const { submit, look = "primary", intro, initial, dryRun, run, done, onClose } = props;
-  const [typed, setTyped] = useState<Fields>({});
-  const [saved, setSaved] = useState(typed);
+/** Two dialogs of a page may have the same title, so their first fields are part of a form's name. */
+const formName = (props: EditorProps, title?: string): string =>
+  [title ?? props.submit, ...resolve(props, {}).inputs.map((input) => input.name)].join();
+
+/** A URL's path or query may be a credential, and so may a header. */
+const isSecret = ({ name, type, secret }: Input): boolean =>
+  Boolean(secret) || type === "password" || type === "file" || name === "url" || name === "headers";
+
+interface Entry {
+  typed: Fields;
+  files: Files;
+  /** Whether anything was typed since the last success. */
+  isDirty: boolean;
+  /** Whether input from before the last sign-in is missing. */
+  isIncomplete?: boolean;
+  change: (input: Input, value: string, file?: File) => void;
+  markSaved: () => void;
+}
+
+/** Holds what is typed into an editor, also from one session to the next. */
+function useEntry(props: EditorProps, title?: string): Entry {
+  const recovered = useRecovery(formName(props, title), (): Typed | undefined =>
+    isDirty ? { values: typed, secrets: [...secrets], files, dialog: title } : undefined,
+  );
+  const [typed, setTyped] = useState<Fields>(recovered?.values ?? {});
+  const [saved, setSaved] = useState<Fields>({});
+  const [files] = useState<Files>(recovered?.files ?? {});
+  // A field that is hidden again keeps its value, so the names are recorded as they are typed into.
+  const [secrets] = useState(() => new Set<string>(recovered?.secrets));
+  const isDirty: boolean = Object.entries(typed).some(
+    ([name, text]) => text !== (saved[name] ?? props.initial?.[name] ?? ""),
+  );
+  const change = (input: Input, value: string, file?: File): void => {
+    files[input.name] = file;
+    if (isSecret(input)) secrets.add(input.name);
+    setTyped((last) => ({ ...last, [input.name]: value }));
+  };
+  return { typed, files, isDirty, isIncomplete: recovered?.isIncomplete, change, markSaved: () => setSaved(typed) };
+}
+
+const INCOMPLETE = "Your input is restored, except for files and fields that may hold a secret";
+
+export function Editor(props: EditorProps & { title?: string; onClose?: () => void }): VNode {
+  const { submit, look = "primary", intro, dryRun, isDryRunOptional, run, done, onClose } = props;
+  const { typed, files, isDirty, isIncomplete, change, markSaved } = useEntry(props, props.title);
   const [{ isBusy, error, checked }, setProgress] = useState<Progress>({});
-  const files = useRef<Files>({}).current;
   const form = useRef<HTMLFormElement>(null);
   const { inputs, values } = resolve(props, typed);
   const refused = error && refusedField(error, inputs);
   const isChecked = checked?.typed === typed;
-  const needsDryRun = dryRun && !(run && isChecked);
-  const isDirty = Object.entries(typed).some(([name, text]) => text !== (saved[name] ?? initial?.[name] ?? ""));
+  const needsDryRun = Boolean(dryRun) && !isDryRunOptional && !(run && isChecked);
   useDraft(Boolean(run) && isDirty && !isBusy, onClose ? "dialog" : "page");
   useLayoutEffect(() => {
     const target = form.current?.querySelector<HTMLElement>("[aria-invalid=true], .outcome:not(:empty)");
@@ -126,15 +169,14 @@ export function Editor(props: EditorProps & { onClose?: () => void }): VNode {
     target?.scrollIntoView({ block: "center" });
   }, [error, checked]);
 
-  const onSubmit = async (event: SubmitEvent): Promise<void> => {
-    event.preventDefault();
+  const send = async (isDryRun: boolean): Promise<void> => {
     if (isBusy) return;
     setProgress({ isBusy: true, checked });
     try {
       validate(inputs, values);
-      if (needsDryRun) return setProgress({ checked: { typed, report: await dryRun(values, files) } });
-      await run?.(values, files);
-      setSaved(typed);
+      if (isDryRun) return setProgress({ checked: { typed, report: await dryRun?.(values, files) } });
+      showWarnings(await run?.(values, files));
+      markSaved();
       setProgress({});
       if (done) notify(done);
       onClose?.();
@@ -144,6 +186,10 @@ export function Editor(props: EditorProps & { onClose?: () => void }): VNode {
       else notifyFailure(failure as Failure);
     }
   };
+  const onSubmit = (event: SubmitEvent): void => {
+    event.preventDefault();
+    send(needsDryRun);
+  };
   const field = (input: Input): VNode => (
     <InputField
       key={input.name}
@@ -151,15 +197,15 @@ export function Editor(props: EditorProps & { onClose?: () => void }): VNode {
       value={values[input.name] ?? ""}
       error={input === refused ? error?.message : undefined}
       onChange={(value, file) => {
-        files[input.name] = file;
         if (input === refused) setProgress({});
-        setTyped((last) => ({ ...last, [input.name]: value }));
+        change(input, value, file);
       }}
     />
   );
   const advanced = inputs.filter((input) => input.advanced);
   return (
     <form ref={form} class="stack editor" method="post" onSubmit={onSubmit} spellcheck={false} autocapitalize="off">
+      {isIncomplete && <Notice tone="info" title={INCOMPLETE} />}
       {intro && <div>{intro}</div>}
       {inputs.length > 0 && <div class="fields">{inputs.filter((input) => !input.advanced).map(field)}</div>}
       {advanced.length > 0 && (
@@ -175,13 +221,8 @@ export function Editor(props: EditorProps & { onClose?: () => void }): VNode {
       <Command text={commandText(props, inputs, values)} />
       <div class="row end">
         {onClose && <Button onClick={dismissDialog}>Back</Button>}
-        {/* The second click of a double click must not confirm a dry run that nobody has read. */}
-        <button
-          type="submit"
-          class={`button ${look}`}
-          aria-disabled={isBusy}
-          onClick={(event) => dryRun && event.detail > 1 && event.preventDefault()}
-        >
+        {dryRun && isDryRunOptional && <Button onClick={() => send(true)}>Dry run</Button>}
+        <button type="submit" class={`button ${look}`} aria-disabled={isBusy}>
           {needsDryRun && run ? "Dry run" : submit}
         </button>
       </div>
@@ -192,24 +233,41 @@ export function Editor(props: EditorProps & { onClose?: () => void }): VNode {
 /** Opens an editor in the dialog. A success closes it, unless `run` has opened another dialog. */
 export function openEditor(title: string, props: EditorProps): void {
   const onClose = (): void => void (dialog.value === opened && closeDialog());
-  const opened = { title, content: <Editor key={title} {...props} onClose={onClose} /> };
+  const opened = { title, content: <Editor key={title} {...props} title={title} onClose={onClose} /> };
   dialog.set(opened);
 }
 
-/** Returns a button that opens an editor. `describe` runs on the click, and may read from the hub first. */
-export function editorButton(
-  label: string,
-  title: string,
-  describe: () => EditorProps | Promise<EditorProps>,
-  look?: "primary" | "danger",
-): VNode {
+interface OpenerProps {
+  label: string;
+  title: string;
+  describe: () => EditorProps | Promise<EditorProps>;
+  look?: "primary" | "danger";
+}
+
+/** Opens its editor on a click, and by itself if that editor was open when the last session ended. */
+function Opener({ label, title, describe, look }: OpenerProps): VNode {
   const open = async (): Promise<void> => openEditor(title, await describe());
+  const reopen = async (): Promise<void> => {
+    const props = await describe();
+    if (!dialog.value && isKept(formName(props, title))) openEditor(title, props);
+  };
+  useLayoutEffect(() => {
+    if (keptForms().some((typed) => typed.dialog === title)) reopen().catch(notifyFailure);
+  }, []);
   return (
     <Button look={look} onClick={() => open().catch(notifyFailure)}>
       {label}
     </Button>
   );
 }
+
+/** Returns a button that opens an editor. `describe` runs on the click, and may read from the hub first. */
+export const editorButton = (
+  label: string,
+  title: string,
+  describe: OpenerProps["describe"],
+  look?: OpenerProps["look"],
+): VNode => <Opener label={label} title={title} describe={describe} look={look} />;
 
 /** Returns a button for a destructive action, which asks first. */
 export const confirmButton = (

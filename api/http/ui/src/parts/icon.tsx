@@ -25,6 +25,7 @@ const PATHS = {
   menu: "M4 6h16M4 12h16M4 18h16",
   theme: "M12 3a9 9 0 1 0 9 9 6.4 6.4 0 0 1-9-9",
   keyboard: "M2 6h20v12H2zm4 4h1m4.5 0h1m4.5 0h1M8 14h8",
+  manual: "M12 6c-2-2-6-2-9-1v14c3-1 7-1 9 1 2-2 6-2 9-1V5c-3-1-7-1-9 1v14",
   out: "M10 4H5v16h5m5-12l4 4-4 4m-5-4h9",
   good: "M12 3a9 9 0 1 0 .01 0M8 12l3 3 5-6",
   warn: "M12 3l10 17H2zm0 7v4m0 3v.01",

@@ -19,6 +19,8 @@ export interface Input {
   half?: boolean;
   /** Stands under "More options". */
   advanced?: boolean;
+  /** May contain a credential, so it is never written to the browser's storage. Passwords and files never are. */
+  secret?: boolean;
   /** Matches the refusals that concern this field, besides those that contain its name or label. */
   refusal?: RegExp;
 }

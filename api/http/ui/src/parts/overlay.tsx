@@ -4,12 +4,15 @@ import { useLayoutEffect, useRef } from "preact/hooks";
 import { mayDiscard } from "../core/draft";
 import { api, type Options } from "../core/http";
 import { changes } from "../core/load";
+import { keptForms } from "../core/recovery";
 import { createStore } from "../core/store";
 import type { Tone } from "../core/vitals";
 import { Button, type Fields, Form } from "./controls";
 import { type Content, Notice } from "./layout";
 
 const TOAST_MS = 6000;
+/** How long a page is given to load the button that reopens a dialog. */
+const REOPEN_MS = 3000;
 
 export const dialog = createStore<{ title: string; content: Content } | undefined>(undefined);
 const toast = createStore<{ tone: Tone; title: string } | undefined>(undefined);
@@ -86,6 +89,24 @@ export const copyButton = (label: string, text: () => string): VNode => (
     {label}
   </Button>
 );
+
+/** The dialog whose input was kept when the session ended. */
+let interrupted: typeof dialog.value;
+
+/** Closes the dialog at the end of a session. */
+export function interruptDialog(): void {
+  interrupted = keptForms().length ? dialog.value : undefined;
+  closeDialog();
+}
+
+/** Opens that dialog again after a sign-in. After a redirect only its button can, if the page has one. */
+export function resumeDialog(): void {
+  const keptTitle = (): string | undefined => keptForms().find((typed) => typed.dialog)?.dialog;
+  if (interrupted && interrupted.title === keptTitle()) dialog.set(interrupted);
+  interrupted = undefined;
+  const remind = (): unknown => keptTitle() && notify(`What you typed in “${keptTitle()}” is kept until you open it`, "info");
+  if (keptTitle()) setTimeout(remind, REOPEN_MS);
+}
 
 export function Overlays(): VNode {
   const [open, message] = [dialog.use(), toast.use()];

@@ -1,7 +1,8 @@
 import { count, plural } from "../core/format";
-import { api, capitalize } from "../core/http";
+import { api } from "../core/http";
 import { type Content, Facts, Notice } from "./layout";
 import { ago } from "./values";
+import { Warnings } from "./warnings";
 
 interface Preview {
   deviceCount: number;
@@ -32,9 +33,7 @@ export async function preview(path: string, body: unknown): Promise<Content> {
           }}
         />
       </Notice>
-      {found.warnings?.map((warning) => (
-        <Notice key={warning} tone="warn" title={capitalize(warning)} />
-      ))}
+      <Warnings warnings={found.warnings} />
     </>
   );
 }

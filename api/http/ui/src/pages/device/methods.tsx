@@ -40,7 +40,7 @@ export function Methods({ id, module, path }: Subject): VNode {
         return { status, answer: text.replace(/^\{"status":-?\d+,"payload":(.*)\}$/s, "$1") };
       },
       (error: Failure) => {
-        if (error.status === 400) throw error;
+        if (error.status === 400 || error.status === 401) throw error;
         return { answer: error.message };
       },
     );
@@ -70,6 +70,7 @@ export function Methods({ id, module, path }: Subject): VNode {
       <Card title="Answers" note="Since this tab was opened">
         <Table
           label="Answers"
+          stacked
           rows={{ data: calls.use().filter((call) => call.path === path) }}
           empty={<Empty title="No calls yet">A device answers only while it is connected.</Empty>}
           columns={[

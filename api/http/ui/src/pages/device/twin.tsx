@@ -5,88 +5,144 @@ import { cell, isObject, leaves, pretty } from "../../core/format";
 import { api, apiExact, Failure, ifMatch } from "../../core/http";
 import { parseExact, stringify } from "../../core/json";
 import { useLoad } from "../../core/load";
+import { applyPatch, conflicts, patchBetween, type Section } from "../../core/patch";
+import { type Typed, useRecovery } from "../../core/recovery";
 import { may } from "../../core/session";
 import { roost } from "../../core/shell";
-import { Button, Form, parseJson } from "../../parts/controls";
+import { Button, type Fields, Form, parseJson } from "../../parts/controls";
 import { Command } from "../../parts/editor";
-import { Card, type Content, Empty, ErrorNotice } from "../../parts/layout";
+import { Card, type Content, Empty, ErrorNotice, Notice } from "../../parts/layout";
 import { copyButton, notify } from "../../parts/overlay";
 import { Table } from "../../parts/table";
 import { badge, code } from "../../parts/values";
 import type { Twin as Document } from "../../schemas";
 import type { Subject } from "./subject";
 
-type Section = Record<string, unknown>;
+/** The part of a twin that can be edited. */
+interface Base {
+  etag: Document["etag"];
+  values: Section;
+}
+
+interface Review {
+  patch?: Section;
+  error?: Error;
+}
 
 const withoutMetadata = ({ $metadata: _, $version: __, ...values }: Section): Section => values;
 
-const editable = (twin: Document): Section => ({ tags: twin.tags, desired: withoutMetadata(twin.properties.desired) });
+const baseOf = ({ etag, tags, properties }: Document): Base => ({
+  etag,
+  values: { tags, desired: withoutMetadata(properties.desired) },
+});
 
-/** The merge patch (RFC 7396) that turns `before` into `after`. */
-function patchBetween(before: Section, after: Section): Section {
-  const [old, wanted] = [new Map(Object.entries(before)), new Map(Object.entries(after))];
-  const entries = [...new Set([...old.keys(), ...wanted.keys()])].flatMap((name): [string, unknown][] => {
-    const [from, to] = [old.get(name), wanted.get(name) ?? null];
-    if (!isObject(from) || !isObject(to)) return pretty(from ?? null) === pretty(to) ? [] : [[name, to]];
-    const inner = patchBetween(from, to);
-    return Object.keys(inner).length ? [[name, inner]] : [];
-  });
-  return Object.fromEntries(entries);
-}
+const listChanges = (patch: Section): VNode => (
+  <pre>{leaves(patch).map(([path, value]) => (value === null ? `− ${path}\n` : `+ ${path} = ${stringify(value)}\n`))}</pre>
+);
 
 /** The patch that the editor's text stands for, or what is wrong with that text. */
-function review(base: Document, text: string): { patch?: Section; error?: Error } {
+function review(base: Base, text: string): Review {
   try {
     parseJson("This text", text);
     const edited = parseExact(text);
     if (!isObject(edited) || !isObject(edited.tags) || !isObject(edited.desired) || Object.keys(edited).length > 2) {
       throw new Failure("This must be an object with exactly two objects in it: tags and desired");
     }
-    return { patch: patchBetween(editable(base), edited) };
+    return { patch: patchBetween(base.values, edited) };
   } catch (error) {
     return { error: error as Error };
   }
 }
 
+/** `base` is the twin as it was at the first keystroke. Saving fails if that has changed. */
+interface Draft {
+  base: Base;
+  text: string;
+  /** The paths at which the text replaces somebody else's change. */
+  overridden?: string[];
+}
+
+/** Returns a draft that makes the changes of `patch` to `twin`. */
+function reapplied(patch: Section, twin: Document): Draft {
+  const base = baseOf(twin);
+  return { base, text: pretty(applyPatch(base.values, patch)) };
+}
+
+/** Of a valid text only the patch is stored, because the rest of the twin may contain secrets. */
+function toTyped({ base, text }: Draft, patch?: Section): Typed {
+  const whole = { base: stringify(base), text };
+  return patch ? { values: { ...whole, patch: stringify(patch) }, secrets: ["base", "text"] } : { values: whole };
+}
+
+function fromTyped({ base, text, patch }: Partial<Fields>, twin: Document): Draft | undefined {
+  if (text !== undefined) return { base: base ? parseExact<Base>(base) : baseOf(twin), text };
+  return patch ? reapplied(parseExact<Section>(patch), twin) : undefined;
+}
+
 function Editor({ twin, id, module, path }: Subject & { twin: Document }): VNode {
-  /** `base` is the twin as it was at the first keystroke. Saving fails if that has changed. */
-  const [draft, setDraft] = useState<{ base: Document; text: string }>();
-  const { base, text } = draft ?? { base: twin, text: pretty(editable(twin)) };
-  const { patch = {}, error } = review(base, text);
-  const changed = leaves(patch);
-  useDraft(Boolean(error) || Object.keys(patch).length > 0);
+  const recovered = useRecovery("twin", (): Typed | undefined =>
+    draft && isDirty ? toTyped(draft, error ? undefined : patch) : undefined,
+  );
+  const [draft, setDraft] = useState<Draft | undefined>(() => recovered && fromTyped(recovered.values, twin));
+  // A new form has no refusal.
+  const [attempt, setAttempt] = useState(0);
+  const [isLost] = useState(recovered && !draft);
+  const { base, text, overridden = [] }: Draft = draft ?? reapplied({}, twin);
+  const { patch = {}, error }: Review = review(base, text);
+  const hasChanges = Object.keys(patch).length > 0;
+  const isDirty: boolean = Boolean(error) || hasChanges;
+  const theirs = patchBetween(base.values, baseOf(twin).values);
+  const isStale = isDirty && base.etag !== twin.etag;
+  useDraft(isDirty);
   const save = async (): Promise<void> => {
-    if (error || !Object.keys(patch).length)
-      throw new Failure(`Nothing was saved: the text ${error ? "has an error" : "has not changed"}`);
+    if (error || !isDirty) throw new Failure(`Nothing was saved: the text ${error ? "has an error" : "has not changed"}`);
     const body = { tags: patch.tags, properties: patch.desired && { desired: patch.desired } };
     await api(`/twins/${path}`, { method: "PATCH", headers: ifMatch(base.etag), body }).catch((failure: Failure) => {
-      throw failure.status === 412
-        ? new Failure("Someone else has changed this twin. Discard your changes to see theirs")
-        : failure;
+      throw failure.status === 412 ? new Failure("Nothing was saved: reapply your changes to the newer twin") : failure;
     });
     setDraft(undefined);
     notify("The twin is saved");
   };
+  const restart = (next?: Draft): void => {
+    setDraft(next);
+    setAttempt(attempt + 1);
+  };
+  const reapply = (): void => restart({ ...reapplied(patch, twin), overridden: conflicts(patch, theirs) });
   return (
     <Form
+      key={attempt}
       submit="Save"
       onSubmit={save}
-      actions={<Button onClick={draft && (() => setDraft(undefined))}>Discard</Button>}
+      actions={[
+        <Button key="discard" onClick={draft && (() => restart())}>
+          Discard
+        </Button>,
+        isStale && (
+          <Button key="reapply" onClick={error ? undefined : reapply}>
+            Reapply my changes
+          </Button>
+        ),
+      ]}
     >
+      {isLost && !draft && !attempt && <Notice tone="warn" title="Your changes were not kept, because they may hold a secret" />}
       <textarea
         aria-label="Tags and desired properties"
         rows={Math.min(28, text.split("\n").length + 2)}
         value={text}
         aria-invalid={Boolean(error)}
-        onInput={(event) => setDraft({ base, text: event.currentTarget.value })}
+        onInput={(event) => setDraft({ ...draft, base, text: event.currentTarget.value })}
       />
       {error && <p class="bad">{error.message}</p>}
-      {changed.length > 0 && (
-        <pre>
-          {changed.map(([path, value]) => (value === null ? `− ${path}\n` : `+ ${path} = ${stringify(value)}\n`))}
-        </pre>
+      {isStale && (
+        <Notice tone="warn" title="Someone else has changed this twin">
+          {listChanges(theirs)}
+        </Notice>
       )}
-      {changed.length > 0 && (
+      {overridden.length > 0 && !isStale && (
+        <Notice tone="warn" title={`Saving replaces their change of ${overridden.join(", ")}`} />
+      )}
+      {hasChanges && listChanges(patch)}
+      {hasChanges && (
         <Command
           text={roost("twin update", [id], { module, tags: stringify(patch.tags), desired: stringify(patch.desired) })}
         />
