@@ -76,7 +76,7 @@ const Limits = (): VNode => (
       rows={useApi<HubLimit[]>("/admin/limits", 2000)}
       empty={
         <Empty title="This hub has no rate limits" command="roost hub set --help">
-          A limit keeps one device or team from starving the rest.
+          A limit caps the operations per second of each device, or of the hub.
         </Empty>
       }
       columns={[

@@ -47,6 +47,7 @@ export function LiveList<T>({ label, stream, columns, empty, command, fold, chil
       </div>
       <Table<Numbered<T>>
         label={label}
+        stacked
         rows={fold && shown.data ? { ...shown, data: fold(shown.data) } : shown}
         rowKey={(row) => row.serial}
         columns={columns}

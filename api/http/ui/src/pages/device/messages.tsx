@@ -128,6 +128,7 @@ export function Messages({ id, path }: Subject): VNode {
       <Card title="Waiting" actions={actions}>
         <Table
           label="Waiting messages"
+          stacked
           rows={queue}
           rowKey={rowKey}
           detail={detail}
@@ -143,6 +144,7 @@ export function Messages({ id, path }: Subject): VNode {
       <Card title="Dead letters" note="Expired, rejected, or delivered too often">
         <Table
           label="Dead letters"
+          stacked
           rows={dead}
           rowKey={rowKey}
           detail={detail}

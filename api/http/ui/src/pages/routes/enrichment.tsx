@@ -70,6 +70,7 @@ export const Enrichments = ({ routing }: { routing: Loaded<Routing> }): VNode =>
   <Card title="Enrichments" actions={editorButton("New enrichment", "New enrichment", () => edit(routing.data))}>
     <Table
       label="Enrichments"
+      stacked
       rows={part(routing, ({ enrichments = [] }) => enrichments)}
       empty={
         <Empty title="No enrichments">Add a property, such as a tag of the sender's twin, to routed events.</Empty>
