@@ -1,48 +1,24 @@
 import type { VNode } from "preact";
-import { count, plural } from "../core/format";
-import { api, PAGE_SIZE } from "../core/http";
-import { useApi, usePages } from "../core/load";
-import { encode, linkWith, type Place, withParams } from "../core/location";
 import { choicesOf } from "../core/fields";
+import { count, plural } from "../core/format";
+import { api } from "../core/http";
+import { type Loaded, useApi } from "../core/load";
+import { linkWith, type Place, withParams } from "../core/location";
 import { may } from "../core/session";
 import { roost } from "../core/shell";
 import { Affected } from "../parts/affected";
 import { Search, Select } from "../parts/controls";
-import { confirmButton, type EditorProps, editorButton } from "../parts/editor";
-import { Card, type Content, Empty, Heading } from "../parts/layout";
-import { remove } from "../parts/overlay";
+import { confirmButton, editorButton } from "../parts/editor";
+import { Card, type Content, Empty, Heading, Tabs } from "../parts/layout";
+import { copyButton, remove } from "../parts/overlay";
 import { Table } from "../parts/table";
-import { ago, code, device, soft } from "../parts/values";
-import type { AlarmPage, AlarmRule } from "../schemas";
-
-const route = (name = ""): string => `/alarms/rules/${encode(name)}`;
-
-const edit = (stored?: AlarmRule): EditorProps => ({
-  submit: stored ? "Save" : "Create",
-  done: "The rule is saved",
-  initial: { name: stored?.name, silentFor: stored?.silentFor ?? "15m", targetCondition: stored?.targetCondition },
-  inputs: [
-    { name: "name", label: "Name", required: true, half: true, disabled: Boolean(stored), refusal: /exists/ },
-    { name: "silentFor", label: "Silent for", required: true, half: true, hint: "Such as 90s, 15m or 2h." },
-    {
-      name: "targetCondition",
-      label: "Devices",
-      placeholder: "tags.kind = 'meter'",
-      hint: "A query condition. Leave it empty for all devices.",
-    },
-  ],
-  command: ({ name, silentFor, targetCondition }) =>
-    roost("alarm rule create", [name], { "silent-for": silentFor, where: targetCondition, replace: Boolean(stored) }),
-  run: ({ name, silentFor, targetCondition }) =>
-    api(route(name), {
-      method: "PUT",
-      headers: stored ? {} : { "if-none-match": "*" },
-      body: { silentFor, targetCondition: targetCondition || undefined },
-    }),
-});
+import { code, soft } from "../parts/values";
+import type { AlarmRule } from "../schemas";
+import { OpenAlarms, PastAlarms, severityBadge } from "./alarms/list";
+import { ruleEditor, ruleRoute } from "./alarms/rule";
 
 const buttons = (rule: AlarmRule): Content => [
-  editorButton("Edit", `Edit ${rule.name}`, () => edit(rule)),
+  editorButton("Edit", `Edit ${rule.name}`, async () => ruleEditor(await api<AlarmRule>(ruleRoute(rule.name)))),
   confirmButton(
     "Delete",
     rule.name,
@@ -51,70 +27,97 @@ const buttons = (rule: AlarmRule): Content => [
       The rule stops watching them, which ends {plural(rule.openAlarms, "open alarm")}.
     </>,
     roost("alarm rule delete", [rule.name]),
-    () => remove(route(rule.name)),
+    () => remove(ruleRoute(rule.name)),
   ),
 ];
 
-export function Alarms({ params }: Place): VNode {
+const trigger = (rule: AlarmRule): Content =>
+  rule.raiseWhen ? (
+    <>
+      {code(rule.raiseWhen)}
+      {rule.for && ` for ${rule.for}`}
+      {rule.clearWhen && <div class="soft">until {code(rule.clearWhen)}</div>}
+    </>
+  ) : (
+    `silent for ${rule.silentFor}`
+  );
+
+const Rules = ({ rules }: { rules: Loaded<AlarmRule[]> }): VNode => (
+  <Card title="Rules">
+    <Table
+      label="Alarm rules"
+      stacked
+      rows={rules}
+      rowKey={(rule) => rule.name}
+      empty={
+        <Empty title="No alarm rules yet">
+          A rule raises an alarm for each device whose values meet a condition, or that sends nothing for a set time.
+        </Empty>
+      }
+      columns={[
+        ["Rule", (rule) => <a href={linkWith({ rule: rule.name })}>{rule.name}</a>, "wrap"],
+        ["Raised when", trigger, "wrap"],
+        ["Watches", (rule) => (rule.targetCondition ? code(rule.targetCondition) : soft("all devices")), "wrap"],
+        ["Severity", severityBadge],
+        ["Devices", (rule) => count(rule.matchedDevices), "number"],
+        ["Open", (rule) => <b class={rule.openAlarms ? "bad" : ""}>{count(rule.openAlarms)}</b>, "number"],
+        may("write-configurations") && ["Actions", buttons, "actions"],
+      ]}
+    />
+  </Card>
+);
+
+export function Alarms({ params: { tab, rule, device } }: Place): VNode {
   const rules = useApi<AlarmRule[]>("/alarms/rules");
-  const filter = { rule: params.rule, device: params.device, max: PAGE_SIZE };
-  const alarms = usePages(withParams("/alarms", filter), async (cursor) => {
-    const page = await api<AlarmPage>(withParams("/alarms", { ...filter, cursor }));
-    return { rows: page.alarms, next: page.cursor };
-  });
-  const mayWrite = may("write-configurations");
+  const filter = { rule, device };
+  const isFiltered = Boolean(rule || device);
+  // The history also has the alarms of deleted rules.
+  const names = [...(rules.data?.map(({ name }) => name) ?? []), ...(rule ? [rule] : [])];
+  const filters = (
+    <div class="bar filters">
+      <Search name="device" label="Device id" />
+      <Select name="rule" label="Rule" choices={{ "": "All rules", ...choicesOf(names) }} />
+    </div>
+  );
   return (
     <>
       <Heading
         title="Alarms"
-        note="Devices that have gone silent."
-        actions={mayWrite && editorButton("New rule", "New alarm rule", edit, "primary")}
+        note="Devices whose values are out of bounds, or that have gone silent."
+        actions={may("write-configurations") && editorButton("New rule", "New alarm rule", ruleEditor, "primary")}
       />
-      <Card title="Rules">
-        <Table
-          label="Alarm rules"
-          rows={rules}
-          rowKey={(rule) => rule.name}
-          empty={
-            <Empty title="No alarm rules yet">
-              A rule raises an alarm for each device that sends nothing for a set time.
-            </Empty>
-          }
-          columns={[
-            ["Rule", (rule) => <a href={linkWith({ rule: rule.name })}>{rule.name}</a>],
-            ["Silent for", (rule) => rule.silentFor],
-            [
-              "Condition",
-              (rule) => (rule.targetCondition ? code(rule.targetCondition) : soft("all devices")),
-              "clip minor",
-            ],
-            ["Devices", (rule) => count(rule.matchedDevices), "number minor"],
-            ["Open", (rule) => <b class={rule.openAlarms ? "bad" : ""}>{count(rule.openAlarms)}</b>, "number"],
-            mayWrite && ["Actions", buttons, "actions"],
-          ]}
-        />
-      </Card>
-      <Card title="Open alarms" note="An alarm ends with the device's next message">
-        <div class="bar">
-          <Search name="device" label="Device id" />
-          <Select
-            name="rule"
-            label="Rule"
-            choices={{ "": "All rules", ...choicesOf(rules.data?.map((rule) => rule.name) ?? []) }}
+      <Tabs
+        look="tabs"
+        choices={{ "": "Now", history: "History" }}
+        current={tab}
+        link={(name) => withParams("#/alarms", { tab: name, ...filter })}
+      />
+      {tab === "history" ? (
+        <Card
+          title="Past alarms"
+          note="The one that ended last is on top"
+          actions={copyButton("Copy command", () => roost("alarm history", [], filter))}
+        >
+          {filters}
+          <PastAlarms
+            filter={filter}
+            hasDevice
+            empty={<Empty title={isFiltered ? "No past alarm matches" : "No past alarms"} />}
           />
-        </div>
-        <Table
-          label="Open alarms"
-          rows={alarms}
-          empty={<Empty title={params.rule || params.device ? "No open alarm matches" : "No open alarms"} />}
-          columns={[
-            ["Device", (alarm) => device(alarm.deviceId), "wide"],
-            ["Rule", (alarm) => alarm.rule],
-            ["Last message", (alarm) => (alarm.lastMessageTime ? ago(alarm.lastMessageTime) : soft("never"))],
-            ["Raised", (alarm) => ago(alarm.since), "minor"],
-          ]}
-        />
-      </Card>
+        </Card>
+      ) : (
+        <>
+          <Card title="Open alarms" note="An acknowledged alarm stays open until its cause is gone">
+            {filters}
+            <OpenAlarms
+              filter={filter}
+              hasDevice
+              empty={<Empty title={isFiltered ? "No open alarm matches" : "No open alarms"} />}
+            />
+          </Card>
+          <Rules rules={rules} />
+        </>
+      )}
     </>
   );
 }

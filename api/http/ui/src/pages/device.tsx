@@ -15,6 +15,7 @@ import { remove } from "../parts/overlay";
 import { Table } from "../parts/table";
 import { ago, badge, device } from "../parts/values";
 import type { Connection, Device as Identity, Module, Twin as TwinDocument } from "../schemas";
+import { Alarms } from "./device/alarms";
 import { History } from "./device/history";
 import { CREDENTIALS, deviceEditor, keysEditor, moduleEditor, newModuleEditor } from "./device/identity";
 import { Messages } from "./device/messages";
@@ -71,6 +72,7 @@ const TABS: [
 ][] = [
   ["", "Summary", Summary, "read-devices", true],
   ["telemetry", "Telemetry", History, "read-events", true],
+  ["alarms", "Alarms", Alarms, "read-twins"],
   ["twin", "Twin", Twin, "read-twins", true],
   ["messages", "Messages", Messages, "read-messages"],
   ["methods", "Methods", Methods, "invoke-methods", true],

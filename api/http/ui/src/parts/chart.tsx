@@ -2,7 +2,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { clock, count, exact, short } from "../core/format";
 import { type Range, timeTicks, valueTicks } from "../core/scale";
-import { Stat } from "./layout";
+import { type Content, Stat } from "./layout";
 
 export interface Point {
   time: number;
@@ -24,6 +24,7 @@ interface Props {
   longestGap: number;
   isFromZero?: boolean;
   onZoom: (range: Range) => void;
+  actions?: Content;
 }
 
 /** A drag across fewer percent of the width is a click. */
@@ -126,7 +127,7 @@ export function Chart(props: Props): VNode {
     });
   };
   return (
-    <Stat title={title} value={shown}>
+    <Stat title={title} value={shown} actions={props.actions}>
       <div class="soft readout">{picked ? describe(picked) : note}</div>
       <div class="chart">
         <div class="value-axis" aria-hidden="true">

@@ -37,8 +37,9 @@ export const Card = ({ title, note, actions, children }: Titled): VNode => (
   </div>
 );
 
-export const Stat = ({ title, value, note, children }: Titled & { value: Content }): VNode => (
+export const Stat = ({ title, value, note, actions, children }: Titled & { value: Content }): VNode => (
   <div class="card stat">
+    {actions && <div class="corner">{actions}</div>}
     <div class="soft">{title}</div>
     <div>
       <b>{value}</b> <span class="soft">{note}</span>

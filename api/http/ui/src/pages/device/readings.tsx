@@ -6,12 +6,14 @@ import { ExactNumber } from "../../core/json";
 import { type Loaded, part, useLoad } from "../../core/load";
 import { deviceLink, encode, linkWith, withParams } from "../../core/location";
 import { MINUTE, type Range, SECOND, timeStep } from "../../core/scale";
-import { now } from "../../core/session";
+import { may, now } from "../../core/session";
 import { Chart, type Point } from "../../parts/chart";
+import { editorButton } from "../../parts/editor";
 import { Card, Empty, ErrorNotice } from "../../parts/layout";
 import { Table } from "../../parts/table";
 import { ago, code } from "../../parts/values";
 import type { Event, LatestTelemetry, TelemetryPage, TelemetrySeries } from "../../schemas";
+import { thresholdEditor } from "../alarms/threshold";
 import { fieldsOf } from "./export";
 import type { Subject } from "./subject";
 
@@ -56,6 +58,7 @@ const seriesStep = (range: Range): number => Math.max(SECOND, timeStep(range, MO
 
 interface Series extends TelemetrySeries {
   range: Range;
+  events: Event[];
   /** The newest messages in the range, the oldest first. */
   messages: { time: number; fields: Map<string, unknown> }[];
 }
@@ -78,7 +81,7 @@ async function loadSeries(path: string, period: Period, names: string[]): Promis
     aggregate: "avg,min,max,count",
   });
   const series = await api<TelemetrySeries>(query + names.map((name) => `&field=${encode(name)}`).join(""));
-  return { ...series, range, messages: messagesOf(page.events) };
+  return { ...series, range, events: page.events, messages: messagesOf(page.events) };
 }
 
 /** Returns a point for each value if the messages hold all of them, and otherwise one for each step. */
@@ -138,6 +141,12 @@ export function Charts({ id, module, path, latest = [], period, field }: ChartsP
                   .join(" · ")}
                 longestGap={GAP_FACTOR * Math.max(seriesStep(data.range), medianInterval(points))}
                 onZoom={zoom}
+                actions={
+                  may("write-configurations") &&
+                  editorButton("Set threshold", `Set a threshold for ${name}`, () =>
+                    thresholdEditor({ id, module, path }, { name, events: data.events, latest: reading?.value }),
+                  )
+                }
               />
             );
           })}

@@ -1,0 +1,153 @@
+// The forms of alarm rules.
+import { clock, count, plural } from "../../core/format";
+import { api } from "../../core/http";
+import { encode } from "../../core/location";
+import { roost } from "../../core/shell";
+import type { Fields } from "../../parts/controls";
+import type { EditorProps } from "../../parts/editor";
+import type { Input } from "../../parts/input";
+import { type Content, Notice } from "../../parts/layout";
+import { Table } from "../../parts/table";
+import { at, soft } from "../../parts/values";
+import { Warnings } from "../../parts/warnings";
+import type { AlarmRule } from "../../schemas";
+import { cause } from "./list";
+
+/** The alarms of a dry run that are listed. */
+const MOST_EXAMPLES = 10;
+
+export const ruleRoute = (name = ""): string => `/alarms/rules/${encode(name)}`;
+
+export const NAME: Input = { name: "name", label: "Name", required: true, half: true, refusal: /exists/ };
+export const SEVERITY: Input = {
+  name: "severity",
+  label: "Severity",
+  half: true,
+  choices: { warning: "Warning", critical: "Critical" },
+};
+export const HOLD_FOR: Input = {
+  name: "holdFor",
+  label: "For at least",
+  half: true,
+  placeholder: "5m",
+  hint: "Leave it empty to raise the alarm at once.",
+  refusal: /\bfor:/i,
+};
+export const DEVICES: Input = {
+  name: "targetCondition",
+  label: "Devices",
+  placeholder: "tags.kind = 'meter'",
+  hint: "A query condition. Leave it empty for all devices.",
+};
+
+function dryRunReport({ dryRun, warnings }: AlarmRule): Content {
+  const examples = dryRun?.alarms.slice(0, MOST_EXAMPLES) ?? [];
+  return (
+    <>
+      {dryRun && (
+        <Notice tone="info" title={`This rule would have raised ${plural(dryRun.raised, "alarm")}. Nothing is saved yet.`}>
+          It was tried on {plural(dryRun.events, "message")} since {clock(dryRun.from)}
+          {dryRun.complete ? "." : ". Earlier ones were not read."}
+          {examples.length < dryRun.raised && ` The list shows ${count(examples.length)} of the alarms.`}
+        </Notice>
+      )}
+      {!dryRun && <Notice tone="info" title="The rule is valid. Nothing is saved yet." />}
+      <Warnings warnings={warnings} />
+      {examples.length > 0 && (
+        <div class="card">
+          <Table
+            label="Alarms of the dry run"
+            stacked
+            rows={{ data: examples }}
+            columns={[
+              ["Device", (alarm) => alarm.deviceId, "wrap"],
+              ["Cause", cause, "wrap"],
+              ["Raised", (alarm) => at(alarm.since)],
+              ["Cleared", (alarm) => (alarm.clearedTime ? at(alarm.clearedTime) : soft("not yet"))],
+            ]}
+          />
+        </div>
+      )}
+    </>
+  );
+}
+
+/** Returns what all forms of rules share. `toRule` turns a form's values into the fields of a rule. */
+export function ruleActions(toRule: (values: Fields) => Partial<Fields>, isStored = false): EditorProps {
+  const put = (values: Fields, query = ""): Promise<AlarmRule> => {
+    const { name, silentFor, raiseWhen, holdFor, clearWhen, targetCondition, severity } = toRule(values);
+    const fields = Object.entries({ silentFor, raiseWhen, for: holdFor, clearWhen, targetCondition, severity });
+    return api(ruleRoute(name?.trim()) + query, {
+      method: "PUT",
+      headers: isStored ? { "if-match": "*" } : { "if-none-match": "*" },
+      body: Object.fromEntries(fields.map(([field, text]) => [field, text?.trim() || undefined])),
+    });
+  };
+  return {
+    submit: isStored ? "Save" : "Create",
+    done: "The rule is saved",
+    command(values) {
+      const rule = toRule(values);
+      return roost("alarm rule create", [rule.name?.trim()], {
+        "silent-for": rule.silentFor?.trim(),
+        when: rule.raiseWhen?.trim(),
+        for: rule.holdFor?.trim(),
+        "clear-when": rule.clearWhen?.trim(),
+        where: rule.targetCondition?.trim(),
+        severity: (isStored || rule.severity !== "warning") && rule.severity,
+        replace: isStored,
+      });
+    },
+    isDryRunOptional: true,
+    dryRun: async (values) => dryRunReport(await put(values, "?dryRun=true")),
+    run: (values) => put(values),
+  };
+}
+
+/** Describes the form for `stored`, or for a new rule. */
+export const ruleEditor = (stored?: AlarmRule): EditorProps => ({
+  ...ruleActions((values) => values, Boolean(stored)),
+  initial: {
+    name: stored?.name,
+    kind: stored && !stored.raiseWhen ? "silence" : "values",
+    silentFor: stored?.silentFor || "15m",
+    raiseWhen: stored?.raiseWhen ?? undefined,
+    holdFor: stored?.for ?? undefined,
+    clearWhen: stored?.clearWhen ?? undefined,
+    targetCondition: stored?.targetCondition,
+    severity: stored?.severity,
+  },
+  inputs: ({ kind }) => [
+    { ...NAME, disabled: Boolean(stored) },
+    {
+      name: "kind",
+      label: "Watches",
+      half: true,
+      disabled: Boolean(stored),
+      choices: { values: "The values in messages", silence: "Silence" },
+    },
+    kind === "silence" && {
+      name: "silentFor",
+      label: "Silent for",
+      required: true,
+      half: true,
+      hint: "Such as 90s, 15m or 2h.",
+    },
+    kind === "values" && {
+      name: "raiseWhen",
+      label: "Raise when",
+      required: true,
+      placeholder: "$body.temperature > 8",
+      hint: stored ? "A change clears the rule's open alarms." : "A limit may come from the twin, as in $twin.tags.limit.",
+    },
+    kind === "values" && {
+      name: "clearWhen",
+      label: "Clear when",
+      placeholder: "$body.temperature < 7",
+      hint: "Leave it empty to clear the alarm as soon as the first condition is false.",
+    },
+    kind === "values" && HOLD_FOR,
+    SEVERITY,
+    DEVICES,
+  ],
+});

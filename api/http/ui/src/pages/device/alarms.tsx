@@ -1,0 +1,43 @@
+// A device's alarms.
+import type { VNode } from "preact";
+import { deviceLink } from "../../core/location";
+import { may } from "../../core/session";
+import { Card, type Content, Empty, Notice } from "../../parts/layout";
+import { ago } from "../../parts/values";
+import { acknowledgement, cause, OpenAlarms, PastAlarms, severityTone, useAlarms } from "../alarms/list";
+import type { Subject } from "./subject";
+
+/** The open alarms, for the top of the device's summary. */
+export function AlarmNotices({ id, module }: Subject): Content {
+  const { data } = useAlarms(!module && may("read-twins") && "/alarms", { device: id });
+  return data?.map((alarm) => (
+    <Notice
+      key={alarm.rule}
+      tone={severityTone(alarm.severity)}
+      title={`${alarm.severity === "critical" ? "Critical alarm" : "Alarm"} ${alarm.rule}${alarm.raiseWhen ? "" : ": this device is silent"}`}
+      actions={!alarm.acknowledgedTime && may("write-twins") && acknowledgement(alarm)}
+    >
+      {cause(alarm)} · Raised {ago(alarm.since)}
+      {alarm.acknowledgedTime && [" · Acknowledged ", acknowledgement(alarm)]}
+    </Notice>
+  ));
+}
+
+export const Alarms = ({ id }: Subject): VNode => (
+  <>
+    <Card title="Open alarms" actions={<a href="#/alarms">All rules</a>}>
+      <OpenAlarms
+        filter={{ device: id }}
+        empty={
+          <Empty title="No open alarms">
+            {may("write-configurations") &&
+              may("read-events") && ["To watch a value, set a threshold on ", <a key="chart" href={deviceLink(id, "telemetry")}>its chart</a>, "."]}
+          </Empty>
+        }
+      />
+    </Card>
+    <Card title="Past alarms" note="The one that ended last is on top">
+      <PastAlarms filter={{ device: id }} empty={<Empty title="No past alarms" />} />
+    </Card>
+  </>
+);
