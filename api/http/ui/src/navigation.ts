@@ -43,7 +43,7 @@ export const PAGES: Entry[] = [
   ["Fleet", "enrollments", "Enrollments", Enrollments, reads],
   ["Fleet", "tunnels", "Tunnels", Tunnels, () => may("manage-tunnels")],
   ["Data", "live", "Live", Live, () => may("read-events")],
-  ["Data", "routes", "Routes", Routes, isOwner],
+  ["Data", "routes", "Routes", Routes, () => may("read-routing-health")],
   ["Data", "retained", "Retained messages", Retained, () => may("read-events")],
   ["Data", "load", "Lag and limits", Load, () => reads() || may("read-events")],
   ["Data", "files", "Files", Files, () => may("read-files")],

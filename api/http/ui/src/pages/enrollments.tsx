@@ -12,6 +12,7 @@ import { type Content, Empty, ErrorNotice, Facts, Heading, Notice, Tabs } from "
 import { Table } from "../parts/table";
 import { ago, badge, code, device, soft } from "../parts/values";
 import type { Attestation, Enrollment, ProvisioningStatus, RegistrationPage, RegistrationState } from "../schemas";
+import { deriveEditor } from "./enrollments/derive";
 import { editEnrollment, newEnrollment } from "./enrollments/edit";
 
 const assignment = (state?: RegistrationState | null): Content =>
@@ -59,6 +60,10 @@ function buttons(collection: string, row: Enrollment): Content {
         keys={(attestation) => attestation.symmetricKey}
       />
     ),
+    row.attestation?.type === "symmetricKey" &&
+      Boolean(row.enrollmentGroupId) &&
+      may("write-devices") &&
+      editorButton("Device key", `Keys of a device in ${id}`, () => deriveEditor(id)),
     editorButton("Edit", `Edit ${id}`, () => editEnrollment(route)),
     row.provisioningStatus === "disabled"
       ? editorButton("Enable", `Enable ${id}?`, () => ({
@@ -76,6 +81,7 @@ function buttons(collection: string, row: Enrollment): Content {
 const List = ({ collection }: { collection: string }): VNode => (
   <Table
     label="Enrollments"
+    stacked
     rows={usePages(collection, (cursor) => page<Enrollment>(`/${collection}/query`, cursor, "*"), 5000)}
     rowKey={idOf}
     detail={(row) => <pre>{pretty(row)}</pre>}
@@ -99,6 +105,7 @@ const List = ({ collection }: { collection: string }): VNode => (
 const Registrations = (): VNode => (
   <Table
     label="Registrations"
+    stacked
     rows={usePages("registrations", async (after) => {
       const { registrations, next } = await api<RegistrationPage>(
         withParams("/admin/provisioning/registrations", { after, max: PAGE_SIZE }),

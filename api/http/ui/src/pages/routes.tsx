@@ -1,8 +1,9 @@
 import type { VNode } from "preact";
 import { cell, count, sum, words } from "../core/format";
 import { api } from "../core/http";
-import { part, useApi, usePages } from "../core/load";
+import { type Loaded, part, useApi, usePages } from "../core/load";
 import { encode, withParams } from "../core/location";
+import { isOwner } from "../core/session";
 import { editorButton } from "../parts/editor";
 import { Card, type Content, Empty, Facts, Heading, Notice } from "../parts/layout";
 import { action } from "../parts/overlay";
@@ -29,6 +30,7 @@ function DeadLetters({ name }: { name: string }): VNode {
   return (
     <Table
       label={`Dead letters of ${name}`}
+      stacked
       rows={rows}
       empty={<Empty title="No dead letters" />}
       columns={[
@@ -75,18 +77,46 @@ const details = (row: EndpointHealth, routing?: Routing): VNode => (
     <Facts
       facts={{
         Kind: KINDS[row.kind]?.label ?? row.kind,
-        Address: address(findEndpoint(routing, row.endpointId)),
+        Address: routing && address(findEndpoint(routing, row.endpointId)),
         "Oldest waiting": ago(row.partitions.flatMap((partition) => partition.waitingSince ?? []).sort()[0]),
         Backlog: total(row, "backlog"),
         Lost: total(row, "lostCount"),
       }}
     />
-    <DeadLetters name={row.endpointId} />
+    {isOwner() && <DeadLetters name={row.endpointId} />}
   </div>
 );
 
+const RouteList = ({ routing }: { routing: Loaded<Routing> }): VNode => (
+  <Card
+    title="Routes"
+    actions={[
+      editorButton("Test all", "Test all routes", testRoutes),
+      editorButton("New route", "New route", editRoute, "primary"),
+    ]}
+  >
+    <Table
+      label="Routes"
+      stacked
+      rows={part(routing, ({ routes, fallbackRoute }) => [...(routes ?? []), fallbackRoute ?? NO_FALLBACK])}
+      columns={[
+        ["Route", (row) => <b>{row.name}</b>],
+        ["Source", (row) => soft(words(row.source ?? "DeviceMessages")), "minor"],
+        [
+          "Condition",
+          (row) => (row.name === FALLBACK ? soft("what no other route takes") : code(row.condition ?? "true")),
+          "wide",
+        ],
+        ["Endpoint", destination],
+        ["State", (row) => (row.isEnabled === false ? badge("off") : badge("enabled"))],
+        ["Actions", routeButtons, "actions"],
+      ]}
+    />
+  </Card>
+);
+
 export function Routes(): VNode {
-  const routing = useApi<Routing>(ROUTING, 10_000);
+  const routing = useApi<Routing>(isOwner() && ROUTING, 10_000);
   const endpoints = part(useApi<RoutingHealth>(`${ROUTING}/health`, 2000), ({ value }) => value);
   return (
     <>
@@ -94,11 +124,12 @@ export function Routes(): VNode {
       {endpoints.data?.map(failure)}
       <Card
         title="Endpoints"
-        note="Open one for its dead letters"
-        actions={editorButton("New endpoint", "New endpoint", newEndpoint, "primary")}
+        note={isOwner() ? "Open one for its dead letters" : "Only an owner sees addresses, routes and dead letters"}
+        actions={isOwner() && editorButton("New endpoint", "New endpoint", newEndpoint, "primary")}
       >
         <Table
           label="Endpoints"
+          stacked
           rows={endpoints}
           rowKey={(row) => row.endpointId}
           detail={(row) => details(row, routing.data)}
@@ -107,41 +138,18 @@ export function Routes(): VNode {
           }
           columns={[
             ["Endpoint", (row) => <b>{row.endpointId}</b>],
-            ["Address", (row) => soft(address(findEndpoint(routing.data, row.endpointId))), "clip minor"],
+            isOwner() && ["Address", (row) => soft(address(findEndpoint(routing.data, row.endpointId))), "clip minor"],
             ["Health", health],
             ["Last delivery", (row) => ago(row.lastSuccessfulSendAttemptTime), "extra"],
-            ["Backlog", (row) => total(row, "backlog"), "number minor"],
-            ["Dead letters", (row) => total(row, "setAsideCount"), "number minor"],
+            ["Backlog", (row) => total(row, "backlog"), "number"],
+            ["Dead letters", (row) => total(row, "setAsideCount"), "number"],
             ["Lost", (row) => total(row, "lostCount"), "number minor"],
-            ["Actions", (row) => endpointButtons(row, routing.data), "actions"],
+            isOwner() && ["Actions", (row) => endpointButtons(row, routing.data), "actions"],
           ]}
         />
       </Card>
-      <Card
-        title="Routes"
-        actions={[
-          editorButton("Test all", "Test all routes", testRoutes),
-          editorButton("New route", "New route", editRoute, "primary"),
-        ]}
-      >
-        <Table
-          label="Routes"
-          rows={part(routing, ({ routes, fallbackRoute }) => [...(routes ?? []), fallbackRoute ?? NO_FALLBACK])}
-          columns={[
-            ["Route", (row) => <b>{row.name}</b>],
-            ["Source", (row) => soft(words(row.source ?? "DeviceMessages")), "minor"],
-            [
-              "Condition",
-              (row) => (row.name === FALLBACK ? soft("what no other route takes") : code(row.condition ?? "true")),
-              "wide minor",
-            ],
-            ["Endpoint", destination],
-            ["State", (row) => (row.isEnabled === false ? badge("off") : badge("enabled"))],
-            ["Actions", routeButtons, "actions"],
-          ]}
-        />
-      </Card>
-      <Enrichments routing={routing} />
+      {isOwner() && <RouteList routing={routing} />}
+      {isOwner() && <Enrichments routing={routing} />}
     </>
   );
 }

@@ -7,6 +7,10 @@ import type { Content } from "./layout";
 import { ask, closeDialog, copyButton, dialog, show } from "./overlay";
 
 const SHOWN_SECONDS = 30;
+export const SHOWN_WARNING = `They stay on the screen for ${SHOWN_SECONDS} seconds, and the hub records that they were shown.`;
+
+/** The headers that ask for the keys in a response. The node records that it gave them. */
+export const SHOW_KEYS = { "roost-show-keys": "true" };
 
 interface Props<T> {
   owner: string;
@@ -17,8 +21,8 @@ interface Props<T> {
   subject?: string;
 }
 
-/** Shows keys after a confirmation, for a short time. The node records that it gave them. */
-export function ShowKeys<T>({ owner, path, method, keys, subject }: Props<T>): Content {
+/** Shows a pair of keys for a short time. */
+export function showKeys(owner: string, pair?: SymmetricKey | null, subject?: string): void {
   const line = (name: string, key?: string | null): VNode => {
     const text = subject ? `HostName=${session.value?.hub?.host};${subject};SharedAccessKey=${key}` : `${key}`;
     return (
@@ -29,16 +33,18 @@ export function ShowKeys<T>({ owner, path, method, keys, subject }: Props<T>): C
       </div>
     );
   };
-  const reveal = async (): Promise<void> => {
-    const pair = keys(await api<T>(path, { method, headers: { "roost-show-keys": "true" } }));
-    show(`Keys of ${owner}`, [line("Primary", pair?.primaryKey), line("Secondary", pair?.secondaryKey)]);
-    const shown = dialog.value;
-    setTimeout(() => dialog.value === shown && closeDialog(), SHOWN_SECONDS * 1000);
-  };
-  const warning = <p>They stay on the screen for {SHOWN_SECONDS} seconds, and the hub records that they were shown.</p>;
+  show(`Keys of ${owner}`, [line("Primary", pair?.primaryKey), line("Secondary", pair?.secondaryKey)]);
+  const shown = dialog.value;
+  setTimeout(() => dialog.value === shown && closeDialog(), SHOWN_SECONDS * 1000);
+}
+
+/** A button that shows keys after a confirmation. */
+export function ShowKeys<T>({ owner, path, method, keys, subject }: Props<T>): Content {
+  const reveal = async (): Promise<void> =>
+    showKeys(owner, keys(await api<T>(path, { method, headers: SHOW_KEYS })), subject);
   return (
     may("write-devices") && (
-      <Button onClick={() => ask(`Show the keys of ${owner}?`, warning, "Show", reveal)}>Show keys</Button>
+      <Button onClick={() => ask(`Show the keys of ${owner}?`, <p>{SHOWN_WARNING}</p>, "Show", reveal)}>Show keys</Button>
     )
   );
 }

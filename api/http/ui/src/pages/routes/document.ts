@@ -1,5 +1,5 @@
 // The routing document, which is read and written as a whole.
-import { api, Failure, send } from "../../core/http";
+import { Failure, send } from "../../core/http";
 import type { Routing } from "../../schemas";
 
 export const ROUTING = "/admin/routing";
@@ -7,15 +7,18 @@ export const ROUTING = "/admin/routing";
 export type Endpoint = { name: string; [field: string]: unknown };
 
 const ATTEMPTS = 3;
+const WARNINGS = "roost-warnings";
 
 /** Applies `change` to the newest document, in place, so that unknown fields and masked secrets are written back. */
-export async function changeRouting(change: (routing: Routing) => unknown): Promise<unknown> {
+export async function changeRouting(change: (routing: Routing) => unknown): Promise<{ warnings: string[] }> {
   for (let attempt = 1; ; attempt++) {
     const response = await send(`/api${ROUTING}`);
     const body: Routing = await response.json();
     change(body);
     try {
-      return await api(ROUTING, { method: "PUT", body, headers: { "if-match": response.headers.get("etag") ?? "" } });
+      const headers = { "if-match": response.headers.get("etag") ?? "" };
+      const warnings = (await send(`/api${ROUTING}`, { method: "PUT", body, headers })).headers.get(WARNINGS);
+      return { warnings: warnings ? JSON.parse(decodeURIComponent(warnings)) : [] };
     } catch (error) {
       if ((error as Failure).status !== 412 || attempt === ATTEMPTS) throw error;
     }
