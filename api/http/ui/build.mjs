@@ -1,8 +1,11 @@
-// Writes src/schemas.d.ts from the OpenAPI document, and builds dist/. scripts/dashboard.sh runs it.
+// Writes src/schemas.d.ts and src/settings.ts from the OpenAPI document and the manual, and builds dist/.
+// scripts/dashboard.sh runs it.
 import { createHash } from "node:crypto";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { buildSync } from "esbuild";
 import { declarations } from "./schemas.mjs";
+import { settings } from "./settings.mjs";
 
 /** Bytes of script and styles together, not compressed. */
 const SIZE_LIMIT = 250_000;
@@ -10,7 +13,14 @@ const SIZE_LIMIT = 250_000;
 /** @type {(path: string) => string} */
 const read = (path) => readFileSync(path, "utf8");
 
-writeFileSync("src/schemas.d.ts", declarations(JSON.parse(read(process.argv[2] ?? "../../../docs/openapi.json"))));
+const openapiPath = process.argv[2] ?? "../../../docs/openapi.json";
+const openapi = JSON.parse(read(openapiPath));
+const described = settings(openapi.components.schemas, read(join(dirname(openapiPath), "reference/settings.md")));
+writeFileSync("src/schemas.d.ts", declarations(openapi));
+writeFileSync(
+  "src/settings.ts",
+  `export const SETTINGS: Record<string, [meaning: string, initial: string, range: string]> = ${JSON.stringify(described)};\n`,
+);
 
 mkdirSync("dist", { recursive: true });
 buildSync({

@@ -1,7 +1,8 @@
-// The hub's settings. Sections and fields come from the document, so a new setting needs no change here.
+// The hub's settings. Sections and fields come from the document, and their descriptions from `settings.mjs`, so a new
+// setting needs no change here.
 import type { VNode } from "preact";
 import { changed, choicesOf, toList, UNCHANGED } from "../core/fields";
-import { isObject } from "../core/format";
+import { bytes, duration, isObject } from "../core/format";
 import { api, apiExact, capitalize } from "../core/http";
 import { ExactNumber } from "../core/json";
 import { useLoad } from "../core/load";
@@ -13,6 +14,7 @@ import { Search } from "../parts/controls";
 import { type EditorProps, editorButton, FieldError } from "../parts/editor";
 import { Card, Empty, ErrorNotice, Heading } from "../parts/layout";
 import { code, soft } from "../parts/values";
+import { SETTINGS } from "../settings";
 
 type Section = Record<string, unknown>;
 
@@ -30,6 +32,21 @@ const WARNINGS: Record<string, string | undefined> = {
 const titleOf = (section: string): string => TITLES[section] ?? capitalize(section);
 const pathOf = (section: string, name: string): string => (section ? `${section}.${name}` : name);
 const toText = (value: unknown): string => (Array.isArray(value) ? value.join(", ") : `${value ?? ""}`);
+
+/** Explains a setting, unless it is one of a newer node. */
+function describe(path: string): string {
+  const [meaning, initial, range] = SETTINGS[path] ?? [];
+  const sentences = [meaning && capitalize(meaning), initial && `Default: ${initial}`, range && `Range: ${range}`];
+  return sentences.flatMap((text) => (text ? `${text}.` : [])).join(" ");
+}
+
+/** Returns a large number of seconds or bytes in a larger unit, if that is exact. */
+function readable(name: string, value: unknown): string | undefined {
+  if (typeof value !== "number") return undefined;
+  if (/_bytes/.test(name)) return value >= 1024 && value % 1024 === 0 ? bytes(value) : undefined;
+  const unit = value < 3600 ? 60 : value < 172_800 ? 3600 : 86_400;
+  return name.endsWith("_seconds") && value > 0 && value % unit === 0 ? duration(value) : undefined;
+}
 
 /** Parses `text` as the type of the setting's present value. `null` resets a setting. */
 function parse(name: string, text: string, present: unknown): unknown {
@@ -59,7 +76,7 @@ function edit(section: string, stored: Section): EditorProps {
         name,
         label: name,
         half: Boolean(section) && !Array.isArray(value),
-        hint: Array.isArray(value) && "Separated by commas.",
+        hint: describe(pathOf(section, name)) + (Array.isArray(value) ? " Separate several with commas." : ""),
         choices: typeof value === "boolean" ? choicesOf(["true", "false", "default"]) : undefined,
       })),
       section === "access" && {
@@ -90,11 +107,14 @@ function edit(section: string, stored: Section): EditorProps {
   };
 }
 
-/** Returns the settings whose path contains `text`, by section. The top-level ones have the empty section. */
+const isMatch = (path: string, text: string): boolean =>
+  path.includes(text.replaceAll(" ", "_")) || Boolean(SETTINGS[path]?.[0].toLowerCase().includes(text));
+
+/** Returns the settings whose path or meaning contains `text`, by section. The top-level ones have the empty section. */
 function sections(hub: Section, text: string): [string, Section][] {
   return Object.entries({ "": hub, ...hub }).flatMap(([section, fields]): [string, Section][] => {
     const found = Object.entries(isObject(fields) ? fields : {}).filter(
-      ([name, value]) => !isObject(value) && pathOf(section, name).includes(text),
+      ([name, value]) => !isObject(value) && isMatch(pathOf(section, name), text),
     );
     return found.length ? [[section, Object.fromEntries(found)]] : [];
   });
@@ -102,7 +122,7 @@ function sections(hub: Section, text: string): [string, Section][] {
 
 export function Settings({ params: { q = "" } }: Place): VNode {
   const { data, error } = useLoad(ROUTE, () => apiExact<Section>(ROUTE), REFRESH_MS);
-  const found = data && sections(data, q.toLowerCase().replaceAll(" ", "_"));
+  const found = data && sections(data, q.toLowerCase());
   return (
     <>
       <Heading
@@ -122,7 +142,10 @@ export function Settings({ params: { q = "" } }: Place): VNode {
             {Object.entries(fields).map(([name, value]) => (
               <div key={name}>
                 <dt>{name}</dt>
-                <dd>{toText(value) || soft("none")}</dd>
+                <dd>
+                  <b>{toText(value) || soft("none")}</b> {soft(readable(name, value))}
+                </dd>
+                <dd class="soft">{describe(pathOf(section, name))}</dd>
               </div>
             ))}
           </dl>
