@@ -36,6 +36,7 @@ mod query;
 mod queue;
 mod readers;
 mod registry;
+mod relays;
 mod revocation;
 mod routing;
 mod session;

@@ -5,13 +5,13 @@ mod batch;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use roost_model::codec;
 use roost_model::document::MqttSettings;
 use roost_model::kv::{Entry, Key, Keyspace};
 use roost_model::plain::{self, Publish, Retained, RetainedLimits};
 use roost_model::throttle::OperationClass;
-use roost_model::{Event, Identity, encode_record};
+use roost_model::{Event, Identity, Level, Record, encode_record};
 use tokio::sync::oneshot;
 
 pub use self::batch::OpenBatch;
@@ -104,7 +104,8 @@ impl DeviceClient {
         session: &Arc<EdgeSession>,
         event: Event,
     ) -> Result<Receipt, SendFailure> {
-        self.queue_event(session, event, Throttling::Admitted).await
+        self.queue_event(session, event, Throttling::Admitted, false)
+            .await
     }
 
     /// Queues an event after the session's earlier ones. Waits for queue capacity and the device and hub rate limits.
@@ -116,7 +117,24 @@ impl DeviceClient {
         session: &Arc<EdgeSession>,
         event: Event,
     ) -> Result<Receipt, SendFailure> {
-        self.queue_event(session, event, Throttling::Wait).await
+        self.queue_event(session, event, Throttling::Wait, false)
+            .await
+    }
+
+    /// Like [`DeviceClient::send`], for a gateway's notice about the session's device. From level 8, it does not count as
+    /// the device's last message.
+    ///
+    /// # Errors
+    /// As [`DeviceClient::send`].
+    #[doc(hidden)]
+    pub async fn send_notice(
+        &self,
+        session: &Arc<EdgeSession>,
+        event: Event,
+    ) -> Result<Receipt, SendFailure> {
+        let is_notice = self.context.meta_state().level >= Level::V0_5;
+        self.queue_event(session, event, Throttling::Wait, is_notice)
+            .await
     }
 
     /// Like [`DeviceClient::send`], but fails immediately if a rate limit is exceeded.
@@ -128,7 +146,8 @@ impl DeviceClient {
         session: &Arc<EdgeSession>,
         event: Event,
     ) -> Result<Receipt, SendFailure> {
-        self.queue_event(session, event, Throttling::Refuse).await
+        self.queue_event(session, event, Throttling::Refuse, false)
+            .await
     }
 
     /// Starts a batch of events that follow the session's earlier ones, and returns it with the receipt that they share.
@@ -154,6 +173,7 @@ impl DeviceClient {
         session: &Arc<EdgeSession>,
         event: Event,
         throttling: Throttling,
+        is_notice: bool,
     ) -> Result<Receipt, SendFailure> {
         let event = with_model_id(event, session.model_id.as_deref());
         let link = LinkHandle::of(&self.context, session.partition);
@@ -178,10 +198,13 @@ impl DeviceClient {
             .ok_or(SendFailure::Closed(CloseReason::Shutdown))?;
         *sequence += 1;
         let (done, receipt) = oneshot::channel();
-        let record = record(session, &event, *sequence);
+        let mut record = record(session, &event, *sequence);
+        if is_notice {
+            Record::flag_as_notice(&mut record);
+        }
         permit.send(LinkMessage::Append(Submission {
             session: session.track_record(),
-            record,
+            record: record.freeze(),
             count: 1,
             done,
         }));
@@ -229,8 +252,8 @@ fn demand(session: &EdgeSession) -> Demand<'_> {
     }
 }
 
-fn record(session: &EdgeSession, event: &Event, sequence: u64) -> Bytes {
+fn record(session: &EdgeSession, event: &Event, sequence: u64) -> BytesMut {
     let mut out = BytesMut::new();
     encode_record(&mut out, &batch::origin(session, sequence), event);
-    out.freeze()
+    out
 }

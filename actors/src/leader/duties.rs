@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 
 use super::{
     Leadership, alarms, configurations, events, files, gateway, jobs, login, oidc, partition,
-    query, queue, readers, revocation, routing,
+    query, queue, readers, relays, revocation, routing,
 };
 
 /// Creates a duty's future. Called before the term's first request is served, so that it can subscribe to events
@@ -16,6 +16,7 @@ const DUTIES: &[Duty] = &[
     |leader| Box::pin(partition::watch_edges(leader)),
     |leader| Box::pin(revocation::revalidate_on_change(leader)),
     |leader| Box::pin(gateway::revalidate_children(leader)),
+    |leader| Box::pin(relays::report_relays(leader)),
     |leader| Box::pin(readers::collect_leases(leader)),
     |leader| Box::pin(queue::resume::wake_receivers(leader)),
     |leader| Box::pin(queue::sweep::sweep_expired(leader)),

@@ -1,6 +1,7 @@
 //! Profiles: the topics that a device may use, and how they map to its twin, methods and children.
 
 mod built_in;
+mod notices;
 mod parse;
 mod permissions;
 mod reach;
@@ -50,6 +51,8 @@ pub struct Profile {
     pub(crate) methods: Vec<Methods>,
     pub(crate) children: Vec<Template>,
     pub(crate) create_children: bool,
+    /// The topics of `children` that carry the gateway's notices. `None` selects the default.
+    notices: Option<Vec<Template>>,
 }
 
 /// The session state that the hub keeps while a client is offline.
@@ -164,7 +167,21 @@ impl Profile {
         for template in &self.commands {
             describe(template, "a command in the queue");
         }
+        if let Some(child) = self.child_of(device, topic)
+            && self.is_notice(device, child, topic)
+        {
+            mappings.push(format!(
+                "a notice, which does not count as a message from {child}"
+            ));
+        }
         mappings
+    }
+
+    /// Returns the name of the child that a gateway's topic is about.
+    pub(crate) fn child_of<'t>(&self, gateway: &DeviceId, topic: &'t str) -> Option<&'t str> {
+        self.children
+            .iter()
+            .find_map(|template| template.capture_for(gateway.as_str(), topic)?.child)
     }
 
     /// Returns the templates of the topics on which the hub sends desired properties and method requests.

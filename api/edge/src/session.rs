@@ -1,6 +1,7 @@
 //! A protocol's handle to one attached device.
 
 mod batch;
+mod notice;
 mod receipt;
 
 use std::fmt;

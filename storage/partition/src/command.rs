@@ -185,7 +185,9 @@ impl Command {
             Self::EntryCommand(op)
                 if matches!(
                     **op,
-                    EntryCommand::RestoreIdentity(_) | EntryCommand::MergeIdentity(_)
+                    EntryCommand::RestoreIdentity(_)
+                        | EntryCommand::MergeIdentity(_)
+                        | EntryCommand::RecordRelays(_)
                 ) =>
             {
                 Level::V0_5

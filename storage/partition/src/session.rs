@@ -38,7 +38,8 @@ pub struct SessionState {
     pub will: Option<Box<Will>>,
     /// The start of the identity's uninterrupted connection. A takeover does not reset it.
     pub connected_since: Timestamp,
-    /// The time of the session's last stored event, or else of its start.
+    /// The time of the session's last stored event, or else of its start. A gateway's notices do not count; while the
+    /// session has stored only those, it is [`Timestamp::NEVER`].
     pub last_activity_at: Timestamp,
     /// The number of the session's last stored event; 0 before the first.
     pub last_sequence: u64,
@@ -84,7 +85,7 @@ impl SessionState {
 
     /// Returns the time of the session's last stored telemetry, if any.
     pub(crate) fn last_message_at(&self) -> Option<Timestamp> {
-        (self.last_sequence > 0).then_some(self.last_activity_at)
+        Some(self.last_activity_at).filter(|at| self.last_sequence > 0 && !at.is_never())
     }
 
     /// Returns the subscriptions that persist for the identity's next connection.

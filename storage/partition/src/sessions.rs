@@ -5,6 +5,7 @@
 //! progress between a row and the end of the stream is read from the events themselves when a replica is opened.
 
 mod index;
+mod relays;
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::Bound;
@@ -18,6 +19,7 @@ use crate::rejection::AppendRejection;
 use crate::session::{SessionCredential, SessionState};
 use crate::table;
 use index::SessionIndex;
+use relays::Relays;
 
 /// Sessions by identity key.
 #[derive(Debug, Default)]
@@ -30,6 +32,7 @@ pub(crate) struct Sessions {
     /// The keys of the sessions whose stored rows are out of date. May contain stale keys and duplicates.
     dirty: Vec<Box<[u8]>>,
     index: SessionIndex,
+    relays: Relays,
 }
 
 #[derive(Debug)]
@@ -227,7 +230,32 @@ impl Sessions {
         if entry.advance(sequence, at) {
             self.dirty.push(key.into());
         }
+        self.relays.record(key, &entry.state.grant, at);
         Verdict::Store
+    }
+
+    /// Like [`Sessions::admit`], but keeps the time of the session's last message. The caller must write the session's
+    /// row, because [`Sessions::replay`] cannot tell a stored notice from a message.
+    pub(crate) fn admit_notice(
+        &mut self,
+        key: &[u8],
+        epoch: ConnectionEpoch,
+        sequence: u64,
+        at: Timestamp,
+    ) -> Verdict {
+        let last_message_at = self.get(key).and_then(SessionState::last_message_at);
+        let verdict = self.admit(key, epoch, sequence, at);
+        if verdict == Verdict::Store
+            && let Some(entry) = self.by_key.get_mut(key)
+        {
+            entry.state.last_activity_at = last_message_at.unwrap_or(Timestamp::NEVER);
+        }
+        verdict
+    }
+
+    /// Returns the scope of each gateway that has relayed a message since the last call, and the time of its last one.
+    pub(crate) fn take_relays(&mut self) -> Vec<(String, Timestamp)> {
+        self.relays.take()
     }
 
     /// Replays a stored batch, advancing sessions as [`Sessions::admit`] did.

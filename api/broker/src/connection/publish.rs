@@ -109,14 +109,13 @@ impl Connection {
         let profile = Arc::clone(&self.profile);
         let session = Arc::clone(&self.session);
         let device = &session.identity().device;
-        let child = profile
-            .children
-            .iter()
-            .find_map(|template| template.capture_for(device.as_str(), &publish.topic)?.child);
+        let child = profile.child_of(device, &publish.topic);
         let sender = match child {
             Some(child) => Box::pin(self.child_session(child)).await?,
             None => None,
         };
+        let is_notice = sender.is_some()
+            && child.is_some_and(|child| profile.is_notice(device, child, &publish.topic));
         if let (Some(attempt), Some(child)) = (attempt, &sender) {
             Box::pin(self.load_child_receipts(&child.identity().device)).await?;
             if self.is_repeated(attempt, &publish)? {
@@ -155,6 +154,8 @@ impl Connection {
         }
         let stored = Some(if is_command {
             sender.send_admitted(event).await?
+        } else if is_notice {
+            sender.send_notice(event).await?
         } else {
             sender.send(event).await?
         });

@@ -18,7 +18,7 @@ const MAX_PERMISSIONS: usize = 2000;
 /// Maximum size of a list's templates together. Each connection has a copy of them.
 const MAX_LIST_BYTES: usize = MAX_ENTRIES * MAX_TEMPLATE_BYTES;
 
-const FIELDS: [&str; 18] = [
+const FIELDS: [&str; 19] = [
     "description",
     "publish",
     "subscribe",
@@ -37,6 +37,7 @@ const FIELDS: [&str; 18] = [
     "queueQos0",
     "queueWithoutSession",
     "maxQos2InFlight",
+    "notices",
 ];
 /// The number of leading [`FIELDS`] that nodes of level 6 can parse.
 const LEVEL_6_FIELDS: usize = 12;
@@ -110,9 +111,10 @@ impl Profile {
             .methods
             .iter()
             .flat_map(|methods| [&methods.request, &methods.response]);
-        let mappings: [(&str, Vec<&Template>); 5] = [
+        let mappings: [(&str, Vec<&Template>); 6] = [
             ("commands", self.commands.iter().collect()),
             ("children", self.children.iter().collect()),
+            ("notices", self.notices.iter().flatten().collect()),
             ("desired", self.desired.iter().collect()),
             (
                 "reported",
@@ -172,6 +174,7 @@ impl Profile {
             "maxQos2InFlight" => self.qos_2_in_flight = Some(count(value, MAX_QOS_2_IN_FLIGHT)?),
             "commands" => self.commands = mappings(&[DEVICE][..])?,
             "children" => self.children = mappings(&[DEVICE, CHILD][..])?,
+            "notices" => self.notices = Some(mappings(&[DEVICE, CHILD][..])?),
             "desired" => self.desired = mappings(&[DEVICE, CHILD][..])?,
             "reported" => self.reported = list(value, reported)?,
             "methods" => self.methods = list(value, methods)?,
@@ -237,6 +240,10 @@ impl Profile {
         for children in &self.children {
             self.check_mapping("children", children, publish)?;
             require(children, CHILD).map_err(|problem| invalid("children", problem))?;
+        }
+        let children = Vec::from_iter(self.children.iter().filter_map(symbolic_filter));
+        for notice in self.notices.iter().flatten() {
+            self.check_mapping("notices", notice, ("children", children.as_slice()))?;
         }
         for desired in &self.desired {
             self.check_mapping("desired", desired, subscribe)?;

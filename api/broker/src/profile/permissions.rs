@@ -31,6 +31,8 @@ impl Profile {
             Some("the placeholder {user:…}")
         } else if self.qos_2_in_flight.is_some() {
             Some("the profile field \"maxQos2InFlight\"")
+        } else if self.notices.is_some() {
+            Some("the profile field \"notices\"")
         } else {
             None
         }

@@ -3,7 +3,7 @@
 //! ```text
 //! offset  0  u32 LE  length of all that follows
 //!         4  u8      record version, 1
-//!         5  u8      message source
+//!         5  u8      message source; bit 7 flags a notice, only in the log and since level 8
 //!         6  u8      authentication scope
 //!         7  u8      authentication kind
 //!         8  u64 LE  connection epoch
@@ -39,6 +39,10 @@ const VERSION: u8 = 1;
 const PREFIX_LEN: usize = 4;
 /// The combined size of the length field and the fixed header.
 const HEADER_LEN: usize = 34;
+/// The offset of the message source.
+const SOURCE_OFFSET: usize = 5;
+/// The bit of the source's byte that [`Record::flag_as_notice`] sets.
+const NOTICE_FLAG: u8 = 0x80;
 /// The maximum size of an identity key: two ids and a separator.
 const MAX_KEY_LEN: usize = 2 * MAX_ID_CHARS + 1;
 /// Separates the device and module ids in an identity key. No id contains it.
@@ -134,7 +138,7 @@ impl Record {
             return Err(RecordError::UnknownVersion(version));
         }
         let [source, scope, kind] = read_array(&mut rest)?;
-        let source = EventKind::from_code(source).ok_or(RecordError::UnknownCode)?;
+        let source = EventKind::from_code(source & !NOTICE_FLAG).ok_or(RecordError::UnknownCode)?;
         let auth = AuthMethod::from_codes(scope, kind).ok_or(RecordError::UnknownCode)?;
         let epoch = ConnectionEpoch(u64::from_le_bytes(read_array(&mut rest)?));
         let sequence = u64::from_le_bytes(read_array(&mut rest)?);
@@ -208,6 +212,28 @@ impl Record {
 
     pub fn kind(&self) -> EventKind {
         self.source
+    }
+
+    /// Flags an encoded record as a gateway's notice about the sender, which is stored like a message of the sender but is
+    /// no sign of its life. Requires level 8.
+    #[doc(hidden)]
+    pub fn flag_as_notice(encoded: &mut [u8]) {
+        if let Some(source) = encoded.get_mut(SOURCE_OFFSET) {
+            *source |= NOTICE_FLAG;
+        }
+    }
+
+    /// Clears the flag of a notice, which leaves the record as it is stored. Returns whether it was set.
+    #[doc(hidden)]
+    pub fn take_notice_flag(&mut self) -> bool {
+        // `read_header` has checked the length.
+        let is_notice = self.raw[SOURCE_OFFSET] & NOTICE_FLAG != 0;
+        if is_notice {
+            let mut raw = self.raw.to_vec();
+            raw[SOURCE_OFFSET] &= !NOTICE_FLAG;
+            self.raw = raw.into();
+        }
+        is_notice
     }
 
     /// Returns the value of the event's first system property, if that is `property`. Allocates nothing.

@@ -3,12 +3,12 @@
 //! A session has that time in memory, so a message costs no write. It is saved for the device when the session ends.
 
 use roost_model::kv::{Key, Keyspace};
-use roost_model::{DeviceId, Level, Timestamp};
+use roost_model::{DeviceId, EdgeScope, Identity, Level, Timestamp};
 
 use super::Context;
 use crate::error::PartitionError;
 use crate::session::SessionState;
-use crate::table::{IDENTITY, entry, identity};
+use crate::table::{IDENTITY, PARTITION, entry, identity};
 
 impl Context<'_> {
     /// Returns when the device or one of its modules last sent telemetry.
@@ -58,6 +58,30 @@ impl Context<'_> {
             self.put_identity(&sender);
         }
         self.advance_last_message(key, at)
+    }
+
+    /// Records that the gateway with this scope has relayed a message, which may be stored in another partition.
+    pub(crate) fn record_relay(
+        &mut self,
+        scope: &str,
+        at: Timestamp,
+    ) -> Result<(), PartitionError> {
+        let Ok(parsed) = EdgeScope::parse(scope) else {
+            return Ok(());
+        };
+        let gateway = Identity::device(parsed.device);
+        let record = self.identity(&gateway)?;
+        if record.is_none_or(|record| record.device_scope.as_deref() != Some(scope)) {
+            return Ok(());
+        }
+        self.advance_last_message(identity::device_key(&gateway.device), at.min(self.at))?;
+        // The stream has no event of the gateway, so the change feed must prompt the leader to clear its alarms.
+        let alarms = Key::of_device(Keyspace::Alarm, &gateway.device, &[]);
+        let (from, to) = (entry::suffix(&alarms), entry::end_of_prefix(&alarms));
+        if !self.tx.collect(PARTITION, &from, &to)?.is_empty() {
+            self.record_change(&gateway);
+        }
+        Ok(())
     }
 
     fn advance_last_message(&mut self, key: &[u8], at: Timestamp) -> Result<(), PartitionError> {

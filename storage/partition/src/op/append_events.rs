@@ -5,7 +5,7 @@ use bincode::enc::{Encode, Encoder};
 use bincode::error::{DecodeError, EncodeError};
 use bytes::Bytes;
 use roost_model::plain::{Publish, PublishDigest, ReceiptRequest};
-use roost_model::{BatchError, ConnectionEpoch, Level, Record, SequenceNumber};
+use roost_model::{BatchError, ConnectionEpoch, Level, Record, SequenceNumber, Timestamp};
 
 use crate::context::{Context, Stop};
 use crate::error::PartitionError;
@@ -14,7 +14,7 @@ use crate::sessions::{Sessions, Verdict};
 use crate::table::{self, SESSION};
 
 /// Events from many senders, in each sender's order. The replicated bytes are stored verbatim, minus any duplicate or
-/// refused records and any requests for a QoS 2 receipt.
+/// refused records, any requests for a QoS 2 receipt, and the flags of notices.
 ///
 /// Individual records may be refused, but the command never is.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,8 +54,11 @@ impl AppendEvents {
             while let Some(mut record) = Record::split(&mut rest).map_err(PartitionError::from)? {
                 let length = record.raw().len();
                 let receipt = ReceiptRequest::detach(&mut record);
+                let is_notice = record.take_notice_flag();
                 let verdict = if record.epoch() == ConnectionEpoch(0) {
                     admit_without_session(&record, context)?
+                } else if is_notice && context.level >= Level::V0_5 {
+                    admit_notice(&record, at, &mut sessions, context)
                 } else {
                     sessions.admit(record.identity_key(), record.epoch(), record.sequence(), at)
                 };
@@ -65,6 +68,9 @@ impl AppendEvents {
                 } else {
                     verdict
                 };
+                if is_notice {
+                    filter.begin_copying();
+                }
                 filter.push(record.raw(), length, verdict == Verdict::Store);
                 if let Some(receipt) = receipt.filter(|_| verdict == Verdict::Store) {
                     write_receipt(&receipt, &record, context);
@@ -118,16 +124,32 @@ fn retain(
         Verdict::Store if !context.retain(record, sequence)? => {
             context.record_refusal(record)?;
             // Persist the consumed sequence number: there is no event from which to recover it after a restart.
-            if let Some(state) = sessions.get(record.identity_key()) {
-                context.tx.put_unread(
-                    SESSION,
-                    record.identity_key(),
-                    &table::session::encode(state),
-                );
-            }
+            write_session(record.identity_key(), sessions, context);
             Ok(refused)
         }
         other => Ok(other),
+    }
+}
+
+fn admit_notice(
+    record: &Record,
+    at: Timestamp,
+    sessions: &mut Sessions,
+    context: &mut Context<'_>,
+) -> Verdict {
+    let key = record.identity_key();
+    let verdict = sessions.admit_notice(key, record.epoch(), record.sequence(), at);
+    if verdict == Verdict::Store {
+        write_session(key, sessions, context);
+    }
+    verdict
+}
+
+fn write_session(key: &[u8], sessions: &Sessions, context: &mut Context<'_>) {
+    if let Some(state) = sessions.get(key) {
+        context
+            .tx
+            .put_unread(SESSION, key, &table::session::encode(state));
     }
 }
 
@@ -147,12 +169,12 @@ fn admit_without_session(
     })
 }
 
-/// Collects the records to store, copying only once one is dropped or shortened.
+/// Collects the records to store, copying only once one is dropped or changed.
 struct RecordFilter<'a> {
     input: &'a [u8],
     /// Input bytes processed so far.
     consumed: usize,
-    /// The accepted records; `None` until one is dropped or shortened.
+    /// The accepted records; `None` until one is dropped or changed.
     accepted: Option<Vec<u8>>,
     stored: u32,
 }
@@ -160,8 +182,8 @@ struct RecordFilter<'a> {
 impl RecordFilter<'_> {
     /// Adds a record that has `length` bytes in the input.
     fn push(&mut self, record: &[u8], length: usize, store: bool) {
-        if self.accepted.is_none() && (!store || record.len() != length) {
-            self.accepted = Some(self.input.get(..self.consumed).unwrap_or_default().to_vec());
+        if !store || record.len() != length {
+            self.begin_copying();
         }
         if store {
             self.stored += 1;
@@ -170,6 +192,13 @@ impl RecordFilter<'_> {
             }
         }
         self.consumed += length;
+    }
+
+    /// Must be called before adding a record that differs from the input.
+    fn begin_copying(&mut self) {
+        if self.accepted.is_none() {
+            self.accepted = Some(self.input.get(..self.consumed).unwrap_or_default().to_vec());
+        }
     }
 
     fn records(&self) -> &[u8] {

@@ -4,7 +4,7 @@ use bincode::{Decode, Encode};
 use roost_model::history::{CloseCauses, Connection};
 use roost_model::kv::{Key, Keyspace, Transaction};
 use roost_model::plain::{Retained, RetainedLimits};
-use roost_model::{ConnectionEpoch, ETag, Identity, SequenceNumber};
+use roost_model::{ConnectionEpoch, ETag, Identity, SequenceNumber, Timestamp};
 
 use super::alarm::AlarmChange;
 use super::merge_identity::MergeIdentity;
@@ -59,6 +59,9 @@ pub enum EntryCommand {
     /// Has the outcomes of [`crate::PutIdentity`] too. Since level 8.
     #[doc(hidden)]
     MergeIdentity(Box<MergeIdentity>),
+    /// Advances the last message time of the gateways with these scopes, which have relayed messages. Since level 8.
+    #[doc(hidden)]
+    RecordRelays(Vec<(String, Timestamp)>),
 }
 
 /// The result of an [`EntryCommand`].
@@ -75,6 +78,7 @@ impl EntryCommand {
             Self::ChangeSlot { name, .. } => name.len(),
             Self::RestoreIdentity(restore) => restore.put.size_hint(),
             Self::MergeIdentity(merge) => merge.size_hint(),
+            Self::RecordRelays(relays) => relays.iter().map(|(scope, _)| scope.len()).sum(),
             Self::RecordCloseCause { cause, .. } => cause.len(),
             Self::ChangeAlarms { changes, .. } => changes.len() * AlarmChange::MAX_BYTES,
             Self::RemoveRetained(topics) => topics.iter().map(|(topic, _)| topic.len()).sum(),
@@ -104,6 +108,11 @@ impl EntryCommand {
                 context.put_entry(&entry::retained_limits_key(), &limits)
             }
             Self::IndexChildren => index_children(context)?,
+            Self::RecordRelays(relays) => {
+                for (scope, at) in relays {
+                    context.record_relay(&scope, at)?;
+                }
+            }
             Self::ChangeSlot { name, change } => change.apply(&name, context)?,
             Self::PublishDueWills => context.publish_due_wills()?,
             Self::RecordCloseCause {

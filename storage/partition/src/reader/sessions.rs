@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use roost_model::{
-    ConnectionEpoch, GatewayGrant, Grant, Identity, IdentityRecord, Incarnation, NodeId,
+    ConnectionEpoch, GatewayGrant, Grant, Identity, IdentityRecord, Incarnation, NodeId, Timestamp,
     identity_key,
 };
 
@@ -98,6 +98,12 @@ impl Reader {
     pub fn gateway_grants(&self) -> Vec<GatewayGrant> {
         let sessions = self.shared.sessions.read();
         sessions.index().gateways.keys().cloned().collect()
+    }
+
+    /// Returns the scope of each gateway that has relayed a message since the last call, and the time of its last one.
+    #[doc(hidden)]
+    pub fn take_relays(&self) -> Vec<(String, Timestamp)> {
+        self.shared.sessions.write().take_relays()
     }
 
     /// Returns the distinct grants of the sessions that policies have authorized.
