@@ -130,11 +130,16 @@ impl HubClient {
             query.times = times.clone();
         }
         let budget = self.context.section()?;
-        let scanned = self
-            .scan_all(&queries, budget, Collector::Series(series))
-            .await?;
-        let Collector::Series(series) = scanned.collector else {
-            return Err(wrong_response());
+        let collector = if self.level() >= Level::V0_5 {
+            Collector::ExactSeries(series.into())
+        } else {
+            Collector::Series(series)
+        };
+        let scanned = self.scan_all(&queries, budget, collector).await?;
+        let series = match scanned.collector {
+            Collector::Series(series) => series,
+            Collector::ExactSeries(series) => series.into_series(),
+            _ => return Err(wrong_response()),
         };
         if let Some(allowed_range) = &scanned.summary.within_budget {
             return Err(over_budget(&budget, allowed_range));

@@ -75,6 +75,7 @@ fn scan(reader: &Reader, request: ScanEvents) -> Result<Scanned, PartitionError>
             match &mut collector {
                 Collector::Latest(latest) => latest.add(time, &record),
                 Collector::Series(series) => series.add(time, &record),
+                Collector::ExactSeries(series) => series.add(time, &record),
                 Collector::Events { limit, events } => {
                     if events.len() >= *limit || page_bytes >= PAGE_BYTES {
                         return ControlFlow::Break(());

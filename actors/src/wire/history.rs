@@ -2,7 +2,7 @@
 
 use bincode::{Decode, Encode};
 use roost_model::document::HistorySettings;
-use roost_model::telemetry::{EventQuery, LatestValues, ScanSummary, Series};
+use roost_model::telemetry::{EventQuery, ExactSeries, LatestValues, ScanSummary, Series};
 use roost_model::{Record, SequenceNumber, Timestamp};
 
 /// Runs a query at any replica, so that only its result crosses the network.
@@ -25,6 +25,8 @@ pub(crate) enum Collector {
     },
     Latest(LatestValues),
     Series(Series),
+    /// Since level 8.
+    ExactSeries(ExactSeries),
 }
 
 /// The response to [`ScanEvents`].

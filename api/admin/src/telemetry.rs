@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use roost_model::Timestamp;
-use roost_model::telemetry::{LatestValues, Series, csv_cell};
+use roost_model::telemetry::{ExactIntegers, LatestValues, Series, csv_cell};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Number, Value};
 use utoipa::ToSchema;
 
 /// The names of the aggregates of a series.
@@ -38,7 +38,7 @@ pub struct TelemetryPosition {
 #[non_exhaustive]
 pub struct LatestTelemetry {
     pub fields: BTreeMap<String, LatestField>,
-    /// The number of messages without a readable JSON body.
+    /// The number of messages without fields, such as binary ones.
     pub ignored: u64,
     /// Whether fields may be missing: there are more than 256, or the query's budget was exhausted.
     pub truncated: bool,
@@ -61,15 +61,16 @@ pub struct LatestField {
 pub struct TelemetrySeries {
     /// Oldest first. A step without values has no point.
     pub points: Vec<SeriesPoint>,
-    /// The number of unreadable bodies, and of values that are neither numbers nor booleans.
+    /// The number of unreadable bodies, and of values that are not numbers, decimal strings or booleans.
     pub ignored: u64,
     /// The time of the oldest event that the device's partition retains.
     pub retained_from: Option<String>,
     pub unknown_fields: Vec<UnknownField>,
 }
 
-/// The requested aggregates of one field in one step.
+/// The requested aggregates of one field in one step. `min`, `max` and `last` keep the digits of a 64-bit integer.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[serde(from = "PointJson", into = "PointJson")]
 #[non_exhaustive]
 pub struct SeriesPoint {
     /// The start of the step.
@@ -88,6 +89,27 @@ pub struct SeriesPoint {
     pub count: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last: Option<f64>,
+    #[serde(skip)]
+    exact: ExactIntegers,
+}
+
+/// A [`SeriesPoint`] as it is serialized.
+#[derive(Serialize, Deserialize)]
+struct PointJson {
+    time: String,
+    field: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    avg: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    min: Option<Number>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    max: Option<Number>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sum: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    count: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last: Option<Number>,
 }
 
 /// A requested field that no message in the range has.
@@ -143,6 +165,7 @@ impl TelemetrySeries {
             sum: aggregates.contains(&"sum").then_some(point.sum),
             count: aggregates.contains(&"count").then_some(point.count),
             last: aggregates.contains(&"last").then_some(point.last),
+            exact: series.exact_integers(time, field),
         });
         let unknown = series
             .unknown_fields()
@@ -172,6 +195,48 @@ impl TelemetrySeries {
             csv.push('\n');
         }
         csv
+    }
+}
+
+impl From<SeriesPoint> for PointJson {
+    fn from(point: SeriesPoint) -> Self {
+        let number = |rounded: Option<f64>, exact: Option<i128>| {
+            let rounded = rounded?;
+            let exact = exact.filter(|exact| *exact as f64 == rounded);
+            exact.map_or_else(|| Number::from_f64(rounded), Number::from_i128)
+        };
+        Self {
+            time: point.time,
+            field: point.field,
+            avg: point.avg,
+            min: number(point.min, point.exact.min),
+            max: number(point.max, point.exact.max),
+            sum: point.sum,
+            count: point.count,
+            last: number(point.last, point.exact.last),
+        }
+    }
+}
+
+impl From<PointJson> for SeriesPoint {
+    fn from(json: PointJson) -> Self {
+        let rounded = |number: &Option<Number>| number.as_ref()?.as_f64();
+        let exact = |number: &Option<Number>| number.as_ref()?.as_i128();
+        Self {
+            time: json.time,
+            field: json.field,
+            avg: json.avg,
+            min: rounded(&json.min),
+            max: rounded(&json.max),
+            sum: json.sum,
+            count: json.count,
+            last: rounded(&json.last),
+            exact: ExactIntegers {
+                min: exact(&json.min),
+                max: exact(&json.max),
+                last: exact(&json.last),
+            },
+        }
     }
 }
 

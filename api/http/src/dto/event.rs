@@ -1,8 +1,11 @@
 //! One event in a page or a stream.
 
+use std::collections::BTreeMap;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use roost_actors::client::StoredEvent;
+use roost_model::telemetry::Fields;
 use roost_model::{PartitionId, RecordError};
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -32,6 +35,9 @@ pub(crate) struct EventDocument {
     /// The body as text, when it is UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     body_text: Option<String>,
+    /// Up to 100 values of the body, by the names that a series takes. Only in a device's telemetry, with `fields=true`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fields: Option<BTreeMap<String, Value>>,
 }
 
 impl EventDocument {
@@ -55,6 +61,20 @@ impl EventDocument {
             properties,
             body: STANDARD.encode(&event.body),
             body_text: std::str::from_utf8(&event.body).ok().map(str::to_owned),
+            fields: None,
+        })
+    }
+
+    /// Like [`EventDocument::new`], and lists the fields of the body.
+    pub(crate) fn with_fields(
+        partition: PartitionId,
+        stored: &StoredEvent,
+    ) -> Result<Self, RecordError> {
+        let event = stored.record.event()?;
+        let fields = Fields::of(&event).map(|fields| fields.to_map());
+        Ok(Self {
+            fields: Some(fields.unwrap_or_default()),
+            ..Self::new(partition, stored)?
         })
     }
 }

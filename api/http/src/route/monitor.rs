@@ -18,13 +18,13 @@ use crate::error::ApiError;
 
 routes! {
     GET "/devices/{id}/telemetry" ReadEvents => device_telemetry::device_page
-        ["from" "to" "order" "max" "source" "cursor"] {extension, bounds(Empty, Query, Nothing)},
+        ["from" "to" "order" "max" "source" "cursor" "fields"] {extension, bounds(Empty, Query, Nothing)},
     GET "/devices/{id}/telemetry/latest" ReadEvents => device_telemetry::device_latest
         {extension, bounds(Empty, Query, Nothing)},
     GET "/devices/{id}/telemetry/series" ReadEvents => device_telemetry::device_series
         ["field" "from" "to" "step" "aggregate"] {extension, bounds(Empty, Query, Nothing)},
     GET "/devices/{id}/modules/{mid}/telemetry" ReadEvents => device_telemetry::module_page
-        ["from" "to" "order" "max" "source" "cursor"] {extension, bounds(Empty, Query, Nothing)},
+        ["from" "to" "order" "max" "source" "cursor" "fields"] {extension, bounds(Empty, Query, Nothing)},
     GET "/devices/{id}/modules/{mid}/telemetry/latest" ReadEvents => device_telemetry::module_latest
         {extension, bounds(Empty, Query, Nothing)},
     GET "/devices/{id}/modules/{mid}/telemetry/series" ReadEvents => device_telemetry::module_series

@@ -16,6 +16,11 @@ use crate::{headers, offload};
 
 /// The approximate size of an event in JSON, without its record.
 const EVENT_OVERHEAD_BYTES: usize = 256;
+/// What listing an event's fields costs, compared with only encoding it.
+const FIELDS_COST_FACTOR: usize = 16;
+/// The headers that tell why a CSV file lacks points.
+const IGNORED_HEADER: &str = "roost-ignored";
+const UNKNOWN_FIELDS_HEADER: &str = "roost-unknown-fields";
 
 /// Events of one device or module.
 #[cfg(test)]
@@ -43,13 +48,15 @@ struct PageQuery {
     source: Option<Vec<String>>,
     /// From the previous page of the same query
     cursor: Option<String>,
+    /// Whether each event lists its `fields`
+    fields: Option<bool>,
 }
 
 #[cfg(test)]
 #[derive(Debug, serde::Serialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 struct SeriesQuery {
-    /// A path such as `env.temp`; up to 16 times
+    /// A path such as `env.temp`, `[n=temp].v` or `readings[*].t`; up to 16 times
     field: Vec<String>,
     /// Inclusive; ISO 8601 with a zone, or Unix milliseconds
     from: Option<String>,
@@ -95,7 +102,9 @@ pub(crate) async fn module_latest(call: Call) -> HandlerResult {
 #[cfg_attr(test, utoipa::path(get, path = "/devices/{id}/telemetry/series", operation_id = "getDeviceTelemetrySeries",
     params(SeriesQuery),
     responses(
-        (status = 200, content((TelemetrySeries = "application/json"), (String = "text/csv"))),
+        (status = 200, content((TelemetrySeries = "application/json"), (String = "text/csv")),
+            headers(("roost-ignored" = u64, description = "With CSV: the value of `ignored`"),
+                ("roost-unknown-fields" = u64, description = "With CSV: the number of `unknownFields`"))),
         (status = 404), (status = 429), (status = 503))))]
 pub(crate) async fn device_series(call: Call) -> HandlerResult {
     series(&call, &call.device()?).await
@@ -112,6 +121,7 @@ pub(crate) async fn module_series(call: Call) -> HandlerResult {
 async fn page(call: &Call, identity: &Identity) -> HandlerResult {
     let parameters = PageParameters::parse(&call.query)?;
     let limit = parameters.limit;
+    let with_fields = call.query.flag("fields")?;
     let queries = parameters.apply(call.hub().history_queries(identity).await?)?;
     let mut events = Vec::new();
     let mut cursor = None;
@@ -132,14 +142,21 @@ async fn page(call: &Call, identity: &Identity) -> HandlerResult {
             break;
         }
     }
-    let bytes = events
+    let bytes: usize = events
         .iter()
         .map(|(_, event)| event.record.raw().len() + EVENT_OVERHEAD_BYTES)
         .sum();
-    respond::large_document(bytes, move || {
+    let factor = if with_fields { FIELDS_COST_FACTOR } else { 1 };
+    respond::large_document(bytes * factor, move || {
         let documents: Result<Vec<_>, _> = events
             .iter()
-            .map(|(partition, event)| EventDocument::new(*partition, event))
+            .map(|(partition, event)| {
+                if with_fields {
+                    EventDocument::with_fields(*partition, event)
+                } else {
+                    EventDocument::new(*partition, event)
+                }
+            })
             .collect();
         let documents = documents.map_err(ApiError::internal)?;
         Ok(TelemetryPage::new(documents, cursor, retained_from))
@@ -161,18 +178,21 @@ async fn series(call: &Call, identity: &Identity) -> HandlerResult {
     let (series, scan) = call.hub().history_series(identity, times, empty).await?;
     let wants_csv = headers::accepts(call.headers(), "text/csv");
     // Always offload: even for an empty series, suggesting similar field names takes time.
-    let body = offload::always(move || {
+    let (body, ignored, unknown_fields) = offload::always(move || {
         let document = TelemetrySeries::new(&series, &aggregates, scan.retained_from);
-        if wants_csv {
+        let body = if wants_csv {
             Ok(document.to_csv(&aggregates).into_bytes())
         } else {
             serde_json::to_vec(&document).map_err(ApiError::internal)
-        }
+        };
+        body.map(|body| (body, document.ignored, document.unknown_fields.len()))
     })
     .await?;
     if wants_csv {
         Ok(HttpResponse::Ok()
             .insert_header((header::CONTENT_TYPE, "text/csv; charset=utf-8"))
+            .insert_header((IGNORED_HEADER, ignored.to_string()))
+            .insert_header((UNKNOWN_FIELDS_HEADER, unknown_fields.to_string()))
             .body(body))
     } else {
         Ok(respond::json(body))
