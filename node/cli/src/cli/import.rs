@@ -31,7 +31,7 @@ Examples:
 The file has the format of `roost export` and of Azure IoT Hub's exports: one JSON document per
 line, each a device or a module, with an optional importMode (createOrUpdate by default). Also
 accepted: multi-line documents, a JSON array of documents, the output of `az iot hub state export`,
-and a table whose first line names the columns (id, status, …).
+and CSV whose first line names the columns: id, status, …, and tags such as site or tags.room.floor.
 
 An existing device keeps the fields that its line omits. Tags and properties that a line gives
 replace the old ones. A node of a release before 0.5 resets omitted fields instead, so the command

@@ -9,6 +9,7 @@
 mod cursor;
 mod state;
 mod table;
+mod tag_column;
 mod value;
 
 use std::borrow::Cow;
@@ -52,10 +53,7 @@ pub enum Unreadable {
         "line {line} is neither a JSON document, such as {{\"id\":\"thermostat-1\"}}, nor the header of a table, such as id,status"
     )]
     Neither { line: u64 },
-    #[error(
-        "the table has a column {name:?}, which is unknown; the columns are {}",
-        table::COLUMNS
-    )]
+    #[error("{}", table::column_problem(.name))]
     Column { name: String },
     #[error("the table's column {name:?} duplicates an earlier column; delete one of them")]
     RepeatedColumn { name: String },
@@ -363,7 +361,7 @@ impl Documents {
             None if self.ended => rest,
             None => return Ok(None),
         };
-        let start = header.trim_start().to_ascii_lowercase();
+        let start = header.trim_start_matches(is_blank).to_ascii_lowercase();
         if start.starts_with("sep=") || start.starts_with("#type ") {
             // A spreadsheet's separator line, or PowerShell's type line. The header follows.
             let bytes = header.len();
@@ -451,5 +449,7 @@ fn is_separator(character: char) -> bool {
     is_blank(character) || matches!(character, ',' | ';')
 }
 
+#[cfg(test)]
+mod tag_tests;
 #[cfg(test)]
 mod tests;

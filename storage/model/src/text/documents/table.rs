@@ -1,13 +1,13 @@
 //! Tables: a header line, then one device or enrollment per row.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Map, Value};
 
 use super::super::json::{NotJson, unquote_cell};
 use super::super::paste::is_blank;
 use super::Unreadable;
-
-/// The column names, for error messages.
-pub(super) const COLUMNS: &str = "id, moduleId, importMode, status, statusReason, eTag, managedBy, primaryKey, secondaryKey, primaryThumbprint and secondaryThumbprint";
+use super::tag_column::{MAX_TAG_COLUMNS, TagColumn, is_skipped};
 
 /// A column's name, and the path of its field in a document.
 type Column = (&'static str, &'static [&'static str]);
@@ -21,6 +21,7 @@ const DEVICE_COLUMNS: &[Column] = &[
     ("statusReason", &["statusReason"]),
     ("eTag", &["eTag"]),
     ("managedBy", &["managedBy"]),
+    ("authenticationType", &["authentication", "type"]),
     (
         "primaryKey",
         &["authentication", "symmetricKey", "primaryKey"],
@@ -120,8 +121,22 @@ pub(super) struct Table {
     delimiter: char,
     /// The header's cells.
     names: Vec<String>,
-    /// Each column's field path, or `None` for an unnamed column, whose cells must be empty.
-    columns: Vec<Option<&'static [&'static str]>>,
+    columns: Vec<Target>,
+    /// The paths of the columns that are fields.
+    fields: Vec<&'static [&'static str]>,
+    /// Whether cells may be guarded against formulas, as in an exported list. In a table that has only fields, an
+    /// apostrophe is always part of the value.
+    has_guards: bool,
+}
+
+/// Where the cells of a column go.
+#[derive(Debug)]
+enum Target {
+    /// The column has no name, so its cells must be empty.
+    Unnamed,
+    Skipped,
+    Field(&'static [&'static str]),
+    Tag(TagColumn),
 }
 
 impl Table {
@@ -150,21 +165,42 @@ impl Table {
         {
             return Ok(None);
         }
-        let mut columns: Vec<Option<&'static [&'static str]>> = Vec::new();
+        let mut columns = Vec::new();
+        let mut fields = Vec::new();
+        let mut tags = BTreeSet::new();
         for name in &names {
-            let column = find_column(name).map(|(_, path)| *path);
-            if column.is_none() && !name.is_empty() {
-                return Err(Unreadable::Column { name: name.clone() });
-            }
-            if column.is_some() && columns.contains(&column) {
+            let unknown = || Unreadable::Column { name: name.clone() };
+            let target = match find_column(name) {
+                Some(&(_, path)) => Target::Field(path),
+                None if name.is_empty() => Target::Unnamed,
+                None if subject == Subject::Enrollments => return Err(unknown()),
+                None if is_skipped(name) => Target::Skipped,
+                None if tags.len() == MAX_TAG_COLUMNS => return Err(unknown()),
+                None => Target::Tag(tag_column(name).map_err(|_| unknown())?),
+            };
+            let is_repeated = match &target {
+                Target::Field(path) => {
+                    let is_repeated = fields.contains(path);
+                    fields.push(*path);
+                    is_repeated
+                }
+                Target::Tag(column) => !tags.insert(column.path.clone()),
+                Target::Unnamed | Target::Skipped => false,
+            };
+            if is_repeated {
                 return Err(Unreadable::RepeatedColumn { name: name.clone() });
             }
-            columns.push(column);
+            columns.push(target);
         }
+        let has_guards = columns
+            .iter()
+            .any(|target| matches!(target, Target::Skipped | Target::Tag(_)));
         Ok(Some(Self {
             delimiter,
             names,
             columns,
+            fields,
+            has_guards,
         }))
     }
 
@@ -177,23 +213,32 @@ impl Table {
         if cells == self.names {
             return Some((bytes, Ok("{}".to_owned())));
         }
+        Some((bytes, self.document(cells)))
+    }
+
+    fn document(&self, cells: Vec<String>) -> Result<String, NotJson> {
         let mut document = Map::new();
-        for (at, cell) in cells.into_iter().enumerate() {
+        for (at, mut cell) in cells.into_iter().enumerate() {
+            if self.has_guards {
+                cell = without_guards(&cell);
+            }
             match self.columns.get(at) {
                 _ if cell.is_empty() => {}
-                Some(Some(path)) => put(&mut document, path, cell),
-                Some(None) => return Some((bytes, Err(NotJson::UnnamedColumn))),
-                None => return Some((bytes, Err(NotJson::MoreCells))),
+                Some(Target::Skipped) => {}
+                Some(Target::Field(path)) => put(&mut document, path, cell),
+                Some(Target::Tag(column)) => column.put(&mut document, cell)?,
+                Some(Target::Unnamed) => return Err(NotJson::UnnamedColumn),
+                None => return Err(NotJson::MoreCells),
             }
         }
         self.clear_empty_companions(&mut document);
-        Some((bytes, Ok(Value::Object(document).to_string())))
+        Ok(Value::Object(document).to_string())
     }
 
     /// An empty cell names no field, so an import keeps the stored value. The exceptions are the reason beside a status
     /// and one certificate beside the other, which become null.
     fn clear_empty_companions(&self, document: &mut Map<String, Value>) {
-        for path in self.columns.iter().flatten() {
+        for path in &self.fields {
             let (section, name) = match *path {
                 [name @ "statusReason"] if document.contains_key("status") => {
                     (Some(&mut *document), name)
@@ -215,6 +260,35 @@ impl Table {
             }
         }
     }
+}
+
+fn tag_column(name: &str) -> Result<TagColumn, String> {
+    let fields = Vec::from_iter(DEVICE_COLUMNS.iter().map(|(field, _)| *field));
+    TagColumn::parse(name, &fields)
+}
+
+/// Explains why a table of devices cannot have this column.
+pub(super) fn column_problem(name: &str) -> String {
+    let problem = tag_column(name).err().unwrap_or_else(|| {
+        format!("is one too many: a table has at most {MAX_TAG_COLUMNS} columns of tags")
+    });
+    format!("the table's column \"{name:.80}\" {problem}")
+}
+
+/// Removes the apostrophes with which an export keeps a spreadsheet from evaluating text as a formula. Of several in a
+/// row, only the first is a guard.
+fn without_guards(cell: &str) -> String {
+    let is_formula = |text: &str| {
+        let text = text.trim_start_matches('\'');
+        let text = text.trim_start_matches(|c: char| is_blank(c) || c == '"');
+        text.starts_with(['=', '+', '-', '@'])
+    };
+    cell.split_inclusive([';', '\t', '\r', '\n'])
+        .map(|part| {
+            let rest = part.strip_prefix('\'');
+            rest.filter(|rest| is_formula(rest)).unwrap_or(part)
+        })
+        .collect()
 }
 
 /// Compares column names loosely: `Device ID` and `device_id` match `deviceId`.

@@ -182,7 +182,7 @@ fn input_without_documents_yields_one_error() {
         ),
         ("\n# devices\n{\"id\":\"a\"}\n", "line 2 is neither"),
         ("ID,Device ID\n1,a\n", "\"Device ID\" duplicates"),
-        ("id,colour\na,red\n", "\"colour\""),
+        ("id,stauts\na,enabled\n", "\"stauts\""),
         ("\"lamp\"\n\"tree\"\n", "line 1 is neither"),
     ] {
         let error = parse_chunked(text, usize::MAX).unwrap_err().to_string();
