@@ -56,7 +56,12 @@ pub(crate) fn start(
         hub.importer(reports.on_failure())?
     };
     let (send, chunks) = mpsc::channel(BUFFERED_CHUNKS);
-    actix_web::rt::spawn(feed::run(payload, send, call.shutdown().clone()));
+    let shutdown = call.shutdown().clone();
+    if options.is_buffered {
+        actix_web::rt::spawn(feed::run_buffered(payload, send, shutdown));
+    } else {
+        actix_web::rt::spawn(feed::run(payload, send, shutdown));
+    }
     let params = ImportParams {
         caller: call.caller(),
         guard: LoginGuard::for_call(call),

@@ -12,6 +12,8 @@ pub(crate) struct Options {
     /// Whether new identities get the generations that their lines name.
     pub(crate) keep_generations: bool,
     pub(crate) is_dry_run: bool,
+    /// Whether the whole body is read before its first line is imported.
+    pub(crate) is_buffered: bool,
 }
 
 /// The caller and the options of an import.

@@ -62,12 +62,15 @@ pub(crate) async fn export(call: Call) -> HandlerResult {
             description = "Gives new identities the `generationId` of their lines. Needs the right to manage the hub"),
         ("dryRun" = Option<bool>, Query,
             description = "Changes nothing, and reports what each line would change. Read the response while sending"),
+        ("buffer" = Option<bool>, Query,
+            description = "Reads the whole body, of at most 16 MiB, before the first line is imported. For clients \
+                that cannot read a response while they send, such as browsers"),
         ("roost-stop-on-disconnect" = Option<bool>, Header,
             description = "Whether a disconnect also drops the lines that were received and have not started")),
     request_body(
         content = ImportRequest,
         content_type = NDJSON,
-        description = "One document per line, as `devices.txt` has them"),
+        description = "One document per line, as `devices.txt` has them, or a JSON array, or CSV with a header"),
     responses(
         (status = 200, description = "One document per line; the last one has the type `result`", content_type = NDJSON,
             body = ImportReport),
@@ -95,6 +98,7 @@ pub(crate) async fn import(mut call: Call) -> HandlerResult {
         .headers()
         .get(STOP_ON_DISCONNECT)
         .is_some_and(|value| value == "true");
+    let is_buffered = call.query.flag("buffer")?;
     body::refuse_compressed(&call.request)?;
     let payload = call.take_payload()?;
     let options = import::Options {
@@ -102,6 +106,7 @@ pub(crate) async fn import(mut call: Call) -> HandlerResult {
         stop_on_disconnect,
         keep_generations,
         is_dry_run,
+        is_buffered,
     };
     let stream = import::start(&call, payload, options)?;
     Ok(HttpResponse::Ok()
