@@ -14,6 +14,7 @@ mod address;
 pub mod alarm;
 mod certificate;
 mod cluster;
+mod connection_info;
 mod endpoint_test;
 mod file;
 mod hub;
@@ -41,6 +42,7 @@ pub use cluster::NodeDrain;
 pub use cluster::{
     ClusterKey, ClusterLevel, Healing, HealingChange, JoinNode, ReplicaChecksums, Verification,
 };
+pub use connection_info::{ClientPorts, ConnectionInfo};
 pub use endpoint_test::{CheckOutcome, EndpointCheck, EndpointTestResult};
 pub use file::{File, FileObjectStoreStatus, FilePage, FileReplicaStatus, FileReport, FileStatus};
 pub use hub::{Ceiling, CeilingChanges, Ceilings, CreatedHub, HubStatus, NewHub};

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use actix_web::web::Bytes;
 use futures::future::BoxFuture;
+use roost_admin::ClientPorts;
 use roost_cluster::{BackupPart, Hub};
 use roost_model::{HubName, NodeId, PartitionId};
 use serde_json::Value;
@@ -23,6 +24,18 @@ pub trait Admin: Send + Sync {
     /// Returns an `Admin` whose `status`, `compare` and `backup` apply to the given hub instead of the first.
     fn for_hub(&self, _hub: Hub) -> Option<Arc<dyn Admin>> {
         None
+    }
+
+    /// Returns the ports on which this node serves devices.
+    #[doc(hidden)]
+    fn client_ports(&self) -> ClientPorts {
+        ClientPorts::default()
+    }
+
+    /// Returns the certificates of the cluster's CAs, in DER.
+    #[doc(hidden)]
+    fn cluster_cas(&self) -> &[Vec<u8>] {
+        &[]
     }
 
     /// Returns this node's view of the cluster as a [`roost_admin::ClusterStatus`].

@@ -15,6 +15,7 @@ mod checkpoint;
 mod command;
 mod configuration;
 mod connection;
+mod connection_info;
 mod consumer_group;
 mod device;
 mod device_queue;

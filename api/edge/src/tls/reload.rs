@@ -96,6 +96,16 @@ impl ServerTls {
         newest.or_else(of_hub).map(|list| list.der.clone())
     }
 
+    /// Returns the last certificate, in DER, of the chain that is presented for a lower-case host.
+    #[doc(hidden)]
+    pub fn last_certificate(&self, host: &str) -> Option<Vec<u8>> {
+        let node = self.current.node.load();
+        let hubs = self.current.hubs.load();
+        let of_hub = hubs.for_host(host, &node.identities);
+        let identity = of_hub.or(node.identities.first())?;
+        identity.key.cert.last().map(|der| der.to_vec())
+    }
+
     /// Reloads the files. New handshakes use the new certificates; open connections are unaffected.
     ///
     /// # Errors

@@ -11,15 +11,38 @@ const SCRIPT: &str = include_str!("../../ui/dist/app.js");
 const STYLES: &str = include_str!("../../ui/dist/app.css");
 const NOTICES: &str = include_str!("../../ui/dist/notices.txt");
 
+/// The guides that the page links to. They are embedded, because a node may have neither the manual nor the internet.
+const GUIDES: [(&str, &str); 3] = [
+    (
+        "devices.md",
+        include_str!("../../../../docs/guides/devices.md"),
+    ),
+    (
+        "device-certificates.md",
+        include_str!("../../../../docs/guides/device-certificates.md"),
+    ),
+    (
+        "plain-mqtt.md",
+        include_str!("../../../../docs/guides/plain-mqtt.md"),
+    ),
+];
+
+fn guide(path: &str) -> Option<&'static str> {
+    let name = path.strip_prefix("/ui/guides/")?;
+    let found = GUIDES.iter().find(|(known, _)| *known == name);
+    found.map(|(_, text)| *text)
+}
+
 pub(super) fn serve(request: &HttpRequest) -> HandlerResult {
     let (content_type, text) = match request.path() {
         "/" => ("text/html; charset=utf-8", PAGE),
         "/ui/app.js" => ("text/javascript; charset=utf-8", SCRIPT),
         "/ui/app.css" => ("text/css; charset=utf-8", STYLES),
         "/ui/notices.txt" => ("text/plain; charset=utf-8", NOTICES),
-        _ => {
+        path => {
             let text = "this port serves the dashboard at /, the hub's API is on the HTTPS port";
-            return Err(ApiError::new(Code::NOT_FOUND, text));
+            let guide = guide(path).ok_or_else(|| ApiError::new(Code::NOT_FOUND, text))?;
+            ("text/plain; charset=utf-8", guide)
         }
     };
     if !matches!(*request.method(), Method::GET | Method::HEAD) {

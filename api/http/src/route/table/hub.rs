@@ -2,13 +2,16 @@
 
 use crate::route::row::routes;
 use crate::route::{
-    authority, backup, endpoint_test, file, file_status, hub, hub_certificate, policy, route_test,
-    routing, routing_dead_letters, routing_health, slot, stream, transfer, whoami,
+    authority, backup, connection_info, endpoint_test, file, file_status, hub, hub_certificate,
+    policy, route_test, routing, routing_dead_letters, routing_health, slot, stream, transfer,
+    whoami,
 };
 
 routes! {
     GET    "/admin/whoami"                             Authenticated  => whoami::get
         {extension, bounds(Empty, Exempt, Nothing)},
+    GET    "/admin/connection-info"                    ReadDevices    => connection_info::get
+        ["host"] {extension, bounds(Empty, Exempt, Nothing)},
     GET    "/admin/streams"                            ManageTunnels  => stream::list
         {extension, bounds(Empty, Exempt, Nothing)},
     DELETE "/admin/streams/{stream}"                   ManageTunnels  => stream::close
@@ -26,7 +29,7 @@ routes! {
     GET    "/admin/export"                             ExportDevices  => transfer::export
         ["excludeKeys"] {extension, audit("export"), bounds(Empty, Exempt, Nothing)},
     POST   "/admin/import"                             WriteDevices   => transfer::import
-        ["firstLine" "keepGenerations" "dryRun"]
+        ["firstLine" "keepGenerations" "dryRun" "buffer"]
         {extension, audit("import"), bounds(Streamed, PerItem, Identities)},
     GET    "/admin/backup/hub"                         ManageHub      => backup::hub
         {extension, audit("back up settings"), bounds(Empty, Exempt, Nothing)},

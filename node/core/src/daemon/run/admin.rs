@@ -1,5 +1,6 @@
 //! Implements the admin routes with the cluster layer.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -7,12 +8,15 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use roost_actors::FileStorage;
 use roost_admin::monitor::{Problem, ProblemKind};
-use roost_admin::{ClusterLevel, ClusterStatus, MissingLinks, ReplicaChecksums, Verification};
+use roost_admin::{
+    ClientPorts, ClusterLevel, ClusterStatus, MissingLinks, ReplicaChecksums, Verification,
+};
 use roost_cluster::{
     BackupPart, BackupUnavailable, Cluster, Hub, JoinError, MetaRejection, RemovalError,
     UpgradeError,
 };
 use roost_http::{Admin, AdminError, RestoreOptions, RestoredHub, status_document};
+use roost_model::x509::certificates_from;
 use roost_model::{NodeId, PartitionId};
 use serde::Serialize;
 use serde_json::Value;
@@ -22,6 +26,7 @@ use tokio::task;
 
 use super::certificates::Certificates;
 use super::restore::restore;
+use crate::daemon::config::NodeConfig;
 
 /// The response of `GET /admin/cluster`.
 #[derive(Serialize)]
@@ -42,18 +47,30 @@ pub(super) struct NodeAdmin {
     hub: Hub,
     certificates: Certificates,
     files: FileStorage,
+    ports: ClientPorts,
+    /// The certificates of the cluster's CAs, in DER.
+    cas: Arc<[Vec<u8>]>,
     /// The HTTP threads have runtimes of their own; the cluster's work runs here.
     runtime: Handle,
 }
 
 impl NodeAdmin {
     /// Must be called on the cluster's runtime.
-    pub(super) fn new(cluster: Cluster, certificates: Certificates, files: FileStorage) -> Self {
+    pub(super) fn new(cluster: Cluster, certificates: Certificates, config: &NodeConfig) -> Self {
+        let port = |addresses: &[SocketAddr]| addresses.first().map(SocketAddr::port);
+        let mut ports = ClientPorts::default();
+        ports.mqtt = port(&config.mqtt.listen);
+        ports.amqp = port(&config.amqp.listen);
+        ports.https = port(&config.https.listen);
+        // The cluster has already read this file, and does not start if it is invalid.
+        let ca_file = std::fs::read(&config.cluster.certificates.ca).unwrap_or_default();
         Self {
             hub: cluster.first_hub(),
             cluster,
             certificates,
-            files,
+            files: config.file_storage(),
+            ports,
+            cas: certificates_from(&ca_file).unwrap_or_default().into(),
             runtime: Handle::current(),
         }
     }
@@ -127,6 +144,14 @@ impl Admin for NodeAdmin {
             hub,
             ..self.clone()
         }))
+    }
+
+    fn client_ports(&self) -> ClientPorts {
+        self.ports
+    }
+
+    fn cluster_cas(&self) -> &[Vec<u8>] {
+        &self.cas
     }
 
     fn status(&self) -> BoxFuture<'_, Result<Value, AdminError>> {
