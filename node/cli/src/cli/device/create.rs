@@ -53,6 +53,7 @@ impl CreateArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let authentication = self.credentials.authentication()?;
         let client = ServiceClient::new(&self.target.resolve()?)?;
+        self.credentials.warn_without_ca(&client).await;
         let paint = Paint::stdout();
         let parent_scope = match &self.parent {
             Some(parent) => Some(scope_of(&client, parent).await?),

@@ -4,11 +4,12 @@ use anyhow::ensure;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
+use roost_admin::ConnectionInfo;
 use roost_model::tidy_thumbprint;
 use serde_json::{Value, json};
 
 use crate::cli::input;
-use crate::service::DeviceDraft;
+use crate::service::{DeviceDraft, ServiceClient};
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct CredentialArgs {
@@ -64,6 +65,26 @@ pub(in crate::cli) enum CredentialChange {
 }
 
 impl CredentialArgs {
+    /// Warns if the credential needs a CA, and the hub trusts none. Prints nothing if the hub cannot be asked, as
+    /// before release 0.5.
+    pub(in crate::cli) async fn warn_without_ca(&self, client: &ServiceClient) {
+        if !self.x509_ca {
+            return;
+        }
+        let Ok(response) = client.get(&["admin", "connection-info"], &[]).await else {
+            return;
+        };
+        let Ok(info) = response.json::<ConnectionInfo>().await else {
+            return;
+        };
+        let problem = match (info.device_cas, info.verified_device_cas) {
+            (0, _) => "the hub has no CA: register one with `roost ca add`",
+            (_, 0) => "no CA of the hub is verified: run `roost ca verify`",
+            _ => return,
+        };
+        input::warn(&format!("certificates are refused while {problem}"));
+    }
+
     /// Returns the `authentication` field, or `None` to let the hub generate keys.
     pub(in crate::cli) fn authentication(&self) -> anyhow::Result<Option<Value>> {
         Ok(match (&self.primary_key, &self.secondary_key) {
@@ -87,6 +108,11 @@ impl CredentialArgs {
 }
 
 impl CredentialChangeArgs {
+    /// See [`CredentialArgs::warn_without_ca`].
+    pub(in crate::cli) async fn warn_without_ca(&self, client: &ServiceClient) {
+        self.given.warn_without_ca(client).await;
+    }
+
     /// Returns the requested change, reading any keys that are given as files.
     pub(in crate::cli) fn read(&self) -> anyhow::Result<CredentialChange> {
         if self.generate_keys {

@@ -64,6 +64,7 @@ impl UpdateArgs {
             "nothing to change: `roost device update --help` lists the options"
         );
         let client = ServiceClient::new(&self.target.resolve()?)?;
+        self.credentials.warn_without_ca(&client).await;
         let parent_scope = match &self.parent {
             Some(parent) => Some(scope_of(&client, parent).await?),
             None => None,
