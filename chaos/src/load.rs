@@ -23,7 +23,7 @@ pub(crate) use audit::{audit, compare};
 pub(crate) use flow::Flow;
 pub(crate) use journal::{Connection, Journal};
 pub(crate) use publisher::Publisher;
-pub(crate) use reading::{Read, Reading};
+pub(crate) use reading::{AUDITED_BY_SENDER, Read, Reading};
 pub(crate) use stored::{Run, Stored};
 
 use std::sync::Arc;

@@ -5,6 +5,7 @@
 //! back ends: write and read twins, send messages, call methods             ├─► ledgers ─► invariants
 //! readers: feedback, and in the end every change of every twin ────────────┘
 //! tunnels: connections through `roost tunnel` at each node to `roost agent`, with an invariant of their own
+//! alarms: a value that crosses a threshold with every message, with an invariant of its own
 //! archive: a continuous backup, which must restore the hub's final rows
 //! nemesis: find the busiest node, kill -9, wait for progress, restart it, wait for balanced leaders
 //! ```
@@ -13,6 +14,7 @@
 //! the workload has drained, the invariants compare those records with the stored data. Twin change events provide a
 //! full history to compare with, not only a final state.
 
+mod alarms;
 mod archive;
 mod back_end;
 mod calm;
@@ -52,6 +54,7 @@ use anyhow::Context;
 
 use crate::harness::{Fleet, FleetPlan, Timeout};
 use crate::load::Pace;
+use alarms::Alarms;
 use archive::Archive;
 use nemesis::Nemesis;
 use tunnel::Tunnels;
@@ -94,6 +97,7 @@ pub async fn run_until(plan: &Plan, minimum: &Evidence, min_acked: u64) -> anyho
     let work = Work::start_pinned(&fleet, workload_size, pinned).await?;
     let tunnels = Tunnels::start(&fleet, NODES).await?;
     tunnels.wait_for_progress(WAIT_TIMEOUT).await?;
+    let alarms = Alarms::start(&fleet, NODES).await?;
     let archive = Archive::start(&fleet).await?;
     let mut nemesis = Nemesis::new(fleet, plan.hasty);
     let mut hits = Vec::new();
@@ -105,8 +109,10 @@ pub async fn run_until(plan: &Plan, minimum: &Evidence, min_acked: u64) -> anyho
         tunnels.wait_for_progress(WAIT_TIMEOUT).await?;
     }
     work.until_covered(minimum, min_acked).await?;
+    let alarm_violation = alarms.finish().await?;
     let exemptions = hits.iter().map(Hit::exemption).collect();
     let mut done = work.finish(&nemesis.fleet, 1, hits, exemptions).await?;
+    done.report.add_violations(alarm_violation);
     tunnels.add_to(&mut done.report);
     archive.compare(&mut done.report).await?;
     for (number, hit) in (1..).zip(done.report.hits.clone()) {

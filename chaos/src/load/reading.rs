@@ -10,6 +10,8 @@ use tokio::time::{sleep, timeout};
 use super::stored::Stored;
 use crate::harness::{Event, ServiceClient};
 
+/// The application property of telemetry that is not in the publishers' format, and that its sender checks itself.
+pub(crate) const AUDITED_BY_SENDER: &str = "audited-by-sender";
 /// The delay before the next page if the last one was not full.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A page of this size indicates a backlog.
@@ -83,6 +85,9 @@ impl Reading {
 
 impl Read {
     fn add_event(&mut self, event: &Event) -> anyhow::Result<()> {
+        if event.property(AUDITED_BY_SENDER).is_some() {
+            return Ok(());
+        }
         if event.is_telemetry() {
             self.telemetry.add_event(event);
             return Ok(());

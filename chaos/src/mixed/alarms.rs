@@ -1,0 +1,161 @@
+//! A device whose value crosses a threshold with every message. Whichever node is killed, its alarm events must be
+//! exactly those that its stored messages call for, each with the value that raised it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::ensure;
+use reqwest::Method;
+use roost_model::{DeviceId, partition_of};
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+
+use super::back_end::BackEnd;
+use crate::harness::{Fleet, ServiceClient, Timeout, until};
+use crate::load::AUDITED_BY_SENDER;
+
+const DEVICE: &str = "mixed-alarm";
+const RULE: &str = "/alarms/rules/odd";
+const SEND_INTERVAL: Duration = Duration::from_millis(100);
+/// The fewest alarms that a run must raise.
+const MIN_RAISED: usize = 10;
+const WAIT_TIMEOUT: Timeout = Timeout::seconds(60);
+
+/// A rule that raises an alarm for an odd number, and a device that counts.
+#[derive(Debug)]
+pub(super) struct Alarms {
+    node: ServiceClient,
+    partition: u16,
+    sender: JoinSet<()>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Transition {
+    /// Raised by the message with this number.
+    Raised(u64),
+    Cleared,
+}
+
+impl Alarms {
+    /// Creates the rule and starts the device. Returns once the rule has raised an alarm.
+    pub(super) async fn start(fleet: &Fleet, nodes: u64) -> anyhow::Result<Self> {
+        let node = fleet.service(1)?;
+        let device: DeviceId = DEVICE.parse()?;
+        let token = node.create_device(&device).await?.token();
+        let rule = json!({"raiseWhen": "$body.n % 2 = 1", "targetCondition": format!("deviceId = '{DEVICE}'")});
+        node.call::<Value>(Method::PUT, RULE, Some(&rule)).await?;
+        let services: anyhow::Result<Arc<[_]>> = (1..=nodes).map(|id| fleet.service(id)).collect();
+        let mut sender = JoinSet::new();
+        sender.spawn(count(BackEnd::new(services?, 0), token));
+        let alarms = Self {
+            partition: partition_of(&device, node.partition_count().await?).0,
+            node,
+            sender,
+        };
+        alarms.wait_for_raised(1).await?;
+        Ok(alarms)
+    }
+
+    /// Stops the device, deletes the rule, and describes the violation, if there is one. All nodes must be up.
+    pub(super) async fn finish(mut self) -> anyhow::Result<Option<String>> {
+        self.wait_for_raised(MIN_RAISED).await?;
+        self.sender.shutdown().await;
+        // The rule lags behind the stream, so a difference counts only if it stays.
+        let agreement = until("the alarms of all messages", WAIT_TIMEOUT, async || {
+            let (numbers, found) = self.read().await?;
+            compare(&numbers, &found)
+        });
+        let violation = agreement.await.err();
+        let deletion = self.node.authorized(Method::DELETE, RULE).send().await?;
+        deletion.error_for_status()?;
+        Ok(violation.map(|error| format!("{DEVICE}: {error:#}")))
+    }
+
+    async fn wait_for_raised(&self, minimum: usize) -> anyhow::Result<()> {
+        until("alarms", WAIT_TIMEOUT, async || {
+            let (_, found) = self.read().await?;
+            let raised = found.iter().filter(|one| **one != Transition::Cleared);
+            ensure!(raised.count() >= minimum, "only {found:?}");
+            Ok(())
+        })
+        .await
+    }
+
+    /// Returns the numbers of the device's stored messages, and the transitions of its alarm.
+    async fn read(&self) -> anyhow::Result<(Vec<u64>, Vec<Transition>)> {
+        let (mut numbers, mut transitions) = (Vec::new(), Vec::new());
+        let events = self.node.events(self.partition, 0).await?;
+        for event in events.iter().filter(|event| event.device() == DEVICE) {
+            let body: Value = serde_json::from_slice(&event.body()?)?;
+            match event.property("opType") {
+                Some("alarmRaised") => {
+                    let number = body["values"]["$body.n"].as_u64();
+                    transitions.push(Transition::Raised(number.unwrap_or_default()));
+                }
+                Some("alarmCleared") => transitions.push(Transition::Cleared),
+                _ => numbers.extend(body["n"].as_u64()),
+            }
+        }
+        Ok((numbers, transitions))
+    }
+}
+
+/// Sends each number once, to the nodes in turn. A failed attempt leaves a gap.
+async fn count(mut back_end: BackEnd, token: String) {
+    let path = format!("/devices/{DEVICE}/messages/events");
+    let property = format!("iothub-app-{AUDITED_BY_SENDER}");
+    for number in 1..=u64::MAX {
+        let request = |node: &ServiceClient| {
+            node.request(Method::POST, &path)
+                .header("Authorization", &token)
+                .header(&property, "true")
+                .body(json!({"n": number}).to_string())
+        };
+        back_end.send_request(request).await;
+        tokio::time::sleep(SEND_INTERVAL).await;
+    }
+}
+
+/// Checks the transitions against the stored messages. Messages before the first alarm may precede the rule.
+fn compare(numbers: &[u64], found: &[Transition]) -> anyhow::Result<()> {
+    let watched = numbers
+        .iter()
+        .skip_while(|number| found.first() != Some(&Transition::Raised(**number)));
+    let mut expected = Vec::new();
+    for &number in watched {
+        let is_open = matches!(expected.last(), Some(Transition::Raised(_)));
+        match (is_open, number % 2 == 1) {
+            (false, true) => expected.push(Transition::Raised(number)),
+            (true, false) => expected.push(Transition::Cleared),
+            _ => {}
+        }
+    }
+    let pairs = expected.iter().zip(found);
+    let equal = pairs.take_while(|(left, right)| left == right).count();
+    ensure!(
+        expected == found,
+        "alarm event {equal} is {:?} instead of {:?}",
+        found.get(equal),
+        expected.get(equal)
+    );
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Transition::{Cleared, Raised};
+    use super::compare;
+
+    #[test]
+    fn a_missing_or_repeated_alarm_is_a_violation() {
+        let numbers = [1, 2, 3, 5, 6, 7];
+        compare(&numbers, &[Raised(3), Cleared, Raised(7)]).unwrap();
+        compare(&numbers, &[Raised(3), Cleared]).unwrap_err();
+        compare(&numbers, &[Raised(3), Raised(5), Cleared, Raised(7)]).unwrap_err();
+        compare(
+            &numbers,
+            &[Raised(3), Cleared, Raised(3), Cleared, Raised(7)],
+        )
+        .unwrap_err();
+    }
+}
