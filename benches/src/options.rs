@@ -108,6 +108,9 @@ pub(crate) struct Publish {
     /// than were acknowledged.
     #[arg(long, requires = "subscriber")]
     pub(crate) verify: bool,
+    /// Send a sensor's reading as JSON, padded to --size, instead of binary data.
+    #[arg(long)]
+    pub(crate) readings: bool,
     #[command(flatten)]
     pub(crate) run: Run,
 }

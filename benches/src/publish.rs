@@ -63,7 +63,7 @@ pub(crate) async fn run(options: &Publish) -> anyhow::Result<()> {
 
 async fn visit(options: &Publish, specs: Vec<ClientSpec>) -> anyhow::Result<Measurement> {
     let phases = Phases::start_now(options.run.warm_up, options.run.seconds);
-    let payload = payload(options.run.size);
+    let payload = body(options);
     let visits = specs.into_iter();
     let visits = visits.map(|spec| visits::run(spec, payload.clone(), phases));
     Measurement::join_all(visits.collect()).await
@@ -71,7 +71,7 @@ async fn visit(options: &Publish, specs: Vec<ClientSpec>) -> anyhow::Result<Meas
 
 async fn load(options: &Publish, connections: Vec<Connection>) -> anyhow::Result<Measurement> {
     let phases = Phases::start_now(options.run.warm_up, options.run.seconds);
-    let payload = payload(options.run.size);
+    let payload = body(options);
     let mut running = JoinSet::new();
     let pacer = match options.rate {
         None => {
@@ -108,6 +108,17 @@ async fn load(options: &Publish, connections: Vec<Connection>) -> anyhow::Result
         ));
     }
     Ok(sum)
+}
+
+fn body(options: &Publish) -> Vec<u8> {
+    let size = options.run.size;
+    if !options.readings {
+        return payload(size);
+    }
+    let start = br#"{"temperature":4.2,"humidity":78.5,"watts":850,"doorOpen":false,"note":""#;
+    let note = payload(size.saturating_sub(start.len() + 2));
+    let letters = note.into_iter().map(|byte| b'a' + byte % 26);
+    Vec::from_iter(start.iter().copied().chain(letters).chain(*b"\"}"))
 }
 
 /// Returns a payload of `size` bytes, which vary so that no layer benefits from compression.
