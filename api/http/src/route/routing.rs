@@ -1,5 +1,9 @@
 //! `/admin/routing`: a hub's endpoints, routes and enrichments as one document.
 
+mod warnings;
+
+use std::sync::Arc;
+
 use actix_web::http::StatusCode;
 use roost_model::Precondition;
 use roost_model::routing::{HubRouting, Routing};
@@ -22,7 +26,10 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     params(("If-Match" = Option<String>, Header, description = "The ETag of the version to replace")),
     request_body = roost_admin::Routing,
     responses(
-        (status = 200, body = roost_admin::Routing, headers(("ETag" = String))),
+        (status = 200, body = roost_admin::Routing, headers(
+            ("ETag" = String),
+            ("roost-warnings" = String,
+                description = "A percent-encoded JSON array of texts; present if a new or changed route may never match"))),
         (status = 400, description = "The first error, with its location; nothing was changed"),
         (status = 409), (status = 412), (status = 503))))]
 pub(crate) async fn put(mut call: Call) -> HandlerResult {
@@ -30,6 +37,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let document: Routing = call.json().await?;
     let hub = call.hub().clone();
     let before = hub.routing();
+    let previous = Arc::clone(&before);
     let routes = document.all_routes().filter(|route| route.is_enabled);
     let routes: Vec<_> = routes
         .map(|route| format!("{} to {}", route.name, route.endpoint_names.join(",")))
@@ -42,7 +50,14 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     };
     let (servers, saved) = offload::run_async(usize::MAX, save).await?;
     Record::set_details(&call.request, &[servers, routes].concat().join("; "));
-    routing_response(&saved)
+    let mut response = routing_response(&saved)?;
+    let hub = call.hub().clone();
+    let check =
+        async move { Ok(warnings::header(&hub, &saved.document, &previous.document).await) };
+    if let Some(value) = offload::always_async(check).await? {
+        response.headers_mut().insert(warnings::HEADER, value);
+    }
+    Ok(response)
 }
 
 /// Returns audit details with the servers of new endpoints, and of those whose servers have changed.

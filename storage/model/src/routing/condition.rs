@@ -114,6 +114,24 @@ impl Condition {
         }
     }
 
+    /// Returns the application properties and `$body` paths in a valid condition. A path ends before its first index.
+    pub(super) fn message_names(text: &str) -> Vec<&str> {
+        let tokens = lexer::tokenize(text).unwrap_or_default();
+        let names = tokens.iter().enumerate().filter_map(|(index, (token, _))| {
+            let is_call = matches!(
+                tokens.get(index + 1),
+                Some((lexer::Token::Punctuation('('), _))
+            );
+            match token {
+                lexer::Token::Word(word) if !is_call => Some(*word),
+                _ => None,
+            }
+        });
+        names
+            .filter(|word| word.starts_with("$body.") || parser::is_property_name(word))
+            .collect()
+    }
+
     /// Returns the name of the result type, if it is statically known not to be boolean.
     pub(super) fn non_boolean_type(&self) -> Option<String> {
         (!self.result.fits(Type::Bool)).then(|| self.result.to_string())

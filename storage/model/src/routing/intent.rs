@@ -2,6 +2,8 @@
 //!
 //! Only new and changed ones are checked, so that a routing document stored by an earlier release can still be edited.
 
+mod unmatched;
+
 use super::document::{InvalidRouting, Routing};
 use super::route::Route;
 use crate::nearest::{Reach, nearest};

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::expression::{Expression, Operator, Step};
 use super::function::Function;
-use super::lexer::{Spanned, Token};
+use super::lexer::{Spanned, Token, tokenize};
 use super::value::{Type, Value};
 use super::{Condition, SpannedError};
 use crate::limits::MAX_CONDITION_DEPTH;
@@ -115,7 +115,7 @@ impl<'p> Parser<'p> {
                     required
                 }
                 None if *operator != Operator::Coalesce => {
-                    check_comparable(type_so_far, right.1, start..self.end)?;
+                    self.check_comparable((type_so_far, left), (right.1, right.2))?;
                     Type::Bool
                 }
                 None if type_so_far == right.1 => type_so_far,
@@ -309,29 +309,56 @@ impl<'p> Parser<'p> {
             return Ok(());
         }
         let source = &self.text[range.clone()];
-        let hint = hint(found, required);
+        let hint = hint(source, found, required);
         let message = format!("{source} is {found}, but {required} is needed here{hint}");
+        Err(SpannedError(message, range))
+    }
+
+    fn check_comparable(
+        &self,
+        (left, left_range): (Type, Range<usize>),
+        (right, right_range): (Type, Range<usize>),
+    ) -> Result<(), SpannedError> {
+        if left.fits(right) {
+            return Ok(());
+        }
+        let range = left_range.start..right_range.end;
+        let hint = [
+            hint(&self.text[left_range], left, right),
+            hint(&self.text[right_range], right, left),
+        ];
+        let message = format!("{left} cannot be compared with {right}{}", hint.concat());
         Err(SpannedError(message, range))
     }
 }
 
-fn check_comparable(left: Type, right: Type, range: Range<usize>) -> Result<(), SpannedError> {
-    if left.fits(right) {
-        return Ok(());
-    }
-    let hint = [hint(left, right), hint(right, left)].concat();
-    Err(SpannedError(
-        format!("{left} cannot be compared with {right}{hint}"),
-        range,
-    ))
+/// Returns whether `text` is nothing but the name of an application property.
+pub(super) fn is_property_name(text: &str) -> bool {
+    let is_keyword = ["not", "true", "false", "null", "undefined"]
+        .iter()
+        .any(|keyword| keyword.eq_ignore_ascii_case(text));
+    let is_word = matches!(tokenize(text).as_deref(), Ok([(Token::Word(_), _)]));
+    is_word && !is_keyword && !text.starts_with(['$', '.'])
 }
 
-fn hint(found: Type, required: Type) -> &'static str {
-    match (found, required) {
-        (Type::Text, Type::Number) => "; properties are always text, and as_number converts them",
-        (Type::Text, Type::Bool) => "; properties are always text, so compare them with 'true'",
-        _ => "",
+/// Returns advice for an operand of the wrong type. A bare name is usually meant as a field of the body or the twin.
+fn hint(operand: &str, found: Type, required: Type) -> String {
+    let conversion = match (found, required) {
+        (Type::Text, Type::Number) => "properties are always text, and as_number converts them",
+        (Type::Text, Type::Bool) => "properties are always text, so compare them with 'true'",
+        _ => return String::new(),
+    };
+    if !is_property_name(operand) {
+        return format!("; {conversion}");
     }
+    let prefix = match operand.split_once('.') {
+        Some(("body" | "twin", _)) => "$",
+        Some(("tags" | "properties", _)) => "$twin.",
+        _ => "$body.",
+    };
+    format!(
+        "; did you mean {prefix}{operand:.64}? A name without $ is a message property; {conversion}"
+    )
 }
 
 fn is_in_twin_section(path: &[Step]) -> bool {

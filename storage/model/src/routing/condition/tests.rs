@@ -92,8 +92,18 @@ fn an_error_has_its_cause_and_position() {
         ),
         (
             "prio > 7",
-            "line 1, column 1: text cannot be compared with a number; \
-                      properties are always text, and as_number converts them",
+            "line 1, column 1: text cannot be compared with a number; did you mean $body.prio? \
+             A name without $ is a message property; properties are always text, and as_number converts them",
+        ),
+        (
+            "$body.t > tags.limit + 1",
+            "line 1, column 11: tags.limit is text, but a number is needed here; did you mean $twin.tags.limit? \
+             A name without $ is a message property; properties are always text, and as_number converts them",
+        ),
+        (
+            "7 < $messageId",
+            "line 1, column 1: a number cannot be compared with text; \
+             properties are always text, and as_number converts them",
         ),
     ];
     for (condition, error) in cases {

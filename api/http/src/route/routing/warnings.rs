@@ -1,0 +1,100 @@
+//! Warns of saved routes that match none of the recent events, because they read something that those lack.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use actix_web::http::header::{HeaderName, HeaderValue};
+use futures::future::join_all;
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+use roost_actors::{HubClient, ReadFrom};
+use roost_model::routing::{Message, Route, Routing};
+use roost_model::{PartitionId, SequenceNumber, Timestamp};
+use tokio::time::timeout;
+
+/// A JSON array of warnings, percent-encoded. They cannot be in the body, which clients send back.
+pub(super) const HEADER: HeaderName = HeaderName::from_static("roost-warnings");
+const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
+
+/// The partitions that are read: those with the newest events.
+const MAX_PARTITIONS: usize = 8;
+/// The events that are read from each.
+const MAX_EVENTS: u16 = 32;
+/// The changed routes that are examined.
+const MAX_ROUTES: usize = 16;
+/// Proxies limit the size of a response's headers.
+const MAX_HEADER_BYTES: usize = 2048;
+/// A partition that takes longer is left out, because the routing is saved already.
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Returns the header for the enabled routes that are new or changed, if there is a warning.
+pub(super) async fn header(
+    hub: &HubClient,
+    saved: &Routing,
+    before: &Routing,
+) -> Option<HeaderValue> {
+    let changed = changed_routes(saved, before);
+    if changed.is_empty() {
+        return None;
+    }
+    let recent = recent_events(hub).await;
+    let warnings = changed.iter().filter_map(|route| route.warning(&recent));
+    encode(&Vec::from_iter(warnings))
+}
+
+fn changed_routes<'r>(saved: &'r Routing, before: &Routing) -> Vec<&'r Route> {
+    let changed = saved.all_routes().filter(|route| {
+        let is_conditional = route.condition.as_ref().is_some_and(|text| text != "true");
+        route.is_enabled && is_conditional && !before.all_routes().any(|old| old == *route)
+    });
+    changed.take(MAX_ROUTES).collect()
+}
+
+async fn recent_events(hub: &HubClient) -> Vec<Message> {
+    let mut lookups = Vec::new();
+    for partition in 0..hub.partition_count() {
+        lookups.push(stream_end(hub, PartitionId(partition)));
+    }
+    let mut ends = Vec::from_iter(join_all(lookups).await.into_iter().flatten());
+    ends.sort_unstable_by_key(|(time, ..)| Reverse(*time));
+    ends.truncate(MAX_PARTITIONS);
+    let mut reads = Vec::new();
+    for (_, partition, end) in ends {
+        reads.push(events_before(hub, partition, end));
+    }
+    let pages = join_all(reads).await;
+    pages.into_iter().flatten().flatten().collect()
+}
+
+/// Returns the time of a partition's last event, and its next sequence number.
+async fn stream_end(
+    hub: &HubClient,
+    partition: PartitionId,
+) -> Option<(Timestamp, PartitionId, SequenceNumber)> {
+    let lookup = Box::pin(hub.partition_info(partition));
+    let info = timeout(READ_TIMEOUT, lookup).await.ok()?.ok()?;
+    Some((info.last_enqueued_at?, partition, info.next_sequence))
+}
+
+async fn events_before(
+    hub: &HubClient,
+    partition: PartitionId,
+    end: SequenceNumber,
+) -> Option<Vec<Message>> {
+    let from = ReadFrom::Sequence(SequenceNumber(end.get().saturating_sub(MAX_EVENTS.into())));
+    let read = Box::pin(hub.read_events(partition, from, MAX_EVENTS.into(), Duration::ZERO));
+    let page = timeout(READ_TIMEOUT, read).await.ok()?.ok()?;
+    let messages = page.events.iter().filter_map(|event| {
+        Message::decode(partition, event.sequence, event.enqueued_at, &event.record).ok()
+    });
+    Some(messages.collect())
+}
+
+/// Encodes as many of the warnings as fit.
+fn encode(warnings: &[String]) -> Option<HeaderValue> {
+    (1..=warnings.len()).rev().find_map(|count| {
+        let json = serde_json::to_string(&warnings[..count]).ok()?;
+        let text = utf8_percent_encode(&json, ESCAPED).to_string();
+        let value = HeaderValue::from_str(&text).ok();
+        value.filter(|_| text.len() <= MAX_HEADER_BYTES)
+    })
+}
