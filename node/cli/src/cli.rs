@@ -3,6 +3,7 @@
 mod addresses;
 mod agent;
 mod alarm;
+mod aliases;
 mod backup;
 mod c2d;
 mod ca;
@@ -12,6 +13,7 @@ mod config;
 mod configuration;
 mod confirm;
 mod consumer_group;
+mod context;
 mod dashboard;
 mod dev;
 mod device;
@@ -21,6 +23,7 @@ mod enrollment;
 mod events;
 mod export;
 mod files;
+mod help;
 mod hub;
 mod identity;
 mod ignored;
@@ -28,6 +31,7 @@ mod import;
 mod input;
 mod issuer;
 mod job;
+mod keys;
 mod lag;
 mod login;
 mod manual;
@@ -52,6 +56,7 @@ mod telemetry;
 mod tunnel;
 mod twin;
 mod user;
+mod variables;
 mod whoami;
 
 use std::time::Duration;
@@ -62,6 +67,8 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use roost_model::duration::InvalidDuration;
 
 use crate::time;
+
+const MAX_HELP_WIDTH: usize = 100;
 
 const EXAMPLES: &str = "\
 Start here:
@@ -80,11 +87,11 @@ On machines of your own:
 
 The commands find the development cluster in ./roost-data by themselves. For another hub give a
 connection string with --connection-string or ROOST_CONNECTION_STRING, and its CA with --ca.
-With single sign-on, run `roost login` instead.";
+With single sign-on, run `roost login` instead. `roost context` saves these under a name.";
 
 /// An IoT hub on your own machines, for devices and back ends written for Azure IoT Hub
 #[derive(Debug, Parser)]
-#[command(name = "roost", version, after_help = EXAMPLES, max_term_width = 100)]
+#[command(name = "roost", version, after_help = EXAMPLES, max_term_width = MAX_HELP_WIDTH)]
 pub(crate) struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -134,6 +141,7 @@ enum Command {
     Issuer(issuer::IssuerArgs),
     Role(role::RoleArgs),
     User(user::UserArgs),
+    Context(context::ContextArgs),
     Login(login::LoginArgs),
     Logout(login::LogoutArgs),
     Whoami(whoami::WhoamiArgs),
@@ -147,9 +155,13 @@ enum Command {
 impl Cli {
     /// Parses the command line. Exits on a usage error, or after printing help.
     pub(crate) fn from_arguments() -> Self {
-        let parsed = Self::command().try_get_matches().and_then(|matches| {
+        let parsed = command_line().try_get_matches().and_then(|matches| {
+            let matches = match variables::overridden(&matches) {
+                [] => matches,
+                ids => variables::ignore(command_line(), ids).try_get_matches()?,
+            };
             ignored::overridden_folder(&matches);
-            Self::from_arg_matches(&matches).map_err(|error| error.format(&mut Self::command()))
+            Self::from_arg_matches(&matches).map_err(|error| error.format(&mut command_line()))
         });
         parsed.unwrap_or_else(|error| redact_secrets(error).exit())
     }
@@ -206,12 +218,18 @@ impl Cli {
             Command::Issuer(args) => block_on(args.execute()),
             Command::Role(args) => block_on(args.execute()),
             Command::User(args) => block_on(args.execute()),
+            Command::Context(args) => block_on(args.execute()),
             Command::Login(args) => block_on(args.execute()),
             Command::Logout(args) => block_on(args.execute()),
             Command::Whoami(args) => block_on(args.execute()),
             Command::Ca(args) => block_on(args.execute()),
         }
     }
+}
+
+/// Returns the definition of the command line, with its aliases and its grouped help.
+fn command_line() -> clap::Command {
+    help::group_commands(aliases::add(Cli::command()))
 }
 
 fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {

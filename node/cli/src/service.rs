@@ -1,14 +1,15 @@
 //! The HTTPS client for a hub's service API.
 //!
 //! ```text
-//! --token │ connection string │ DATA/dev.json │ login.json
-//!         └───────────────────┴──┬────────────┘
+//! --token │ connection string │ DATA/dev.json │ login.json │ contexts.json
+//!         └───────────────────┴──┬────────────┴────────────┘
 //!                             Target ─► ServiceClient ─► a ready node ─► REST, server-sent events
 //! ```
 
 mod alarms;
 mod body;
 mod client;
+mod context;
 mod credential;
 mod device;
 mod error;
@@ -31,9 +32,11 @@ mod sse;
 mod target;
 mod transport;
 mod trust;
+mod user_files;
 
 pub(crate) use body::{leave_node, next_chunk};
 pub(crate) use client::ServiceClient;
+pub(crate) use context::{Contexts, SavedContext};
 pub(crate) use credential::Credential;
 pub(crate) use device::{Device, DeviceDraft, KeyKind};
 pub(crate) use error::ServiceError;

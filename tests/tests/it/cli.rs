@@ -5,6 +5,7 @@ mod c2d;
 mod ca;
 mod changes;
 mod cluster;
+mod contexts;
 mod device;
 mod diagnose;
 mod files;

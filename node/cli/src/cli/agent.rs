@@ -161,6 +161,7 @@ impl AgentArgs {
 
     fn settings_from_connection_string(&self) -> anyhow::Result<ConnectionSettings> {
         let target = TargetArgs {
+            context: None,
             connection_string: self.connection_string.clone(),
             ca: self.ca.clone(),
             data: self.data.clone(),

@@ -1,6 +1,6 @@
 //! `roost completions`
 
-use clap::{Args, CommandFactory};
+use clap::Args;
 use clap_complete::Shell;
 use roost::output::out;
 
@@ -19,7 +19,7 @@ pub(super) struct CompletionsArgs {
 
 impl CompletionsArgs {
     pub(super) fn execute(self) -> anyhow::Result<()> {
-        let mut command = super::Cli::command();
+        let mut command = super::command_line();
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut command, "roost", &mut script);
         out!("{}", String::from_utf8_lossy(&script));

@@ -23,6 +23,7 @@ Examples:
   roost device password lamp-1 --key secondary
   roost device subscriptions lamp-1
   roost device list
+  roost device list --where \"tags.site = 'north'\"
   roost device show thermostat-1 --json
   roost device connection-string thermostat-1
   roost device regenerate-key thermostat-1 --key secondary

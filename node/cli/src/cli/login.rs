@@ -76,6 +76,7 @@ impl LoginArgs {
         // Check that the tokens have a storage path before the user signs in.
         Login::path()?;
         let mut args = TargetArgs {
+            context: std::env::var("ROOST_CONTEXT").ok(),
             connection_string: None,
             access_token: None,
             ca: self.ca.clone(),
@@ -114,6 +115,12 @@ impl LoginArgs {
         args.via = None;
         if std::env::var_os("ROOST_CONNECTION_STRING").is_some_and(|value| !value.is_empty()) {
             input::warn("commands use ROOST_CONNECTION_STRING instead, until you unset it");
+        } else if let Ok(Some((name, context))) = args.selected_context() {
+            if context.connection_string.is_some() || context.hub != hub.as_str() {
+                input::warn(&format!(
+                    "commands use the context {name} instead; see `roost context --help`"
+                ));
+            }
         } else if args
             .resolve()
             .ok()

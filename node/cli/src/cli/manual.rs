@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::Context;
-use clap::{Args, CommandFactory};
+use clap::Args;
 use roost::output::outln;
 
 const EXAMPLES: &str = "\
@@ -22,7 +22,7 @@ impl ManualArgs {
     pub(super) fn execute(self) -> anyhow::Result<()> {
         let error_context = || format!("cannot write into {}", self.folder.display());
         std::fs::create_dir_all(&self.folder).with_context(error_context)?;
-        clap_mangen::generate_to(super::Cli::command(), &self.folder)
+        clap_mangen::generate_to(super::command_line(), &self.folder)
             .with_context(error_context)?;
         outln!("manual pages are in {}", self.folder.display());
         Ok(())

@@ -11,6 +11,7 @@ use super::confirm::Confirm;
 use super::device::credentials::{CredentialArgs, CredentialChangeArgs};
 use super::device::show::ShowOptions;
 use super::input::{device_id, module_id};
+use super::keys::KeyFilter;
 use crate::service::{Device, KeyKind, ServiceClient, TargetArgs};
 use crate::style;
 
@@ -57,6 +58,8 @@ enum ModuleCommand {
         /// The device
         #[arg(value_parser = device_id)]
         device: DeviceId,
+        #[command(flatten)]
+        keys: KeyFilter,
         #[command(flatten)]
         common: CommonArgs,
     },
@@ -114,7 +117,11 @@ impl ModuleArgs {
                 credentials,
                 common,
             } => update(&name.identity(), &credentials, &common).await,
-            ModuleCommand::List { device, common } => list(&device, &common).await,
+            ModuleCommand::List {
+                device,
+                keys,
+                common,
+            } => list(&device, keys, &common).await,
             ModuleCommand::Show { name, options } => options.show(name.identity()).await,
             ModuleCommand::Delete {
                 device,
@@ -188,12 +195,13 @@ async fn update(
     Ok(())
 }
 
-async fn list(device: &DeviceId, common: &CommonArgs) -> anyhow::Result<()> {
+async fn list(device: &DeviceId, keys: KeyFilter, common: &CommonArgs) -> anyhow::Result<()> {
     let client = ServiceClient::new(&common.target.resolve()?)?;
     let path = ["devices", device.as_str(), "modules"];
     let modules: Vec<Device> = client.get(&path, &[]).await?.json().await?;
     if common.json {
-        for module in &modules {
+        for mut module in modules {
+            keys.apply(&mut module.document);
             outln!("{}", output::json(&module.document)?);
         }
     } else if modules.is_empty() {

@@ -74,6 +74,8 @@ enum RouteCommand {
         /// The file: the routing, or Azure's template or description of a hub; `-` is standard input
         file: String,
         #[command(flatten)]
+        confirm: Confirm,
+        #[command(flatten)]
         target: TargetArgs,
     },
 }
@@ -178,8 +180,12 @@ impl RouteArgs {
                     .await?;
                 ("updated", FALLBACK_NAME.to_owned())
             }
-            RouteCommand::Import { file, target } => {
-                return import(&connect(&target)?, &file).await;
+            RouteCommand::Import {
+                file,
+                confirm,
+                target,
+            } => {
+                return import(&connect(&target)?, &file, confirm).await;
             }
         };
         outln!("{} {name}", Paint::stdout().good(verb));
@@ -234,7 +240,7 @@ fn check_condition(text: &str) -> anyhow::Result<()> {
 }
 
 /// Replaces the routing, and prints the entries that were removed.
-async fn import(client: &ServiceClient, file: &str) -> anyhow::Result<()> {
+async fn import(client: &ServiceClient, file: &str, confirm: Confirm) -> anyhow::Result<()> {
     let mut document = input::json("the routing", file)?;
     ignored::repeated_keys("the routing", &document);
     let root: Value = serde_json::from_str(document.get())?;
@@ -243,6 +249,12 @@ async fn import(client: &ServiceClient, file: &str) -> anyhow::Result<()> {
         document = serde_json::value::to_raw_value(inner)?;
     }
     let before = names(&client.routing().await?);
+    if !before.is_empty() {
+        confirm.ask(&format!(
+            "Replace all endpoints, routes and enrichments of {}?",
+            client.host()
+        ))?;
+    }
     let saved = client
         .send_json(reqwest::Method::PUT, &["admin", "routing"], &document)
         .await?;

@@ -1,7 +1,7 @@
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser};
 
-use super::{Cli, duration, redact_secrets};
+use super::{Cli, command_line, duration, redact_secrets};
 
 fn error_kind(line: &[&str]) -> ErrorKind {
     Cli::try_parse_from(line).unwrap_err().kind()
@@ -9,7 +9,7 @@ fn error_kind(line: &[&str]) -> ErrorKind {
 
 #[test]
 fn the_command_line_is_consistent() {
-    Cli::command().debug_assert();
+    command_line().debug_assert();
 }
 
 #[test]
@@ -45,7 +45,7 @@ fn help_examples_parse_and_read_secrets_from_files() {
                 ["--connection-string", "--primary-key", "--secondary-key"].contains(&&*pair[0]);
             assert!(!(takes_secret && pair[1].contains(['$', '='])), "{line}");
         }
-        if let Err(error) = Cli::try_parse_from(words) {
+        if let Err(error) = command_line().try_get_matches_from(words) {
             panic!("`{line}`: {error}");
         }
     }

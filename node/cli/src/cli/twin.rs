@@ -1,5 +1,6 @@
 //! `roost twin …`
 
+mod edit;
 mod print;
 mod show;
 mod update;
@@ -10,7 +11,8 @@ const EXAMPLES: &str = "\
 Examples:
   roost twin show thermostat-1
   roost twin update thermostat-1 --desired '{\"interval\":10}'
-  roost twin update thermostat-1 --tags '{\"floor\":3}'  other tags stay as they are";
+  roost twin update thermostat-1 --tags '{\"floor\":3}'  other tags stay as they are
+  roost twin edit thermostat-1                         in your editor";
 
 /// Read and change twins of devices and modules
 #[derive(Debug, Args)]
@@ -24,6 +26,7 @@ pub(super) struct TwinArgs {
 enum TwinCommand {
     Show(show::ShowArgs),
     Update(update::UpdateArgs),
+    Edit(edit::EditArgs),
 }
 
 impl TwinArgs {
@@ -31,6 +34,7 @@ impl TwinArgs {
         match self.command {
             TwinCommand::Show(args) => args.execute().await,
             TwinCommand::Update(args) => args.execute().await,
+            TwinCommand::Edit(args) => args.execute().await,
         }
     }
 }

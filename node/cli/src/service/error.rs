@@ -25,10 +25,18 @@ const MAX_CLOCK_LAG: Duration = Duration::from_secs(300);
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ServiceError {
     #[error(
-        "there is no connection string: give --connection-string, set ROOST_CONNECTION_STRING, sign in with `roost login`, or start a development cluster with `roost dev` (looked for {})",
+        "there is no connection string: give --connection-string, set ROOST_CONNECTION_STRING, choose a context with `roost context use`, sign in with `roost login`, or start a development cluster with `roost dev` (looked for {})",
         .0.display()
     )]
     NoTarget(PathBuf),
+    #[error("there is no context {0}; `roost context list` shows the saved ones")]
+    NoSuchContext(String),
+    #[error(
+        "--context selects the hub, so it cannot be combined with --connection-string or --data"
+    )]
+    ContextConflict,
+    #[error("the context needs a sign-in to {0}: run `roost login`")]
+    NotSignedIn(HubName),
     #[error("{0}")]
     Manifest(String),
     #[error("no node of the development cluster in {} answers; start it with `roost dev`", .0.display())]
@@ -57,7 +65,7 @@ pub(crate) enum ServiceError {
     NoHubForToken,
     #[error("{0} is not the address of a hub: give HOST or HOST:PORT")]
     InvalidAddress(String),
-    #[error("there is no folder for the sign-in: set HOME or XDG_CONFIG_HOME")]
+    #[error("there is no folder for sign-ins and contexts: set HOME or XDG_CONFIG_HOME")]
     NoHome,
     #[error("the sign-in to {hub} has expired ({reason}); run `roost login` again")]
     LoginExpired { hub: String, reason: String },

@@ -1,18 +1,17 @@
 //! The sign-in that `roost login` stores for later commands.
 
-use std::env;
-use std::fs::{self, File};
+use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use roost::clock;
 use roost::files::{self, Access, FileError};
-use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
 use super::ServiceError;
 use super::provider::{Provider, Tokens};
+use super::user_files::{self, lock};
 
 /// An access token is renewed this long before it expires.
 const RENEWAL_MARGIN: Duration = Duration::from_secs(30);
@@ -35,12 +34,7 @@ impl Login {
     /// # Errors
     /// Neither `XDG_CONFIG_HOME` nor `HOME` is set to an absolute path.
     pub(crate) fn path() -> Result<PathBuf, ServiceError> {
-        let folder = |name: &str| {
-            let path = env::var_os(name).map(PathBuf::from);
-            path.filter(|path| path.is_absolute())
-        };
-        let config = folder("XDG_CONFIG_HOME").or_else(|| Some(folder("HOME")?.join(".config")));
-        Ok(config.ok_or(ServiceError::NoHome)?.join("roost/login.json"))
+        user_files::path("login.json")
     }
 
     /// Returns the stored sign-in, if there is one.
@@ -134,17 +128,4 @@ impl Login {
         let text = text.map_err(|error| FileError::new("write", path, error))?;
         files::write(path, &text, Access::Owner)
     }
-}
-
-/// Creates the folder of `path`, and locks it until the result is dropped.
-async fn lock(path: &Path) -> Result<File, FileError> {
-    let folder = path.parent().unwrap_or(path).to_owned();
-    files::create_folder(&folder)?;
-    let locked = tokio::task::spawn_blocking(move || -> std::io::Result<File> {
-        let file = File::open(folder)?;
-        flock(&file, FlockOperation::LockExclusive)?;
-        Ok(file)
-    });
-    let locked = locked.await.unwrap_or_else(|error| Err(error.into()));
-    locked.map_err(|error| FileError::new("lock", path, error))
 }

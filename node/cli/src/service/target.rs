@@ -1,6 +1,7 @@
 //! The target of a command: hosts, credential and trusted certificates.
 
 mod bearer;
+mod context;
 
 use std::path::{Path, PathBuf};
 
@@ -18,6 +19,10 @@ use crate::dev::{DEFAULT_DATA, Manifest};
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Hub")]
 pub(crate) struct TargetArgs {
+    /// Use the hub that `roost context create` has saved under this name
+    #[arg(long, value_name = "NAME", env = "ROOST_CONTEXT")]
+    pub(crate) context: Option<String>,
+
     /// Connection string of a shared access policy, or a file with it; `-` is standard input
     #[arg(
         long,
@@ -107,6 +112,9 @@ impl TargetArgs {
     }
 
     fn resolve_in(&self, scope: Scope<'_>) -> Result<Target, ServiceError> {
+        if let Some((_, context)) = self.selected_context()? {
+            return self.resolve_context(context, scope);
+        }
         if let Some(target) = self.resolve_bearer(scope)? {
             return Ok(target);
         }
@@ -240,6 +248,7 @@ mod tests {
 
     fn arguments(data: &Path) -> TargetArgs {
         TargetArgs {
+            context: None,
             connection_string: None,
             access_token: None,
             ca: None,

@@ -65,6 +65,10 @@ async fn a_terminal_is_asked_before_something_is_deleted() {
         "ca delete cli-asked",
         "backup slot delete cli-asked",
         "c2d dead-letters cli-asked --clear",
+        "c2d purge cli-asked",
+        "device regenerate-key cli-asked --key both",
+        "policy rotate-key cli-asked secondary",
+        "hub certificate remove",
         "cluster remove --id 99",
         "hub set retention.age=1m",
     ] {

@@ -103,13 +103,13 @@ async fn a_terminal_shows_the_whole_identity_and_keys_only_on_request() {
         "{shown}"
     );
     assert!(
-        on_terminal("c2d purge cli-shown")
+        on_terminal("c2d purge cli-shown --yes")
             .await
             .contains("0 messages")
     );
     piped("c2d send cli-shown-child hello").await;
     assert!(
-        on_terminal("c2d purge cli-shown-child")
+        on_terminal("c2d purge cli-shown-child --yes")
             .await
             .contains("1 message for")
     );
@@ -142,4 +142,75 @@ async fn consumer_groups_are_created_listed_and_deleted() {
     piped("consumer-group delete cli-group").await;
     refused("consumer-group delete cli-group", "404").await;
     refused("consumer-group delete $Default", "cannot be deleted").await;
+}
+
+#[tokio::test]
+async fn no_keys_removes_keys_from_piped_output_and_json() {
+    piped("device create cli-no-keys").await;
+    piped("module create cli-no-keys m").await;
+    piped("policy create cli-no-keys --permissions ServiceConnect").await;
+    let key = |document: Value, pointer: &str| {
+        let key = document.pointer(pointer).and_then(Value::as_str);
+        key.unwrap().to_owned()
+    };
+    let pointer = "/authentication/symmetricKey/secondaryKey";
+    let device = key(document("device show cli-no-keys").await, pointer);
+    let module = key(document("module show cli-no-keys m").await, pointer);
+    let policy = key(document("policy show cli-no-keys").await, "/secondaryKey");
+    for (line, key) in [
+        ("device show cli-no-keys", &device),
+        ("device show cli-no-keys --json", &device),
+        ("module show cli-no-keys m", &module),
+        ("module list cli-no-keys --json", &module),
+        ("policy show cli-no-keys", &policy),
+        ("policy show cli-no-keys --json", &policy),
+    ] {
+        assert!(piped(line).await.contains(key), "{line}");
+        let shown = piped(&format!("{line} --no-keys")).await;
+        assert!(
+            shown.contains("cli-no-keys") && !shown.contains(key),
+            "{shown}"
+        );
+    }
+    let listed = piped("device list --json --no-keys").await;
+    assert!(listed.contains(r#""primaryKey":null"#) && !listed.contains(r#""primaryKey":""#));
+    assert!(
+        piped("device show cli-no-keys --no-keys")
+            .await
+            .contains("IoT Edge")
+    );
+    piped("policy rm cli-no-keys").await;
+    piped("device rm cli-no-keys").await;
+}
+
+#[tokio::test]
+async fn devices_are_listed_by_a_condition_in_the_order_of_their_ids() {
+    piped("device create cli-where-c cli-where-a cli-where-b").await;
+    for id in ["cli-where-c", "cli-where-a"] {
+        piped(&format!(r#"twin update {id} --tags {{"cliWhere":1}}"#)).await;
+    }
+    assert_eq!(
+        on_terminal("device ls --where tags.cliWhere=1").await,
+        "device status connection authentication last activity \
+         cli-where-a enabled Disconnected sas never cli-where-c enabled Disconnected sas never"
+    );
+    for (limit, has_more) in [(1, true), (2, false)] {
+        let shown = on_terminal(&format!(
+            "device ls --where tags.cliWhere=1 --limit {limit}"
+        ))
+        .await;
+        assert_eq!(shown.contains("more devices match"), has_more, "{shown}");
+        assert_eq!(shown.contains("cli-where-c"), !has_more, "{shown}");
+    }
+    let twin = document("device list --where deviceId='cli-where-a'").await;
+    assert_eq!(twin["tags"], json!({"cliWhere": 1}));
+    assert_eq!(piped("device list --where tags.cliWhere=2").await, "");
+    refused("device list --where cliWhere=1", "cliWhere=1\n^").await;
+    piped("device delete cli-where-a cli-where-b cli-where-c").await;
+}
+
+#[tokio::test]
+async fn a_header_is_in_lower_case_on_a_terminal_and_as_released_in_a_pipe() {
+    assert!(on_terminal("lag").await.starts_with("group unread"));
+    assert!(piped("lag").await.starts_with("GROUP"));
 }

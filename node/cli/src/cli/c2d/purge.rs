@@ -4,6 +4,7 @@ use clap::Args;
 use roost::output::{Paint, outln};
 use roost_model::DeviceId;
 
+use crate::cli::confirm::Confirm;
 use crate::cli::input::device_id;
 use crate::service::{ServiceClient, TargetArgs};
 use crate::style;
@@ -16,12 +17,20 @@ pub(super) struct PurgeArgs {
     device: DeviceId,
 
     #[command(flatten)]
+    confirm: Confirm,
+
+    #[command(flatten)]
     target: TargetArgs,
 }
 
 impl PurgeArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
+        self.confirm.ask(&format!(
+            "Delete the queued messages of {} from {}?",
+            self.device,
+            client.host()
+        ))?;
         let purged = client.purge_messages(&self.device).await?;
         let paint = Paint::stdout();
         outln!(

@@ -107,7 +107,10 @@ impl StatusArgs {
                 .err()
                 .and_then(anyhow::Error::downcast_ref::<ServiceError>);
             let lacks_rights = error.is_some_and(ServiceError::lacks_rights);
-            if lacks_rights && self.target.connection_string.is_none() {
+            if lacks_rights
+                && self.target.connection_string.is_none()
+                && self.target.selected_context()?.is_none()
+            {
                 // A development cluster provides its cluster key only once a node runs.
                 *client = ServiceClient::new(&self.target.resolve_cluster()?)?;
             } else if lacks_rights {

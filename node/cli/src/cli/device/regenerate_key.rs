@@ -6,6 +6,7 @@ use roost::output::{Paint, outln, pretty_json};
 use roost_model::SymmetricKey;
 use serde_json::{Value, json};
 
+use crate::cli::confirm::Confirm;
 use crate::cli::identity::IdentityArgs;
 use crate::service::{ServiceClient, TargetArgs};
 
@@ -24,6 +25,9 @@ pub(super) struct RegenerateKeyArgs {
     json: bool,
 
     #[command(flatten)]
+    confirm: Confirm,
+
+    #[command(flatten)]
     target: TargetArgs,
 }
 
@@ -40,6 +44,12 @@ impl RegenerateKeyArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let identity = self.identity.identity();
+        if let Some(keys) = self.key.replaced() {
+            self.confirm.ask(&format!(
+                "Replace {keys} of {identity} in {}?",
+                client.host()
+            ))?;
+        }
         let keys = client.regenerate_keys(&identity, self.key.policy()).await?;
         if self.json {
             outln!("{}", pretty_json(&keys)?);
@@ -65,6 +75,16 @@ impl RegenerateKeyArgs {
 }
 
 impl KeySelection {
+    /// Names the keys that stop working.
+    fn replaced(self) -> Option<&'static str> {
+        match self {
+            Self::Primary => Some("the primary key"),
+            Self::Secondary => Some("the secondary key"),
+            Self::Both => Some("both keys"),
+            Self::Swap => None,
+        }
+    }
+
     /// Returns the value of the `policyKey` field.
     fn policy(self) -> Value {
         json!(match self {

@@ -11,6 +11,7 @@ use roost_admin::monitor::Connection;
 use roost_model::Identity;
 
 use crate::cli::identity::IdentityArgs;
+use crate::cli::keys::KeyFilter;
 use crate::service::{KeyKind, Received, ServiceClient, TargetArgs};
 use crate::style;
 use connection::{connection_line, disconnect_line, error_line, history_table};
@@ -27,9 +28,12 @@ pub(super) struct ShowArgs {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ShowOptions {
-    /// Show its connection strings on a terminal too; piped output and --json always have the keys
-    #[arg(long)]
+    /// Show its connection strings on a terminal too; piped output and --json have the keys by default
+    #[arg(long, conflicts_with = "no_keys")]
     keys: bool,
+
+    #[command(flatten)]
+    filter: KeyFilter,
 
     /// Print the whole identity as JSON
     #[arg(long)]
@@ -49,6 +53,7 @@ impl ShowOptions {
     pub(in crate::cli) async fn show(self, identity: Identity) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let mut device = client.identity(&identity).await?;
+        self.filter.apply(&mut device.document);
         let connection = client.connection(&identity).await?;
         let login = mqtt_login(&client, &identity).await?;
         if self.json {
@@ -72,7 +77,7 @@ impl ShowOptions {
         let errors = Vec::from_iter(connection.trouble.iter().map(error_line));
         let profile = login.as_ref().and_then(|login| login.profile.as_deref());
         let last_activity = style::time(device.text("lastActivityTime"));
-        let details = if style::is_terminal() {
+        let details = if style::is_terminal() || self.filter.no_keys {
             details::read(&client, &identity, &device).await
         } else {
             Vec::new()

@@ -4,6 +4,7 @@ use clap::{Args, Subcommand};
 use roost::output::{Paint, one_line, outln};
 use roost_model::HubName;
 
+use crate::cli::confirm::Confirm;
 use crate::service::{ServiceClient, TargetArgs};
 
 /// Remove an alias from the hub that holds it; needs the cluster key
@@ -23,15 +24,26 @@ enum AliasCommand {
         alias: HubName,
 
         #[command(flatten)]
+        confirm: Confirm,
+
+        #[command(flatten)]
         target: TargetArgs,
     },
 }
 
 impl AliasArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
-        let AliasCommand::Remove { alias, target } = self.command;
+        let AliasCommand::Remove {
+            alias,
+            confirm,
+            target,
+        } = self.command;
         let client = ServiceClient::new(&target.resolve_cluster()?)?;
         let hub = client.hub_status(&alias).await?;
+        confirm.ask(&format!(
+            "Remove the name {alias} from hub {}?",
+            one_line(&hub.name)
+        ))?;
         client
             .delete(&["admin", "hubs", &hub.name, "aliases", alias.as_str()])
             .await?;

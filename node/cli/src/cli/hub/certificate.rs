@@ -8,6 +8,7 @@ use roost::files;
 use roost::output::{Paint, one_line, outln, pretty_json};
 use roost_admin::{HubCertificate, NewHubCertificate};
 
+use crate::cli::confirm::Confirm;
 use crate::service::{Received, ServiceClient, TargetArgs};
 use crate::style;
 
@@ -29,7 +30,12 @@ enum CertificateCommand {
     Show(ShowArgs),
     Set(SetArgs),
     /// Remove the certificate; clients see the node's again
-    Remove(TargetArgs),
+    Remove {
+        #[command(flatten)]
+        confirm: Confirm,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
 }
 
 /// Show the names that the certificate covers, and when it expires
@@ -63,7 +69,9 @@ impl CertificateArgs {
         match self.command {
             CertificateCommand::Show(args) => args.execute().await,
             CertificateCommand::Set(args) => args.execute().await,
-            CertificateCommand::Remove(target) => remove_certificate(&target).await,
+            CertificateCommand::Remove { confirm, target } => {
+                remove_certificate(confirm, &target).await
+            }
         }
     }
 }
@@ -102,8 +110,12 @@ impl SetArgs {
     }
 }
 
-async fn remove_certificate(target: &TargetArgs) -> anyhow::Result<()> {
+async fn remove_certificate(confirm: Confirm, target: &TargetArgs) -> anyhow::Result<()> {
     let client = ServiceClient::new(&target.resolve()?)?;
+    confirm.ask(&format!(
+        "Delete the certificate of {} and its key?",
+        client.host()
+    ))?;
     client.delete(&PATH).await?;
     outln!(
         "{} has no certificate of its own now; clients see the node's",

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use anyhow::ensure;
 use clap::Args;
 use reqwest::Method;
 use roost::output::{Paint, json, outln, pretty_json};
@@ -21,7 +22,11 @@ Examples:
   echo '[1, 2]' | roost method invoke thermostat-1 calibrate --payload -
 
 A device is called at most once. The exit code is 1 when it is not online within the connect timeout
-or does not answer within the response timeout; whatever status the device answers with is printed.";
+or does not answer within the response timeout; whatever status the device answers with is printed.
+With --fail, the exit code is also 1 when that status is 400 or higher.";
+
+/// The lowest status that is a failure, as in rollouts.
+const MIN_FAILURE_STATUS: i32 = 400;
 
 /// Invoke a direct method on a device, and print its response
 #[derive(Debug, Args)]
@@ -45,6 +50,10 @@ pub(super) struct InvokeArgs {
     /// How long the device may take to answer, 5s to 5m, in whole seconds
     #[arg(long, value_name = "TIME", value_parser = duration, default_value = "30s")]
     response_timeout: Duration,
+
+    /// Exit with code 1 if the device answers with a status of 400 or higher
+    #[arg(long)]
+    fail: bool,
 
     /// Print the response as JSON
     #[arg(long)]
@@ -92,19 +101,24 @@ impl InvokeArgs {
         let response: MethodResponse = response.json().await?;
         if self.json {
             outln!("{}", json(&response)?);
-            return Ok(());
+        } else {
+            let paint = Paint::stdout();
+            let elapsed_ms = started.elapsed().as_millis();
+            outln!(
+                "{} answered {} after {elapsed_ms} ms",
+                identity,
+                paint.strong(&response.status)
+            );
+            let payload: serde_json::Value = serde_json::from_str(response.payload.get())?;
+            if !payload.is_null() {
+                outln!("{}", pretty_json(&payload)?);
+            }
         }
-        let paint = Paint::stdout();
-        let elapsed_ms = started.elapsed().as_millis();
-        outln!(
-            "{} answered {} after {elapsed_ms} ms",
-            identity,
-            paint.strong(&response.status)
+        ensure!(
+            !self.fail || response.status < MIN_FAILURE_STATUS,
+            "the method failed with status {}",
+            response.status
         );
-        let payload: serde_json::Value = serde_json::from_str(response.payload.get())?;
-        if !payload.is_null() {
-            outln!("{}", pretty_json(&payload)?);
-        }
         Ok(())
     }
 }

@@ -2,9 +2,11 @@
 
 use clap::Args;
 use reqwest::Method;
+use roost::output::one_line;
 use roost_admin::PolicyDocument;
 
 use super::print;
+use crate::cli::confirm::Confirm;
 use crate::service::{KeyKind, ServiceClient, TargetArgs};
 
 /// Replace one key of a policy by a new one
@@ -21,6 +23,9 @@ pub(super) struct RotateKeyArgs {
     key: KeyKind,
 
     #[command(flatten)]
+    confirm: Confirm,
+
+    #[command(flatten)]
     target: TargetArgs,
 }
 
@@ -31,6 +36,11 @@ impl RotateKeyArgs {
             KeyKind::Primary => "primary",
             KeyKind::Secondary => "secondary",
         };
+        self.confirm.ask(&format!(
+            "Replace the {key} key of the policy {} in {}?",
+            one_line(&self.name),
+            client.host()
+        ))?;
         let path = ["admin", "policies", &self.name, "keys", key, "regenerate"];
         let response = client.send_bytes(Method::POST, &path, Vec::new()).await?;
         let policy: PolicyDocument = response.json().await?;

@@ -2,10 +2,11 @@
 
 use clap::Args;
 use roost::output::{outln, pretty_json};
-use roost_admin::PolicyDocument;
+use serde_json::Value;
 
 use super::print;
-use crate::service::{Received, ServiceClient, TargetArgs};
+use crate::cli::keys::KeyFilter;
+use crate::service::{ServiceClient, TargetArgs};
 
 /// Show a policy with its connection strings
 #[derive(Debug, Args)]
@@ -18,6 +19,9 @@ pub(super) struct ShowArgs {
     json: bool,
 
     #[command(flatten)]
+    keys: KeyFilter,
+
+    #[command(flatten)]
     target: TargetArgs,
 }
 
@@ -25,11 +29,12 @@ impl ShowArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let path = ["admin", "policies", &self.name];
-        let policy: Received<PolicyDocument> = client.get(&path, &[]).await?.json().await?;
+        let mut policy: Value = client.get(&path, &[]).await?.json().await?;
+        self.keys.apply(&mut policy);
         if self.json {
             outln!("{}", pretty_json(&policy)?);
         } else {
-            print(&client, &policy);
+            print(&client, &serde_json::from_value(policy)?);
         }
         Ok(())
     }

@@ -32,7 +32,7 @@ pub(super) fn twin(identity: &Identity, twin: &Value) -> anyhow::Result<()> {
 }
 
 /// Returns a section without `$metadata` and `$version`.
-fn without_metadata(section: &Value) -> Value {
+pub(super) fn without_metadata(section: &Value) -> Value {
     let mut stripped = section.clone();
     if let Some(object) = stripped.as_object_mut() {
         object.remove("$metadata");

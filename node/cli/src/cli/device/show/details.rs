@@ -1,4 +1,4 @@
-//! The fields of an identity that are printed only to a terminal.
+//! The fields of an identity that are printed only to a terminal, or with `--no-keys`.
 
 use roost::output::value_text;
 use roost_model::{EdgeScope, Identity};
