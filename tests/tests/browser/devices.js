@@ -53,7 +53,7 @@ const STORIES = {
     await tab.sees("No stored messages");
     await audit(tab, "empty history");
     const pump = await hub.connect("pump-1", { key });
-    await pump.send({ leak: 0.004, note: "=1+1", "@name": MARKUP });
+    await pump.send({ leak: 0.004, note: "=1+1", "@name": MARKUP, serial: "000123", text: "1;-2;-x" });
     await Promise.all(Array.from({ length: 55 }, (_, level) => pump.send({ level: level - 5 })));
     await tab.reload();
     await tab.getByRole("img", { name: "level: from -5 to 49" }).waitFor();
@@ -72,14 +72,13 @@ const STORIES = {
     assert.equal(await tab.locator("img").count(), 0);
 
     const [download] = await Promise.all([tab.waitForEvent("download"), tab.push("Export CSV")]);
-    const [header, ...rows] = fs
-      .readFileSync(await download.path(), "utf8")
-      .trim()
-      .split("\r\n");
-    assert.equal(header, `"enqueuedTimeUtc","'@name","leak","level","note","properties","body"`);
+    const file = fs.readFileSync(await download.path(), "utf8");
+    assert.equal(file, await hub.roost("telemetry", "pump-1", "--since", "1h", "--spreadsheet", "--field-columns"));
+    const [header, ...rows] = file.trim().split("\r\n");
+    assert.ok(header.startsWith("time,") && header.endsWith(",'@name,leak,level,note,serial,text"), header);
     assert.equal(rows.length, 56);
-    assert.ok(rows[0].includes(`,"${MARKUP}",0.004,,"'=1+1",`), rows[0]);
-    assert.ok(rows[1].includes(",,,-5,,"), rows[1]);
+    assert.ok(rows[0].endsWith(`,${MARKUP},0.004,,'=1+1,'000123,"1;-2;'-x"`), rows[0]);
+    assert.ok(rows[1].endsWith(",,,-5,,,"), rows[1]);
 
     const plot = tab.locator(".plot").first();
     await plot.dragTo(plot, { sourcePosition: { x: 20, y: 20 }, targetPosition: { x: 200, y: 20 } });

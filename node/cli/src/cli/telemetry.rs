@@ -1,18 +1,19 @@
 //! `roost telemetry`
 
-use std::io::IsTerminal as _;
+mod csv;
+
 use std::time::Duration;
 
 use anyhow::bail;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
-use roost::output::{Paint, Table, json, lines, one_line, out, outln, pretty_json, value_text};
+use roost::output::{Paint, Table, json, one_line, out, outln, pretty_json, value_text};
 use roost_admin::telemetry::{AGGREGATES, LatestTelemetry, TelemetryPage, TelemetrySeries};
-use roost_model::telemetry::csv_cell;
 use roost_model::{ErrorCode, Timestamp, duration};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use self::csv::{CsvWriter, MessageTable};
 use super::identity::IdentityArgs;
 use super::monitor_events::render::Renderer;
 use super::time::time;
@@ -29,9 +30,11 @@ const EXAMPLES: &str = "\
 Examples:
   roost telemetry thermostat-1                    its last 20 messages
   roost telemetry thermostat-1 --since 1h --csv > last-hour.csv
+  roost telemetry thermostat-1 --since 1h --spreadsheet --field-columns > last-hour.csv
   roost telemetry thermostat-1 --from 2026-05-01T22:00:00Z --to 2026-05-02T06:00:00Z
   roost telemetry thermostat-1 --latest
   roost telemetry thermostat-1 --field temperature --step 5m --aggregate avg,min,max
+  roost telemetry thermostat-1 --field '[n=temp].v'
 
 Messages are printed oldest first, with the time at which the hub stored them.";
 
@@ -58,7 +61,7 @@ pub(super) struct TelemetryArgs {
     #[arg(long, conflicts_with_all = ["from", "to", "last", "field", "step", "aggregate"])]
     latest: bool,
 
-    /// Print a series of this field, such as env.temp; may be repeated
+    /// Print a series of this field, such as `env.temp`, `[n=temp].v` or `readings[*].t`; may be repeated
     #[arg(long, value_name = "PATH", conflicts_with = "last")]
     field: Vec<String>,
 
@@ -79,6 +82,14 @@ pub(super) struct TelemetryArgs {
     #[arg(long, conflicts_with = "json")]
     csv: bool,
 
+    /// Print CSV for a spreadsheet, with an apostrophe before values that it would change, such as 007
+    #[arg(long, conflicts_with = "json")]
+    spreadsheet: bool,
+
+    /// Print CSV with a column for each field of the messages
+    #[arg(long, conflicts_with_all = ["json", "latest", "field"])]
+    field_columns: bool,
+
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -93,6 +104,11 @@ impl TelemetryArgs {
         } else {
             self.print_series(&client).await
         }
+    }
+
+    fn csv_writer(&self) -> Option<CsvWriter> {
+        (self.csv || self.spreadsheet || self.field_columns)
+            .then(|| CsvWriter::new(self.spreadsheet))
     }
 
     /// Reads a route under the identity's telemetry, for the requested range.
@@ -140,6 +156,9 @@ impl TelemetryArgs {
         let last = self.last.map(|count| count as usize).or(default);
         let order = if last.is_some() { "desc" } else { "asc" };
         let limit = last.unwrap_or(usize::MAX);
+        let mut table = self
+            .csv_writer()
+            .map(|writer| MessageTable::new(writer, self.field_columns));
         let mut newest = Vec::new();
         let mut count = 0;
         let mut cursor: Option<String> = None;
@@ -147,20 +166,18 @@ impl TelemetryArgs {
             let max = PAGE_EVENTS.min(limit - count).to_string();
             let mut query = vec![("order", order), ("max", max.as_str())];
             query.extend(cursor.as_deref().map(|cursor| ("cursor", cursor)));
+            query.extend(self.field_columns.then_some(("fields", "true")));
             let page: TelemetryPage<Value> = self.get(client, &[], &query).await?;
             if cursor.is_none() {
                 self.note_retention(page.position.retained_from.as_deref());
-                if self.csv {
-                    outln!("time,sequenceNumber,properties,body,bodyBase64");
-                }
             }
             count += page.events.len();
             if last.is_some() {
                 newest.extend(page.events);
             } else {
-                page.events
-                    .iter()
-                    .try_for_each(|event| self.print_message(event))?;
+                for event in &page.events {
+                    self.print_message(event, table.as_mut())?;
+                }
             }
             cursor = page.position.cursor;
             if cursor.is_none() || count >= limit {
@@ -170,25 +187,20 @@ impl TelemetryArgs {
         if count == 0 {
             eprintln!("no stored message of {} matches", self.identity.identity());
         }
-        newest
-            .iter()
-            .rev()
-            .try_for_each(|event| self.print_message(event))
+        for event in newest.iter().rev() {
+            self.print_message(event, table.as_mut())?;
+        }
+        if let Some(table) = table {
+            table.finish();
+        }
+        Ok(())
     }
 
-    fn print_message(&self, event: &Value) -> anyhow::Result<()> {
+    fn print_message(&self, event: &Value, table: Option<&mut MessageTable>) -> anyhow::Result<()> {
         if self.json {
             outln!("{}", json(event)?);
-        } else if self.csv {
-            let text = event["bodyText"].as_str();
-            let base64 = event["body"].as_str().filter(|_| text.is_none());
-            print_csv_row(&[
-                event["enqueuedTimeUtc"].as_str().unwrap_or_default(),
-                &event["sequenceNumber"].to_string(),
-                &event["properties"].to_string(),
-                text.unwrap_or_default(),
-                base64.unwrap_or_default(),
-            ]);
+        } else if let Some(table) = table {
+            table.add(event)?;
         } else {
             out!(
                 "{}",
@@ -206,14 +218,14 @@ impl TelemetryArgs {
             outln!("{}", pretty_json(&latest)?);
             return Ok(());
         }
-        if self.csv {
-            outln!("field,value,time");
+        if let Some(writer) = self.csv_writer() {
+            writer.header(["field", "value", "time"]);
             for (name, field) in &latest.fields {
-                let value = field
-                    .value
-                    .as_str()
-                    .map_or_else(|| field.value.to_string(), str::to_owned);
-                print_csv_row(&[name.as_str(), value.as_str(), field.time.as_str()]);
+                writer.row(&[
+                    name.as_str().into(),
+                    field.value.clone(),
+                    field.time.as_str().into(),
+                ]);
             }
         } else {
             let mut table = Table::new(["field", "value", "time"]);
@@ -227,7 +239,7 @@ impl TelemetryArgs {
             out!("{table}");
         }
         if latest.ignored > 0 {
-            eprintln!("messages without readable JSON: {}", latest.ignored);
+            eprintln!("messages without fields: {}", latest.ignored);
         }
         if latest.truncated {
             eprintln!(
@@ -255,14 +267,20 @@ impl TelemetryArgs {
             outln!("{}", pretty_json(&series)?);
             return Ok(());
         }
-        if self.csv {
-            print_csv(&series.to_csv(&aggregates));
+        let header = ["time", "field"].iter().chain(&aggregates);
+        if let Some(writer) = self.csv_writer() {
+            writer.header(header.copied());
+            for point in &series.points {
+                writer.point(point, &aggregates)?;
+            }
         } else {
-            let header = ["time", "field"].iter().chain(&aggregates);
             let mut table = Table::with_header(header.copied().map(str::to_owned).collect());
             for point in &series.points {
                 let mut cells = point.cells(&aggregates);
                 cells[0] = style::event_time(&point.time, &point.time);
+                for cell in &mut cells[2..] {
+                    *cell = style::number(cell);
+                }
                 table.push(
                     cells
                         .iter()
@@ -310,19 +328,5 @@ fn time_parameter(time: Timestamp) -> String {
         "0".to_owned()
     } else {
         time.to_iso()
-    }
-}
-
-fn print_csv_row(cells: &[&str]) {
-    let cells: Vec<_> = cells.iter().copied().map(csv_cell).collect();
-    print_csv(&format!("{}\n", cells.join(",")));
-}
-
-/// Escapes control characters only for a terminal, so that redirected output keeps the device's text unchanged.
-fn print_csv(csv: &str) {
-    if std::io::stdout().is_terminal() {
-        out!("{}", lines(csv));
-    } else {
-        out!("{csv}");
     }
 }

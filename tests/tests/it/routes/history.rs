@@ -85,7 +85,7 @@ async fn fill_partition_of(hub: &TestCluster, device: &TestDevice) {
 async fn check_commands(hub: &TestCluster, newest: &Value) {
     let csv = roost(hub, "telemetry pump --last 2 --csv").await;
     assert_eq!(csv.lines().count(), 3, "{csv}");
-    assert!(csv.ends_with(",'=1+1,\n"), "{csv}");
+    assert!(csv.contains(",'=1+1,,,,"), "{csv}");
     assert!(
         roost(hub, "telemetry pump --latest --csv")
             .await

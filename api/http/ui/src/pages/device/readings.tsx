@@ -2,7 +2,6 @@
 import type { VNode } from "preact";
 import { cell, clock, NONE, sum } from "../../core/format";
 import { api, apiExact } from "../../core/http";
-import { ExactNumber } from "../../core/json";
 import { type Loaded, part, useLoad } from "../../core/load";
 import { deviceLink, encode, linkWith, withParams } from "../../core/location";
 import { MINUTE, type Range, SECOND, timeStep } from "../../core/scale";
@@ -14,7 +13,7 @@ import { Table } from "../../parts/table";
 import { ago, code } from "../../parts/values";
 import type { Event, LatestTelemetry, TelemetryPage, TelemetrySeries } from "../../schemas";
 import { thresholdEditor } from "../alarms/threshold";
-import { fieldsOf } from "./export";
+import { fieldsOf, numberIn, withoutPositions } from "./fields";
 import type { Subject } from "./subject";
 
 const MOST_CHARTS = 12;
@@ -36,11 +35,10 @@ export const iso = (time: number): string => new Date(time).toISOString();
 export const rangeOf = (period: Period): Range | undefined =>
   typeof period === "number" ? { from: now() - period, to: now() + SECOND } : period;
 
-const isNumeric = ({ value }: Pick<Reading, "value">): boolean =>
-  typeof value === "number" || typeof value === "boolean" || value instanceof ExactNumber;
+const isNumeric = ({ value }: Reading): boolean => numberIn(value) !== undefined;
 
 const readingsIn = ({ fields }: LatestTelemetry): Reading[] =>
-  Object.entries(fields).map(([name, { value, time }]) => ({ name, value, time }));
+  withoutPositions(Object.entries(fields).map(([name, { value, time }]) => ({ name, value, time })));
 
 export const useLatest = (path: string): Loaded<Reading[]> =>
   part(
@@ -72,7 +70,8 @@ const messagesOf = (events: Event[]): Series["messages"] =>
 async function loadSeries(path: string, period: Period, names: string[]): Promise<Series> {
   const route = `/devices/${path}/telemetry`;
   const chosen = rangeOf(period);
-  const page = await api<TelemetryPage>(withParams(route, chosen ? { from: iso(chosen.from), to: iso(chosen.to) } : {}));
+  const times = chosen && { from: iso(chosen.from), to: iso(chosen.to) };
+  const page = await api<TelemetryPage>(withParams(route, { ...times, fields: "true" }));
   const range = chosen ?? rangeAround(page);
   const query = withParams(`${route}/series`, {
     from: iso(range.from),
@@ -86,9 +85,10 @@ async function loadSeries(path: string, period: Period, names: string[]): Promis
 
 /** Returns a point for each value if the messages hold all of them, and otherwise one for each step. */
 function pointsOf({ points, messages }: Series, name: string): Point[] {
-  const values = messages
-    .filter(({ fields }) => isNumeric({ value: fields.get(name) }))
-    .map(({ time, fields }) => ({ time, value: Number(JSON.parse(cell(fields.get(name)))) }));
+  const values = messages.flatMap(({ time, fields }) => {
+    const value = numberIn(fields.get(name));
+    return value === undefined ? [] : [{ time, value }];
+  });
   if (values.length === sum(points, ({ field, count }) => (field === name ? count : 0))) return values;
   return points.flatMap(({ field, time, avg, min, max, count }): Point[] => {
     if (field !== name || avg == null || min == null || max == null || !count) return [];
@@ -111,7 +111,12 @@ interface ChartsProps extends Subject {
 }
 
 export function Charts({ id, module, path, latest = [], period, field }: ChartsProps): VNode {
-  const numeric = latest.filter(isNumeric).map((reading) => reading.name);
+  // Strings come last, because many of them are ids or versions.
+  const rank = ({ value }: Reading): number => Number(typeof value === "string");
+  const numeric = latest
+    .filter(isNumeric)
+    .sort((a, b) => rank(a) - rank(b))
+    .map((reading) => reading.name);
   const names = field ? [field] : numeric.slice(0, MOST_CHARTS);
   // A series costs in proportion to its range, so it is read again only when it can have another point.
   const range = rangeOf(period);
@@ -161,7 +166,7 @@ export const LatestValues = ({ latest }: { latest: Loaded<Reading[]> }): VNode =
     <Table
       label="Latest values"
       rows={latest}
-      empty={<Empty title="No values">The fields of JSON messages appear here.</Empty>}
+      empty={<Empty title="No values">The fields of messages appear here.</Empty>}
       columns={[
         [
           "Field",
