@@ -45,6 +45,8 @@ need_servers() {
   need libnginx-mod-stream test -e /usr/lib/nginx/modules/ngx_stream_module.so
   need pgbouncer type -P pgbouncer
   need prometheus type -P promtool
+  need prometheus-alertmanager type -P prometheus-alertmanager
+  need python3-aiosmtpd /usr/bin/python3 -c 'import aiosmtpd'
 }
 
 check_toolchain() {

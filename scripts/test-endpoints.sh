@@ -14,5 +14,6 @@ scripts/kafka-env.sh >/dev/null
 
 export ROOST_TARGETS=${ROOST_TARGETS:-all} PATH=$PATH:$servers/conda/bin
 scripts/it.sh it --nocapture routes:: routed_ files::object_store point_in_time:: archive_store::
+scripts/it.sh it --nocapture --ignored routes::alertmanager::
 scripts/it.sh routes --nocapture
 python3 tests/endpoints/kafka.py "${ROOST_BINARY:-roost}"

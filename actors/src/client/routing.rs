@@ -69,6 +69,11 @@ impl HubClient {
             let reason = "{topic} needs all nodes upgraded: run `roost cluster upgrade`";
             return Err(HubError::new(ErrorCode::GenericConflict, reason));
         }
+        if document.level() > level.max(Level::ROUTES) {
+            let reason =
+                "an alertmanager endpoint needs all nodes upgraded: run `roost cluster upgrade`";
+            return Err(HubError::new(ErrorCode::GenericConflict, reason));
+        }
         let hub = self.context.hub.id();
         let version = |meta: &MetaState| meta.routing.get(&hub).map(|routing| routing.etag);
         let prepare = || {

@@ -18,6 +18,10 @@ use roost_model::{HubName, PartitionId, Timestamp};
 #[doc(hidden)]
 pub use report::{Finding, Outcome, Report, Step};
 
+/// The `opType` of an alarm that was raised and cleared while its Alertmanager was unreachable. No stored event has it.
+#[doc(hidden)]
+pub const ALARM_MISSED: &str = "alarmMissed";
+
 /// Opens sinks, which are the connections and files that routed messages are written to. The simulation has its own
 /// implementation.
 pub trait Connector: Debug + Send + Sync {

@@ -14,7 +14,7 @@ use utoipa::ToSchema;
 #[serde(rename_all = "camelCase")]
 pub struct Routing {
     /// A list for each kind: `eventHubs`, `serviceBusQueues`, `serviceBusTopics`, `storageContainers`, `http`,
-    /// `kafka`, `postgresql`, `mqtt`, `amqp`, `nats`, `influxdb`, `objects`.
+    /// `kafka`, `postgresql`, `mqtt`, `amqp`, `nats`, `influxdb`, `objects`, and `alertmanager` unless it is empty.
     #[serde(default)]
     pub endpoints: BTreeMap<String, Vec<Endpoint>>,
     #[serde(default)]

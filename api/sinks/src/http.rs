@@ -1,10 +1,10 @@
-//! The HTTP client for webhooks, InfluxDB and object stores, and the classification of response statuses.
+//! The HTTP client for webhooks, Alertmanager, InfluxDB and object stores, and the classification of response statuses.
 
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
-use reqwest::header::{LOCATION, RETRY_AFTER};
+use reqwest::header::{HeaderMap, HeaderName, HeaderValue, LOCATION, RETRY_AFTER};
 use reqwest::{Client, RequestBuilder, Response, StatusCode, redirect};
 use roost_actors::sink::Verdict;
 use roost_model::Timestamp;
@@ -18,6 +18,12 @@ use crate::tls::Tls;
 
 /// The number of response bytes read for an error message.
 const MAX_ERROR_BODY_BYTES: usize = 1024;
+const RESERVED_HEADERS: [&str; 4] = [
+    "host",
+    "content-type",
+    "content-length",
+    "transfer-encoding",
+];
 
 /// The credentials of an HTTP request.
 pub(crate) enum Credentials {
@@ -81,6 +87,27 @@ impl Credentials {
             Self::None => request,
         }
     }
+}
+
+/// Parses the endpoint's extra headers.
+pub(crate) fn headers(endpoint: &Endpoint) -> Result<HeaderMap, InvalidSetting> {
+    let configured = endpoint.headers.iter().flatten();
+    let parsed = configured.map(|(name, value)| {
+        match (
+            HeaderName::try_from(name),
+            HeaderValue::try_from(value.expose()),
+        ) {
+            (Ok(name), _) if RESERVED_HEADERS.contains(&name.as_str()) => {
+                Err(invalid("headers", format!("the hub sets {name} itself")))
+            }
+            (Ok(name), Ok(value)) => Ok((name, value)),
+            _ => Err(invalid(
+                "headers",
+                format!("{name:.64} has a character that HTTP does not allow"),
+            )),
+        }
+    });
+    parsed.collect()
 }
 
 /// Sends a request. The verdict is `Accepted` if `is_accepted` holds for the status, and `Refused` if the status

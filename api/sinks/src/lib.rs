@@ -13,10 +13,12 @@
 //! | `amqp` | `amqp`, `eventHubs`, `serviceBusQueues`, `serviceBusTopics` | an application property |
 //! | `influxdb` | `influxdb` | the point's time |
 //! | `nats` | `nats` | `Nats-Msg-Id` |
+//! | `alertmanager` | `alertmanager` | the alert's labels |
 //!
 //! Each module parses the routing document's [`Endpoint`] into its own `Settings`. An endpoint's server is not trusted:
 //! its responses are limited in size (`metered`, `http`) before they are decoded.
 
+mod alertmanager;
 mod allocation;
 mod amqp;
 mod batching;
@@ -80,6 +82,7 @@ enum Settings {
     Amqp(amqp::Settings),
     Influxdb(influxdb::Settings),
     Nats(nats::Settings),
+    Alertmanager(alertmanager::Settings),
 }
 
 impl Sinks {
@@ -100,6 +103,9 @@ impl Sinks {
         use EndpointKind::*;
         tls::check(endpoint)?;
         Ok(match kind {
+            Http if endpoint.is_alertmanager() => {
+                Settings::Alertmanager(alertmanager::Settings::parse(endpoint)?)
+            }
             Http => Settings::Webhook(webhook::Settings::parse(endpoint)?),
             Kafka => Settings::Kafka(Box::new(kafka::Settings::parse(endpoint)?)),
             Objects | StorageContainers => {
@@ -123,6 +129,7 @@ impl Sinks {
         let dialer = &Dialer::new(&self.config, confinement).await;
         let opening: BoxFuture<'_, _> = match self.parse(destination.kind, &destination.endpoint)? {
             Settings::Webhook(settings) => return settings.connect(destination, dialer),
+            Settings::Alertmanager(settings) => return settings.connect(destination, dialer),
             Settings::Influxdb(settings) => return settings.connect(dialer),
             Settings::Kafka(settings) => Box::pin(settings.connect(destination, dialer)),
             Settings::Files(settings) => {

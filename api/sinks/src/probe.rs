@@ -69,8 +69,9 @@ impl Test<'_> {
         };
         let dialer = Dialer::new(&self.sinks.config, self.confinement).await;
         self.check_servers(&transport(&settings), &dialer).await;
-        // A message proves more than a probe, except in Kafka, where it reaches only one of the brokers.
-        if self.report.has_failed() || is_message_next && *kind != EndpointKind::Kafka {
+        // A message proves more than a probe, except where one server of several can acknowledge it.
+        let needs_probe = *kind == EndpointKind::Kafka || endpoint.is_alertmanager();
+        if self.report.has_failed() || is_message_next && !needs_probe {
             return Ok(());
         }
         self.probe(settings, &dialer).await
@@ -122,6 +123,7 @@ impl Test<'_> {
                 report.skip(Step::Login, reason);
                 Box::pin(async { Ok(()) })
             }
+            Settings::Alertmanager(settings) => Box::pin(settings.probe(dialer, report)),
             Settings::Influxdb(settings) => Box::pin(settings.probe(dialer, report)),
             Settings::Kafka(settings) => Box::pin(settings.probe(destination, dialer, report)),
             Settings::Files(settings) => {
@@ -181,6 +183,7 @@ fn transport(settings: &Settings) -> Transport {
         Settings::Amqp(settings) => settings.transport(),
         Settings::Influxdb(settings) => settings.transport(),
         Settings::Nats(settings) => settings.transport(),
+        Settings::Alertmanager(settings) => settings.transport(),
     }
 }
 

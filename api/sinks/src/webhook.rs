@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use futures::future::{BoxFuture, join_all};
 use reqwest::Client;
-use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
+use reqwest::header::{CONTENT_TYPE, HeaderMap};
 use ring::{digest, hmac};
 use roost_actors::sink::{Destination, Sink, Verdict};
 use roost_model::routing::{Endpoint, Failure, RoutedMessage};
@@ -25,12 +25,6 @@ use crate::transport::Transport;
 const MAX_BATCH_SIZE: u32 = 5000;
 /// Maximum number of concurrent requests per route worker when events are not batched.
 const CONCURRENCY: usize = 8;
-const RESERVED_HEADERS: [&str; 4] = [
-    "host",
-    "content-type",
-    "content-length",
-    "transfer-encoding",
-];
 /// Maps routing property names to their Event Grid names. Source: IoT Hub developer guide, "Create and read IoT Hub
 /// messages", system property names by endpoint.
 const EVENT_GRID_NAMES: [(&str, &str); 10] = [
@@ -116,7 +110,7 @@ impl Settings {
             url: first_url(endpoint)?,
             tls: Tls::parse(endpoint)?,
             credentials: Credentials::parse(endpoint)?,
-            headers: headers(endpoint)?,
+            headers: http::headers(endpoint)?,
             key: signing_key(endpoint)?.map(Box::new),
             batch_size: batch_size.filter(|size| *size > 1),
         })
@@ -140,26 +134,6 @@ impl Settings {
             settings: self,
         }))
     }
-}
-
-fn headers(endpoint: &Endpoint) -> Result<HeaderMap, InvalidSetting> {
-    let configured = endpoint.headers.iter().flatten();
-    let parsed = configured.map(|(name, value)| {
-        match (
-            HeaderName::try_from(name),
-            HeaderValue::try_from(value.expose()),
-        ) {
-            (Ok(name), _) if RESERVED_HEADERS.contains(&name.as_str()) => {
-                Err(invalid("headers", format!("the hub sets {name} itself")))
-            }
-            (Ok(name), Ok(value)) => Ok((name, value)),
-            _ => Err(invalid(
-                "headers",
-                format!("{name:.64} has a character that HTTP does not allow"),
-            )),
-        }
-    });
-    parsed.collect()
 }
 
 /// Parses the signing key: base64 after a `whsec_` prefix, and raw text otherwise.

@@ -5,7 +5,8 @@
 //!
 //! `roost backup` of release 0.3 decodes the record that it saves, and fails on roles and on newer kinds of documents.
 //! A record that contains either is therefore nested: it becomes the only document of an outer record that has neither.
-//! Release 0.3 saves such a record intact, and refuses to restore it because of the document's version.
+//! Release 0.3 saves such a record intact, and refuses to restore it because of the document's version. For the
+//! same reason, a routing that release 0.4 cannot decode is moved into a document.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -37,7 +38,7 @@ const MAX_RECORD_BYTES: usize = 512 << 20;
 const FIRST: u8 = 0;
 const MIDDLE: u8 = 1;
 const LAST: u8 = 2;
-/// The first byte of the document that holds a nested record.
+/// The first byte of the document that holds a nested record or a routing.
 const NESTED_VERSION: u8 = u8::MAX;
 
 /// A hub's record in the meta group, without its placement.
@@ -80,6 +81,18 @@ pub struct InvalidHubRecord {
 impl HubRecord {
     /// Encodes the record in the oldest meta state version that can represent it.
     pub fn to_bytes(&self) -> Bytes {
+        if let Some(routing) = &self.routing
+            && routing.document.level() > Level::V0_4
+        {
+            let document = StoredDocument {
+                etag: ETag::default(),
+                bytes: codec::encode(NESTED_VERSION, routing).into(),
+            };
+            let mut record = self.clone();
+            record.routing = None;
+            Arc::make_mut(&mut record.documents).insert(routing_key(), document);
+            return record.to_bytes();
+        }
         let bytes = self.encode_fields();
         if !self.needs_nesting() {
             return bytes;
@@ -158,13 +171,16 @@ impl HubRecord {
     /// # Errors
     /// Fails if the bytes are corrupt or were written by a later release.
     pub fn from_bytes(bytes: &[u8]) -> Result<HubRecord, CodecError> {
-        let outer: HubRecord = codec::decode_versioned(meta::VERSION, bytes)?;
-        if let Some(document) = outer.documents.get(&nested_key())
+        let mut record: HubRecord = codec::decode_versioned(meta::VERSION, bytes)?;
+        if let Some(document) = record.documents.get(&nested_key())
             && let [NESTED_VERSION, nested @ ..] = &document.bytes[..]
         {
-            return codec::decode_versioned(meta::VERSION, nested);
+            record = codec::decode_versioned(meta::VERSION, nested)?;
         }
-        Ok(outer)
+        if let Some(document) = Arc::make_mut(&mut record.documents).remove(&routing_key()) {
+            record.routing = Some(codec::decode_versioned(NESTED_VERSION, &document.bytes)?);
+        }
+        Ok(record)
     }
 
     /// Encodes the record in chunks that fit a frame.
@@ -267,6 +283,11 @@ impl HubRecord {
 /// Returns the document key of a nested record. It cannot collide with a hub's `Ceilings` document, whose id is empty.
 fn nested_key() -> DocumentKey {
     DocumentKey::of::<Ceilings>("record")
+}
+
+/// Returns the document key of a routing of level 8.
+fn routing_key() -> DocumentKey {
+    DocumentKey::of::<Ceilings>("routing")
 }
 
 fn invalid<E: ToString>(part: &str) -> impl FnOnce(E) -> InvalidHubRecord {
@@ -401,6 +422,22 @@ mod tests {
             assert!(error.contains("version 255"), "{error}");
             assert_eq!(HubRecord::from_bytes(&bytes).unwrap(), later);
         }
+    }
+
+    #[test]
+    fn release_0_4_can_save_a_record_with_an_alertmanager_but_not_restore_it() {
+        let text = r#"{"endpoints":{"alertmanager":[{"name":"a","url":"http://a:9093"}]}}"#;
+        let routing =
+            HubRouting::default().revise(serde_json::from_str(text).unwrap(), Timestamp(1));
+        let mut later = record();
+        later.routing = Some(Arc::new(routing.unwrap()));
+        let bytes = later.to_bytes();
+        let saved: HubRecord =
+            codec::decode_versioned(meta::version_of(Level::V0_4), &bytes).unwrap();
+        assert_eq!(saved.routing, None);
+        let error = saved.validate().unwrap_err().to_string();
+        assert!(error.contains("version 255"), "{error}");
+        assert_eq!(HubRecord::from_bytes(&bytes).unwrap(), later);
     }
 
     #[test]

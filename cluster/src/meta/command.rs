@@ -174,7 +174,8 @@ impl MetaCommand {
                 ..
             } => policy.permissions.level(),
             MetaCommand::Restore(RestoreCommand::Commit(_, hub)) => {
-                hub.unit.policy_level().max(Level::DOCUMENTS)
+                let routing = hub.routing.iter().map(|routing| routing.document.level());
+                routing.fold(hub.unit.policy_level().max(Level::DOCUMENTS), Level::max)
             }
             MetaCommand::Form { .. }
             | MetaCommand::Announce { .. }
@@ -212,7 +213,7 @@ impl MetaCommand {
                 | AddressCommand::Remove { .. }
                 | AddressCommand::Move { .. },
             ) => Level::MOVES,
-            MetaCommand::SetRouting(..) => Level::ROUTES,
+            MetaCommand::SetRouting(_, routing) => routing.document.level(),
             MetaCommand::Placement(
                 PlacementCommand::CreateNumberedUnit { .. }
                 | PlacementCommand::SetHome(..)

@@ -32,6 +32,15 @@ impl Documents {
         Self(BTreeMap::from([(key, document)]))
     }
 
+    /// Stores a document, regardless of the budget.
+    pub(crate) fn insert(&mut self, key: DocumentKey, document: StoredDocument) {
+        self.0.insert(key, document);
+    }
+
+    pub(crate) fn remove(&mut self, key: &DocumentKey) -> Option<StoredDocument> {
+        self.0.remove(key)
+    }
+
     /// Returns the document with this key.
     pub fn get(&self, key: &DocumentKey) -> Option<&StoredDocument> {
         self.0.get(key)

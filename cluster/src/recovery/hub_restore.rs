@@ -49,6 +49,7 @@ impl HubRestore {
             .iter()
             .filter(|(key, _)| !Documents::OPTIONAL_KINDS.contains(&key.kind))
             .map(|(key, stored)| key.kind.level_of(stored))
+            .chain(hub.routing.iter().map(|routing| routing.document.level()))
             .fold(Level::DOCUMENTS.max(hub.unit.policy_level()), Level::max)
     }
 

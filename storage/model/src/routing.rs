@@ -10,6 +10,7 @@ mod body;
 mod condition;
 mod document;
 mod endpoint;
+mod endpoint_lists;
 mod intent;
 mod lenient;
 mod message;
@@ -23,8 +24,9 @@ mod worker;
 
 pub use body::{UnreadableBody, escaped_units, replace_lone_surrogates};
 pub use condition::{Condition, InvalidCondition, Place, Subject, Truth};
-pub use document::{Endpoints, InvalidRouting, Routing};
+pub use document::{InvalidRouting, Routing};
 pub use endpoint::{ConnectionParts, Encoding, Endpoint, EndpointKind, FileSettings};
+pub use endpoint_lists::Endpoints;
 #[doc(hidden)]
 pub use intent::SYSTEM_NAMES;
 pub use message::{Message, RoutedMessage, twin_for_conditions};

@@ -180,6 +180,7 @@ async function createEveryKind({ address }) {
     amqp: { URL: `amqp://${address}`, Address: "/queues/a" },
     nats: { URL: `nats://${address}`, Subject: "iot.{deviceId}" },
     influxdb: { URL: `http://${address}/write?db=iot` },
+    alertmanager: { URL: `http://${address}` },
     storageContainers: {
       "Connection string": `BlobEndpoint=https://${address}/a;AccountName=a;AccountKey=YQ==`,
       Container: "events",

@@ -1,6 +1,7 @@
 //! Routes: their document and commands, and delivery to real servers.
 
 mod alarms;
+mod alertmanager;
 mod archive;
 mod commands;
 mod dead_letters;

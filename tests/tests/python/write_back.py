@@ -40,6 +40,7 @@ ENDPOINTS = {
     "amqp": {"url": f"amqp://{SERVER}", "address": "a"} | LOGIN,
     "nats": {"url": f"nats://{SERVER}", "subject": "a", "token": "secret"},
     "influxdb": {"url": f"http://{SERVER}/api/v2/write?bucket=a", "token": "secret"},
+    "alertmanager": {"url": f"http://{SERVER}/a,http://{SERVER}/b", "headers": {"x-key": "secret"}} | LOGIN,
     "objects": {"url": "hub://archive", "startAt": "earliest"},
     "storageContainers": {"connectionString": STORAGE, "containerName": "archive"},
     "eventHubs": BUS,

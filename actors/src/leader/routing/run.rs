@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use roost_model::routing::{Failure, FileSettings};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
 use tracing::Instrument as _;
 
 use super::worker::RouteWorker;
@@ -44,6 +44,7 @@ impl RouteWorker {
 
     /// Resends one page of dead letters, then delivers pending events, so that neither starves the other.
     async fn deliver(&mut self, files: Option<&FileSettings>) -> Result<(), Failure> {
+        self.repeat_alerts().await?;
         let resent = self.resend(files).await;
         if self.cursor() >= self.leadership.reader().bounds().next {
             return resent.map(|()| self.clear_failure());
@@ -58,9 +59,11 @@ impl RouteWorker {
     async fn wait_for_events(&mut self) {
         self.update_metrics();
         while self.control.resend.lock().is_empty() {
+            let due_at = self.alerts.due_at;
             tokio::select! {
                 biased;
                 () = self.wait_for_append(self.cursor()) => return,
+                () = sleep_until(due_at.unwrap_or_else(Instant::now)), if due_at.is_some() => return,
                 () = self.control.wake.notified() => {}
                 () = sleep(IDLE_TIMEOUT) => self.sink = None,
             }

@@ -13,6 +13,7 @@ use roost_model::routing::{
 use roost_model::{ETag, SequenceNumber, Timestamp};
 use tokio::time::{Instant, timeout};
 
+use super::alerts::AlertState;
 use super::backlog;
 use super::handover::Handover;
 use super::legacy_format::LegacyFormat;
@@ -47,11 +48,12 @@ pub(super) struct RouteWorker {
     pub(super) final_refusals_before: SequenceNumber,
     /// The number of backoff delays since the last success.
     pub(super) failures: u32,
+    pub(super) alerts: AlertState,
+    pub(super) selector: Arc<Selector>,
     /// Restrictions on the sink's connections. `None` for the first hub.
     confinement: Option<Confinement>,
     has_short_ids: bool,
     legacy_format: Option<LegacyFormat>,
-    selector: Arc<Selector>,
     /// The offset up to which conditions that evaluated to undefined have been counted. Prevents double counting when
     /// a page is read again after a failure.
     counted_to: SequenceNumber,
@@ -99,6 +101,7 @@ impl RouteWorker {
         Self {
             selector: Arc::new(Selector::new(&routing.document, endpoint, hub.short())),
             metrics: RouteWorkerMetrics::new(hub.as_str(), endpoint, destination.partition),
+            alerts: AlertState::new(&destination),
             confinement,
             has_short_ids: routing.has_short_ids(endpoint),
             legacy_format: (!routing.has_plain_format(endpoint))
@@ -212,6 +215,7 @@ impl RouteWorker {
         page.messages.retain(|message| {
             predicate(message.sequence) && !self.settled.contains(&message.sequence)
         });
+        page.messages = self.current_alerts(page.messages).await?;
         if let Some(format) = &mut self.legacy_format
             && let Some(warning) = format.apply(&mut page.messages)
         {
@@ -315,16 +319,20 @@ impl RouteWorker {
 
     /// Records that the endpoint accepted `count` messages.
     pub(super) fn record_delivered(&mut self, count: u64) {
-        if count == 0 {
-            return;
+        if count > 0 {
+            self.metrics.delivered.increment(count);
+            self.record_success();
         }
+    }
+
+    /// Records that the endpoint accepted a request.
+    pub(super) fn record_success(&mut self) {
         if self.inspect(|record| record.failing_since.is_some()) {
             self.logged_at[LogKind::Failure as usize] = None;
             tracing::info!("the endpoint accepts messages again");
             self.record_operation("endpointHealthy", None);
         }
         let now = self.leadership.now();
-        self.metrics.delivered.increment(count);
         self.update(|record| record.note_success(now));
         self.failures = 0;
         self.probe = None;

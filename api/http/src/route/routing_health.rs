@@ -27,6 +27,13 @@ pub(super) const WITHHELD_REASON: &str = "only an owner can read the reason";
 pub(crate) async fn get(call: Call) -> HandlerResult {
     let all = call.hub().routing_health().await?.into_iter();
     let mut value: Vec<_> = all.map(endpoint_health).collect();
+    let routing = call.hub().routing();
+    for health in &mut value {
+        let stored = routing.document.endpoints.named(&health.endpoint_id);
+        if stored.is_some_and(|(_, endpoint)| endpoint.is_alertmanager()) {
+            "alertmanager".clone_into(&mut health.kind);
+        }
+    }
     if !call.allows(Action::ManageHub) {
         value.iter_mut().for_each(withhold_reasons);
     }

@@ -20,6 +20,7 @@ Examples:
   roost endpoint create http alarms --url https://example.com/hook --signing-key @hook.key
   roost endpoint create postgresql db --url postgresql://roost@db/iot --password @pw --table events
   roost endpoint create kafka stream --url kafka://broker:9092 --topic telemetry
+  roost endpoint create alertmanager on-call --url http://alertmanager:9093
   roost endpoint create objects own --url hub://archive
   roost endpoint create objects archive --url folder://archive --encoding JSON --batch-frequency 60
   roost endpoint test db                        find a wrong address, password or table
@@ -145,6 +146,8 @@ enum Kind {
     Influxdb,
     /// NATS JetStream
     Nats,
+    /// Prometheus Alertmanager, which sends alarms on by e-mail, chat or pager
+    Alertmanager,
 }
 
 impl Kind {
@@ -163,6 +166,7 @@ impl Kind {
             Self::ServicebusTopic => "serviceBusTopics",
             Self::Influxdb => "influxdb",
             Self::Nats => "nats",
+            Self::Alertmanager => "alertmanager",
         }
     }
 }

@@ -102,7 +102,7 @@ struct RouteFields {
     #[arg(long, visible_alias = "endpoint", value_name = "NAME")]
     endpoint_name: Option<String>,
     /// DeviceMessages (the default), TwinChangeEvents, DeviceLifecycleEvents, DeviceConnectionStateEvents,
-    /// DeviceJobLifecycleEvents, DigitalTwinChangeEvents or DeviceAlarmEvents
+    /// DeviceJobLifecycleEvents, DigitalTwinChangeEvents or DeviceAlarmEvents (the default for an Alertmanager)
     #[arg(long, visible_alias = "source", value_name = "SOURCE")]
     source_type: Option<RouteInput>,
     /// The condition that messages must match; all messages by default
@@ -138,7 +138,11 @@ impl RouteArgs {
                 let client = connect(&route.target)?;
                 client
                     .change_routing(|config| {
-                        config.routes.push(new.clone());
+                        let mut new = new.clone();
+                        if members.source_type.is_none() && leads_to_alertmanager(&new, config) {
+                            new.source = RouteInput::DeviceAlarmEvents.to_string();
+                        }
+                        config.routes.push(new);
                         Ok(())
                     })
                     .await?;
@@ -213,6 +217,14 @@ impl RouteFields {
         route.is_enabled = self.enabled.unwrap_or(route.is_enabled);
         Ok(())
     }
+}
+
+fn leads_to_alertmanager(route: &Route, routing: &Routing) -> bool {
+    let mut endpoints = routing.endpoints.get("alertmanager").into_iter().flatten();
+    endpoints.any(|endpoint| {
+        let mut names = route.endpoint_names.iter();
+        names.any(|name| name.eq_ignore_ascii_case(&endpoint.name))
+    })
 }
 
 /// Validates a condition. The error quotes the offending line and marks the position.

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use bincode::{Decode, Encode};
-use serde::de::IgnoredAny;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 
 use super::condition::InvalidCondition;
-use super::endpoint::{Endpoint, EndpointKind};
+use super::endpoint_lists::Endpoints;
 use super::lenient::null_as_default;
 use super::route::{BUILT_IN_ENDPOINT, Enrichment, FALLBACK_NAME, Route, RouteInput, RouteSource};
+use crate::level::Level;
 use crate::limits::{MAX_ENDPOINTS, MAX_ENRICHMENTS, MAX_ROUTES, MAX_ROUTING_NAME_CHARS};
 use crate::nearest::{Reach, nearest};
 
@@ -44,6 +44,10 @@ enum InvalidRule {
     Condition(InvalidCondition),
     #[error("endpointNames needs exactly one name, not {0}")]
     EndpointCount(usize),
+    #[error(
+        "the endpoint {0} is an Alertmanager, which takes only alarms: the source must be DeviceAlarmEvents, not {1}"
+    )]
+    NotAlarms(String, RouteInput),
     #[error("endpointNames is empty")]
     NoEndpoint,
     #[error("{}", .0.message)]
@@ -63,56 +67,6 @@ enum InvalidRule {
     UnknownEndpoint(String),
 }
 
-macro_rules! endpoint_lists {
-    ($($list:ident: $kind:ident,)*) => {
-        /// The endpoints, by kind.
-        #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
-        #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-        pub struct Endpoints {
-            $(#[serde(deserialize_with = "null_as_default")] $list: Vec<Endpoint>,)*
-            #[serde(rename = "cosmosDBSqlContainers", skip_serializing, deserialize_with = "reject_cosmos")]
-            cosmos: (),
-            #[serde(rename = "cosmosDBSqlCollections", skip_serializing, deserialize_with = "reject_cosmos")]
-            cosmos_collections: (),
-        }
-
-        impl Endpoints {
-            pub fn iter(&self) -> impl Iterator<Item = (EndpointKind, &Endpoint)> {
-                let lists = [$((EndpointKind::$kind, &self.$list),)*].into_iter();
-                lists.flat_map(|(kind, list)| list.iter().map(move |item| (kind, item)))
-            }
-
-            pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (EndpointKind, &mut Endpoint)> {
-                let lists = [$((EndpointKind::$kind, &mut self.$list),)*].into_iter();
-                lists.flat_map(|(kind, list)| list.iter_mut().map(move |item| (kind, item)))
-            }
-        }
-    };
-}
-
-endpoint_lists! {
-    event_hubs: EventHubs,
-    service_bus_queues: ServiceBusQueues,
-    service_bus_topics: ServiceBusTopics,
-    storage_containers: StorageContainers,
-    http: Http,
-    kafka: Kafka,
-    postgresql: Postgresql,
-    mqtt: Mqtt,
-    amqp: Amqp,
-    nats: Nats,
-    influxdb: Influxdb,
-    objects: Objects,
-}
-
-impl Endpoints {
-    /// Looks up an endpoint by name, ignoring case.
-    pub fn named(&self, name: &str) -> Option<(EndpointKind, &Endpoint)> {
-        self.iter()
-            .find(|(_, item)| item.name.eq_ignore_ascii_case(name))
-    }
-}
-
 impl Routing {
     /// Returns the routes, then the fallback.
     pub fn all_routes(&self) -> impl Iterator<Item = &Route> {
@@ -122,6 +76,16 @@ impl Routing {
     /// Returns whether an enabled route leads to the endpoint.
     pub fn is_routed(&self, endpoint: &str) -> bool {
         self.all_routes().any(|route| route.leads_to(endpoint))
+    }
+
+    /// Returns the lowest level of a cluster whose nodes can all decode the document.
+    #[doc(hidden)]
+    pub fn level(&self) -> Level {
+        if self.endpoints.has_alertmanager() {
+            Level::V0_5
+        } else {
+            Level::ROUTES
+        }
     }
 
     /// Pauses every endpoint: its messages wait, and none is sent until the owner resumes it.
@@ -170,7 +134,14 @@ impl Routing {
         route.compile().map_err(InvalidRule::Condition)?;
         match &route.endpoint_names[..] {
             [name] if name.eq_ignore_ascii_case(BUILT_IN_ENDPOINT) => Ok(()),
-            [name] => self.check_endpoint_exists(name),
+            [name] => match (self.endpoints.named(name), route.input()) {
+                (Some((_, endpoint)), source)
+                    if endpoint.is_alertmanager() && source != RouteInput::DeviceAlarmEvents =>
+                {
+                    Err(InvalidRule::NotAlarms(endpoint.name.clone(), source))
+                }
+                _ => self.check_endpoint_exists(name),
+            },
             names => Err(InvalidRule::EndpointCount(names.len())),
         }
     }
@@ -248,14 +219,4 @@ fn check_names<'n>(
         return Err(InvalidRouting(reason));
     }
     Ok(())
-}
-
-fn reject_cosmos<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(), D::Error> {
-    if null_as_default::<D, Vec<IgnoredAny>>(deserializer)?.is_empty() {
-        Ok(())
-    } else {
-        Err(serde::de::Error::custom(
-            "this hub cannot route to Cosmos DB",
-        ))
-    }
 }

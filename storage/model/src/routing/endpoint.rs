@@ -8,6 +8,7 @@ mod invalid;
 mod kind;
 mod secrets;
 mod servers;
+mod unencoded;
 
 use std::collections::BTreeMap;
 
@@ -19,6 +20,8 @@ pub use connection_parts::ConnectionParts;
 pub use files::{Encoding, FileSettings};
 pub(super) use invalid::InvalidEndpoint;
 pub use kind::EndpointKind;
+use kind::Shape;
+use unencoded::Unencoded;
 
 use super::lenient::{null_as_default, whole_number};
 use super::secret::Secret;
@@ -37,6 +40,9 @@ macro_rules! endpoint {
                 #[serde(rename = $name, skip_serializing_if = "Option::is_none")]
                 pub $field: Option<$type>,
             )*
+            /// Set by the list that holds the endpoint.
+            #[serde(skip)]
+            is_alertmanager: Unencoded,
             // Azure resource metadata that templates include. Accepted and ignored.
             #[serde(skip_serializing, deserialize_with = "ignore_value")]
             id: (),
@@ -60,7 +66,8 @@ macro_rules! endpoint {
 }
 
 endpoint! {
-    /// The server's URL, or a comma-separated list of URLs for Kafka and NATS. A webhook's query string is a secret.
+    /// The server's URL, or a comma-separated list of URLs for Kafka, NATS and Alertmanager. A webhook's query string
+    /// is a secret.
     #[serde(serialize_with = "secrets::serialize_url")]
     url "url": String,
     #[serde(serialize_with = "secrets::serialize_connection_string")]
@@ -110,6 +117,28 @@ endpoint! {
 }
 
 impl Endpoint {
+    /// Returns whether the endpoint is of the kind `alertmanager`. [`EndpointKind`] is exhaustive, so it reports that
+    /// kind as `Http`.
+    #[doc(hidden)]
+    pub fn is_alertmanager(&self) -> bool {
+        self.is_alertmanager.0
+    }
+
+    pub(super) fn into_alertmanager(self) -> Self {
+        Self {
+            is_alertmanager: Unencoded(true),
+            ..self
+        }
+    }
+
+    fn shape(&self, kind: EndpointKind) -> Shape {
+        if self.is_alertmanager() {
+            Shape::ALERTMANAGER
+        } else {
+            kind.shape()
+        }
+    }
+
     /// Returns the addresses in `url`.
     ///
     /// # Errors
@@ -126,9 +155,10 @@ impl Endpoint {
     /// Splits `url` if it is a list.
     fn addresses(&self) -> impl Iterator<Item = &str> {
         let given = self.url.as_deref().unwrap_or_default();
-        let is_list = ["kafka", "nats", "tls:"]
-            .iter()
-            .any(|scheme| given.starts_with(scheme));
+        let is_list = self.is_alertmanager()
+            || ["kafka", "nats", "tls:"]
+                .iter()
+                .any(|scheme| given.starts_with(scheme));
         let parts = given.split(move |character| is_list && character == ',');
         parts.map(str::trim)
     }

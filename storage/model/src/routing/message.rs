@@ -116,6 +116,23 @@ impl Message {
         }
     }
 
+    /// Returns a copy in which an application property has another value.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_property(&self, name: &str, value: &str) -> Self {
+        let mut event = self.event.clone();
+        event.properties.retain(|(key, _)| key != name);
+        event
+            .properties
+            .push((name.to_owned(), Some(value.to_owned())));
+        Self {
+            sender: self.sender.clone(),
+            event,
+            body: OnceLock::new(),
+            ..*self
+        }
+    }
+
     /// Returns the decoded body if it is declared as JSON or [plain](Self::is_plain). Does not check that it parses.
     pub fn declared_json(&self) -> Option<Cow<'_, str>> {
         self.declared_encoding()?.decode(&self.event.body)

@@ -180,6 +180,7 @@ impl HubRouting {
 
     fn stored(&self, kind: EndpointKind, endpoint: &Endpoint) -> Option<&Endpoint> {
         let (stored_kind, stored) = self.document.endpoints.named(&endpoint.name)?;
-        (stored_kind == kind).then_some(stored)
+        (stored_kind == kind && stored.is_alertmanager() == endpoint.is_alertmanager())
+            .then_some(stored)
     }
 }

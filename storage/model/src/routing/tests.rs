@@ -15,6 +15,7 @@ use crate::{
     Timestamp, codec, encode_record,
 };
 
+mod alertmanager;
 mod document;
 mod mistakes;
 mod route_workers;

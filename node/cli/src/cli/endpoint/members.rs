@@ -54,7 +54,7 @@ pub(super) struct SettingArgs {
     /// Kafka's SASL mechanism: PLAIN (the default), SCRAM-SHA-256 or SCRAM-SHA-512
     #[arg(long, help_heading = "Signing in")]
     mechanism: Option<String>,
-    /// The token for a webhook, InfluxDB or NATS
+    /// The token for a webhook, Alertmanager, InfluxDB or NATS
     #[arg(long, value_name = "SECRET", help_heading = "Signing in")]
     token: Option<String>,
     /// A .creds file of NATS, or the JSON key of a Google service account
@@ -63,7 +63,7 @@ pub(super) struct SettingArgs {
     /// The key that signs a webhook's requests, as specified by Standard Webhooks
     #[arg(long, value_name = "SECRET", help_heading = "Signing in")]
     signing_key: Option<String>,
-    /// An extra webhook header; may be repeated, and replaces all previous headers
+    /// An extra header for a webhook or Alertmanager; may be repeated, and replaces all previous headers
     #[arg(long, value_name = "NAME:SECRET", help_heading = "Signing in")]
     pub(super) header: Vec<String>,
     /// The CA of the endpoint's server [default: each node's system CAs]

@@ -41,11 +41,12 @@ impl Endpoint {
         {
             return Err(InvalidEndpoint::ManagedIdentity);
         }
-        let is_unsupported = |field: &&str| !kind.fields().any(|name| name == *field);
-        if let Some(field) = self.fields().find(is_unsupported) {
-            return Err(InvalidEndpoint::UnsupportedField { field, kind });
+        let shape = self.shape(kind);
+        let supported = shape.fields();
+        if let Some(field) = self.fields().find(|field| !supported.contains(field)) {
+            return Err(InvalidEndpoint::UnsupportedField { field, supported });
         }
-        let mut required = kind.shape().required.iter().copied();
+        let mut required = shape.required.iter().copied();
         if let Some(field) = required.find(|field| !self.fields().any(|name| name == *field)) {
             return Err(InvalidEndpoint::Missing(field));
         }
@@ -56,7 +57,7 @@ impl Endpoint {
             return Err(InvalidEndpoint::IncompleteClientIdentity);
         }
         if self.url.is_some() {
-            self.check_urls(kind)?;
+            self.check_urls(shape.schemes)?;
         }
         if kind.writes_files() {
             FileSettings::of(self).validate()?;
@@ -80,8 +81,7 @@ impl Endpoint {
         }
     }
 
-    fn check_urls(&self, kind: EndpointKind) -> Result<(), InvalidEndpoint> {
-        let schemes = kind.shape().schemes;
+    fn check_urls(&self, schemes: &'static [&'static str]) -> Result<(), InvalidEndpoint> {
         let scheme_of = |address: &str| {
             let (given, _) = address.split_once("://")?;
             let mut known = schemes.iter().copied();

@@ -2,7 +2,6 @@
 
 use std::ops::RangeInclusive;
 
-use super::EndpointKind;
 use crate::routing::secret::MASK;
 use crate::time::Timestamp;
 
@@ -11,10 +10,10 @@ use crate::time::Timestamp;
 pub(in crate::routing) enum InvalidEndpoint {
     #[error("this hub has no managed identity: authenticationType must be keyBased")]
     ManagedIdentity,
-    #[error("{field} is not valid for this kind of endpoint, whose fields are {}", Vec::from_iter(kind.fields()).join(", "))]
+    #[error("{field} is not valid for this kind of endpoint, whose fields are {}", supported.join(", "))]
     UnsupportedField {
         field: &'static str,
-        kind: EndpointKind,
+        supported: Vec<&'static str>,
     },
     #[error("{0} is missing")]
     Missing(&'static str),

@@ -27,6 +27,7 @@ pub(super) struct Shape {
     pub(super) schemes: Names,
     pub(super) required: Names,
     optional: Names,
+    writes_files: bool,
 }
 
 const COMMON_FIELDS: Names = &[
@@ -119,18 +120,22 @@ impl EndpointKind {
             schemes,
             required,
             optional,
+            writes_files: self.writes_files(),
         }
     }
+}
 
-    /// Returns the fields that this kind accepts, besides `name`.
-    pub(super) fn fields(self) -> impl Iterator<Item = &'static str> {
-        let shape = self.shape();
-        let file_fields = if self.writes_files() {
-            FILE_FIELDS
-        } else {
-            &[]
-        };
-        let lists = [shape.required, shape.optional, file_fields, COMMON_FIELDS];
-        lists.into_iter().flatten().copied()
+impl Shape {
+    pub(super) const ALERTMANAGER: Self = Self {
+        schemes: &["https", "http"],
+        required: &["url"],
+        optional: &["username", "password", "token", "headers"],
+        writes_files: false,
+    };
+
+    /// Returns the fields that the kind accepts, besides `name`.
+    pub(super) fn fields(&self) -> Vec<&'static str> {
+        let file_fields = if self.writes_files { FILE_FIELDS } else { &[] };
+        [self.required, self.optional, file_fields, COMMON_FIELDS].concat()
     }
 }

@@ -35,6 +35,12 @@ const url = (example: string): Setting => required("url", "URL", example);
 
 const LOGIN = [optional("username", "User name"), optional("password", "Password", { type: "password" })];
 const TOKEN = optional("token", "Token", { type: "password" });
+const HEADERS = advanced("headers", "Headers", {
+  type: "json",
+  option: "header",
+  half: false,
+  placeholder: '{"x-api-key": "…"}',
+});
 const CONNECTION_STRING: Setting = {
   ...required("connectionString", "Connection string", ""),
   type: "password",
@@ -74,13 +80,20 @@ export const KINDS: Record<string, Kind> = {
       TOKEN,
       optional("signingKey", "Signing key", { type: "password" }),
       ...LOGIN.map((setting) => ({ ...setting, advanced: true })),
-      advanced("headers", "Headers", {
-        type: "json",
-        option: "header",
-        half: false,
-        placeholder: '{"x-api-key": "…"}',
-      }),
+      HEADERS,
       advanced("maxBatchSize", "Events per request", { type: "number", placeholder: "1" }),
+    ],
+  },
+  alertmanager: {
+    label: "Alertmanager",
+    settings: [
+      {
+        ...url("http://alertmanager.example.com:9093"),
+        hint: "It sends alarms on by e-mail, chat or pager. Separate the instances of a cluster by commas.",
+      },
+      ...LOGIN,
+      { ...TOKEN, advanced: true },
+      HEADERS,
     ],
   },
   kafka: {

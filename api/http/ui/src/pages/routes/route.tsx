@@ -25,9 +25,14 @@ const SOURCES = Object.fromEntries(
   ].map((name) => [name, capitalize(words(name))]),
 );
 
-const routeInputs = (routing: Routing, stored?: Route): Inputs => [
+/** An Alertmanager takes only alarms, so its routes have no choice of source. */
+const isAlertmanager = (routing: Routing, endpoint?: string): boolean =>
+  Boolean(routing.endpoints?.alertmanager?.some(({ name }) => name === endpoint));
+
+const routeInputs = (routing: Routing, endpoint?: string, stored?: Route): Inputs => [
   !stored && { name: "name", label: "Name", required: true, refusal: /twice|two routes/i },
-  stored?.name !== FALLBACK && { name: "source", label: "Source", choices: SOURCES, half: true },
+  stored?.name !== FALLBACK &&
+    !isAlertmanager(routing, endpoint) && { name: "source", label: "Source", choices: SOURCES, half: true },
   {
     name: "endpoint",
     label: "Endpoint",
@@ -52,13 +57,16 @@ const routeInputs = (routing: Routing, stored?: Route): Inputs => [
 /** Describes the form for `stored`, or for a new route. */
 export async function editRoute(stored?: Route): Promise<EditorProps> {
   const isFallback = stored?.name === FALLBACK;
+  const current = await api<Routing>(ROUTING);
   const initial = {
     source: stored?.source ?? "DeviceMessages",
     endpoint: stored?.endpointNames[0],
     condition: stored?.condition ?? "",
     enabled: stored?.isEnabled === false ? "" : "on",
   };
-  const editsOf = (values: Fields): Partial<Route> => {
+  const editsOf = (typed: Fields): Partial<Route> => {
+    const takesAlarms = !isFallback && isAlertmanager(current, typed.endpoint);
+    const values: Fields = takesAlarms ? { ...typed, source: "DeviceAlarmEvents" } : typed;
     const { source, endpoint, condition, enabled } = isFallback ? values : changed(values, initial);
     return {
       ...(source && { source }),
@@ -71,7 +79,7 @@ export async function editRoute(stored?: Route): Promise<EditorProps> {
     submit: stored ? "Save" : "Create",
     done: "The route is saved",
     initial,
-    inputs: routeInputs(await api<Routing>(ROUTING), stored),
+    inputs: ({ endpoint }) => routeInputs(current, endpoint ?? endpointsOf(current)[0]?.name, stored),
     command(values) {
       const edits = editsOf(values);
       const options = {

@@ -1,0 +1,243 @@
+//! Prometheus Alertmanager's API v2: one alert for each alarm event.
+//!
+//! The instances of a cluster do not share alerts, so each request goes to all of them, and succeeds if one accepts it.
+//! The route worker repeats open and recently cleared alarms, which brings the others up to date.
+
+mod alert;
+
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::future::{BoxFuture, join_all};
+use futures::stream::FuturesUnordered;
+use reqwest::header::{CONTENT_TYPE, HeaderMap};
+use reqwest::{Client, StatusCode};
+use roost_actors::sink::{Destination, Report, Sink, Step, Verdict};
+use roost_model::routing::{Endpoint, Failure, FailureKind, RoutedMessage};
+use roost_model::{HubName, Timestamp};
+use tokio::time::timeout;
+use url::Url;
+
+use crate::dial::{Dialer, Server};
+use crate::forms::write_json;
+use crate::http::{self, Credentials};
+use crate::invalid::{InvalidSetting, invalid, urls};
+use crate::tls::Tls;
+use crate::transport::Transport;
+use alert::Alert;
+
+const API_PATH: &str = "/api/v2/alerts";
+const MAX_INSTANCES: usize = 8;
+/// A request is closed once it reaches this size.
+const REQUEST_BYTES: usize = 256 << 10;
+/// How long to wait for the other instances once one has accepted a request.
+const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeout for each instance in an endpoint test.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(crate) struct Settings {
+    /// The full URL of each instance. There is at least one, and all have the same scheme.
+    urls: Vec<Url>,
+    tls: Tls,
+    credentials: Credentials,
+    headers: HeaderMap,
+}
+
+struct Alertmanager {
+    settings: Settings,
+    hub: HubName,
+    /// The client of each URL.
+    clients: Vec<Client>,
+    /// Whether every instance accepted the last successful request.
+    are_all_up: bool,
+}
+
+impl Settings {
+    pub(crate) fn parse(endpoint: &Endpoint) -> Result<Self, InvalidSetting> {
+        let given = urls(endpoint)?;
+        if given.len() > MAX_INSTANCES {
+            let reason = format!(
+                "give at most {MAX_INSTANCES} instances, not {}",
+                given.len()
+            );
+            return Err(invalid("url", reason));
+        }
+        Ok(Self {
+            urls: given.into_iter().map(api_url).collect::<Result<_, _>>()?,
+            tls: Tls::parse(endpoint)?,
+            credentials: Credentials::parse(endpoint)?,
+            headers: http::headers(endpoint)?,
+        })
+    }
+
+    pub(crate) fn transport(&self) -> Transport {
+        Transport {
+            servers: self.urls.iter().map(server).collect(),
+            ..Transport::http(&self.urls[0], &self.tls)
+        }
+    }
+
+    pub(crate) fn connect(
+        self,
+        to: &Destination,
+        dialer: &Dialer,
+    ) -> Result<Box<dyn Sink>, Failure> {
+        Ok(Box::new(Alertmanager {
+            hub: to.hub.clone(),
+            clients: self.clients(dialer)?,
+            are_all_up: true,
+            settings: self,
+        }))
+    }
+
+    /// Posts an empty list to each instance, which makes it check the path and the credentials.
+    pub(crate) async fn probe(self, dialer: &Dialer, report: &mut Report) -> Result<(), Failure> {
+        let clients = self.clients(dialer)?;
+        let requests = Vec::from_iter(self.urls.iter().zip(&clients).map(|(url, client)| {
+            timeout(PROBE_TIMEOUT, self.post(client, url, b"[]", Timestamp(0)))
+        }));
+        let mut failures = Vec::new();
+        for (url, answer) in self.urls.iter().zip(join_all(requests).await) {
+            match answer {
+                Ok(Ok(())) => report.pass(Step::Right, format!("{} accepts alerts", server(url))),
+                Ok(Err(failure)) => failures.push(failure),
+                Err(_) => failures.push(Failure::new(
+                    FailureKind::Timeout,
+                    format!("{}: no answer within {PROBE_TIMEOUT:?}", server(url)),
+                )),
+            }
+        }
+        if failures.len() == self.urls.len() {
+            return Err(failures.swap_remove(0));
+        }
+        for failure in failures {
+            report.warn(Step::Right, failure.reason, &["url"]);
+        }
+        Ok(())
+    }
+
+    fn clients(&self, dialer: &Dialer) -> Result<Vec<Client>, Failure> {
+        let client = |url| http::client(url, &self.tls, dialer);
+        self.urls.iter().map(client).collect()
+    }
+
+    /// Posts a list of alerts to one instance.
+    fn post(
+        &self,
+        client: &Client,
+        url: &Url,
+        body: &[u8],
+        now: Timestamp,
+    ) -> impl Future<Output = Result<(), Failure>> + use<> {
+        let request = client
+            .post(url.clone())
+            .header(CONTENT_TYPE, "application/json")
+            .body(body.to_vec());
+        let request = self.credentials.authorize(request, "Bearer");
+        let request = request.headers(self.headers.clone());
+        let server = server(url);
+        async move {
+            let mut failure =
+                match http::post(request, |status| status == StatusCode::OK, now).await {
+                    Verdict::Failed(failure) => failure,
+                    // Every alert that the hub writes is valid, so a refusal is a fault of the endpoint.
+                    Verdict::Refused(reason) => Failure::new(FailureKind::InternalError, reason),
+                    _ => return Ok(()),
+                };
+            failure.reason = format!("{server}: {}", failure.reason);
+            Err(failure)
+        }
+    }
+}
+
+/// Appends the API's path to the address of an instance, unless it is there already.
+fn api_url(mut url: Url) -> Result<Url, InvalidSetting> {
+    let prefix = url.path().trim_end_matches('/');
+    let prefix = prefix.strip_suffix(API_PATH).unwrap_or(prefix);
+    if url.query().is_some() || prefix.ends_with("/api/v1/alerts") {
+        return Err(invalid(
+            "url",
+            "expected Alertmanager's address without a query or /api/v1, such as http://host:9093",
+        ));
+    }
+    let path = format!("{prefix}{API_PATH}");
+    url.set_path(&path);
+    Ok(url)
+}
+
+fn server(url: &Url) -> Server {
+    Server::of(url, if url.scheme() == "https" { 443 } else { 80 })
+}
+
+impl Alertmanager {
+    /// Posts to all instances. Fails with the first failure if none accepts the request.
+    async fn post_to_all(&mut self, body: &[u8], now: Timestamp) -> Result<(), Failure> {
+        let mut pending = FuturesUnordered::new();
+        for (url, client) in self.settings.urls.iter().zip(&self.clients) {
+            pending.push(self.settings.post(client, url, body, now));
+        }
+        let mut failures = Vec::new();
+        while let Some(Err(failure)) = pending.next().await {
+            failures.push(failure);
+        }
+        if failures.len() == self.clients.len() {
+            return Err(failures.swap_remove(0));
+        }
+        let others = timeout(STRAGGLER_TIMEOUT, pending.collect::<Vec<_>>()).await;
+        let are_all_up =
+            failures.is_empty() && others.is_ok_and(|all| all.iter().all(Result::is_ok));
+        if self.are_all_up && !are_all_up {
+            tracing::warn!(
+                "some instances of Alertmanager do not accept alerts; `roost endpoint test` names them"
+            );
+        }
+        self.are_all_up = are_all_up;
+        Ok(())
+    }
+}
+
+impl Sink for Alertmanager {
+    /// Without messages, posts an empty list, which shows whether Alertmanager is up.
+    fn send<'a>(
+        &'a mut self,
+        messages: &'a [RoutedMessage],
+        now: Timestamp,
+    ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
+        Box::pin(async move {
+            let mut body = vec![b'['];
+            let mut count = 0;
+            while count < messages.len() && body.len() < REQUEST_BYTES {
+                if count > 0 {
+                    body.push(b',');
+                }
+                write_json(&mut body, &Alert::new(&self.hub, &messages[count], now));
+                count += 1;
+            }
+            body.push(b']');
+            self.post_to_all(&body, now).await?;
+            Ok(vec![Verdict::Accepted; count])
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_path_of_the_api_is_added_once() {
+        let full = |given: &str| api_url(given.parse().unwrap()).map(String::from);
+        for (given, expected) in [
+            ("http://a:9093", "http://a:9093/api/v2/alerts"),
+            (
+                "http://a:9093/api/v2/alerts/",
+                "http://a:9093/api/v2/alerts",
+            ),
+            ("https://a/prefix/", "https://a/prefix/api/v2/alerts"),
+        ] {
+            assert_eq!(full(given).unwrap(), expected);
+        }
+        full("http://a/api/v1/alerts").unwrap_err();
+        full("http://a/?key=secret").unwrap_err();
+    }
+}

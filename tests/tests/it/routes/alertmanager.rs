@@ -1,0 +1,30 @@
+//! Alarms through Debian's Alertmanager. The stories are in `tests/python/alertmanager.py`.
+
+use roost_chaos::harness::roost_binary;
+
+use crate::fixture::scratch;
+use crate::sdk::python;
+
+async fn run_story(story: &str, address: &str) {
+    let folder = scratch(&format!("it-alertmanager-{story}"));
+    let arguments = [
+        roost_binary().unwrap().display().to_string(),
+        folder.display().to_string(),
+        address.to_owned(),
+        story.to_owned(),
+    ];
+    let output = python::run_with(&folder.join("ca.pem"), "alertmanager.py", &arguments).await;
+    let output = output.unwrap_or_else(|error| panic!("{error:#}"));
+    assert_eq!(output.lines().last(), Some("ok"), "{output}");
+}
+
+#[tokio::test]
+async fn alarms_reach_a_mailbox_through_an_outage_of_alertmanager() {
+    run_story("outage", "127.0.83.11").await;
+}
+
+#[tokio::test]
+#[ignore = "waits for the minute between two rounds; `make test-endpoints` runs it"]
+async fn every_instance_gets_all_open_alarms_again_after_a_restart_and_a_failover() {
+    run_story("cluster", "127.0.83.21").await;
+}
