@@ -150,12 +150,11 @@ impl RouteArgs {
             }
             RouteCommand::Update(Change { route, members }) => {
                 let client = connect(&route.target)?;
-                client
-                    .change_routing(|config| {
-                        let position = route_position(config, &route.name)?;
-                        members.apply(&mut config.routes[position])
-                    })
-                    .await?;
+                let updated = client.change_routes(|config| {
+                    let position = route_position(config, &route.name)?;
+                    members.apply(&mut config.routes[position])
+                });
+                warn(&updated.await?);
                 if members.enabled == Some(false) {
                     eprintln!(
                         "note: messages that waited only for this route are not sent; `roost endpoint pause` keeps a backlog"
@@ -176,12 +175,12 @@ impl RouteArgs {
                 ("deleted", name)
             }
             RouteCommand::Fallback { members, target } => {
-                connect(&target)?
-                    .change_routing(|config| {
-                        let new = || Route::new(FALLBACK_NAME);
-                        members.apply(config.fallback_route.get_or_insert_with(new))
-                    })
-                    .await?;
+                let client = connect(&target)?;
+                let updated = client.change_routes(|config| {
+                    let new = || Route::new(FALLBACK_NAME);
+                    members.apply(config.fallback_route.get_or_insert_with(new))
+                });
+                warn(&updated.await?);
                 ("updated", FALLBACK_NAME.to_owned())
             }
             RouteCommand::Import {
@@ -227,6 +226,12 @@ fn leads_to_alertmanager(route: &Route, routing: &Routing) -> bool {
     })
 }
 
+fn warn(warnings: &[String]) {
+    for warning in warnings {
+        input::warn(warning);
+    }
+}
+
 /// Validates a condition. The error quotes the offending line and marks the position.
 fn check_condition(text: &str) -> anyhow::Result<()> {
     let Err(error) = Condition::parse(text) else {
@@ -270,6 +275,7 @@ async fn import(client: &ServiceClient, file: &str, confirm: Confirm) -> anyhow:
     let saved = client
         .send_json(reqwest::Method::PUT, &["admin", "routing"], &document)
         .await?;
+    warn(&saved.route_warnings());
     let saved: Routing = saved.json().await?;
     for endpoint in saved.endpoints.values().flatten() {
         ignored::endpoint_settings(endpoint);

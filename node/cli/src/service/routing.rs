@@ -1,11 +1,12 @@
 //! Conditional read-modify-write of a hub's routing document.
 
 use anyhow::{Context as _, bail};
+use percent_encoding::percent_decode_str;
 use reqwest::{Method, StatusCode};
 use roost_admin::{Endpoint, EndpointTestResult, Routing};
 use roost_model::nearest::{Reach, nearest};
 
-use super::client::REQUEST_TIMEOUT;
+use super::client::{HubResponse, REQUEST_TIMEOUT};
 use super::{Received, ServiceClient, ServiceError};
 
 const PATH: [&str; 2] = ["admin", "routing"];
@@ -48,6 +49,14 @@ impl ServiceClient {
         &self,
         change: impl Fn(&mut Routing) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
+        self.change_routes(change).await.map(drop)
+    }
+
+    /// Like [`ServiceClient::change_routing`], and returns the hub's warnings about the changed routes.
+    pub(crate) async fn change_routes(
+        &self,
+        change: impl Fn(&mut Routing) -> anyhow::Result<()>,
+    ) -> anyhow::Result<Vec<String>> {
         loop {
             let response = self.get(&PATH, &[]).await?;
             let etag = response.header("etag").map(str::to_owned);
@@ -59,9 +68,17 @@ impl ServiceClient {
             {
                 Err(ServiceError::Refused(refusal))
                     if refusal.status == StatusCode::PRECONDITION_FAILED => {}
-                put => return Ok(put.map(drop)?),
+                put => return Ok(put?.route_warnings()),
             }
         }
+    }
+}
+
+impl HubResponse {
+    /// Returns the warnings in the response to a change of the routing.
+    pub(crate) fn route_warnings(&self) -> Vec<String> {
+        let json = percent_decode_str(self.header("roost-warnings").unwrap_or_default());
+        serde_json::from_str(&json.decode_utf8_lossy()).unwrap_or_default()
     }
 }
 
