@@ -5,41 +5,17 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const mqtt = require("mqtt");
 const { audit } = require("./browser");
+const { command, fill, submit, submitRefused } = require("./dialog");
 const { until } = require("./hub");
 
 const MARKUP = "<img src=x onerror=alert(1)>";
 const THUMBPRINT = "AB".repeat(32);
-
-/** Sets fields of the open dialog by their labels. */
-async function fill(tab, values) {
-  for (const [label, value] of Object.entries(values)) {
-    const field = tab.getByRole("dialog").getByLabel(label, { exact: true });
-    if (typeof value === "boolean") await field.setChecked(value);
-    else if (await field.evaluate((element) => element.matches("select"))) await field.selectOption(value);
-    else await field.fill(value);
-  }
-}
-
-async function submit(tab, button, values = {}) {
-  await fill(tab, values);
-  await tab.push(button, tab.getByRole("dialog"));
-  await tab.getByRole("dialog").waitFor({ state: "hidden" });
-}
-
-/** Submits the dialog, and waits until the field labelled `marked` is refused. */
-async function submitRefused(tab, button, values, marked) {
-  await fill(tab, values);
-  await tab.push(button, tab.getByRole("dialog"));
-  await tab.getByLabel(marked, { exact: true }).and(tab.locator("[aria-invalid=true]")).waitFor();
-}
 
 async function openNewDevice(tab) {
   await tab.go("devices");
   await tab.push("Add device");
   await tab.getByText("More options").click();
 }
-
-const command = (tab) => tab.locator(".command pre").textContent();
 
 const STORIES = {
   async "a device is created, and its data is paged, drawn, zoomed and exported as text"({ hub, tab }) {

@@ -13,6 +13,7 @@ const readline = require("node:readline");
 const { after, before, test } = require("node:test");
 const rhea = require("rhea");
 const { audit, launch, openTab } = require("./browser");
+const { fill, submit } = require("./dialog");
 const { Hub, KEY, TIMEOUT_MS, token: sign, until } = require("./hub");
 const { AUDIENCE, IdentityProvider } = require("./provider");
 
@@ -79,6 +80,7 @@ test("a reader sees only what the role allows, and is cut off at every node when
   const tab = await visit(hub.url);
   await tab.sees("Sign in with staff");
   await audit(tab, "sign-in with an issuer");
+  for (const button of await tab.locator(".button").all()) assert.ok((await button.boundingBox()).height >= 32);
   await signIn(tab, "ada");
   await tab.sees("Ada Lovelace");
   await tab.go("devices/lamp/twin");
@@ -142,6 +144,41 @@ test("a person can change the account, and returns to the page of their link", a
   await tab.sees("Ada Lovelace");
   assert.equal(new URL(tab.url()).hash, "#/devices/lamp/twin");
   await tab.context().close();
+});
+
+test("an owner manages grants, and keeps a form's input through the provider's redirect", async () => {
+  await asOwner("role", "grant", "owner", ...STAFF, "--subject", "owen");
+  const tab = await visit(`${hub.url}/#/access`);
+  await signIn(tab, "owen");
+  await tab.row("group fleet operators").getByText("contributor").waitFor();
+  await tab.row(provider.url).waitFor();
+  await audit(tab, "access with an issuer");
+  await tab.push("Grant role");
+  await fill(tab, { Role: "consumer", Group: "night shift" });
+  await submit(tab, "Grant");
+  assert.match(await asOwner("role", "list"), /consumer +staff +night shift/);
+  await tab.push("Revoke", tab.row("night shift"));
+  await submit(tab, "Revoke");
+  assert.doesNotMatch(await asOwner("role", "list"), /night shift/);
+  const issuer = await hub.call("GET", "/admin/issuers/staff");
+  await tab.push("Edit", tab.row(provider.url));
+  await submit(tab, "Save");
+  assert.deepEqual(await hub.call("GET", "/admin/issuers/staff"), issuer);
+
+  await tab.go("routes");
+  await tab.push("New endpoint");
+  await fill(tab, { Name: "unfinished", Token: "hunter2" });
+  await tab.context().clearCookies({ name: "roost" });
+  await tab.sees("What you typed is kept");
+  assert.doesNotMatch(await tab.evaluate(() => JSON.stringify([{ ...sessionStorage }, { ...localStorage }])), /hunter2/);
+  await tab.getByRole("link", { name: "Sign in with staff" }).click();
+  await tab.sees("Your input is restored, except");
+  assert.equal(await tab.getByLabel("Name", { exact: true }).inputValue(), "unfinished");
+  assert.equal(await tab.getByLabel("Token", { exact: true }).inputValue(), "");
+  assert.equal(await tab.evaluate(() => sessionStorage.length), 0);
+  assert.deepEqual(tab.faults, []);
+  await tab.context().close();
+  await asOwner("role", "revoke", "owner", ...STAFF, "--subject", "owen");
 });
 
 test("commands act in the name of the person who has signed in", async () => {
@@ -227,6 +264,14 @@ test("only an owner reads a failure that quotes a webhook's path", async (contex
     assert.match(text, /only an owner/);
     assert.doesNotMatch(text, /private/);
   }
+  const tab = await visit(`${hub.url}/#/routes`);
+  await signIn(tab, "ada");
+  await tab.row("chat").waitFor();
+  await tab.push("Details");
+  await tab.sees("Oldest waiting");
+  assert.doesNotMatch(await tab.locator("main").textContent(), /private|New endpoint|Delete/);
+  assert.deepEqual(await tab.getByRole("alert").allTextContents(), []);
+  await tab.context().close();
 });
 
 test("excluding the last policy that manages the cluster needs the cluster key", async () => {

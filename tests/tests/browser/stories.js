@@ -9,10 +9,13 @@ const http = require("node:http");
 const path = require("node:path");
 const { after, before, test } = require("node:test");
 const mqtt = require("mqtt");
+const accessStories = require("./access");
+const alarmStories = require("./alarms");
 const { audit, launch, openTab } = require("./browser");
 const deviceStories = require("./devices");
 const formStories = require("./forms");
 const { Hub, KEY, token, until } = require("./hub");
+const inputStories = require("./input");
 
 const [binary, folder] = process.argv.slice(2);
 const HOST = "127.0.84.1";
@@ -329,8 +332,10 @@ story("a policy is offered what it may do, until its key is replaced", () =>
 
 for (const register of [deviceStories, formStories]) register(story, () => ({ hub, tab }));
 
+for (const register of [alarmStories, inputStories, accessStories]) register(story, () => ({ hub, tab }));
+
 story("every page is accessible, in the light on a desk and in the dark on a phone", async () => {
-  const tabs = ["", "/telemetry", "/twin", "/messages", "/methods", "/modules", "/mqtt", "/operations"].map(
+  const tabs = ["", "/telemetry", "/alarms", "/twin", "/messages", "/methods", "/modules", "/mqtt", "/operations"].map(
     (name) => `devices/lamp-7${name}`,
   );
   const menu = tab.getByRole("navigation", { name: "Pages" }).getByRole("link");

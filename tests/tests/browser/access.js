@@ -1,0 +1,71 @@
+// The stories about CAs, derived keys and settings. stories.js runs them.
+"use strict";
+
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const path = require("node:path");
+const { audit } = require("./browser");
+const { fill, submit } = require("./dialog");
+
+const STORIES = {
+  async "a CA is added, verified and deleted"({ hub, tab }) {
+    const pki = path.join(hub.folder, "access-pki");
+    const route = "/admin/certificates/works";
+    await hub.roost("pki", "device-ca", "--pki", pki);
+    await tab.go("access");
+    await tab.push("Add CA");
+    await fill(tab, { Name: "works" });
+    await tab.getByLabel("Certificate", { exact: true }).setInputFiles(path.join(pki, "ca.pem"));
+    await tab.push("Add and continue");
+    const code = await tab.locator(".secret pre").textContent();
+    const proof = tab.getByLabel("Certificate for the code");
+    await proof.setInputFiles(path.join(pki, "ca.pem"));
+    await tab.push("Verify", tab.getByRole("dialog"));
+    await proof.and(tab.locator("[aria-invalid=true]")).waitFor();
+    await audit(tab, "a refused proof");
+    await hub.roost("pki", "device-cert", code, "--pki", pki, "--out", path.join(pki, "proof"));
+    const [file] = fs.readdirSync(path.join(pki, "proof")).filter((name) => !name.includes("key"));
+    await proof.setInputFiles(path.join(pki, "proof", file));
+    await submit(tab, "Verify");
+    assert.equal((await hub.call("GET", route)).isVerified, true);
+
+    await tab.push("Add CA");
+    await fill(tab, { Name: "works" });
+    await tab.getByLabel("Certificate", { exact: true }).setInputFiles(hub.manifest.ca);
+    await tab.push("Add and continue");
+    await tab.sees("exists already");
+    await Promise.all([tab.waitForEvent("dialog").then((question) => question.accept()), tab.push("Back")]);
+    await tab.push("Delete", tab.row("works"));
+    await submit(tab, "Delete");
+    assert.equal((await hub.request("GET", route)).status, 404);
+  },
+
+  async "the key of a device in a group is derived as by the command"({ hub, tab }) {
+    await hub.roost("enrollment", "create", "assembly", "--group");
+    await tab.go("enrollments");
+    await tab.push("Device key", tab.row("assembly"));
+    await fill(tab, { "Registration id": "Pump-9" });
+    await tab.push("Show");
+    await tab.sees(await hub.roost("enrollment", "derive-key", "assembly", "Pump-9"));
+    await tab.sees(await hub.roost("enrollment", "derive-key", "assembly", "Pump-9", "--secondary"));
+    await tab.push("Close");
+    await hub.call("DELETE", "/enrollmentGroups/assembly");
+  },
+
+  async "every setting has its meaning, and is found by it"({ tab }) {
+    await tab.go("settings?q=");
+    await tab.sees("job_history_seconds");
+    assert.equal(await tab.locator(".settings dd.soft:empty").count(), 0);
+    await tab.getByRole("searchbox").fill("records are kept");
+    await tab.getByText("max_active_jobs").waitFor({ state: "detached" });
+    await tab.sees("30 days");
+    await tab.sees("How long a job and its records are kept after its end. Default: 2592000.");
+    await tab.push("Manual");
+    await tab.sees("/usr/share/doc/roost/html");
+    await tab.push("Close");
+  },
+};
+
+module.exports = (story, world) => {
+  for (const [name, run] of Object.entries(STORIES)) story(name, () => run(world()));
+};
