@@ -383,7 +383,7 @@ async function createAlarmRule() {
   await hub.register("form-mute");
   await tab.go("alarms");
   await tab.push("New rule");
-  await fill({ Name: "form-quiet", Devices: "deviceId = 'form-mute'" });
+  await fill({ Name: "form-quiet", Watches: { value: "silence" }, Devices: "deviceId = 'form-mute'" });
   await refuse("Create", "Silent for", "soon");
   await fill({ "Silent for": "10s" });
   await submitBothWays("Create", read, () => hub.call("DELETE", route));

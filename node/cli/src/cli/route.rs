@@ -135,17 +135,7 @@ impl RouteArgs {
             RouteCommand::Create(Change { route, members }) => {
                 let mut new = Route::new(&route.name);
                 members.apply(&mut new)?;
-                let client = connect(&route.target)?;
-                client
-                    .change_routing(|config| {
-                        let mut new = new.clone();
-                        if members.source_type.is_none() && leads_to_alertmanager(&new, config) {
-                            new.source = RouteInput::DeviceAlarmEvents.to_string();
-                        }
-                        config.routes.push(new);
-                        Ok(())
-                    })
-                    .await?;
+                create(&connect(&route.target)?, &new, &members).await?;
                 ("created", route.name)
             }
             RouteCommand::Update(Change { route, members }) => {
@@ -224,6 +214,19 @@ fn leads_to_alertmanager(route: &Route, routing: &Routing) -> bool {
         let mut names = route.endpoint_names.iter();
         names.any(|name| name.eq_ignore_ascii_case(&endpoint.name))
     })
+}
+
+async fn create(client: &ServiceClient, route: &Route, given: &RouteFields) -> anyhow::Result<()> {
+    let created = client.change_routes(|config| {
+        let mut new = route.clone();
+        if given.source_type.is_none() && leads_to_alertmanager(&new, config) {
+            new.source = RouteInput::DeviceAlarmEvents.to_string();
+        }
+        config.routes.push(new);
+        Ok(())
+    });
+    warn(&created.await?);
+    Ok(())
 }
 
 fn warn(warnings: &[String]) {
