@@ -9,9 +9,11 @@
 mod decode;
 mod documents;
 mod json;
+mod numeric;
 mod paste;
 
 pub use decode::{Decoder, InvalidText, decode};
 pub use documents::{Document, Documents, Found, Unreadable};
 pub use json::{InvalidDocument, NotJson, document};
+pub(crate) use numeric::{is_converted, is_digits};
 pub use paste::{is_blank, tidy};

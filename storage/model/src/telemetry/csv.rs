@@ -2,30 +2,12 @@
 
 use serde_json::Value;
 
-use super::number::is_digits;
+use crate::text::{is_converted, is_digits};
 
 /// The characters without which a formula can neither call a function nor start a program.
 const CALL_CHARACTERS: [char; 2] = ['(', '|'];
 /// Spreadsheets round numbers with more digits.
 const MAX_EXACT_DIGITS: usize = 15;
-/// Spreadsheets show longer numbers rounded, or with an exponent.
-const MAX_SHOWN_CHARACTERS: usize = 11;
-/// The characters that, with digits, can form a number, an amount, a date or a time.
-const NUMERIC_PUNCTUATION: &str = " .,:/-+%()$€£¥";
-const MONTHS: [&str; 12] = [
-    "january",
-    "february",
-    "march",
-    "april",
-    "may",
-    "june",
-    "july",
-    "august",
-    "september",
-    "october",
-    "november",
-    "december",
-];
 
 /// Returns `text` as a CSV cell that a spreadsheet does not evaluate.
 ///
@@ -78,32 +60,4 @@ fn begins_with_number(text: &str) -> bool {
     let rest = rest.trim_ascii_start();
     number.parse::<f64>().is_ok()
         && (rest.is_empty() || rest.starts_with([',', ';', ']', '}', '"']))
-}
-
-/// Returns whether a spreadsheet may show something other than `text`.
-fn is_converted(text: &str) -> bool {
-    let lower = text.trim_ascii().to_ascii_lowercase();
-    if text.starts_with('\'') || lower == "true" || lower == "false" {
-        return true;
-    }
-    let is_numeric_word = |word: &str| {
-        ["", "e", "am", "pm"].contains(&word)
-            || (word.len() >= 3 && MONTHS.iter().any(|month| month.starts_with(word)))
-    };
-    lower.contains(|c: char| c.is_ascii_digit())
-        && lower
-            .split(|c: char| c.is_ascii_digit() || NUMERIC_PUNCTUATION.contains(c))
-            .all(is_numeric_word)
-        && !is_shown_as_written(text)
-}
-
-/// Returns whether `text` is a short decimal number without needless zeros.
-fn is_shown_as_written(text: &str) -> bool {
-    let unsigned = text.strip_prefix('-').unwrap_or(text);
-    let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, "1"));
-    unsigned.len() <= MAX_SHOWN_CHARACTERS
-        && is_digits(whole)
-        && is_digits(fraction)
-        && (whole == "0" || !whole.starts_with('0'))
-        && !fraction.ends_with('0')
 }

@@ -2,6 +2,8 @@
 
 use serde_json::Value;
 
+use crate::text::is_digits;
+
 /// From this magnitude on, an `f64` cannot tell neighbouring integers apart.
 const MIN_INEXACT: u128 = 1 << f64::MANTISSA_DIGITS;
 
@@ -29,8 +31,4 @@ pub(super) fn large_integer_in(value: &Value) -> Option<i128> {
     };
     let has_64_bits = (i128::from(i64::MIN)..=i128::from(u64::MAX)).contains(&integer);
     (has_64_bits && integer.unsigned_abs() >= MIN_INEXACT).then_some(integer)
-}
-
-pub(super) fn is_digits(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }

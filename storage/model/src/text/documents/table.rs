@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value};
 
 use super::super::json::{NotJson, unquote_cell};
+use super::super::numeric::is_converted;
 use super::super::paste::is_blank;
 use super::Unreadable;
 use super::tag_column::{MAX_TAG_COLUMNS, TagColumn, is_skipped};
@@ -275,7 +276,7 @@ pub(super) fn column_problem(name: &str) -> String {
     format!("the table's column \"{name:.80}\" {problem}")
 }
 
-/// Removes the apostrophes with which an export keeps a spreadsheet from evaluating text as a formula. Of several in a
+/// Removes the apostrophes with which an export keeps a spreadsheet from evaluating or converting text. Of several in a
 /// row, only the first is a guard.
 fn without_guards(cell: &str) -> String {
     let is_formula = |text: &str| {
@@ -283,10 +284,13 @@ fn without_guards(cell: &str) -> String {
         let text = text.trim_start_matches(|c: char| is_blank(c) || c == '"');
         text.starts_with(['=', '+', '-', '@'])
     };
+    let is_guarded = cell.strip_prefix('\'').is_some_and(is_converted);
     cell.split_inclusive([';', '\t', '\r', '\n'])
-        .map(|part| {
+        .enumerate()
+        .map(|(index, part)| {
             let rest = part.strip_prefix('\'');
-            rest.filter(|rest| is_formula(rest)).unwrap_or(part)
+            rest.filter(|rest| is_formula(rest) || (index == 0 && is_guarded))
+                .unwrap_or(part)
         })
         .collect()
 }

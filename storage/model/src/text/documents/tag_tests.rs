@@ -93,5 +93,7 @@ fn an_exported_list_loses_its_read_only_columns_and_its_guards_against_formulas(
     let first = json!({"id": "=a", "authentication": {"type": "sas"}, "tags": {"phone": "+49;-1"}});
     let second = json!({"id": "'@b", "tags": {"phone": "'t"}});
     assert_eq!(rows(list).unwrap(), [first, second]);
+    let ids = rows("id,connectionState\n'007,\n''a,\n").unwrap();
+    assert_eq!(ids, [json!({"id": "007"}), json!({"id": "'a"})]);
     assert_eq!(rows("id\n'=a\n").unwrap(), [json!({"id": "'=a"})]);
 }
