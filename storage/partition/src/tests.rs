@@ -9,6 +9,7 @@ mod edge;
 mod events;
 mod feedback;
 mod files;
+mod gateways;
 mod generations;
 mod history;
 mod hub_events;

@@ -48,9 +48,9 @@ const STORIES = {
     assert.equal(await tab.locator("img").count(), 0);
 
     const [download] = await Promise.all([tab.waitForEvent("download"), tab.push("Export CSV")]);
-    const file = fs.readFileSync(await download.path(), "utf8");
+    const file = fs.readFileSync(await download.path(), "utf8").trim();
     assert.equal(file, await hub.roost("telemetry", "pump-1", "--since", "1h", "--spreadsheet", "--field-columns"));
-    const [header, ...rows] = file.trim().split("\r\n");
+    const [header, ...rows] = file.split("\r\n");
     assert.ok(header.startsWith("time,") && header.endsWith(",'@name,leak,level,note,serial,text"), header);
     assert.equal(rows.length, 56);
     assert.ok(rows[0].endsWith(`,${MARKUP},0.004,,'=1+1,'000123,"1;-2;'-x"`), rows[0]);
