@@ -37,6 +37,7 @@ fn changes_and_reads_of_keys_are_audited() {
                     "/files/{path}",
                     "/configurations/{id}",
                     "/alarms/rules/{name}",
+                    "/acknowledge",
                     "/applyConfigurationContent",
                     "/messages/retained",
                 ];

@@ -1,5 +1,6 @@
-//! Alarms for silent devices, from the rule to the endpoint.
+//! Alarms from the rule to the endpoint, and through a failover.
 
+use anyhow::Context as _;
 use reqwest::Method;
 use roost_chaos::harness::{ServiceClient, until};
 use roost_model::Timestamp;
@@ -9,9 +10,57 @@ use super::{TIMEOUT, target};
 use crate::fixture::{TestCluster, TestDevice, leader_of};
 
 async fn post(device: &TestDevice, client: &ServiceClient) -> Result<(), String> {
-    let response = device.post(client).body("{}").send().await;
+    send(device, client, "{}").await
+}
+
+async fn send(
+    device: &TestDevice,
+    client: &ServiceClient,
+    body: &'static str,
+) -> Result<(), String> {
+    let response = device.post(client).body(body).send().await;
     let response = response.and_then(reqwest::Response::error_for_status);
     response.map(drop).map_err(|error| error.to_string())
+}
+
+/// Waits for the first alarm of a list.
+async fn first_alarm(client: &ServiceClient, path: &str) -> Value {
+    let found = until(path, TIMEOUT, async || {
+        let page: Value = client.call(Method::GET, path, None).await?;
+        page["alarms"].get(0).cloned().context("the list is empty")
+    });
+    found.await.unwrap()
+}
+
+/// Raises an alarm on a value of the device `busy`, and acknowledges it.
+async fn raise_and_acknowledge(busy: &TestDevice, client: &ServiceClient) -> Value {
+    let rule = json!({"raiseWhen": "$body.t > 8"});
+    let saved = client.call::<Value>(Method::PUT, "/alarms/rules/warm", Some(&rule));
+    saved.await.unwrap();
+    send(busy, client, r#"{"t": 9}"#).await.unwrap();
+    first_alarm(client, "/alarms?rule=warm").await;
+    let path = "/alarms/rules/warm/devices/busy/acknowledge";
+    client.call(Method::POST, path, None).await.unwrap()
+}
+
+/// Checks that a new leader has kept `alarm`, does not raise it again, and clears it.
+async fn assert_survived(alarm: &Value, busy: &TestDevice, client: &ServiceClient) {
+    assert_eq!(&first_alarm(client, "/alarms?rule=warm").await, alarm);
+    for body in [r#"{"t": 10}"#, r#"{"t": 4}"#] {
+        until("a message", TIMEOUT, || send(busy, client, body))
+            .await
+            .unwrap();
+    }
+    let past = first_alarm(client, "/alarms/history?rule=warm").await;
+    for field in ["since", "values", "acknowledgedBy", "acknowledgedTime"] {
+        assert_eq!(past[field], alarm[field], "{field}");
+    }
+    let events = client.events(busy.partition, 0).await.unwrap();
+    let of_rule = events.iter().filter(|event| {
+        serde_json::from_slice::<Value>(&event.body().unwrap()).unwrap()["rule"] == "warm"
+    });
+    let operations = Vec::from_iter(of_rule.filter_map(|event| event.property("opType")));
+    assert_eq!(operations, ["alarmRaised", "alarmCleared"]);
 }
 
 fn time(value: &Value) -> Timestamp {
@@ -37,6 +86,7 @@ async fn a_route_delivers_alarms_and_a_failover_raises_no_false_one() {
     let create = ["alarm", "rule", "create", "all", "--silent-for", "10s"];
     hub.operator(1).run(&create).await.unwrap();
     hub.operator(1).run(&create).await.unwrap_err();
+    let acknowledged = raise_and_acknowledge(&busy, &hub.owner()).await;
 
     let leader = leader_of(&hub.owner(), busy.partition).await;
     hub.kill(leader);
@@ -72,6 +122,8 @@ async fn a_route_delivers_alarms_and_a_failover_raises_no_false_one() {
         delivered.await.unwrap()[..2],
         ["alarmRaised", "alarmCleared"]
     );
+
+    assert_survived(&acknowledged, &busy, &client).await;
 
     // The busy device may only have an alarm if the test itself was stalled for that long.
     let events = client.events(busy.partition, 0).await.unwrap();

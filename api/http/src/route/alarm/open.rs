@@ -1,10 +1,12 @@
-//! `/alarms`: the open alarms.
+//! `/alarms`: the open alarms, and their acknowledgement.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use roost_admin::alarm::{Alarm, AlarmPage};
-use roost_model::{DeviceId, Timestamp};
+use roost_edge::Principal;
+use roost_model::DeviceId;
 
+use super::document;
+use super::filter::{self, Filter};
+use crate::audit::Record;
 use crate::call::Call;
 use crate::error::ApiError;
 use crate::respond::{self, HandlerResult};
@@ -18,46 +20,51 @@ use crate::respond::{self, HandlerResult};
         ("cursor" = Option<String>, Query, description = "The cursor of the previous page")),
     responses((status = 200, body = AlarmPage), (status = 404), (status = 503))))]
 pub(crate) async fn list(call: Call) -> HandlerResult {
-    let rule = call.query.get("rule")?;
-    let device = call.query.get("device")?;
-    // A cursor begins with the filter, so that it cannot be used with a different filter.
-    let filter = format!(
-        "{}/{}/",
-        rule.unwrap_or_default(),
-        device.unwrap_or_default()
-    );
-    let device = device.map(DeviceId::parse).transpose();
-    let device = device.map_err(|error| ApiError::invalid(format!("device: {error}")))?;
-    let limit = call.query.number("max", 1..=1000, 100)? as usize;
-    let after = call.query.get("cursor")?.map(|cursor| {
-        parse_cursor(cursor, &filter)
-            .ok_or_else(|| ApiError::invalid("cursor is not valid for this list of alarms"))
-    });
-    let (alarms, last) =
-        Box::pin(
-            call.hub()
-                .alarms(rule, device.as_ref(), after.transpose()?, limit),
-        )
-        .await?;
+    let filter = Filter::parse(&call.query)?;
+    let after = filter.position(|text| {
+        let (device, rule) = text.rsplit_once('/')?;
+        Some((DeviceId::parse(device).ok()?, rule.to_owned()))
+    })?;
+    let device = filter.device.as_ref();
+    let read = call
+        .hub()
+        .open_alarms(filter.rule, device, after, filter.limit);
+    let (alarms, last) = Box::pin(read).await?;
     let mut page = AlarmPage::default();
-    page.cursor =
-        last.map(|last| URL_SAFE_NO_PAD.encode(format!("{filter}{}/{}", last.device, last.rule)));
-    for alarm in alarms {
-        let last_message_at = alarm.last_message_at;
-        let mut document = Alarm::default();
-        document.device_id = alarm.device.to_string();
-        document.rule = alarm.rule;
-        document.since = alarm.since.to_iso();
-        document.last_message_time =
-            (last_message_at != Timestamp::NEVER).then(|| last_message_at.to_iso());
-        page.alarms.push(document);
-    }
+    page.cursor = last.map(|last| filter.cursor(&format!("{}/{}", last.device, last.rule)));
+    page.alarms = alarms.into_iter().map(document::alarm).collect();
     respond::document(&page)
 }
 
-/// Returns the device and rule after which the list continues.
-fn parse_cursor(cursor: &str, filter: &str) -> Option<(DeviceId, String)> {
-    let text = String::from_utf8(URL_SAFE_NO_PAD.decode(cursor).ok()?).ok()?;
-    let (device, rule) = text.strip_prefix(filter)?.rsplit_once('/')?;
-    Some((DeviceId::parse(device).ok()?, rule.to_owned()))
+/// Records that the caller has seen an open alarm. Roost extension.
+///
+/// The alarm stays open. If it is already acknowledged, the first acknowledgement stays.
+#[cfg_attr(test, utoipa::path(post, path = "/alarms/rules/{name}/devices/{id}/acknowledge",
+    operation_id = "acknowledgeAlarm",
+    params(("since" = Option<String>, Query, description = "Only if the open alarm was raised at this time")),
+    responses(
+        (status = 200, body = Alarm),
+        (status = 404, description = "The device has no open alarm of this rule"),
+        (status = 409, description = "The cluster's upgrade is not finished"),
+        (status = 412, description = "The open alarm was raised at another time than `since`"),
+        (status = 503))))]
+pub(crate) async fn acknowledge(call: Call) -> HandlerResult {
+    let device = call.device_id()?;
+    let rule = call.params.get("name");
+    let since = filter::time(&call.query, "since")?;
+    let by = call.principal.as_ref().map(display_name);
+    let by = by.ok_or_else(|| ApiError::internal("an acknowledgement has no caller"))?;
+    let stored = Box::pin(call.hub().acknowledge_alarm(&device, rule, &by, since)).await?;
+    let alarm: Alarm = document::alarm(stored);
+    Record::set_details(&call.request, &format!("since={}", alarm.since));
+    respond::document(&alarm)
+}
+
+/// Names a policy or a user. A user's own name comes after the subject, because users can choose it.
+fn display_name(principal: &Principal) -> String {
+    match principal.user() {
+        None => format!("policy {}", principal.policy),
+        Some(user) if user.name.is_empty() => format!("user {}", user.subject),
+        Some(user) => format!("user {} ({})", user.subject, user.name),
+    }
 }

@@ -4,18 +4,19 @@ use std::collections::BTreeMap;
 
 use actix_web::http::StatusCode;
 use actix_web::http::header::IF_NONE_MATCH;
-use roost_admin::alarm::{AlarmRule, AlarmRuleRequest};
+use roost_admin::alarm::AlarmRule;
+#[cfg(test)]
+use roost_admin::alarm::AlarmRuleRequest;
 use roost_model::alarm::AlarmCounts;
-use roost_model::{Precondition, Timestamp, document, duration};
-use serde_json::{Map, Value};
+use roost_model::document::{AlarmRule as StoredRule, AlarmRuleSpec, AlarmTrigger};
+use roost_model::{Action, ErrorCode, Precondition, Timestamp, duration};
 
+use super::{document, request, warnings};
+use crate::audit::Record;
 use crate::call::Call;
-use crate::error::ApiError;
+use crate::error::{ApiError, Code};
 use crate::headers::if_match;
 use crate::respond::{self, HandlerResult};
-
-/// The fields that only a response has. A request may repeat them, so that a rule can be read, edited and written.
-const READ_ONLY_FIELDS: [&str; 4] = ["name", "createdTime", "matchedDevices", "openAlarms"];
 
 /// Lists the alarm rules, ordered by name. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/alarms/rules", operation_id = "listAlarmRules",
@@ -25,7 +26,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     let counts = call.hub().alarm_counts().await?;
     let rules = rules
         .iter()
-        .map(|(name, rule)| to_document(name, rule, &counts));
+        .map(|(name, rule)| with_counts(name, rule, &counts));
     respond::document(&Vec::from_iter(rules))
 }
 
@@ -36,13 +37,16 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     let name = call.params.get("name");
     let rule = call.hub().alarm_rule(name)?;
     let counts = call.hub().alarm_counts().await?;
-    respond_with(name, &rule, &counts)
+    let response = with_counts(name, &rule, &counts);
+    respond::tagged(StatusCode::OK, &rule.etag().to_string(), &response)
 }
 
 /// Creates or replaces an alarm rule. Roost extension.
 #[cfg_attr(test, utoipa::path(put, path = "/alarms/rules/{name}", operation_id = "putAlarmRule",
     params(
         ("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`"),
+        ("dryRun" = Option<bool>, Query,
+            description = "Stores nothing. Counts the devices, and tries a rule on values on the last day's events"),
         ("If-Match" = Option<String>, Header,
             description = "Replace the rule only if it has this ETag; `*` is ignored"),
         ("If-None-Match" = Option<String>, Header, description = "`*`: do not replace a rule")),
@@ -50,30 +54,40 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     responses(
         (status = 200, body = AlarmRule, headers(("ETag" = String))),
         (status = 403, description = "The hub has `alarms.max_rules` rules"),
-        (status = 409), (status = 412), (status = 503))))]
+        (status = 409, description = "The rule exists or is of the other kind, or the cluster's upgrade is not finished"),
+        (status = 412), (status = 503))))]
 pub(crate) async fn put(mut call: Call) -> HandlerResult {
-    let request = parse_request(call.json().await?)?;
-    let silent_for = request
-        .silent_for
-        .ok_or_else(|| ApiError::invalid("silentFor is missing: write for example `15m`"))?;
-    let silent_for = duration::parse(&silent_for)
-        .map_err(|error| ApiError::invalid(format!("silentFor: {:.256}", error.to_string())))?;
-    let condition = request.target_condition.unwrap_or_default();
+    let is_dry_run = call.query.flag("dryRun")?;
+    if is_dry_run {
+        Record::set_details(&call.request, "dry run");
+    }
+    let fields = call.json().await?;
+    let (hub, name) = (call.hub(), call.params.get("name"));
     let may_replace = !call.headers().contains_key(IF_NONE_MATCH);
-    let name = call.params.get("name");
+    let stored = hub.alarm_rules()?.remove(name);
+    let spec = request::parse(fields, stored.as_ref().filter(|_| may_replace))?;
     // Clients that send `*` with every request create rules with it.
     let precondition = if_match(call.headers()).filter(|given| *given != Precondition::Any);
-    let rule = Box::pin(call.hub().put_alarm_rule_if(
+    let precondition = precondition.unwrap_or_default();
+    if is_dry_run {
+        check_replacement(name, stored.as_ref(), may_replace, precondition)?;
+        return Box::pin(dry_run(&call, name, &spec)).await;
+    }
+    Record::set_details(&call.request, &audit_details(&spec));
+    let rule = Box::pin(hub.save_alarm_rule(name, &spec, may_replace, precondition)).await?;
+    let reads_events = require_events(&call).is_ok();
+    let warnings = Box::pin(warnings::check_saved(
+        hub,
         name,
-        silent_for,
-        &condition,
-        may_replace,
-        precondition.unwrap_or_default(),
+        (&spec, &rule),
+        reads_events,
     ))
-    .await?;
+    .await;
     // The rule is stored, so missing counts must not fail the request.
-    let counts = call.hub().alarm_counts().await.unwrap_or_default();
-    respond_with(name, &rule, &counts)
+    let counts = hub.alarm_counts().await.unwrap_or_default();
+    let mut response = with_counts(name, &rule, &counts);
+    response.warnings = warnings;
+    respond::tagged(StatusCode::OK, &rule.etag().to_string(), &response)
 }
 
 /// Deletes an alarm rule, and clears its alarms. Roost extension.
@@ -84,46 +98,77 @@ pub(crate) async fn delete(call: Call) -> HandlerResult {
     respond::no_content()
 }
 
-/// Refuses unknown fields, because a mistyped `targetCondition` would select all devices.
-fn parse_request(fields: Map<String, Value>) -> Result<AlarmRuleRequest, ApiError> {
-    let mut request = AlarmRuleRequest::default();
-    for (name, value) in fields {
-        let field = match name.as_str() {
-            "silentFor" => &mut request.silent_for,
-            "targetCondition" => &mut request.target_condition,
-            other if READ_ONLY_FIELDS.contains(&other) => continue,
-            other => {
-                return Err(ApiError::invalid(format!(
-                    "an alarm rule has no field {other:.64}, only silentFor and targetCondition"
-                )));
-            }
-        };
-        *field = serde_json::from_value(value)
-            .map_err(|_| ApiError::invalid(format!("{name} must be a string")))?;
+async fn dry_run(call: &Call, name: &str, spec: &AlarmRuleSpec) -> HandlerResult {
+    let hub = call.hub();
+    let rule = hub.preview_alarm_rule(name, spec)?;
+    if rule.value.is_some() {
+        require_events(call)?;
     }
-    Ok(request)
+    let work = async {
+        let run = match rule.value {
+            Some(_) => Some(Box::pin(hub.dry_run_alarm_rule(name, spec, None)).await?),
+            None => None,
+        };
+        let devices = Box::pin(hub.count_alarm_targets(&rule.target_condition)).await?;
+        Ok::<_, ApiError>((run, devices))
+    };
+    let (run, devices) = call.caller().until_revoked(work).await??;
+    let mut response = document::rule(name, &rule);
+    response.matched_devices = devices;
+    response.warnings = warnings::describe(&rule, Some(devices), run.as_ref());
+    response.dry_run = run.map(document::dry_run);
+    respond::document(&response)
 }
 
-fn respond_with(
+/// Refuses a dry run as the request would be refused without it.
+fn check_replacement(
     name: &str,
-    rule: &document::AlarmRule,
-    counts: &BTreeMap<Timestamp, AlarmCounts>,
-) -> HandlerResult {
-    let document = to_document(name, rule, counts);
-    respond::tagged(StatusCode::OK, &rule.etag().to_string(), &document)
+    stored: Option<&StoredRule>,
+    may_replace: bool,
+    precondition: Precondition,
+) -> Result<(), ApiError> {
+    if !precondition.allows(stored.map(StoredRule::etag)) {
+        let text = "the alarm rule does not have the ETag in If-Match";
+        return Err(ApiError::new(ErrorCode::PreconditionFailed, text));
+    }
+    if stored.is_some() && !may_replace {
+        let text = format!("an alarm rule with the name {name} already exists");
+        return Err(ApiError::new(Code::CONFLICT, text));
+    }
+    Ok(())
 }
 
-fn to_document(
+/// Checks that the caller may read the telemetry of all devices, which a dry run reveals.
+fn require_events(call: &Call) -> Result<(), ApiError> {
+    if !call.covers_hub() {
+        let text =
+            "a dry run reads the events of all devices, so it needs a token for the whole hub";
+        return Err(ApiError::new(ErrorCode::IotHubUnauthorizedAccess, text));
+    }
+    call.require(Action::ReadEvents)
+}
+
+fn audit_details(spec: &AlarmRuleSpec) -> String {
+    let trigger = match &spec.trigger {
+        AlarmTrigger::Silence(time) => format!("silentFor={}", duration::to_text(*time)),
+        AlarmTrigger::Value(value) => format!(
+            "for={}; raiseWhen={:.1024}; clearWhen={:.1024}",
+            duration::to_text(value.hold_for),
+            value.raise_when,
+            value.clear_when
+        ),
+    };
+    let (severity, target) = (spec.severity.name(), &spec.target_condition);
+    format!("severity={severity}; {trigger}; targetCondition={target:.1024}")
+}
+
+fn with_counts(
     name: &str,
-    rule: &document::AlarmRule,
+    rule: &StoredRule,
     counts: &BTreeMap<Timestamp, AlarmCounts>,
 ) -> AlarmRule {
     let counts = counts.get(&rule.created_at).copied().unwrap_or_default();
-    let mut response = AlarmRule::default();
-    name.clone_into(&mut response.name);
-    response.silent_for = duration::to_text(rule.silent_for);
-    response.target_condition.clone_from(&rule.target_condition);
-    response.created_time = rule.created_at.to_iso();
+    let mut response = document::rule(name, rule);
     response.matched_devices = counts.matched;
     response.open_alarms = counts.open;
     response
