@@ -1,26 +1,32 @@
 //! `roost alarm …`
 
-use clap::{ArgGroup, Args, Subcommand};
-use roost::output::{Paint, Table, out, outln, pretty_json};
-use roost_admin::alarm::{AlarmPage, AlarmRule, AlarmRuleRequest};
-use roost_model::ErrorCode;
-use roost_model::query::{QueryText, Source};
+mod rule;
+mod tables;
 
-use super::confirm::Confirm;
+use clap::{Args, Subcommand};
+use roost::output::{Paint, one_line, out, outln, pretty_json};
+use roost_admin::alarm::Alarm;
+use roost_model::{DeviceId, Timestamp};
+
 use super::input;
-use crate::service::{Received, ServiceClient, TargetArgs};
+use crate::service::{ServiceClient, TargetArgs};
 use crate::style;
+use crate::time::time;
+use rule::RuleCommand;
 
 const EXAMPLES: &str = "\
 Examples:
+  roost alarm rule create too-warm --when '$body.temperature > 8' --for 5m --dry-run
+  roost alarm rule create too-warm --when '$body.temperature > 8' --for 5m
   roost alarm rule create meters --silent-for 15m --where \"tags.kind = 'meter'\"
   roost alarm rule update meters --silent-for 20m
-  roost alarm list --rule meters
-  roost alarm rule delete meters
+  roost alarm list
+  roost alarm ack cold-room-07 --rule too-warm
+  roost alarm history --since 1d
 
 A route with the source DeviceAlarmEvents delivers an event when an alarm is raised or cleared.";
 
-/// Find devices that have stopped sending telemetry
+/// Find devices that report bad values or have stopped sending
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct AlarmArgs {
@@ -35,63 +41,11 @@ enum AlarmCommand {
     Rule(RuleCommand),
     /// List the open alarms
     List(ListArgs),
-}
-
-#[derive(Debug, Subcommand)]
-enum RuleCommand {
-    /// Raise an alarm for each device that sends no telemetry for some time
-    Create(CreateArgs),
-    /// Change a rule's time or condition, and keep the other
-    Update(UpdateArgs),
-    /// List the rules, with their numbers of devices and open alarms
-    List {
-        /// Print them as JSON
-        #[arg(long)]
-        json: bool,
-        #[command(flatten)]
-        target: TargetArgs,
-    },
-    /// Delete a rule, and clear its alarms
-    Delete {
-        /// The rule's name
-        name: String,
-        #[command(flatten)]
-        confirm: Confirm,
-        #[command(flatten)]
-        target: TargetArgs,
-    },
-}
-
-#[derive(Debug, Args)]
-struct CreateArgs {
-    /// The rule's name
-    name: String,
-    /// How long a device may be silent, such as 15m; at least 10s
-    #[arg(long, value_name = "DURATION")]
-    silent_for: String,
-    /// A condition on tags, reported properties or the id; all devices by default
-    #[arg(long = "where", value_name = "CONDITION")]
-    condition: Option<String>,
-    /// Replace the whole rule of the same name; without --where it then covers all devices
-    #[arg(long)]
-    replace: bool,
-    #[command(flatten)]
-    target: TargetArgs,
-}
-
-#[derive(Debug, Args)]
-#[command(group(ArgGroup::new("changes").args(["silent_for", "condition"]).required(true).multiple(true)))]
-struct UpdateArgs {
-    /// The rule's name
-    name: String,
-    /// How long a device may be silent, such as 15m; at least 10s
-    #[arg(long, value_name = "DURATION")]
-    silent_for: Option<String>,
-    /// A condition on tags, reported properties or the id; '' selects all devices
-    #[arg(long = "where", value_name = "CONDITION")]
-    condition: Option<String>,
-    #[command(flatten)]
-    target: TargetArgs,
+    /// Record that you have seen an open alarm; it stays open
+    #[command(visible_alias = "acknowledge")]
+    Ack(AckArgs),
+    /// List cleared alarms, the most recently cleared first
+    History(HistoryArgs),
 }
 
 #[derive(Debug, Args)]
@@ -109,154 +63,110 @@ struct ListArgs {
     target: TargetArgs,
 }
 
+#[derive(Debug, Args)]
+struct AckArgs {
+    /// The device that has the alarm
+    #[arg(value_parser = input::device_id)]
+    device: DeviceId,
+    /// The rule that raised it
+    #[arg(long, value_name = "NAME")]
+    rule: String,
+    /// Print the alarm as JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Debug, Args)]
+struct HistoryArgs {
+    /// Only the alarms cleared since this time or within this duration
+    #[arg(long, visible_alias = "from", value_name = "TIME", value_parser = time, allow_negative_numbers = true)]
+    since: Option<Timestamp>,
+    /// Only the alarms cleared before this time
+    #[arg(long, visible_alias = "to", value_name = "TIME", value_parser = time, allow_negative_numbers = true)]
+    until: Option<Timestamp>,
+    /// Print at most this many
+    #[arg(long, visible_alias = "last", value_name = "NUMBER", default_value_t = 100,
+        value_parser = clap::value_parser!(u32).range(1..))]
+    limit: u32,
+    #[command(flatten)]
+    list: ListArgs,
+}
+
 impl AlarmArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         match self.command {
+            AlarmCommand::Rule(command) => command.execute().await,
             AlarmCommand::List(args) => args.execute().await,
-            AlarmCommand::Rule(RuleCommand::Create(args)) => args.execute().await,
-            AlarmCommand::Rule(RuleCommand::Update(args)) => args.execute().await,
-            AlarmCommand::Rule(RuleCommand::List { json, target }) => {
-                list_rules(&target, json).await
-            }
-            AlarmCommand::Rule(RuleCommand::Delete {
-                name,
-                confirm,
-                target,
-            }) => {
-                let client = ServiceClient::new(&target.resolve()?)?;
-                confirm.ask_to_delete(&client, "alarm rule", &[&name])?;
-                client.delete(&["alarms", "rules", &name]).await?;
-                outln!("{} {name}", Paint::stdout().good("deleted"));
-                Ok(())
-            }
+            AlarmCommand::Ack(args) => args.execute().await,
+            AlarmCommand::History(args) => args.execute().await,
         }
     }
-}
-
-impl CreateArgs {
-    async fn execute(self) -> anyhow::Result<()> {
-        let client = ServiceClient::new(&self.target.resolve()?)?;
-        let mut request = AlarmRuleRequest::default();
-        request.silent_for = Some(self.silent_for);
-        request.target_condition = self.condition;
-        // Replacing needs no right to read, so a failed read does not stop it.
-        let before = if self.replace {
-            Some(client.alarm_rule(&self.name).await)
-        } else {
-            None
-        };
-        let rule = client
-            .put_alarm_rule(&self.name, &request, self.replace)
-            .await?;
-        match before {
-            Some(Ok((before, _))) => report_removed_condition(&before, &rule),
-            Some(Err(error)) if !error.is(ErrorCode::GenericNotFound) => {
-                input::warn(&format!("cannot tell what --replace removed: {error}"));
-            }
-            _ => {}
-        }
-        report(if self.replace { "saved" } else { "created" }, &rule);
-        Ok(())
-    }
-}
-
-impl UpdateArgs {
-    async fn execute(self) -> anyhow::Result<()> {
-        let client = ServiceClient::new(&self.target.resolve()?)?;
-        let mut changes = AlarmRuleRequest::default();
-        changes.silent_for = self.silent_for;
-        changes.target_condition = self.condition;
-        let rule = client.update_alarm_rule(&self.name, &changes).await?;
-        report("updated", &rule);
-        Ok(())
-    }
-}
-
-fn report(verb: &str, rule: &AlarmRule) {
-    let condition = QueryText::Condition(&rule.target_condition, Source::Devices);
-    for warning in condition.stored_warnings() {
-        input::warn(&warning);
-    }
-    outln!("{} {}", Paint::stdout().good(verb), rule.name);
-}
-
-fn report_removed_condition(before: &AlarmRule, after: &AlarmRule) {
-    let (old, new) = (
-        before.target_condition.trim(),
-        after.target_condition.trim(),
-    );
-    if old.is_empty() || old == new {
-        return;
-    }
-    let effect = if new.is_empty() {
-        ", so the rule now covers all devices; `roost alarm rule update` changes only what it names"
-    } else {
-        ""
-    };
-    input::warn(&format!("--replace removed the condition {old}{effect}"));
 }
 
 impl ListArgs {
     async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let mut alarms = Vec::new();
-        let mut cursor: Option<String> = None;
-        loop {
-            let mut query = vec![("max", "1000")];
-            for (name, value) in [
-                ("rule", &self.rule),
-                ("device", &self.device),
-                ("cursor", &cursor),
-            ] {
-                query.extend(value.as_deref().map(|value| (name, value)));
-            }
-            let page: AlarmPage = client.get(&["alarms"], &query).await?.json().await?;
-            alarms.extend(page.alarms);
-            cursor = page.cursor;
-            if cursor.is_none() {
-                break;
-            }
-        }
+        let filter = self.filter();
+        let mut alarms = client.alarms(&["alarms"], &filter, usize::MAX).await?;
         alarms.sort_by(|a, b| a.device_id.cmp(&b.device_id));
         if self.json {
             outln!("{}", pretty_json(&alarms)?);
+        } else {
+            out!("{}", tables::open_alarms(&alarms));
+        }
+        Ok(())
+    }
+
+    fn filter(&self) -> Vec<(&str, &str)> {
+        let parameters = [("rule", &self.rule), ("device", &self.device)].into_iter();
+        Vec::from_iter(parameters.filter_map(|(name, value)| Some((name, value.as_deref()?))))
+    }
+}
+
+impl AckArgs {
+    async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let alarm: Alarm = client.acknowledge_alarm(&self.device, &self.rule).await?;
+        if self.json {
+            outln!("{}", pretty_json(&alarm)?);
             return Ok(());
         }
-        let mut table = Table::new(["device", "rule", "since", "last message"]);
-        for alarm in alarms {
-            let last = alarm
-                .last_message_time
-                .unwrap_or_else(|| "never".to_owned());
-            table.row([
-                alarm.device_id,
-                alarm.rule,
-                style::time(alarm.since),
-                style::time(last),
-            ]);
-        }
-        out!("{table}");
+        outln!(
+            "{} {} of {}, by {} at {}",
+            Paint::stdout().good("acknowledged"),
+            alarm.rule,
+            alarm.device_id,
+            one_line(&alarm.acknowledged_by.unwrap_or_default()),
+            style::time(alarm.acknowledged_time.unwrap_or_default())
+        );
         Ok(())
     }
 }
 
-async fn list_rules(target: &TargetArgs, json: bool) -> anyhow::Result<()> {
-    let client = ServiceClient::new(&target.resolve()?)?;
-    let rules: Received<Vec<AlarmRule>> =
-        client.get(&["alarms", "rules"], &[]).await?.json().await?;
-    if json {
-        outln!("{}", pretty_json(&rules)?);
-        return Ok(());
+impl HistoryArgs {
+    async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.list.target.resolve()?)?;
+        let [from, to] = [self.since, self.until].map(|time| time.map(Timestamp::to_iso));
+        let mut filter = self.list.filter();
+        filter.extend(from.as_deref().map(|time| ("from", time)));
+        filter.extend(to.as_deref().map(|time| ("to", time)));
+        let limit = self.limit as usize;
+        // One more than the limit tells whether the list goes on.
+        let mut alarms = client
+            .alarms(&["alarms", "history"], &filter, limit + 1)
+            .await?;
+        let has_more = alarms.len() > limit;
+        alarms.truncate(limit);
+        if self.list.json {
+            outln!("{}", pretty_json(&alarms)?);
+        } else {
+            out!("{}", tables::past_alarms(&alarms));
+        }
+        if has_more {
+            eprintln!("there are earlier alarms; --limit shows more than {limit}");
+        }
+        Ok(())
     }
-    let mut table = Table::new(["rule", "silent for", "devices", "alarms", "condition"]);
-    for rule in rules.iter() {
-        table.row([
-            rule.name.clone(),
-            rule.silent_for.clone(),
-            rule.matched_devices.to_string(),
-            rule.open_alarms.to_string(),
-            rule.target_condition.clone(),
-        ]);
-    }
-    out!("{table}");
-    Ok(())
 }

@@ -98,7 +98,8 @@ async fn an_alarm_rule_keeps_what_an_update_omits_and_a_replacement_names_it() {
     };
     let (old, new) = ("tags.kept = 1", "tags.kept = 2");
     let create = ["create", "cli-kept", "--replace", "--silent-for", "2h"];
-    assert_eq!(rule(&[&create[..], &["--where", old]].concat()).await.1, "");
+    let (_, shown) = rule(&[&create[..], &["--where", old]].concat()).await;
+    assert!(!shown.contains("--replace"), "{shown}");
     let read = owner(0).authorized(Method::GET, path).send().await.unwrap();
     let updated = rule(&["update", "cli-kept", "--silent-for", "3h"]).await;
     assert_eq!(updated.0, json!(["3h", old]));

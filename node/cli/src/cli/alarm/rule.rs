@@ -1,0 +1,275 @@
+//! `roost alarm rule …`
+
+use clap::{ArgGroup, Args, Subcommand};
+use roost::output::{Paint, out, outln, pretty_json};
+use roost_admin::alarm::{AlarmRule, AlarmRuleRequest, AlarmSeverity};
+use roost_model::ErrorCode;
+use roost_model::query::{QueryText, Source};
+
+use super::tables;
+use crate::cli::confirm::Confirm;
+use crate::cli::input;
+use crate::service::{Received, ServiceClient, TargetArgs};
+use crate::style;
+
+#[derive(Debug, Subcommand)]
+pub(super) enum RuleCommand {
+    /// Raise an alarm for each device whose messages meet a condition, or that sends none for some time
+    Create(CreateArgs),
+    /// Change some fields of a rule, and keep the others; '' removes --for, --clear-when or --where
+    Update(UpdateArgs),
+    /// List the rules, with their numbers of devices and open alarms
+    List {
+        /// Print them as JSON
+        #[arg(long)]
+        json: bool,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+    /// Show all fields of a rule
+    Show {
+        /// The rule's name
+        name: String,
+        /// Print it as JSON
+        #[arg(long)]
+        json: bool,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+    /// Delete a rule, and clear its alarms
+    Delete {
+        /// The rule's name
+        name: String,
+        #[command(flatten)]
+        confirm: Confirm,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+}
+
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("trigger").args(["when", "silent_for"]).required(true)))]
+pub(super) struct CreateArgs {
+    #[command(flatten)]
+    rule: RuleArgs,
+    /// Replace the whole rule of the same name; without --where it then covers all devices
+    #[arg(long)]
+    replace: bool,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("changes").required(true).multiple(true)
+    .args(["when", "hold_for", "clear_when", "silent_for", "condition", "severity", "dry_run"])))]
+pub(super) struct UpdateArgs {
+    #[command(flatten)]
+    rule: RuleArgs,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+/// The arguments that `create` and `update` share.
+#[derive(Debug, Args)]
+struct RuleArgs {
+    /// The rule's name
+    name: String,
+    /// A condition on messages, as in a route, such as '$body.temperature > 8'; single quotes keep the $
+    #[arg(long, value_name = "CONDITION")]
+    when: Option<String>,
+    /// How long --when must hold before the alarm is raised, such as 5m
+    #[arg(long = "for", value_name = "DURATION")]
+    hold_for: Option<String>,
+    /// The condition that clears the alarm; without it, a message for which --when is false does
+    #[arg(long, value_name = "CONDITION")]
+    clear_when: Option<String>,
+    /// How long a device may be silent, such as 15m; at least 10s
+    #[arg(long, value_name = "DURATION", conflicts_with_all = ["when", "hold_for", "clear_when"])]
+    silent_for: Option<String>,
+    /// A condition on tags, reported properties or the id; a rule without one covers all devices
+    #[arg(long = "where", value_name = "CONDITION")]
+    condition: Option<String>,
+    /// How urgent the alarms are; a new rule has warning by default
+    #[arg(long, value_parser = ["warning", "critical"])]
+    severity: Option<String>,
+    /// Save nothing; show the alarms that the last day's events would have raised
+    #[arg(long)]
+    dry_run: bool,
+    /// Print the rule, or the result of the dry run, as JSON
+    #[arg(long)]
+    json: bool,
+}
+
+impl RuleCommand {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        match self {
+            Self::Create(args) => args.execute().await,
+            Self::Update(args) => args.execute().await,
+            Self::List { json, target } => list(&target, json).await,
+            Self::Show { name, json, target } => {
+                let client = ServiceClient::new(&target.resolve()?)?;
+                let response = client.get(&["alarms", "rules", &name], &[]).await?;
+                let rule: Received<AlarmRule> = response.json().await?;
+                outln!("{}", style::document(&rule, json)?);
+                Ok(())
+            }
+            Self::Delete {
+                name,
+                confirm,
+                target,
+            } => {
+                let client = ServiceClient::new(&target.resolve()?)?;
+                confirm.ask_to_delete(&client, "alarm rule", &[&name])?;
+                client.delete(&["alarms", "rules", &name]).await?;
+                outln!("{} {name}", Paint::stdout().good("deleted"));
+                Ok(())
+            }
+        }
+    }
+}
+
+impl CreateArgs {
+    async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let RuleArgs { name, dry_run, .. } = &self.rule;
+        let mut request = self.rule.request();
+        // Replacing needs no right to read, so a failed read does not stop it.
+        let before = if self.replace {
+            Some(client.alarm_rule(name).await)
+        } else {
+            None
+        };
+        // The hub keeps an omitted severity, and hubs of earlier releases refuse the field.
+        if let Some(Ok((before, _))) = &before
+            && before.severity != AlarmSeverity::Warning
+        {
+            let default = AlarmSeverity::Warning.name();
+            request.severity.get_or_insert_with(|| default.to_owned());
+        }
+        let rule = client
+            .put_alarm_rule(name, &request, self.replace, *dry_run)
+            .await?;
+        match before {
+            Some(Ok((before, _))) => self.rule.report_removals(&before, &rule),
+            Some(Err(error)) if !error.is(ErrorCode::GenericNotFound) => {
+                input::warn(&format!("cannot tell what --replace removed: {error}"));
+            }
+            _ => {}
+        }
+        let verb = if self.replace { "saved" } else { "created" };
+        self.rule.report(verb, &rule)
+    }
+}
+
+impl UpdateArgs {
+    async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let changes = self.rule.request();
+        let rule = client
+            .update_alarm_rule(&self.rule.name, &changes, self.rule.dry_run)
+            .await?;
+        self.rule.report("updated", &rule)
+    }
+}
+
+impl RuleArgs {
+    fn request(&self) -> AlarmRuleRequest {
+        let mut request = AlarmRuleRequest::default();
+        request.raise_when.clone_from(&self.when);
+        request.hold_for.clone_from(&self.hold_for);
+        request.clear_when.clone_from(&self.clear_when);
+        request.silent_for.clone_from(&self.silent_for);
+        request.target_condition.clone_from(&self.condition);
+        request.severity.clone_from(&self.severity);
+        request
+    }
+
+    fn report(&self, verb: &str, rule: &AlarmRule) -> anyhow::Result<()> {
+        // A hub of an earlier release sends no warnings.
+        let warnings = if rule.warnings.is_empty() {
+            QueryText::Condition(&rule.target_condition, Source::Devices).stored_warnings()
+        } else {
+            rule.warnings.clone()
+        };
+        for warning in &warnings {
+            input::warn(warning);
+        }
+        if self.json {
+            outln!("{}", pretty_json(rule)?);
+        } else if self.dry_run {
+            print_dry_run(rule);
+        } else {
+            outln!("{} {}", Paint::stdout().good(verb), rule.name);
+        }
+        Ok(())
+    }
+
+    /// Names the fields of the replaced rule that the new one lacks.
+    fn report_removals(&self, before: &AlarmRule, after: &AlarmRule) {
+        let verb = if self.dry_run {
+            "would remove"
+        } else {
+            "removed"
+        };
+        let report = |what: String| input::warn(&format!("--replace {verb} {what}"));
+        let (old, new) = (
+            before.target_condition.trim(),
+            after.target_condition.trim(),
+        );
+        if !old.is_empty() && old != new {
+            let effect = if new.is_empty() {
+                ", so the rule now covers all devices; `roost alarm rule update` changes only what it names"
+            } else {
+                ""
+            };
+            report(format!("the condition {old}{effect}"));
+        }
+        for (option, old, new) in [
+            ("--for", &before.hold_for, &after.hold_for),
+            ("--clear-when", &before.clear_when, &after.clear_when),
+        ] {
+            if let (Some(old), None) = (old, new) {
+                report(format!("{option} {old}"));
+            }
+        }
+        if self.severity.is_none() && before.severity != after.severity {
+            report(format!("--severity {}", before.severity.name()));
+        }
+    }
+}
+
+fn print_dry_run(rule: &AlarmRule) {
+    let devices = style::quantity(rule.matched_devices, "device", "devices");
+    let Some(run) = &rule.dry_run else {
+        outln!("{} would watch {devices}; nothing was saved", rule.name);
+        return;
+    };
+    if !run.alarms.is_empty() {
+        out!("{}", tables::dry_run(&run.alarms));
+    }
+    outln!(
+        "{} would have raised {} for {} of {devices} since {}; nothing was saved",
+        rule.name,
+        style::quantity(run.raised, "alarm", "alarms"),
+        style::quantity(run.events, "message", "messages"),
+        style::time(&run.from)
+    );
+    if run.raised > run.alarms.len() as u64 {
+        outln!("only the first {} are listed", run.alarms.len());
+    }
+    if !run.complete {
+        input::warn("the last day has more events than a dry run reads, so it read the newest");
+    }
+}
+
+async fn list(target: &TargetArgs, json: bool) -> anyhow::Result<()> {
+    let client = ServiceClient::new(&target.resolve()?)?;
+    let rules: Received<Vec<AlarmRule>> =
+        client.get(&["alarms", "rules"], &[]).await?.json().await?;
+    if json {
+        outln!("{}", pretty_json(&rules)?);
+    } else {
+        out!("{}", tables::rules(&rules));
+    }
+    Ok(())
+}
