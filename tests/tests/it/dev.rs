@@ -217,10 +217,10 @@ async fn the_demo_runs_again_after_a_restart_and_keeps_changes() {
     dev.until_shown("job show cold-room-fw-1.1", "2 succeeded")
         .await;
     assert!(dev.run("route list").await.contains("open-doors"));
+    let rules = dev.run("alarm rule list").await;
     assert!(
-        dev.run("alarm rule list")
-            .await
-            .contains("silent-cold-rooms")
+        rules.contains("silent-cold-rooms") && rules.contains("too-warm"),
+        "{rules}"
     );
     dev.run("device disable cold-room-01").await;
     dev.run("device update cold-room-02 --x509-ca").await;

@@ -14,6 +14,10 @@ const FACTORY_FIRMWARE: &str = "1.0";
 const DEFAULT_SETPOINT: f64 = 4.0;
 const COMPRESSOR_CYCLE_SECONDS: u64 = 240;
 const DOOR_OPEN_SECONDS: f64 = 20.0;
+/// How long a faulty compressor stands still, and how long it then works.
+const OUTAGE_SECONDS: u64 = 300;
+/// How far the temperature rises without the compressor, in degrees Celsius.
+const OUTAGE_WARMING: f64 = 7.0;
 const MESSAGES_ON_BATTERY: u64 = 3;
 
 /// Measures a room, follows the desired `setpoint` and `fw.version`, and answers the method `ping`.
@@ -23,6 +27,8 @@ pub(crate) struct ColdRoom {
     number: u64,
     /// Whether it goes offline after a few messages.
     is_on_battery: bool,
+    /// When its compressor first stops, if that is faulty.
+    first_outage: Option<Timestamp>,
     setpoint: f64,
 }
 
@@ -31,8 +37,29 @@ impl ColdRoom {
         Self {
             number,
             is_on_battery,
+            first_outage: None,
             setpoint: DEFAULT_SETPOINT,
         }
+    }
+
+    /// Makes the compressor stop at `start`, and from then on work only half of the time.
+    pub(crate) fn with_faulty_compressor(self, start: Timestamp) -> Self {
+        Self {
+            first_outage: Some(start),
+            ..self
+        }
+    }
+
+    /// Returns whether the compressor is out of order, and how many degrees its outages add to the temperature.
+    fn outage(&self, now: Timestamp) -> (bool, f64) {
+        let Some(first) = self.first_outage else {
+            return (false, 0.0);
+        };
+        let seconds = now.since(first).as_secs() % (2 * OUTAGE_SECONDS);
+        let is_out = seconds < OUTAGE_SECONDS;
+        let decay = (-((seconds % OUTAGE_SECONDS) as f64) / 15.0).exp();
+        let share = if is_out { 1.0 - decay } else { decay };
+        (is_out, OUTAGE_WARMING * share)
     }
 
     pub(super) fn has_power_for(&self, message_number: u64) -> bool {
@@ -54,9 +81,11 @@ impl ColdRoom {
         let measured = |value: f64, noise: f64| {
             ((value + noise * (rand::random::<f64>() - 0.5)) * 10.0).round() / 10.0
         };
-        let watts = if cycle.cos() < 0.0 { 850.0 } else { 60.0 };
+        let (is_out, warming) = self.outage(now);
+        let is_cooling = cycle.cos() < 0.0 && !is_out;
+        let watts = if is_cooling { 850.0 } else { 60.0 };
         json!({
-            "temperature": measured(self.setpoint + 0.8 * cycle.sin() + 4.0 * warm_air, 0.2),
+            "temperature": measured(self.setpoint + 0.8 * cycle.sin() + 4.0 * warm_air + warming, 0.2),
             "humidity": measured(78.0 + 2.0 * cycle.sin() + 12.0 * warm_air, 1.0),
             "watts": measured(watts, 20.0),
             "doorOpen": is_door_open,
@@ -130,5 +159,21 @@ mod tests {
             let temperature = reading["temperature"].as_f64().unwrap();
             assert!((-19.0..-13.0).contains(&temperature), "{reading}");
         }
+    }
+
+    #[test]
+    fn only_a_room_with_a_faulty_compressor_stays_too_warm() {
+        let longest_excess = |room: ColdRoom| {
+            let is_warm = Vec::from_iter((0..2000).map(|second| {
+                let reading = room.reading(Timestamp::from_secs(second));
+                reading["temperature"].as_f64().unwrap() > 8.0
+            }));
+            is_warm.split(|is_warm| !is_warm).map(<[bool]>::len).max()
+        };
+        for number in 1..=24 {
+            assert!(longest_excess(ColdRoom::new(number, false)) < Some(25));
+        }
+        let faulty = ColdRoom::new(7, false).with_faulty_compressor(Timestamp::from_secs(0));
+        assert!((250..400).contains(&longest_excess(faulty).unwrap()));
     }
 }

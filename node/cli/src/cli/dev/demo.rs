@@ -1,10 +1,13 @@
 //! The fleet of `roost dev --demo`. Each start creates missing resources, and preserves the user's changes.
 
+use std::time::Duration;
+
 use anyhow::Context as _;
 use reqwest::Method;
+use roost::clock;
 use roost::output::{note, reasons};
 use roost_admin::Route;
-use roost_model::DeviceId;
+use roost_model::{DeviceId, ErrorCode};
 use serde_json::{Value, json};
 
 use super::owner;
@@ -13,14 +16,17 @@ use crate::dev::{DevError, Manifest};
 use crate::service::{ServiceClient, endpoint_named, route_position};
 use crate::simulate::{ColdRoom, Fleet, SimulationError};
 
-/// The number of simulated cold rooms. The last one runs on a battery, and raises the alarm.
+/// The number of simulated cold rooms. The last one runs on a battery, and soon falls silent.
 const ROOMS: u64 = 24;
+/// The room whose compressor keeps failing.
+const WARM_ROOM: u64 = 7;
 const SITES: [&str; 3] = ["hamburg", "lyon", "porto"];
 const MESSAGES_PER_SECOND: f64 = 0.5;
 const ENDPOINT: &str = "door-log";
 const ROUTE: &str = "open-doors";
 const ROLLOUT: &str = "cold-room-fw-1.1";
-const ALARM_RULE: &str = "silent-cold-rooms";
+const SILENCE_RULE: &str = "silent-cold-rooms";
+const TEMPERATURE_RULE: &str = "too-warm";
 
 /// Populates the hub, and returns the running fleet.
 ///
@@ -32,7 +38,7 @@ pub(super) async fn start(manifest: &Manifest) -> Result<Fleet, DevError> {
         .map_err(|error| DevError::Demo(reasons(&error)))?;
     note!(
         "Demo: cold-room-01 to cold-room-{ROOMS} are sending. See the route {ROUTE} and the rollout {ROLLOUT}.\n\
-         The last room soon goes offline, which raises the alarm {ALARM_RULE}.\n\n"
+         Within a minute, room {WARM_ROOM} raises the alarm {TEMPERATURE_RULE}, and the last room {SILENCE_RULE}.\n\n"
     );
     Ok(fleet)
 }
@@ -47,10 +53,11 @@ async fn populate(manifest: &Manifest) -> anyhow::Result<Fleet> {
     for (number, site) in (1..=ROOMS).zip(SITES.into_iter().cycle()) {
         let id = DeviceId::parse(&format!("cold-room-{number:02}"))?;
         let is_on_battery = number == ROOMS;
-        match fleet
-            .add(&client, id.clone(), ColdRoom::new(number, is_on_battery))
-            .await
-        {
+        let mut room = ColdRoom::new(number, is_on_battery);
+        if number == WARM_ROOM {
+            room = room.with_faulty_compressor(clock::after(Duration::ZERO));
+        }
+        match fleet.add(&client, id.clone(), room).await {
             Err(error @ SimulationError::NoKey(_)) => input::warn(&error.to_string()),
             added => added?,
         }
@@ -65,9 +72,9 @@ async fn populate(manifest: &Manifest) -> anyhow::Result<Fleet> {
     create_rollout(&client)
         .await
         .context("cannot create the rollout")?;
-    create_alarm_rule(&client)
+    create_alarm_rules(&client)
         .await
-        .context("cannot create the alarm rule")?;
+        .context("cannot create the alarm rules")?;
     Ok(fleet)
 }
 
@@ -123,12 +130,30 @@ async fn create_rollout(client: &ServiceClient) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn create_alarm_rule(client: &ServiceClient) -> anyhow::Result<()> {
-    let path = ["alarms", "rules", ALARM_RULE];
-    let rule = json!({"silentFor": "15s", "targetCondition": "tags.kind = 'cold-room'"});
-    match client.get(&path, &[]).await {
-        Err(error) if error.is_not_found() => client.send_json(Method::PUT, &path, &rule).await?,
-        found => found?,
-    };
+async fn create_alarm_rules(client: &ServiceClient) -> anyhow::Result<()> {
+    let rooms = "tags.kind = 'cold-room'";
+    let silence = json!({"silentFor": "15s", "targetCondition": rooms});
+    // An open door warms a room above the threshold too, but for less than 30 s.
+    let temperature = json!({
+        "raiseWhen": "$body.temperature > 8",
+        "for": "30s",
+        "clearWhen": "$body.temperature < 7",
+        "targetCondition": rooms,
+        "severity": "critical",
+    });
+    for (name, rule) in [(SILENCE_RULE, silence), (TEMPERATURE_RULE, temperature)] {
+        let path = ["alarms", "rules", name];
+        let stored = match client.get(&path, &[]).await {
+            Err(error) if error.is_not_found() => client.send_json(Method::PUT, &path, &rule).await,
+            found => found,
+        };
+        match stored {
+            // The folder of an earlier release has no rules on values until its upgrade is finished.
+            Err(error) if error.is(ErrorCode::GenericConflict) => {
+                input::warn(&format!("the demo has no rule {name}: {error}"));
+            }
+            stored => drop(stored?),
+        }
+    }
     Ok(())
 }
