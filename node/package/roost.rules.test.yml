@@ -439,3 +439,21 @@ tests:
           - exp_labels: { severity: warning, hub: h, rule: r }
             exp_annotations:
               summary: "the rule r of h has 3 open alarms; `roost alarm list` names the devices"
+  - name: an alarm on a value is not taken for silence
+    interval: 1m
+    input_series:
+      - { series: 'roost_alarms_open{instance="n1",hub="h",rule="warm",partition="0",kind="value"}', values: 2 2 }
+      - { series: 'roost_alarms_open{instance="n1",hub="h",rule="quiet",partition="0",kind="silence"}', values: 1 1 }
+    alert_rule_test:
+      - alertname: RoostDevicesSilent
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: h, rule: quiet }
+            exp_annotations:
+              summary: "the rule quiet of h has 1 open alarms; `roost alarm list` names the devices"
+      - alertname: RoostValueAlarmsOpen
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: h, rule: warm }
+            exp_annotations:
+              summary: "the rule warm of h has 2 open alarms; `roost alarm list` shows the values"

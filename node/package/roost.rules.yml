@@ -228,7 +228,12 @@ groups:
           summary: "the continuous backup of {{ $labels.hub }} has stopped: run `roost backup --follow`, or `roost backup slot dismiss`"
       - alert: RoostDevicesSilent
         # The range bridges the time in which a new leader counts its alarms.
-        expr: sum by (job, hub, rule) (max by (job, hub, rule, partition) (max_over_time(roost_alarms_open[2m]))) > 0
+        expr: sum by (job, hub, rule) (max by (job, hub, rule, partition) (max_over_time(roost_alarms_open{kind!="value"}[2m]))) > 0
         labels: { severity: warning }
         annotations:
           summary: "the rule {{ $labels.rule }} of {{ $labels.hub }} has {{ $value }} open alarms; `roost alarm list` names the devices"
+      - alert: RoostValueAlarmsOpen
+        expr: sum by (job, hub, rule) (max by (job, hub, rule, partition) (max_over_time(roost_alarms_open{kind="value"}[2m]))) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "the rule {{ $labels.rule }} of {{ $labels.hub }} has {{ $value }} open alarms; `roost alarm list` shows the values"
