@@ -73,17 +73,20 @@ EXPECTED = {
         "firmware.py": Expect("10 devices are connected", background=True),
         "roll_out fw-2.0": Expect(others_print=tuple(f"pump-{number} runs 2.0" for number in range(10))),
         "roll_out fw-2.1": Expect(
-            "2 of 2 devices have failed, more than 5%",
+            r'2 of 2 devices have failed, more than 5%\. pump-\d: reported fw.state = "failed", fw.error = "the self',
             status=1,
             others_print=("stays at 2.0: the self-test failed",),
         ),
         # The bad firmware reached only its first wave, so eight pumps need no attempt.
-        "job devices": Expect(r"(completed +0\b.*){8}"),
+        "job devices back": Expect(r"pump-0.*pump-1.*pump-2.*pump-3.*pump-4.*pump-5.*pump-6.*pump-7.*pump-8.*pump-9"),
     },
     "alarms": {
-        "alarm list": Expect("valve-1", repeat=True),
-        "rule list": Expect("valves +15m"),
-        "^find": Expect(r"overheated/\S+\.json", repeat=True),
+        "list --rule too-warm": Expect(r"fridge-1.*temperature = 9\.5", repeat=True),
+        "alarm ack": Expect("by policy iothubowner"),
+        "alarm history": Expect("conditionCleared.*policy iothubowner", repeat=True),
+        "--dry-run": Expect("would have raised 1 alarm for 2 messages"),
+        "list --rule valves": Expect("valve-1", repeat=True),
+        "rule list": Expect("critical .* for 5m.*valves +15m"),
     },
     "configurations": {
         "list": Expect(r"base +0 +12 +12\b", repeat=True),
