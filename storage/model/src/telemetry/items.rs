@@ -11,7 +11,16 @@ const SENML_BASE_NAME: &str = "bn";
 /// The source of a message in OPC UA PubSub. It is the only number that names an item; others are often counters.
 const OPC_WRITER: &str = "DataSetWriterId";
 /// The members that name an item, by precedence.
-const NAME_MEMBERS: [&str; 7] = [SENML_NAME, "NodeId", OPC_WRITER, "name", "Name", "id", "Id"];
+const NAME_MEMBERS: [&str; 8] = [
+    SENML_NAME,
+    "NodeId",
+    "DataSetWriterName",
+    OPC_WRITER,
+    "name",
+    "Name",
+    "id",
+    "Id",
+];
 
 /// An item of an array.
 #[derive(Debug, Clone, Copy)]

@@ -136,8 +136,23 @@ async fn the_history_of_a_device_equals_its_routed_events_and_is_found_among_oth
     assert_eq!(get(&hub, "/latest").await["ignored"], 1);
     let request = hub.request(Method::GET, &format!("{PATH}{SERIES}"));
     let csv = request.header("Accept", "text/csv").send().await.unwrap();
+    assert_eq!(csv.headers()["roost-ignored"], "1");
     assert!(csv.text().await.unwrap().starts_with("time,field,avg,"));
     check_commands(&hub, &first["events"][0]).await;
+
+    println!("CSV has the device's own time and its component");
+    let oven = hub.device("oven-1").await;
+    let properties = [("$.ctime", "2026-05-01T10:00:00Z"), ("$.sub", "oven")];
+    send(&hub, &oven, &properties, &[r#"{"t":180}"#.to_owned()]).await;
+    let csv = roost(&hub, "telemetry oven-1 --field-columns").await;
+    assert!(
+        csv.contains(",component,systemProperties,oven.t\n"),
+        "{csv}"
+    );
+    assert!(
+        csv.contains(",2026-05-01T10:00:00") && csv.contains("Z,oven,"),
+        "{csv}"
+    );
 
     println!("bad input");
     assert!(

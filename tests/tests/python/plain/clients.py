@@ -18,7 +18,6 @@ from harness import main
 
 if __name__ == "__main__":
     modules = [differential, sessions, firmware, mappings, migration, refusals, operation, ordering, programs, standard]
-    modules.append(payloads)
-    modules.append(handshakes)
+    modules += [handshakes, payloads]
     in_turn = refusals.IN_TURN + quotas.IN_TURN + operation.IN_TURN + costs.IN_TURN
     main([story for module in modules for story in module.STORIES], in_turn)

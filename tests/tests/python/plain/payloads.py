@@ -37,7 +37,7 @@ def a_gateways_notices_and_relayed_messages_count_for_the_gateway_only(hub):
     hub.run("alarm", "rule", "create", "quiet", "--silent-for", "10s", "--where", "STARTSWITH(deviceId, 'quiet-')")
 
     def silent():
-        return {alarm["deviceId"] for alarm in hub.rest("GET", "/alarms?rule=quiet")["value"]}
+        return {alarm["deviceId"] for alarm in hub.rest("GET", "/alarms?rule=quiet")["alarms"]}
 
     until("four alarms", lambda: len(silent()) == 4)
 
