@@ -146,6 +146,7 @@ async fn create(
 ) -> anyhow::Result<()> {
     let body = json!({"authentication": credentials.authentication()?});
     let client = ServiceClient::new(&common.target.resolve()?)?;
+    credentials.warn_without_ca(&client).await;
     let path = [
         "devices",
         name.device.as_str(),
@@ -182,6 +183,7 @@ async fn update(
         "nothing to change: `roost module update --help` lists the options"
     );
     let client = ServiceClient::new(&common.target.resolve()?)?;
+    credentials.warn_without_ca(&client).await;
     let mut module = client.identity(identity).await?;
     change
         .apply(&mut module.document)
