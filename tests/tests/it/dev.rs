@@ -177,7 +177,7 @@ async fn a_connection_string_that_was_written_beforehand_works_at_every_start() 
 async fn bad_input_is_refused_with_its_cause_and_leaves_no_folder() {
     let dev = DevCommand::new(20);
     dev.write("syntax.json", "{\"id\": \"a\"}\n{'id': 'b'}\n");
-    dev.write("column.csv", "id,colour\nlamp,red\n");
+    dev.write("column.csv", "id,stauts\nlamp,enabled\n");
     dev.write(
         "key.csv",
         &format!("id,primaryKey,secondaryKey\na,{KEY},{KEY}\nb,short,{KEY}\n"),
@@ -189,7 +189,7 @@ async fn bad_input_is_refused_with_its_cause_and_leaves_no_folder() {
         ("--hostname a/b", "--hostname"),
         ("--devices missing.csv", "missing.csv"),
         ("--devices syntax.json", "syntax.json: line 2"),
-        ("--devices column.csv", "colour"),
+        ("--devices column.csv", "stauts"),
         ("--nodes 1 --devices key.csv", "(line 3)"),
         ("--listen 127.0.36.29", "127.0.36.29:8883: another process"),
         ("--listen 0.0.0.0", "0.0.0.0:8883"),
