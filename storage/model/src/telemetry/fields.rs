@@ -45,33 +45,17 @@ struct Walk<'w> {
 }
 
 impl<'a> Fields<'a> {
-    /// Reads a message, whatever its content type. Returns `None` if [`Fields::parse_body`] does.
+    /// Reads a message, whatever its content type. A body of text that is not JSON becomes a string. Returns `None` for
+    /// binary data, and for JSON that has too many values or levels.
     pub fn of(event: &'a Event) -> Option<Self> {
         Some(Self {
             prefix: Cow::Borrowed(prefix(event).unwrap_or_default()),
-            body: Self::parse_body(&event.body)?,
+            body: parse(&event.body)?,
         })
-    }
-
-    /// Parses a body as JSON. Other text becomes a string. Returns `None` for binary data, and for JSON that has too
-    /// many values or levels.
-    pub fn parse_body(body: &[u8]) -> Option<Value> {
-        let text = std::str::from_utf8(body).ok()?;
-        // Devices written in C often send the string's terminator.
-        let text = text.trim_start_matches('\u{feff}').trim_end_matches('\0');
-        match serde_json::from_str::<Value>(text) {
-            Ok(body) => (count_values(&body, MAX_DEPTH)? <= MAX_VALUES).then_some(body),
-            Err(_) if text.contains(|c: char| c.is_control() && !c.is_whitespace()) => None,
-            Err(_) => Some(Value::from(text.trim_ascii())),
-        }
     }
 
     pub fn body(&self) -> &Value {
         &self.body
-    }
-
-    pub fn into_body(self) -> Value {
-        self.body
     }
 
     pub fn into_owned(self) -> Fields<'static> {
@@ -126,6 +110,17 @@ impl<'a> Fields<'a> {
             };
             walk.descend(&self.body, None);
         }
+    }
+}
+
+fn parse(body: &[u8]) -> Option<Value> {
+    let text = std::str::from_utf8(body).ok()?;
+    // Devices written in C often send the string's terminator.
+    let text = text.trim_start_matches('\u{feff}').trim_end_matches('\0');
+    match serde_json::from_str::<Value>(text) {
+        Ok(body) => (count_values(&body, MAX_DEPTH)? <= MAX_VALUES).then_some(body),
+        Err(_) if text.contains(|c: char| c.is_control() && !c.is_whitespace()) => None,
+        Err(_) => Some(Value::from(text.trim_ascii())),
     }
 }
 
