@@ -1,4 +1,4 @@
-//! A gateway's notices about a child.
+//! Events that are no sign of a device's life.
 
 use roost_model::Event;
 
@@ -6,8 +6,8 @@ use super::{Receipt, Session};
 use crate::refusal::Refusal;
 
 impl Session {
-    /// Like [`Session::send`], for an event that the device's gateway has written about it, such as that it is offline.
-    /// It does not advance the device's `lastMessageTime`.
+    /// Like [`Session::send`], for a gateway's notice about the device, or for its will. It does not advance the device's
+    /// `lastMessageTime`.
     ///
     /// # Errors
     /// As [`Session::send`].
