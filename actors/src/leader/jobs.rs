@@ -6,6 +6,7 @@
 //! | `runner` | one task for each share with work left |
 //! | `rules` | decides the next step of one target |
 //! | `conditions` | evaluates `succeedWhen` and `failWhen` |
+//! | `reported` | describes what a failed target has reported |
 //! | `conflicts` | lets the newer of two jobs win a twin path |
 //! | `order` | decides which job is newer |
 //! | `failures` | detects reported failures, even those that the next report overwrites |
@@ -27,6 +28,7 @@ mod halt_reason;
 mod link_binding;
 mod links;
 mod order;
+mod reported;
 mod resume;
 mod rules;
 pub(super) mod runner;

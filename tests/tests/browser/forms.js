@@ -233,7 +233,7 @@ async function rollOutFirmware() {
   assert.doesNotMatch((await hub.request("GET", "/jobs/v2/query")).text, /fw-9\.2/);
   const command = await shownCommand();
   await submit("Start");
-  await tab.sees(/1 of 1 .*failed.* form-pump-\d: failWhen holds/);
+  await tab.sees(/1 of 1 .*failed.* form-pump-\d: reported fw.state = "failed"/);
   await row("Outcomes", "ReportedFailure").waitFor();
   await row("Outcomes", "Pending").first().waitFor({ state: "detached" });
   await tab.push("Cancel job");

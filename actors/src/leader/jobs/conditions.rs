@@ -11,6 +11,7 @@ use roost_model::{ErrorCode, Timestamp};
 use roost_partition::TwinRow;
 use serde_json::Value;
 
+use super::reported;
 use crate::wire::error::Refused;
 
 #[derive(Debug)]
@@ -92,9 +93,34 @@ impl Conditions {
             .and_then(|condition| failure(condition, record, twin));
         failed.or_else(|| {
             let has_reverted = self.has_soak && !twin.matches(succeed_when.as_ref()?);
-            let reason = "succeedWhen stopped holding during the soak";
-            has_reverted.then(|| TargetError::new(TargetFault::ReportedFailure, reason))
+            has_reverted.then(|| {
+                let reason = "succeedWhen stopped holding during the soak";
+                let reason = self.with_reported(reason, record, twin);
+                TargetError::new(TargetFault::ReportedFailure, reason)
+            })
         })
+    }
+
+    /// Returns the error of a target that has not met `succeedWhen` within `seconds`.
+    pub(super) fn timeout(
+        &self,
+        record: &TargetRecord,
+        twin: &TwinRow<'_>,
+        seconds: u32,
+    ) -> TargetError {
+        let reason = format!("succeedWhen did not hold within {seconds} s");
+        let reason = self.with_reported(&reason, record, twin);
+        TargetError::new(TargetFault::TimedOut, reason)
+    }
+
+    /// Appends the reported values that `succeedWhen` reads to `reason`.
+    fn with_reported(&self, reason: &str, record: &TargetRecord, twin: &TwinRow<'_>) -> String {
+        let since = record.started_at.unwrap_or(Timestamp::MAX);
+        let values = self
+            .succeed_when
+            .as_ref()
+            .and_then(|one| reported::describe(twin.twin().reported, one.lookups(), since));
+        values.map_or_else(|| reason.to_owned(), |values| format!("{reason}; {values}"))
     }
 
     /// Returns whether either condition reads a field of this kind.
@@ -199,7 +225,11 @@ fn failure(fail_when: &Program, record: &TargetRecord, twin: &TwinRow<'_>) -> Op
     // `matches_visible` treats values reported before the attempt as undefined, which could satisfy
     // `NOT IS_DEFINED(…)`, so the unfiltered twin must match too.
     let is_met = twin.matches(fail_when) && twin.matches_visible(fail_when, is_current);
-    is_met.then(|| TargetError::new(TargetFault::ReportedFailure, "failWhen holds"))
+    is_met.then(|| {
+        let values = reported::describe(twin.twin().reported, fail_when.lookups(), start);
+        let reason = values.unwrap_or_else(|| "met the failure condition".to_owned());
+        TargetError::new(TargetFault::ReportedFailure, reason)
+    })
 }
 
 /// Returns whether the value is a string with a digit, as versions and digests are.

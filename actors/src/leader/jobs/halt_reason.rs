@@ -36,7 +36,7 @@ pub(super) async fn name_failures(leadership: &Leadership, job: &mut Job) {
             ..
         } in failures
         {
-            *reason += &format!(". {identity}: {description:.200}");
+            *reason += &format!(". {identity}: {description:.400}");
         }
     }
 }

@@ -137,13 +137,10 @@ impl Rules {
                 finish_target(TargetState::Failed, Some(self.time_limit_error(target)))
             }
             TargetState::Awaiting { deadline, .. } if deadline <= round_context.now => {
-                let reason = format!(
-                    "succeedWhen did not hold within {} s",
-                    self.rollout.timeout_seconds
-                );
+                let seconds = self.rollout.timeout_seconds;
                 let error = record
                     .failure()
-                    .unwrap_or(TargetError::new(TargetFault::TimedOut, reason));
+                    .unwrap_or_else(|| self.conditions.timeout(record, twin, seconds));
                 Decision::Step(self.fail(round_context.now, record, error, None))
             }
             TargetState::Pending => match self.start(round_context, target, twin) {

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use roost_actors::client::{JobDraft, JobView, Preview};
-use roost_model::job::{JobAction, JobId, JobKind, JobPhase, JobTargets, Rollout};
+use roost_model::job::{JobAction, JobId, JobKind, JobPhase, JobTargets, Rollout, RolloutState};
 use roost_model::{DeviceId, Limits, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -108,7 +108,8 @@ pub(crate) struct JobDocument {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(value_type = Option<Value>))]
     rollout: Option<Rollout>,
-    /// A Roost extension: `state`, `wave`, `reason`, and `nextWindowTime` while the window is closed.
+    /// A Roost extension: `state`, `wave`, `reason`, `soakEndTime` during a soak, and `nextWindowTime` while the window
+    /// is closed.
     rollout_status: Value,
     /// A Roost extension: likely mistakes in the job. Only the response to its creation names ignored fields.
     pub(super) warnings: Vec<String>,
@@ -266,6 +267,11 @@ fn rollout_status(JobView { job, spec }: &JobView, now: Timestamp) -> Value {
         && let Some(opening) = spec.next_window(now)
     {
         status["nextWindowTime"] = opening.to_iso().into();
+    }
+    if job.rollout_state() == RolloutState::Soaking
+        && let Some(end) = job.soak_until
+    {
+        status["soakEndTime"] = end.to_iso().into();
     }
     status
 }

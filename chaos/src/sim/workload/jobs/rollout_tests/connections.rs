@@ -110,7 +110,10 @@ fn a_dead_or_deleted_canary_stops_the_rollout_across_a_change_of_leaders() {
     fixture.wait_for_state(RolloutState::Paused);
     let job = fixture.job(2);
     let reason = job.reason.unwrap();
-    let expected = format!("r{}: failWhen holds; disconnected since", canaries[0]);
+    let expected = format!(
+        "r{}: met the failure condition; disconnected since",
+        canaries[0]
+    );
     assert!(reason.contains(&expected), "{reason}");
     assert_eq!((job.counts.failed, fixture.desiring(2).len()), (1, 3));
 
@@ -139,7 +142,10 @@ fn a_session_lost_in_a_crash_just_before_the_soak_ends_passes_no_canary() {
     fixture.wait_for_state(RolloutState::Paused);
     let job = fixture.job(2);
     let reason = job.reason.unwrap();
-    assert!(reason.contains(&format!("r{dead}: failWhen")), "{reason}");
+    assert!(
+        reason.contains(&format!("r{dead}: met the failure condition")),
+        "{reason}"
+    );
     assert_eq!((job.counts.failed, fixture.desiring(2).len()), (1, 2));
 }
 
@@ -160,7 +166,10 @@ fn a_failure_during_a_pause_stops_the_resumed_rollout_once() {
     fixture.resume();
     fixture.wait_for_state(RolloutState::Paused);
     let reason = fixture.job(2).reason.unwrap();
-    assert!(reason.contains(&format!("r{canary}: failWhen")), "{reason}");
+    assert!(
+        reason.contains(&format!("r{canary}: met the failure condition")),
+        "{reason}"
+    );
     assert_eq!(fixture.desiring(2), [canary]);
 
     fixture.resume();
@@ -237,7 +246,8 @@ fn succeed_when_notices_a_message_and_a_lost_connection() {
     fixture.disconnect(canary);
     fixture.wait_for_state(RolloutState::Paused);
     let reason = fixture.job(2).reason.unwrap();
-    assert!(reason.contains("succeedWhen stopped holding"), "{reason}");
+    let expected = "succeedWhen stopped holding during the soak; reported fw = 2";
+    assert!(reason.contains(expected), "{reason}");
 }
 
 #[test]
