@@ -114,6 +114,12 @@ impl EdgeSession {
         *self.subscriptions.lock() = Some(Box::new(subscriptions));
     }
 
+    /// Returns whether the connection has a will.
+    #[doc(hidden)]
+    pub fn has_will(&self) -> bool {
+        self.has_will
+    }
+
     /// Returns how the session authenticated.
     pub(crate) fn auth(&self) -> AuthMethod {
         self.credential.lock().auth

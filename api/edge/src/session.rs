@@ -434,6 +434,8 @@ impl Session {
         let slot = Arc::clone(&self.slot);
         let lost = departure == Departure::Lost;
         self.record_disconnect(lost);
+        // A close with a cause, as by a stopping node, is not the device's. It stays clean only to discard a will.
+        let lost = lost || self.close_cause.get().is_some() && !slot.has_will();
         Some(
             self.scope
                 .runtime

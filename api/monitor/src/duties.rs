@@ -1,4 +1,5 @@
-//! The background work of a node: the gauges of consumer lag, samples for charts, and the expiry of audited changes.
+//! The background work of a node: the gauges of consumer lag, samples for charts, the history of outages and elections,
+//! and the expiry of audited changes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,6 +9,7 @@ use roost_model::PartitionId;
 use tokio::time::{Instant, sleep};
 
 use crate::audit::{AuditLog, LogKind};
+use crate::history;
 use crate::lag::{EventTimes, consumer_lag, survey_with_gaps};
 use crate::metrics::LagSeries;
 use crate::overview::{self, LAG_TIMEOUT};
@@ -19,7 +21,11 @@ const TRIM_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Runs a node's background work for all hubs until the future is dropped. Call it once.
 pub async fn run(edge: Edge) {
-    tokio::join!(measure_lag(&edge), trim_audit_logs(&edge));
+    tokio::join!(
+        measure_lag(&edge),
+        trim_audit_logs(&edge),
+        Box::pin(history::keep_recording(&edge))
+    );
 }
 
 /// Updates the lag gauges of the partitions that this node leads, so that a sum over all nodes counts each partition

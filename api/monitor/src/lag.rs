@@ -90,14 +90,31 @@ pub(crate) async fn consumer_lag(
         .collect()
 }
 
-/// Counts the unread events of all groups whose position is known.
+/// Returns whether lag is ignored in the overview, in the list of problems and by the bundled alerting rule. That is so
+/// for a departed reader of `$Default`, because tools use that group only briefly.
+pub(crate) fn is_ignored(group: &str, lag: &PartitionLag) -> bool {
+    lag.basis == LagBasis::Departed && group.eq_ignore_ascii_case("$Default")
+}
+
+/// Returns a group's totals as the overview shows them: without ignored lag, and without the list of partitions.
+pub(crate) fn totals(group: &ConsumerGroupLag) -> ConsumerGroupLag {
+    let partitions = group.partitions.iter();
+    let counted = partitions.filter(|lag| !is_ignored(&group.name, lag));
+    ConsumerGroupLag {
+        partitions: Vec::new(),
+        ..sum(group.name.clone(), counted.cloned().collect())
+    }
+}
+
+/// Counts the unread events of all groups whose position is known, except those that are ignored.
 pub(crate) fn unread_events(hub: &HubClient, survey: &Survey) -> u64 {
     let mut events = 0;
     for group in hub.consumer_groups() {
         let lags = survey
             .partitions()
             .filter_map(|replica| partition_lag(survey, replica, &group));
-        events += lags.map(|lag| lag.events).sum::<u64>();
+        let counted = lags.filter(|lag| !is_ignored(&group, lag));
+        events += counted.map(|lag| lag.events).sum::<u64>();
     }
     events
 }

@@ -9,6 +9,7 @@
 //! | `lag`, `overview`, `refusals` | statistics from the reports of all nodes (`survey`) |
 //! | `gaps` | the sequence numbers that a restore skipped, which are not lag |
 //! | `problems` | the problems that need an operator's attention |
+//! | `history` | the outages of nodes, and the elections of partitions |
 //! | `duties` | background work: gauges and expiry |
 
 mod audit;
@@ -16,6 +17,7 @@ mod duties;
 mod error;
 mod feed;
 mod gaps;
+mod history;
 mod lag;
 mod merge;
 mod metrics;
@@ -32,6 +34,10 @@ pub use audit::Change;
 pub use duties::run;
 pub use error::MonitorError;
 pub use feed::{FeedFilter, FeedReader};
+#[doc(hidden)]
+pub use history::{
+    ClusterHistory, Election, Outage, OutageEnd, cluster_history, with_cluster_history,
+};
 pub use merge::{Batch, Cursor, Start};
 pub use metrics::{count_exported, describe};
 pub use monitor::Monitor;

@@ -14,6 +14,7 @@ use roost_model::{HubId, Permissions};
 use crate::audit::{AuditWriter, Change};
 use crate::error::MonitorError;
 use crate::feed::{FeedFilter, FeedReader, FeedSource};
+use crate::lag;
 use crate::merge::{Start, Tails};
 use crate::overview::{self, OverviewCache};
 use crate::problems::ProblemCache;
@@ -100,7 +101,7 @@ impl Monitor {
         let hub = self.hub(edge);
         let mut overview = Arc::unwrap_or_clone(hub.overviews.get(edge.client()).await);
         for group in &mut overview.consumer_groups {
-            group.partitions.clear();
+            *group = lag::totals(group);
         }
         Arc::new(overview)
     }

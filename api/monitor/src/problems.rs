@@ -4,15 +4,18 @@ use std::time::Duration;
 
 use roost_actors::{EndpointHealth, HubClient, HubError};
 use roost_admin::monitor::{
-    ConsumerGroupLag, HubProblems, LagBasis, NodeHealth, NodeState, Overview, PartitionOverview,
-    Problem, ProblemKind, RefusalCount, ThrottleOverview,
+    ConsumerGroupLag, HubProblems, NodeHealth, NodeState, Overview, PartitionOverview, Problem,
+    ProblemKind, RefusalCount, ThrottleOverview,
 };
 use roost_cluster::SlotStatus;
+use roost_model::alarm::Severity;
 use roost_model::job::{Job, RolloutState};
 use roost_model::routing::Health;
 use roost_model::{Level, Timestamp};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
+
+use crate::lag::is_ignored;
 
 /// How long the leaders' responses are cached.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
@@ -243,15 +246,10 @@ fn throttle_problem(throttle: &ThrottleOverview) -> Option<Problem> {
     })
 }
 
-/// Returns a warning if a consumer group is behind. Like the bundled alerting rule, it ignores disconnected readers of
-/// `$Default`, because tools use that group only briefly.
+/// Returns a warning if a consumer group is behind.
 fn lag_problem(group: &ConsumerGroupLag) -> Option<Problem> {
     let name = &group.name;
-    let is_default = name.eq_ignore_ascii_case("$Default");
-    let lags = group
-        .partitions
-        .iter()
-        .filter(|lag| !is_default || lag.basis != LagBasis::Departed);
+    let lags = group.partitions.iter().filter(|lag| !is_ignored(name, lag));
     let age = lags
         .clone()
         .filter_map(|lag| lag.age_seconds)
@@ -321,8 +319,18 @@ async fn alarm_problems(hub: &HubClient) -> Result<Vec<Problem>, HubError> {
     let counts = hub.alarm_counts().await?;
     let problems = hub.alarm_rules()?.into_iter().filter_map(|(name, rule)| {
         let open = counts.get(&rule.created_at)?.open;
-        let title = format!("Alarm {name}: {}", plural(open, "silent device"));
-        (open > 0).then(|| Problem::warning(ProblemKind::Alarm, title).with_subject(name))
+        let condition = rule.value.map(|value| value.trigger.raise_when);
+        let noun = if condition.is_some() {
+            "device"
+        } else {
+            "silent device"
+        };
+        let title = format!("Alarm {name}: {}", plural(open, noun));
+        let problem = match rule.severity {
+            Severity::Warning => Problem::warning(ProblemKind::Alarm, title),
+            Severity::Critical => Problem::error(ProblemKind::Alarm, title),
+        };
+        (open > 0).then(|| problem.with_subject(name).with_detail(condition))
     });
     Ok(problems.collect())
 }
@@ -333,7 +341,7 @@ fn plural(count: u64, noun: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use roost_admin::monitor::PartitionLag;
+    use roost_admin::monitor::{LagBasis, PartitionLag};
     use roost_model::job::{JobId, JobKind};
 
     use super::*;

@@ -120,6 +120,7 @@ const UNCHANGED: &[(&str, &str)] = &[
     ("GET", "/admin/problems"),
     ("GET", "/admin/limits"),
     ("GET", "/admin/overview/history"),
+    ("GET", "/admin/outages"),
     ("GET", "/statistics/devices"),
     ("GET", "/statistics/service"),
     ("GET", "/messages/events"),

@@ -6,9 +6,9 @@ use roost_admin::monitor::{
     ConnectionEnding, ConnectionRecord, ConnectionSession, ConnectionTrouble, SessionAuthentication,
 };
 use roost_edge::Protocol;
-use roost_model::history::{self, ConnectionEnd};
+use roost_model::history::{self, CloseCauses, ConnectionEnd};
 use roost_model::plain::is_plain;
-use roost_model::{AuthKind, AuthScope, Ending, Identity, Timestamp};
+use roost_model::{AuthKind, AuthScope, DetachReason, Ending, Identity, Timestamp};
 use serde::Serialize;
 
 use crate::call::Call;
@@ -26,7 +26,7 @@ pub(crate) struct Connection {
     module_id: Option<String>,
     /// `Connected` or `Disconnected`. A plain MQTT device is connected while any of its clients is.
     connection_state: String,
-    /// When the state last changed. A connection that replaces another does not change it.
+    /// When the state last changed. A connection that takes over from an open one does not change it.
     connection_state_updated_time: String,
     /// The last connect or message.
     last_activity_time: String,
@@ -85,8 +85,10 @@ pub(crate) async fn module(call: Call) -> HandlerResult {
 async fn connection_response(call: &Call, identity: &Identity) -> HandlerResult {
     let mut view = call.hub().connection(identity).await?;
     let troubles = call.hub().troubles(identity).await?;
-    let history = call.hub().connection_history(identity).await?;
+    let mut history = call.hub().connection_history(identity).await?;
     let causes = call.hub().close_causes(identity).await?;
+    correct_ends(call, &mut history, &causes).await;
+    update_from_history(&mut view, &history);
     let cause = |entry: &history::Connection| causes.get(&entry.epoch).cloned();
     let last_ended = history
         .iter()
@@ -129,6 +131,48 @@ async fn connection_response(call: &Call, identity: &Identity) -> HandlerResult 
             })
             .collect(),
     })
+}
+
+/// Corrects the ends that the leader has recorded without knowing that the connection was already gone.
+async fn correct_ends(call: &Call, history: &mut [history::Connection], causes: &CloseCauses) {
+    let is_uncertain = |connection: &history::Connection| {
+        matches!(
+            connection.end,
+            Some((
+                _,
+                ConnectionEnd::Replaced(..) | ConnectionEnd::Detached(DetachReason::GraceExpired)
+            ))
+        )
+    };
+    if !history.iter().any(is_uncertain) {
+        return;
+    }
+    let outages = Box::pin(roost_monitor::cluster_history(call.edge())).await;
+    for connection in history {
+        if let Some(at) = outages.node_lost_at(connection) {
+            connection.end = Some((at, ConnectionEnd::Detached(DetachReason::NodeLost)));
+        } else if let Some((at, ConnectionEnd::Replaced(..))) = connection.end
+            && causes.contains_key(&connection.epoch)
+        {
+            // The hub had closed it, and the device was back before the detach was stored.
+            connection.end = Some((at, ConnectionEnd::Detached(DetachReason::Lost)));
+        }
+    }
+}
+
+/// Makes the state agree with the corrected history: a connection that follows a lost one begins a new state.
+fn update_from_history(view: &mut ConnectionView, history: &[history::Connection]) {
+    let mut successor_from = None;
+    for connection in history.iter().filter(|entry| entry.client.is_none()) {
+        if let Some((_, ending)) = disconnect_info(connection) {
+            view.last_ending = Some(ending);
+            if let Some(from) = successor_from.filter(|_| view.session.is_some()) {
+                view.changed_at = view.changed_at.max(from);
+            }
+            return;
+        }
+        successor_from = Some(connection.from);
+    }
 }
 
 /// Returns when and how a connection ended, unless it is open or was replaced.

@@ -5,6 +5,7 @@ mod feed;
 mod lag;
 mod limits;
 mod merged;
+mod outages;
 mod overview;
 mod parameters;
 mod problems;
@@ -35,6 +36,8 @@ routes! {
     GET "/admin/overview"         ReadDevices    => overview::get
         {extension, bounds(Empty, Exempt, Nothing)},
     GET "/admin/overview/history" ReadDevices    => samples::get
+        {extension, bounds(Empty, Exempt, Nothing)},
+    GET "/admin/outages"          ReadDevices    => outages::get
         {extension, bounds(Empty, Exempt, Nothing)},
     GET "/admin/problems"         ReadDevices    => problems::get
         {extension, bounds(Empty, Exempt, Nothing)},

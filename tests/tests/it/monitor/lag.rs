@@ -147,4 +147,11 @@ async fn an_event_hubs_client_has_a_position(hub: &TestCluster, lamp: &TestDevic
         partitions.any(|lag| lag["basis"] == "departed" && lag["nextSequenceNumber"] != 0)
     };
     get_when(&hub.owner(), "/messages/events/lag", has_read).await;
+
+    println!("the overview ignores a departed reader of $Default, but not that of another group");
+    let is_ignored = |now: &Value| {
+        let groups = &now["consumerGroups"];
+        groups[0]["events"].is_null() && groups[1]["events"].as_u64() > Some(0)
+    };
+    get_when(&hub.owner(), "/admin/overview", is_ignored).await;
 }

@@ -235,6 +235,7 @@ GET    /devices/{id}/modules/{mid}/telemetry                           O S
 GET    /devices/{id}/modules/{mid}/telemetry/latest                    O S
 GET    /devices/{id}/modules/{mid}/telemetry/series                    O S
 GET    /admin/overview/history                                          O R W
+GET    /admin/outages                                                   O R W
 GET    /admin/problems                                                  O R W
 GET    /admin/limits                                                    O R W
 GET    /devices/{id}/mqtt/subscriptions                                 O R W

@@ -27,6 +27,7 @@ const ROLES: &str = "
 /admin/events                                       rtgCo   -
 /admin/overview                                     rtgCo   -
 /admin/problems                                     rtgCo   -
+/admin/outages                                      rtgCo   -
 /admin/limits                                       rtgCo   -
 /admin/routing/health                               rtgCo   -
 /admin/files-status                                 rtgCo   -

@@ -87,7 +87,7 @@ const ENDINGS = new Map([
   ["lost", "Connection lost"],
   ["expired", "Token expired"],
   ["revoked", "Disabled, deleted or given other keys"],
-  ["nodeLost", "Its node went down"],
+  ["nodeLost", "Node lost"],
   ["graceExpired", "Its node did not report it in time"],
   ["replaced", "Replaced by a newer connection"],
 ]);

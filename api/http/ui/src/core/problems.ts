@@ -4,9 +4,8 @@ import type { HubProblems, Problem } from "../schemas";
 import { api, capitalize } from "./http";
 import { type Loaded, useLoad } from "./load";
 import { encode } from "./location";
-import { now } from "./session";
 import { createStore } from "./store";
-import { recordChange, type Tone } from "./vitals";
+import type { Tone } from "./vitals";
 
 /** A consumer group is marked when its oldest unread event is older than this. */
 export const LAG_WARNING_SECONDS = 300;
@@ -39,12 +38,6 @@ export const nodeState = (id: number): string | undefined =>
 export function useHealthPolling(hub: string | false): void {
   const { data, error } = useLoad(hub, () => api<HubProblems>("/admin/problems"), POLL_MS);
   useLayoutEffect(() => {
-    for (const { id, state } of data?.nodes ?? []) {
-      const isDown = state === "down";
-      if (isDown === ((nodeState(id) ?? state) === "down")) continue;
-      const text = `Node ${id} ${isDown ? "stopped answering" : "answers again"}`;
-      recordChange({ time: now(), tone: isDown ? "bad" : "good", text });
-    }
     health.set({ data, error });
   }, [data, error]);
 }

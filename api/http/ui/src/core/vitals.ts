@@ -1,7 +1,7 @@
 // The hub's numbers since the page was opened. The overview adds the history that the nodes keep.
 import { useLayoutEffect } from "preact/hooks";
 import type { Overview, OverviewSample } from "../schemas";
-import { duration, sum } from "./format";
+import { sum } from "./format";
 import { api, type Failure } from "./http";
 import type { Loaded } from "./load";
 import { createStore, visible } from "./store";
@@ -13,17 +13,8 @@ export interface Sample extends Partial<Omit<OverviewSample, "time">> {
   events?: number | null;
 }
 
-/** Something that happened to the cluster. */
-export interface Change {
-  time: number;
-  tone: Tone;
-  text: string;
-}
-
 export interface Vitals extends Loaded<Overview> {
   samples: Sample[];
-  /** The newest first. */
-  changes: Change[];
 }
 
 const POLL_MS = 600;
@@ -31,33 +22,11 @@ const TIMEOUT_MS = 5000;
 const HISTORY_MS = 600_000;
 /** The rate of events is the mean over this time. */
 const RATE_WINDOW_MS = 4000;
-const KEPT_CHANGES = 100;
 
-export const vitals = createStore<Vitals>({ samples: [], changes: [] });
-
-/** When each partition was last seen with a leader. */
-const lastLed = new Map<number, number>();
-
-function differences(before: Overview | undefined, after: Overview, time: number): Change[] {
-  const found: Change[] = [];
-  const add = (tone: Tone, text: string): unknown => found.unshift({ time, tone, text });
-  for (const { id, leader, term } of after.partitions) {
-    const earlier = before?.partitions.find((partition) => partition.id === id);
-    if (earlier && earlier.leader !== leader) {
-      const gap = duration(Math.ceil((time - (lastLed.get(id) ?? time)) / 1000));
-      if (leader) add("info", `Node ${leader} leads partition ${id} in term ${term}, after a gap of at most ${gap}`);
-      else add("warn", `Partition ${id} lost its leader`);
-    }
-    if (leader) lastLed.set(id, time);
-  }
-  return found;
-}
-
-export const recordChange = (change: Change): void =>
-  vitals.set({ ...vitals.value, changes: [change, ...vitals.value.changes] });
+export const vitals = createStore<Vitals>({ samples: [] });
 
 function record(data: Overview): void {
-  const { samples, changes, data: before } = vitals.value;
+  const { samples } = vitals.value;
   const time = Date.parse(data.time);
   const { events, consumerGroups } = data;
   const base = samples.find((sample) => sample.time >= time - RATE_WINDOW_MS && sample.time < time);
@@ -75,7 +44,6 @@ function record(data: Overview): void {
   vitals.set({
     data,
     samples: [...samples.filter((kept) => kept.time > time - HISTORY_MS && kept.time < time), sample],
-    changes: [...differences(before, data, time), ...changes].slice(0, KEPT_CHANGES),
   });
 }
 
@@ -83,7 +51,7 @@ function record(data: Overview): void {
 export function useVitalsPolling(hub: string | false | undefined): void {
   const isVisible = visible.use();
   useLayoutEffect(() => {
-    if (vitals.value.data?.hub !== hub) vitals.set({ samples: [], changes: [] });
+    if (vitals.value.data?.hub !== hub) vitals.set({ samples: [] });
     if (!hub || !isVisible) return;
     let isCurrent = true;
     const run = async (): Promise<void> => {

@@ -6,11 +6,19 @@ import { withParams } from "../core/location";
 import { health, nodeState } from "../core/problems";
 import { isOperator, session } from "../core/session";
 import { vitals } from "../core/vitals";
-import { Icon } from "../parts/icon";
-import { Card, type Content, Empty, ErrorNotice, Facts, Heading, Notice } from "../parts/layout";
+import { Card, type Content, ErrorNotice, Facts, Heading, Notice } from "../parts/layout";
 import { type Column, Table } from "../parts/table";
-import { at, badge, code, soft } from "../parts/values";
-import type { ClusterStatus, NodeOverview, NodeStatus, PartitionOverview, Problem } from "../schemas";
+import { ago, at, badge, code, soft } from "../parts/values";
+import type {
+  ClusterStatus,
+  NodeOutage,
+  NodeOverview,
+  NodeStatus,
+  OutageHistory,
+  PartitionOverview,
+  Problem,
+} from "../schemas";
+import { Changes } from "./cluster/changes";
 
 /** What the hub's overview and the operator's status say of a node. Either may be out of the session's reach. */
 type Node = Partial<NodeOverview & NodeStatus> & { id: number };
@@ -47,10 +55,16 @@ function role(partition: PartitionOverview, node: Node): Content {
   ]);
 }
 
-const nodeCard = (node: Node): VNode => (
+function downSince(node: Node, outages: NodeOutage[] = []): Content {
+  const outage = !isUp(node) && outages.find((one) => one.node === node.id && !one.endTime);
+  return outage && [outage.isStartKnown ? "" : "before ", at(outage.startTime), <br key="break" />, ago(outage.startTime)];
+}
+
+const nodeCard = (node: Node, outages?: NodeOutage[]): VNode => (
   <Card key={node.id} title={`Node ${node.id}`} note={code(node.address)} actions={badge(stateOf(node))}>
     <Facts
       facts={{
+        "Down since": downSince(node, outages),
         Sessions: count(node.connections),
         "Sync p50": milliseconds(node.fsyncP50Ms),
         "Sync p99": milliseconds(node.fsyncP99Ms),
@@ -63,31 +77,6 @@ const nodeCard = (node: Node): VNode => (
   </Card>
 );
 
-function Changes(): VNode {
-  return (
-    <Card title="Elections and outages" note="Since this tab was opened">
-      <Table
-        label="Elections and outages"
-        rows={{ data: vitals.use().changes }}
-        empty={<Empty title="Nothing has changed">Stop a node, and watch its partitions get new leaders.</Empty>}
-        columns={[
-          ["Time", (row) => at(row.time)],
-          [
-            "Change",
-            ({ tone, text }) => (
-              <span class={`level ${tone}`}>
-                <Icon name={tone} />
-                {text}
-              </span>
-            ),
-            "wide",
-          ],
-        ]}
-      />
-    </Card>
-  );
-}
-
 export function Cluster(): VNode {
   health.use();
   const overview = vitals.use().data;
@@ -95,6 +84,7 @@ export function Cluster(): VNode {
     isOperator() && withParams("/admin/cluster", { hub: session.value?.hub?.name }),
     2000,
   );
+  const history = useApi<OutageHistory>(Boolean(overview) && "/admin/outages", 1000);
   const nodes = merge(overview?.nodes, status?.nodes);
   const partitions: Loaded<PartitionOverview[]> = { data: overview?.partitions ?? partitionsOf(status) };
   const notices = (tone: "bad" | "warn", texts?: string[]): Content =>
@@ -110,7 +100,7 @@ export function Cluster(): VNode {
         }
       />
       {!overview && <ErrorNotice error={error} />}
-      <div class="charts nodes">{nodes.map(nodeCard)}</div>
+      <div class="charts nodes">{nodes.map((node) => nodeCard(node, history.data?.outages))}</div>
       {notices("bad", status?.problems)}
       {notices("warn", status?.findings?.filter(isWarning).map(({ title }) => title) ?? status?.notes)}
       <div class="split even">
@@ -125,7 +115,7 @@ export function Cluster(): VNode {
             ]}
           />
         </Card>
-        {overview && <Changes />}
+        {overview && <Changes history={history} />}
       </div>
     </>
   );

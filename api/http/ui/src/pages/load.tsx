@@ -12,8 +12,10 @@ import type { ConsumerGroupLag, ConsumerLag, HubLimit } from "../schemas";
 
 const BASES = { checkpoint: "Checkpoint", reader: "Slowest reader", departed: "Last reader" };
 
-function lagState({ events, ageSeconds }: ConsumerGroupLag): VNode {
+function lagState({ name, events, ageSeconds, partitions }: ConsumerGroupLag): VNode {
   if (events == null) return badge("no reader yet");
+  // Tools use this group briefly, so its lag is no problem once they have left.
+  if (name === "$Default" && partitions.every(({ basis }) => basis === "departed")) return badge("no reader now");
   return (ageSeconds ?? 0) >= LAG_WARNING_SECONDS
     ? badge("behind", "warn")
     : events
@@ -21,7 +23,7 @@ function lagState({ events, ageSeconds }: ConsumerGroupLag): VNode {
       : badge("caught up", "good");
 }
 
-const partitions = ({ name, partitions: data }: ConsumerGroupLag): VNode => (
+const partitionTable = ({ name, partitions: data }: ConsumerGroupLag): VNode => (
   <Table
     label={`Partitions of ${name}`}
     rows={{ data }}
@@ -49,7 +51,7 @@ function Lag(): VNode {
         label="Consumer groups"
         rows={part(lag, (all) => all.consumerGroups)}
         rowKey={(group) => group.name}
-        detail={partitions}
+        detail={partitionTable}
         columns={[
           ["Group", (group) => <b>{group.name}</b>],
           ["State", lagState, "wide"],

@@ -166,7 +166,7 @@ const Consumers = ({ data }: { data: Document }): Content =>
         rows={{ data: data.consumerGroups }}
         columns={[
           ["Group", (group) => group.name, "clip"],
-          ["Unread", (group) => (group.events == null ? soft("no reader yet") : count(group.events)), "number"],
+          ["Unread", (group) => (group.events == null ? soft("no reader") : count(group.events)), "number"],
           ["Oldest", (group) => duration(group.ageSeconds), "number"],
         ]}
       />

@@ -37,7 +37,7 @@ impl Listeners {
         tokio::spawn(certificates.clone().follow(shutdown.child_token()));
         tokio::spawn(certificates::measure_hub_certificates(cluster.clone()));
         let (hubs, edge) = start_hubs(config, cluster, files);
-        let edge = edge.presenting(tls.clone());
+        let edge = roost_monitor::with_cluster_history(edge.presenting(tls.clone()));
         let dir = &config.storage.dir;
         owner_socket::serve_with(dir, cluster, Some(edge.clone()), shutdown.child_token());
         start_background_tasks(config, &hubs, &edge, shutdown)?;

@@ -3,13 +3,12 @@ import type { VNode } from "preact";
 import { count, duration, ending, secondsSince, words } from "../../core/format";
 import { capitalize, queryPage, quote } from "../../core/http";
 import { type Loaded, part, useApi, usePages } from "../../core/load";
-import { withParams } from "../../core/location";
+import { deviceLink } from "../../core/location";
 import { may } from "../../core/session";
 import { Card, type Content, Empty, Facts, Notice } from "../../parts/layout";
 import { Table } from "../../parts/table";
 import { ago, at, badge, code, device, soft } from "../../parts/values";
 import type {
-  AlarmPage,
   Connection,
   ConnectionCredential,
   ConnectionHistoryEntry,
@@ -18,6 +17,8 @@ import type {
   MqttLogin,
   Twin,
 } from "../../schemas";
+import { AlarmNotices } from "./alarms";
+import { CaWarning } from "./ca-warning";
 import { CREDENTIALS, parentOf } from "./identity";
 import { Charts, useLatest } from "./readings";
 import type { Subject } from "./subject";
@@ -28,13 +29,20 @@ export interface SummaryProps extends Subject {
   identity?: Device;
 }
 
-/** The reasons `lost` and `revoked` each cover several causes, so a known cause replaces them. */
+/** The reasons `clean`, `lost` and `revoked` each cover several causes, so a known cause replaces them. */
 const explain = (reason: string, cause?: string | null): string =>
-  cause ? `${["lost", "revoked"].includes(reason) ? "Closed" : ending(reason)}: ${cause}` : ending(reason);
+  cause ? `${["clean", "lost", "revoked"].includes(reason) ? "Closed" : ending(reason)}: ${cause}` : ending(reason);
 
 const credential = ({ type, name }: ConnectionCredential): string => `${capitalize(words(type))} ${name ?? ""}`;
 
-const troubleNotice = ({ kind, reason, count: times, lastTime, errorCode, trackingId }: ConnectionTrouble): VNode => (
+export const troubleNotice = ({
+  kind,
+  reason,
+  count: times,
+  lastTime,
+  errorCode,
+  trackingId,
+}: ConnectionTrouble): VNode => (
   <Notice key={`${kind} ${errorCode}`} tone="warn" title={`${capitalize(words(kind))}: ${reason}`}>
     {times > 1 ? `${count(times)} times, the last` : "Once,"} {ago(lastTime)} · code {errorCode}
     {trackingId && [" · tracking id ", code(trackingId)]}
@@ -49,6 +57,14 @@ function outcome({ reason, cause, disconnectedTime, replacedBy }: ConnectionHist
 const lasted = ({ connectedTime, disconnectedTime }: ConnectionHistoryEntry): string =>
   duration(secondsSince(connectedTime) - (disconnectedTime ? secondsSince(disconnectedTime) : 0));
 
+/** The time from the end of a connection to the same client's next one. */
+function gap(entry: ConnectionHistoryEntry, history: ConnectionHistoryEntry[] = []): Content {
+  const { disconnectedTime, replacedBy, clientId } = entry;
+  const next = history.slice(0, history.indexOf(entry)).filter((later) => later.clientId === clientId);
+  const until = next.at(-1)?.connectedTime;
+  return disconnectedTime && until && !replacedBy && duration(secondsSince(disconnectedTime) - secondsSince(until));
+}
+
 const Readings = (subject: Subject): VNode => <Charts {...subject} latest={useLatest(subject.path).data} />;
 
 function Children({ scope }: { scope: string }): VNode {
@@ -60,7 +76,7 @@ function Children({ scope }: { scope: string }): VNode {
         rows={usePages(query, (cursor) => queryPage<Twin>(query, cursor))}
         empty={<Empty title="No device has this gateway as its parent" />}
         columns={[
-          ["Device", (row) => device(row.deviceId)],
+          ["Device", (row) => device(row.deviceId), "id"],
           ["State", (row) => badge(row.connectionState)],
           ["Last activity", (row) => ago(row.lastActivityTime), "minor"],
         ]}
@@ -86,20 +102,24 @@ function identityFacts(identity: Device, login?: MqttLogin): Record<string, Cont
 
 export function Summary({ connection, identity, ...subject }: SummaryProps): VNode {
   const { id, module, path } = subject;
-  const alarms = useApi<AlarmPage>(!module && may("read-twins") && withParams("/alarms", { device: id })).data?.alarms;
   const scope = identity?.capabilities?.iotEdge && identity.deviceScope;
   const twin = useApi<Twin>(may("read-twins") && `/twins/${path}`).data;
   const login = useApi<MqttLogin>(!module && `/devices/${path}/mqtt`, 0).data;
   const { data } = connection;
   const { session, lastDisconnect } = data ?? {};
   const latest = data?.history?.[0];
+  const isNew = !module && !latest && data?.lastActivityTime.startsWith("0001");
   return (
     <>
-      {alarms?.map(({ rule, since }) => (
-        <Notice key={rule} tone="warn" title={`Alarm ${rule}: this device is silent`}>
-          Raised {ago(since)}. It ends with the next message.
+      <AlarmNotices {...subject} />
+      {identity?.authentication.type === "certificateAuthority" && <CaWarning />}
+      {isNew && (
+        <Notice tone="info" title="This device has not connected yet">
+          <p>
+            <a href={deviceLink(id, "connect")}>Get the code to connect it</a>
+          </p>
         </Notice>
-      ))}
+      )}
       {data?.trouble.map(troubleNotice)}
       {data && (
         <div class="card">
@@ -132,6 +152,7 @@ export function Summary({ connection, identity, ...subject }: SummaryProps): VNo
             ["Connected", (row) => at(row.connectedTime)],
             ["Lasted", lasted, "number"],
             ["End", outcome, "wide"],
+            ["Then offline", (row) => gap(row, data?.history), "number"],
             ["From", (row) => code(row.peer)],
             ["Protocol", (row) => soft(row.protocol.toUpperCase()), "minor"],
             ["Credential", (row) => soft(credential(row.authentication)), "minor"],
