@@ -16,6 +16,7 @@ const deviceStories = require("./devices");
 const formStories = require("./forms");
 const { Hub, KEY, token, until } = require("./hub");
 const inputStories = require("./input");
+const rolloutStories = require("./rollouts");
 
 const [binary, folder] = process.argv.slice(2);
 const HOST = "127.0.84.1";
@@ -330,7 +331,7 @@ story("a policy is offered what it may do, until its key is replaced", () =>
   }),
 );
 
-for (const register of [deviceStories, formStories]) register(story, () => ({ hub, tab }));
+for (const register of [deviceStories, formStories, rolloutStories]) register(story, () => ({ hub, tab }));
 
 for (const register of [alarmStories, inputStories, accessStories]) register(story, () => ({ hub, tab }));
 
@@ -367,10 +368,19 @@ story("a failover is seen without a reload", async () => {
     return partitions.find((partition) => partition.leader > 1);
   });
   hub.killed = hub.manifest.nodes[leader - 1];
+  await hub.register("moves");
+  await hub.connect("moves", { node: leader - 1 });
   process.kill(hub.killed.pid, "SIGKILL");
   await tab.sees(`Node ${leader} does not answer`);
   await audit(tab, "overview in trouble");
+  await hub.connect("moves");
+  await tab.go("devices/moves");
+  await tab.row(/Node lost\s*\d+ s/).waitFor();
   await tab.go("cluster");
+  // The hub remembers what happened before the page was loaded.
+  await tab.reload();
+  await tab.sees(`Node ${leader} stopped answering`);
+  await tab.sees("Down since");
   await tab.sees(/Node \d leads partition \d in term/);
   await audit(tab, "cluster in trouble");
 });

@@ -1,6 +1,7 @@
 //! `roost job …`
 
 mod create;
+mod rules;
 mod show;
 
 use clap::{Args, Subcommand};
@@ -53,7 +54,7 @@ enum JobCommand {
     Resume(JobRef),
     /// Cancel a job; changes already made to devices are not undone
     Cancel(JobRef),
-    /// List a job's devices with their outcomes
+    /// List a job's devices with their outcomes, and what the failed ones have reported
     Devices {
         #[command(flatten)]
         job: JobRef,
@@ -166,6 +167,7 @@ impl JobRef {
         );
         query.extend(status.map(|status| format!(" AND status = '{status}'")));
         let mut table = Table::new(["device", "status", "wave", "attempts", "outcome"]);
+        let mut rows = Vec::new();
         let mut token = None;
         loop {
             let page = client.query(&query, PAGE_RECORDS, token.as_deref()).await?;
@@ -173,7 +175,7 @@ impl JobRef {
                 if self.common.json {
                     outln!("{}", json(record)?)
                 } else {
-                    table.row(show::record(record))
+                    rows.push(show::record(record))
                 }
             }
             token = page.continuation;
@@ -182,6 +184,11 @@ impl JobRef {
             }
         }
         if !self.common.json {
+            // The records arrive partition by partition. A row begins with its device.
+            rows.sort_unstable();
+            for row in rows {
+                table.row(row);
+            }
             out!("{table}");
         }
         Ok(())

@@ -33,7 +33,8 @@ impl Bar {
     }
 
     pub fn devices(total: u64) -> Self {
-        let template = "{wide_bar} {pos}/{len} devices  {per_sec}  {eta} left";
+        // For `per_sec`, the width is the number of decimals.
+        let template = "{wide_bar} {pos}/{len} devices  {per_sec:1}  {eta} left";
         Self(ProgressBar::new(total).with_style(style(template)))
     }
 

@@ -1,5 +1,5 @@
 import type { VNode } from "preact";
-import { cell, count, pretty } from "../core/format";
+import { cell, count, pretty, secondsSince } from "../core/format";
 import { api, page, queryPage, quote } from "../core/http";
 import { useApi, usePages } from "../core/load";
 import { encode, linkWith, type Place } from "../core/location";
@@ -11,16 +11,11 @@ import { Card, type Content, Empty, ErrorNotice, Facts, Heading, Notice, Tabs } 
 import { action } from "../parts/overlay";
 import { Table } from "../parts/table";
 import { ago, badge, code, device, meter, soft, toneOf } from "../parts/values";
-import type { Job as Document } from "../schemas";
 import { newJob } from "./jobs/create";
+import type { Job } from "./jobs/job";
+import { retryJob } from "./jobs/retry";
+import { exactDuration, Rules } from "./jobs/rules";
 import { uploadFirmware } from "./jobs/upload";
-
-/** A job with the fields that the OpenAPI document leaves open. */
-type Job = Document & {
-  deviceJobStatistics: Record<`${"device" | "succeeded" | "failed" | "running" | "pending" | "canceled"}Count`, number>;
-  rolloutStatus: { state: string; wave: number; reason: string | null; nextWindowTime?: string };
-  rollout?: { waves?: (string | number)[]; ratePerMinute?: number };
-};
 
 /** A row of `devices.jobs`. */
 interface Outcome {
@@ -50,6 +45,17 @@ const progress = ({ deviceJobStatistics: counts }: Job): VNode =>
     ["info", counts.runningCount],
   );
 
+const jobLink = (id: string): VNode => <a href={`#/jobs/${encode(id)}`}>{id}</a>;
+
+/** After its soak, a wave still waits for devices that may be rebooting. */
+function soakLeft(end: string): string {
+  const seconds = Math.ceil(-secondsSince(end));
+  return seconds > 0 ? exactDuration(seconds) : "None; checking the devices";
+}
+
+const timeLimit = ({ startTime, maxExecutionTimeInSeconds: seconds }: Job): Content =>
+  seconds != null && ago(new Date(Date.parse(startTime) + seconds * 1000).toISOString());
+
 const task = ({ cloudToDeviceMethod: method }: Job): string => (method ? `Call ${method.methodName}` : "Update twins");
 
 const outcome = ({ status, error }: Outcome): VNode =>
@@ -72,14 +78,15 @@ function Outcomes({ id, status }: { id: string; status: string }): VNode {
     >
       <Table
         label="Outcomes"
+        stacked
         rows={usePages(query, (cursor) => queryPage<Outcome>(query, cursor), 2 * REFRESH_MS)}
         rowKey={(row) => row.deviceId}
         detail={(row) => <pre>{pretty(row)}</pre>}
         empty={<Empty title="No device has this status" />}
         columns={[
-          ["Device", (row) => device(row.deviceId)],
+          ["Device", (row) => device(row.deviceId), "capped"],
           ["Status", outcome],
-          ["Error", ({ error }) => error && [error.code, " ", soft(error.description)], "clip"],
+          ["Error", ({ error }) => error && [error.code, " ", soft(error.description)], "wrap wide"],
           ["Updated", (row) => ago(row.lastUpdatedDateTimeUtc), "minor"],
           ["Wave", (row) => row.wave, "number minor"],
           ["Attempts", (row) => row.attempts, "number minor"],
@@ -115,10 +122,13 @@ function Progress({ job }: { job: Job }): VNode {
       </div>
       <Facts
         facts={{
-          Targets: code(job.queryCondition ?? (job.retryOf ? `failures of ${job.retryOf}` : "a list of ids")),
+          Targets: job.retryOf
+            ? ["The failed devices of ", jobLink(job.retryOf)]
+            : code(job.queryCondition ?? "a list of ids"),
           [task(job)]: code(cell(job.cloudToDeviceMethod ? job.cloudToDeviceMethod.payload : job.updateTwin)),
-          Rate: rollout?.ratePerMinute && `${count(rollout.ratePerMinute)} a minute`,
           Start: ago(job.startTime),
+          "Soak time left": rolloutStatus.soakEndTime && soakLeft(rolloutStatus.soakEndTime),
+          "Time limit": isActive(job) && timeLimit(job),
           "Next window": rolloutStatus.nextWindowTime && ago(rolloutStatus.nextWindowTime),
           End: job.endTime && ago(job.endTime),
         }}
@@ -137,8 +147,12 @@ function Detail({ id, status }: { id: string; status?: string }): Content {
   // An import or export job has no counts.
   const job = data?.deviceJobStatistics && data;
   const cancel = (): Promise<unknown> => api(`${route}/cancel`, { method: "POST" });
-  const actions = job &&
-    may("write-jobs") &&
+  const isWritable = job && may("write-jobs");
+  const retry =
+    isWritable &&
+    job.deviceJobStatistics.failedCount > 0 &&
+    editorButton("Retry", "Retry the failed devices", () => retryJob(job), "primary");
+  const controls = isWritable &&
     isActive(job) && [
       job.rolloutStatus.state === "paused"
         ? action("Resume", "The job goes on", `${route}/resume`)
@@ -154,22 +168,28 @@ function Detail({ id, status }: { id: string; status?: string }): Content {
         cancel,
       ),
     ];
-  const reason = job?.rolloutStatus.reason ?? job?.failureReason;
+  // The first sentence says why the job stopped, and the others name failed devices.
+  const [, reason, failures] = /^(.*?)(?:\. (.*))?$/s.exec(job?.rolloutStatus.reason ?? job?.failureReason ?? "") ?? [];
   return (
     <>
       <div class="crumbs soft">
         <a href="#/jobs">Jobs and rollouts</a> /
       </div>
-      <Heading title={id} actions={actions}>
+      <Heading title={id} actions={[retry, controls]}>
         {job && state(job)}
       </Heading>
       <ErrorNotice error={error} />
-      {reason && <Notice tone="warn" title={reason} />}
+      {reason && (
+        <Notice tone="warn" title={failures ? `${reason}. ` : reason}>
+          {failures}
+        </Notice>
+      )}
       {job?.warnings?.map((warning) => (
         <Notice key={warning} tone="warn" title={warning} />
       ))}
       {job && [
         <Progress key="progress" job={job} />,
+        job.rollout && <Rules key="rules" rollout={job.rollout} />,
         <Outcomes key="outcomes" id={id} status={status ?? defaultFilter(job)} />,
       ]}
     </>
@@ -191,6 +211,7 @@ const List = (): VNode => (
     <Card title="Jobs">
       <Table
         label="Jobs"
+        stacked
         rows={usePages("jobs", (cursor) => page<Job>("/jobs/v2/query", cursor), 2 * REFRESH_MS)}
         rowKey={(job) => job.jobId}
         empty={
@@ -200,7 +221,7 @@ const List = (): VNode => (
           />
         }
         columns={[
-          ["Job", (job) => <a href={`#/jobs/${encode(job.jobId)}`}>{job.jobId}</a>],
+          ["Job", (job) => jobLink(job.jobId), "capped"],
           ["Status", state],
           ["Progress", progress, "wide minor"],
           [

@@ -7,10 +7,13 @@ use roost::output::{Bar, outln, pretty_json, value_text};
 use roost_model::job::JobId;
 use serde_json::Value;
 
+use super::rules;
 use crate::cli::input;
 use crate::service::ServiceClient;
 use crate::style;
 
+/// With the field's name, this fills 100 columns.
+const VALUE_WIDTH: usize = 88;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long polling errors are tolerated while following a job, such as during a failover.
 const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -62,7 +65,7 @@ fn print_job(job: &Value, as_json: bool) -> anyhow::Result<()> {
         outln!("{}", pretty_json(job)?);
         return Ok(());
     }
-    print_fields([
+    let mut fields = vec![
         ("job", value_text(&job["jobId"])),
         ("status", state(job)),
         ("reason", value_text(&job["rolloutStatus"]["reason"])),
@@ -70,8 +73,18 @@ fn print_job(job: &Value, as_json: bool) -> anyhow::Result<()> {
         ("retry of", value_text(&job["retryOf"])),
         ("twin", value_text(&job["updateTwin"])),
         ("method", value_text(&job["cloudToDeviceMethod"])),
-        ("rollout", value_text(&job["rollout"])),
+    ];
+    if style::is_terminal() {
+        fields.extend(rules::describe(&job["rollout"]));
+    } else {
+        fields.push(("rollout", value_text(&job["rollout"])));
+    }
+    fields.extend([
         ("start", style::time(value_text(&job["startTime"]))),
+        (
+            "soak ends",
+            style::time(value_text(&job["rolloutStatus"]["soakEndTime"])),
+        ),
         (
             "next window",
             style::time(value_text(&job["rolloutStatus"]["nextWindowTime"])),
@@ -79,13 +92,44 @@ fn print_job(job: &Value, as_json: bool) -> anyhow::Result<()> {
         ("end", style::time(value_text(&job["endTime"]))),
         ("devices", counts(job)),
     ]);
+    print_fields(fields);
     Ok(())
 }
 
-pub(in crate::cli) fn print_fields<const N: usize>(fields: [(&str, String); N]) {
-    for (name, value) in fields.iter().filter(|(_, value)| !value.is_empty()) {
-        outln!("{name:<11} {value}");
+/// Prints the fields that have a value. On a terminal, a long value continues on further lines.
+pub(in crate::cli) fn print_fields<'a>(fields: impl IntoIterator<Item = (&'a str, String)>) {
+    let width = if style::is_terminal() {
+        VALUE_WIDTH
+    } else {
+        usize::MAX
+    };
+    for (mut name, value) in fields.into_iter().filter(|(_, value)| !value.is_empty()) {
+        for line in wrap(&value, width) {
+            outln!("{name:<11} {line}");
+            name = "";
+        }
     }
+}
+
+/// Breaks text at spaces into lines of at most `width` characters. A longer word stays whole, so that it can be copied.
+fn wrap(text: &str, width: usize) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    let mut length = 0;
+    for word in text.split(' ') {
+        let added = word.chars().count();
+        match lines.last_mut() {
+            Some(line) if length + added < width => {
+                line.push(' ');
+                line.push_str(word);
+                length += added + 1;
+            }
+            _ => {
+                lines.push(word.to_owned());
+                length = added;
+            }
+        }
+    }
+    lines
 }
 
 pub(super) fn state(job: &Value) -> String {
@@ -194,4 +238,18 @@ pub(super) async fn watch(client: &ServiceClient, id: &JobId, as_json: bool) -> 
         "not every device has succeeded: `roost job devices` lists the outcomes"
     );
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::wrap;
+
+    #[test]
+    fn long_values_are_broken_only_at_spaces() {
+        assert_eq!(
+            wrap("ab cd ef ghijklmn o", 5),
+            ["ab cd", "ef", "ghijklmn", "o"]
+        );
+        assert_eq!(wrap(" a  b ", usize::MAX), [" a  b "]);
+    }
 }

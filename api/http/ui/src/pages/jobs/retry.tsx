@@ -1,0 +1,40 @@
+// The form that repeats a job for its failed devices.
+import { api, apiExact } from "../../core/http";
+import { encode } from "../../core/location";
+import { roost } from "../../core/shell";
+import { Affected } from "../../parts/affected";
+import type { EditorProps } from "../../parts/editor";
+import type { Job } from "./job";
+
+const MAX_ID_LENGTH = 128;
+
+/** `fw-retry` for `fw`, and `fw-retry-2` for `fw-retry`. */
+function nextId(id: string): string {
+  const earlier = /-retry(?:-(\d{1,6}))?$/.exec(id);
+  const suffix = earlier ? `-retry-${Number(earlier[1] ?? 1) + 1}` : "-retry";
+  return id.slice(0, Math.min(earlier?.index ?? id.length, MAX_ID_LENGTH - suffix.length)) + suffix;
+}
+
+async function retry(id: string, newId: string): Promise<void> {
+  const old = await apiExact<Job>(`/jobs/v2/${encode(id)}`);
+  const { type, updateTwin, cloudToDeviceMethod, maxExecutionTimeInSeconds } = old;
+  const rollout = old.rollout && { ...old.rollout, continuous: false };
+  const body = { retryOf: id, type, updateTwin, cloudToDeviceMethod, maxExecutionTimeInSeconds, rollout };
+  await api(`/jobs/v2/${encode(newId)}`, { method: "PUT", body });
+  location.hash = `#/jobs/${encode(newId)}`;
+}
+
+export const retryJob = ({ jobId, deviceJobStatistics, rolloutStatus }: Job): EditorProps => ({
+  submit: "Retry",
+  intro: (
+    <>
+      <Affected devices={deviceJobStatistics.failedCount} />A new job repeats the task for the failed devices, with the
+      same rules.
+      {rolloutStatus.state === "paused" && " This job stays paused: resume it to continue with the other devices."}
+    </>
+  ),
+  initial: { newId: nextId(jobId) },
+  inputs: [{ name: "newId", label: "Id of the new job", required: true, refusal: /exists|job id/ }],
+  command: ({ newId }) => roost("job retry", [jobId, newId]),
+  run: ({ newId = "" }) => retry(jobId, newId),
+});
