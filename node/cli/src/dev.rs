@@ -47,6 +47,7 @@ pub(crate) use dashboard::{LINK_LIFETIME, sign_in_link};
 pub(crate) use error::DevError;
 pub(crate) use manifest::Manifest;
 pub(crate) use rollback::Rollback;
+pub(crate) use settings::has_cluster;
 
 /// How long the certificates are valid; they are reissued at every start.
 const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(2 * 365 * 24 * 60 * 60);

@@ -78,7 +78,7 @@ EXPECTED = {
             others_print=("stays at 2.0: the self-test failed",),
         ),
         # The bad firmware reached only its first wave, so eight pumps need no attempt.
-        "job devices back": Expect(r"pump-0.*pump-1.*pump-2.*pump-3.*pump-4.*pump-5.*pump-6.*pump-7.*pump-8.*pump-9"),
+        "job devices": Expect(r"(?=(.*completed +0\b){8})" + ".*".join(f"pump-{number}" for number in range(10))),
     },
     "alarms": {
         "list --rule too-warm": Expect(r"fridge-1.*temperature = 9\.5", repeat=True),

@@ -56,7 +56,7 @@ pub(super) struct DevArgs {
     #[arg(long)]
     fresh: bool,
 
-    /// Run a simulated fleet, and create a route, a rollout and an alarm rule for it unless they exist
+    /// Run a simulated fleet, and create a route, a rollout and alarm rules for it unless they exist
     #[arg(long)]
     demo: bool,
 
@@ -106,6 +106,7 @@ impl DevArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let key = self.key.map(|key| input::key("--key", &key)).transpose()?;
         let devices = self.devices.as_deref().map(DeviceFile::read).transpose()?;
+        let is_new = self.fresh || !dev::has_cluster(&self.data);
         let options = Options {
             directory: self.data,
             fresh: self.fresh,
@@ -120,6 +121,9 @@ impl DevArgs {
             until_stdin_closes: self.until_stdin_closes,
         };
         let populate = async |manifest: &Manifest| {
+            if is_new && let Err(error) = Box::pin(owner::set_link_host(manifest)).await {
+                input::warn(&format!("cannot set jobs.link_host: {error:#}"));
+            }
             if self.plaintext {
                 owner::allow_plaintext(manifest).await?;
             }

@@ -153,6 +153,11 @@ pub(super) fn exist_in(directory: &Path) -> bool {
         .is_ok_and(|text| text.starts_with(HEADER) || toml::from_str::<Settings>(&text).is_ok())
 }
 
+/// Returns whether a development cluster has been created in `directory`.
+pub(crate) fn has_cluster(directory: &Path) -> bool {
+    directory.join(FILE).is_file()
+}
+
 /// Returns whether `directory` holds the cluster of a trial restore.
 pub(super) fn is_trial(directory: &Path) -> bool {
     files::read(&directory.join(FILE))

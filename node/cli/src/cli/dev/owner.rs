@@ -35,3 +35,12 @@ pub(super) async fn allow_plaintext(manifest: &Manifest) -> Result<(), DevError>
         .await
         .map_err(|error| DevError::Plaintext(reasons(&error)))
 }
+
+/// Makes download links use the host of the connection strings, because the hub's name is usually not in DNS.
+pub(super) async fn set_link_host(manifest: &Manifest) -> anyhow::Result<()> {
+    let setting = json!({"jobs": {"link_host": manifest.hostname}});
+    client(manifest)?
+        .send_json(Method::PATCH, &["admin", "hub"], &setting)
+        .await?;
+    Ok(())
+}
