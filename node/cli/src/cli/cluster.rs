@@ -4,14 +4,14 @@ mod diagnose;
 mod healing;
 mod key;
 mod status;
+mod upgrade;
 mod verify;
 
 use clap::{Args, Subcommand};
 use reqwest::Method;
 use roost::daemon::config::is_host_and_port;
 use roost::output::{Paint, outln};
-use roost_admin::{ClusterLevel, JoinNode};
-use serde_json::json;
+use roost_admin::JoinNode;
 
 use super::confirm::Confirm;
 use crate::service::{ServiceClient, TargetArgs};
@@ -49,7 +49,7 @@ enum ClusterCommand {
     Join(JoinArgs),
     Remove(RemoveArgs),
     Healing(healing::HealingArgs),
-    Upgrade(UpgradeArgs),
+    Upgrade(upgrade::UpgradeArgs),
     Key(key::KeyArgs),
 }
 
@@ -78,16 +78,6 @@ struct RemoveArgs {
     #[command(flatten)]
     confirm: Confirm,
 
-    #[command(flatten)]
-    target: TargetArgs,
-}
-
-/// Finish an upgrade, which enables the features of the new release
-///
-/// Every node must run the new release. Until you finish the upgrade, which has no deadline, each node can roll back to
-/// the previous release; afterwards none can.
-#[derive(Debug, Args)]
-struct UpgradeArgs {
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -135,18 +125,6 @@ impl RemoveArgs {
             .delete(&["admin", "cluster", "nodes", &self.id.to_string()])
             .await?;
         outln!("{} node {}", Paint::stdout().good("removed"), self.id);
-        Ok(())
-    }
-}
-
-impl UpgradeArgs {
-    async fn execute(self) -> anyhow::Result<()> {
-        let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
-        let path = ["admin", "cluster", "upgrade"];
-        let response = client.send_json(Method::POST, &path, &json!({})).await?;
-        let ClusterLevel { level } = response.json().await?;
-        let outcome = Paint::stdout().good("the upgrade is finished");
-        outln!("{outcome}: the cluster works at level {level}");
         Ok(())
     }
 }

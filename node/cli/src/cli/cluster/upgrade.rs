@@ -1,0 +1,99 @@
+//! `roost cluster upgrade`
+
+use anyhow::bail;
+use clap::Args;
+use reqwest::Method;
+use roost::output::{Paint, outln};
+use roost_admin::{ClusterLevel, ClusterStatus, NodeStatus};
+use roost_model::Level;
+use serde_json::json;
+
+use crate::cli::input;
+use crate::service::{ServiceClient, TargetArgs};
+
+/// Finish an upgrade, which enables the features of the new release
+///
+/// Every node must run the new release. Until you finish the upgrade, which has no deadline, each node can roll back to
+/// the previous release; afterwards none can.
+#[derive(Debug, Args)]
+pub(super) struct UpgradeArgs {
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl UpgradeArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
+        let path = ["admin", "cluster", "upgrade"];
+        let response = client.send_json(Method::POST, &path, &json!({})).await?;
+        let ClusterLevel { level } = response.json().await?;
+        // A node reports success if the cluster is at the level of its own release, even if other nodes are newer.
+        match Box::pin(nodes(&client)).await {
+            Ok(nodes) => check_releases(level, &nodes)?,
+            Err(error) => input::warn(&format!("cannot compare the nodes' releases: {error:#}")),
+        }
+        let outcome = Paint::stdout().good("the upgrade is finished");
+        outln!("{outcome}: the cluster works at level {level}");
+        if level < Level::NEWEST.0 {
+            input::warn(&format!(
+                "this command is of release {}, with level {}, but no reachable node runs that release",
+                env!("CARGO_PKG_VERSION"),
+                Level::NEWEST
+            ));
+        }
+        Ok(())
+    }
+}
+
+async fn nodes(client: &ServiceClient) -> anyhow::Result<Vec<NodeStatus>> {
+    let status: ClusterStatus = client.get(&["admin", "cluster"], &[]).await?.json().await?;
+    Ok(status.nodes)
+}
+
+/// Fails if a node supports a higher level than the cluster's.
+fn check_releases(level: u8, nodes: &[NodeStatus]) -> anyhow::Result<()> {
+    let newest = nodes.iter().filter_map(|node| node.newest_level).max();
+    let Some(newest) = newest.filter(|newest| *newest > level) else {
+        return Ok(());
+    };
+    let older = nodes
+        .iter()
+        .filter(|node| node.newest_level.is_some_and(|own| own < newest));
+    let ids = Vec::from_iter(older.map(|node| node.id.to_string()));
+    let remedy = match ids.as_slice() {
+        [] => "run this command again".to_owned(),
+        [id] => format!("node {id} runs an older release: upgrade it first"),
+        ids => format!(
+            "nodes {} run an older release: upgrade them first",
+            ids.join(", ")
+        ),
+    };
+    bail!("the upgrade is not finished, and the cluster works at level {level}; {remedy}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(level: u8, levels: [Option<u8>; 3]) -> Result<(), String> {
+        let nodes = (1..).zip(levels).map(|(id, newest_level)| NodeStatus {
+            id,
+            newest_level,
+            ..NodeStatus::default()
+        });
+        check_releases(level, &Vec::from_iter(nodes)).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn an_upgrade_is_not_finished_while_nodes_run_different_releases() {
+        assert_eq!(
+            check(7, [Some(7), Some(7), Some(8)]).unwrap_err(),
+            "the upgrade is not finished, and the cluster works at level 7; \
+             nodes 1, 2 run an older release: upgrade them first"
+        );
+        let one = check(7, [Some(7), None, Some(8)]).unwrap_err();
+        assert!(one.contains("node 1 runs an older release"), "{one}");
+        assert_eq!(check(7, [Some(7); 3]), Ok(()));
+        assert_eq!(check(8, [Some(8), None, Some(8)]), Ok(()));
+    }
+}
