@@ -37,6 +37,8 @@ const UNCHANGED: &[(&str, &str)] = &[
     ("POST", "/jobs/v2/{id}/pause"),
     ("POST", "/jobs/v2/{id}/resume"),
     ("GET", "/alarms"),
+    ("GET", "/alarms/history"),
+    ("POST", "/alarms/rules/{name}/devices/{id}/acknowledge"),
     ("GET", "/alarms/rules"),
     ("GET", "/admin/backup/slots"),
     ("GET", "/alarms/rules/{name}"),

@@ -64,6 +64,8 @@ GET    /jobs                                                           O R W
 GET    /jobs/{id}                                                      O R W
 DELETE /jobs/{id}                                                      O W
 GET    /alarms                                                         O S
+GET    /alarms/history                                                 O S
+POST   /alarms/rules/{name}/devices/{id}/acknowledge                   O S
 GET    /alarms/rules                                                   O S
 GET    /alarms/rules/{name}                                            O S
 PUT    /alarms/rules/{name}                                            O S

@@ -54,6 +54,7 @@ const ROLES: &str = "
 /jobs/v2                                            rtgCo   Co
 /jobs                                               rtgCo   gCo
 /configurations                                     rtgCo   Co
+/alarms/rules/{name}/devices                        -       tCo
 /alarms                                             rtgCo   Co
 /messages/serviceBound                              cCo     cCo
 /messages/events/consumerGroups/{cg}/partitions     rctgCo  cCo
