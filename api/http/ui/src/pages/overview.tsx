@@ -15,6 +15,7 @@ import { Card, type Content, Empty, ErrorNotice, Heading, Notice, Tabs } from ".
 import { Table } from "../parts/table";
 import { ago, badge, device, soft } from "../parts/values";
 import type { AlarmPage, Overview as Document, OverviewHistory, Slot } from "../schemas";
+import { cause, severityBadge } from "./alarms/list";
 
 const SPANS: Record<string, number | undefined> = { "10m": 10 * MINUTE, "1h": HOUR };
 const SHOWN_ALARMS = 5;
@@ -108,14 +109,16 @@ function OpenAlarms(): Content {
   const { data } = useApi<AlarmPage>(may("read-twins") && `/alarms?max=${SHOWN_ALARMS}`);
   return (
     data?.alarms[0] && (
-      <Card title="Open alarms" note="Devices that have gone silent" actions={<a href="#/alarms">All alarms</a>}>
+      <Card title="Open alarms" actions={<a href="#/alarms">All alarms</a>}>
         <Table
           label="Open alarms"
+          stacked
           rows={{ data: data.alarms }}
           columns={[
-            ["Device", (alarm) => device(alarm.deviceId)],
-            ["Rule", (alarm) => alarm.rule],
-            ["Last message", (alarm) => (alarm.lastMessageTime ? ago(alarm.lastMessageTime) : soft("never"))],
+            ["Device", (alarm) => device(alarm.deviceId), "wrap"],
+            ["Rule", (alarm) => alarm.rule, "wrap"],
+            ["Severity", severityBadge],
+            ["Cause", cause, "wrap"],
             ["Raised", (alarm) => ago(alarm.since), "minor"],
           ]}
         />
