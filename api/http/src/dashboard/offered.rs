@@ -119,6 +119,7 @@ const UNCHANGED: &[(&str, &str)] = &[
     ("PATCH", "/admin/hub"),
     ("GET", "/admin/hub/served-certificate"),
     ("GET", "/admin/whoami"),
+    ("GET", "/admin/connection-info"),
     ("GET", "/admin/problems"),
     ("GET", "/admin/limits"),
     ("GET", "/admin/overview/history"),
