@@ -42,7 +42,7 @@ impl Listeners {
         owner_socket::serve_with(dir, cluster, Some(edge.clone()), shutdown.child_token());
         start_background_tasks(config, &hubs, &edge, shutdown)?;
 
-        let admin = NodeAdmin::new(cluster.clone(), certificates, config.file_storage());
+        let admin = NodeAdmin::new(cluster.clone(), certificates, config);
         let state = HttpState {
             edge,
             hub: hubs.first().hub(),
