@@ -216,6 +216,7 @@ POST   /digitaltwins/{id}/components/{component}/commands/{command}    O S
 POST   /devices/{id}/applyConfigurationContent                         O S
 GET    /admin/events                                                   O R W
 GET    /admin/whoami                                                   O S P R W
+GET    /admin/connection-info                                          O R W
 GET    /admin/issuers                                                  O
 GET    /admin/issuers/{name}                                           O
 PUT    /admin/issuers/{name}                                           O
