@@ -25,6 +25,7 @@ const ROLES: &str = "
 /admin/addresses                                    -       -
 /admin/restore                                      -       -
 /admin/events                                       rtgCo   -
+/admin/connection-info                              rtgCo   -
 /admin/overview                                     rtgCo   -
 /admin/problems                                     rtgCo   -
 /admin/outages                                      rtgCo   -
