@@ -336,7 +336,7 @@ for (const register of [deviceStories, formStories, rolloutStories]) register(st
 for (const register of [alarmStories, inputStories, accessStories]) register(story, () => ({ hub, tab }));
 
 story("every page is accessible, in the light on a desk and in the dark on a phone", async () => {
-  const tabs = ["", "/telemetry", "/alarms", "/twin", "/messages", "/methods", "/modules", "/mqtt", "/operations"].map(
+  const tabs = ["", "/connect", "/telemetry", "/alarms", "/twin", "/messages", "/methods", "/modules", "/mqtt", "/operations"].map(
     (name) => `devices/lamp-7${name}`,
   );
   const menu = tab.getByRole("navigation", { name: "Pages" }).getByRole("link");
