@@ -55,7 +55,7 @@ export function Retained({ params: { filter } }: Place): VNode {
               ({ payload }) => (payload == null ? soft("binary") : code(payload.slice(0, PREVIEW_LENGTH))),
               "clip",
             ],
-            ["Device", (row) => device(row.deviceId), "minor"],
+            ["Device", (row) => device(row.deviceId), "id minor"],
             ["Size", (row) => bytes(row.size), "number minor"],
             ["Published", (row) => ago(row.enqueuedTimeUtc), "minor"],
             may("send-messages") && ["Actions", deleteButton, "actions"],
