@@ -16,6 +16,7 @@ import { Table } from "../parts/table";
 import { ago, badge, device } from "../parts/values";
 import type { Connection, Device as Identity, Module, Twin as TwinDocument } from "../schemas";
 import { Alarms } from "./device/alarms";
+import { Connect } from "./device/connect";
 import { History } from "./device/history";
 import { CREDENTIALS, deviceEditor, keysEditor, moduleEditor, newModuleEditor } from "./device/identity";
 import { Messages } from "./device/messages";
@@ -53,7 +54,7 @@ const Modules = ({ id, path }: Subject): VNode => (
       rows={useApi<Module[]>(`/devices/${path}/modules`)}
       empty={<Empty title="This device has no modules" />}
       columns={[
-        ["Module", (row) => <a href={deviceLink(id, "", row.moduleId)}>{row.moduleId}</a>],
+        ["Module", (row) => <a href={deviceLink(id, "", row.moduleId)}>{row.moduleId}</a>, "id"],
         ["State", (row) => badge(row.connectionState)],
         ["Last activity", (row) => ago(row.lastActivityTime)],
         ["Credential", (row) => CREDENTIALS[row.authentication.type] ?? "None", "minor"],
@@ -71,6 +72,7 @@ const TABS: [
   isForModules?: boolean,
 ][] = [
   ["", "Summary", Summary, "read-devices", true],
+  ["connect", "Connect", Connect, "read-devices"],
   ["telemetry", "Telemetry", History, "read-events", true],
   ["alarms", "Alarms", Alarms, "read-twins"],
   ["twin", "Twin", Twin, "read-twins", true],

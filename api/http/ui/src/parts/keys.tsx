@@ -6,7 +6,7 @@ import { Button } from "./controls";
 import type { Content } from "./layout";
 import { ask, closeDialog, copyButton, dialog, show } from "./overlay";
 
-const SHOWN_SECONDS = 30;
+export const SHOWN_SECONDS = 30;
 export const SHOWN_WARNING = `They stay on the screen for ${SHOWN_SECONDS} seconds, and the hub records that they were shown.`;
 
 /** The headers that ask for the keys in a response. The node records that it gave them. */

@@ -8,6 +8,7 @@ import { type EditorProps, FieldError, type Inputs } from "../../parts/editor";
 import type { Input } from "../../parts/input";
 import { remove } from "../../parts/overlay";
 import type { AuthenticationUpdate, BulkRegenerateKeyResult, Device, DeviceUpdate, Module } from "../../schemas";
+import { CaHint } from "./ca-warning";
 import { PASSWORD, profileInput } from "./mqtt";
 import type { Subject } from "./subject";
 
@@ -46,7 +47,7 @@ function credentialInputs(
   // The hub's refusal does not say which of the two thumbprints it means.
   const isPrimaryValid = /^([\da-f]{40}|[\da-f]{64})$/i.test(primaryThumbprint.replace(/.*=|[\s:]/g, ""));
   const refusal = /thumbprint/i;
-  const hint = credential === "certificateAuthority" && "One of the hub's certificate authorities must have issued it";
+  const hint = credential === "certificateAuthority" && <CaHint />;
   return [
     { name: "credential", label: "Credential", choices, hint },
     credential === "sas" && { name: "primaryKey", label: "Primary key", ...key },
