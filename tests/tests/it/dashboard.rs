@@ -1,6 +1,6 @@
 //! The dashboard in Chromium. The scenarios are in `tests/tests/browser/stories.js`; they start a cluster of their own
 //! at 127.0.84.1, because they kill a node. The scenarios of `single_sign_on.js` use a cluster at 127.0.84.11, and
-//! those of `other_providers.js` one at 127.0.84.61.
+//! those of `other_providers.js` one at 127.0.84.61. Those of `fleet.js` need an empty hub, at 127.0.84.101.
 
 use std::path::Path;
 use std::process::Command;
@@ -15,6 +15,14 @@ fn node_modules(root: &Path, package: &str) -> String {
     let output = script.arg(package).output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "scripts/node-env.sh: {stderr}");
+    String::from_utf8(output.stdout).unwrap().trim().to_owned()
+}
+
+/// The interpreter that has the Python SDKs.
+fn python() -> String {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/python-env.sh");
+    let output = Command::new(script).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
@@ -44,15 +52,17 @@ fn the_dashboard_scenarios_pass_in_a_browser() {
 }
 
 #[test]
+fn a_first_device_is_connected_and_a_fleet_is_imported_sorted_and_exported() {
+    let last = "an exported list imports again";
+    run_scenarios("fleet.js", "it-dashboard-fleet", &[python()], last);
+}
+
+#[test]
 fn people_and_back_ends_use_single_sign_on() {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/python-env.sh");
-    let output = Command::new(script).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-    let python = String::from_utf8(output.stdout).unwrap().trim().to_owned();
     run_scenarios(
         "single_sign_on.js",
         "it-single-sign-on",
-        &[python],
+        &[python()],
         "the SDKs work",
     );
 }

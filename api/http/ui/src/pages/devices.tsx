@@ -1,8 +1,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { cell, count } from "../core/format";
-import { type Page, PAGE_SIZE, page, queryPage, quote } from "../core/http";
-import { usePages } from "../core/load";
+import { cell, count, plural } from "../core/format";
+import { type Paged, useLoad, usePages } from "../core/load";
 import { deviceLink, linkWith, type Place } from "../core/location";
 import { may } from "../core/session";
 import { createPreference } from "../core/store";
@@ -10,34 +9,26 @@ import { vitals } from "../core/vitals";
 import { Button, Field, Search } from "../parts/controls";
 import { type Content, Empty, Heading, Tabs } from "../parts/layout";
 import { editorButton } from "../parts/editor";
-import { ask } from "../parts/overlay";
-import { ID_CHARACTERS, isCondition } from "../parts/search";
-import { type Column, Table } from "../parts/table";
+import { ask, notifyFailure } from "../parts/overlay";
+import { isCondition } from "../parts/search";
+import { type Column, type Order, Table } from "../parts/table";
 import { ago, badge, device, soft } from "../parts/values";
-import type { Device as Identity } from "../schemas";
 import { Device } from "./device";
 import { newDeviceEditor } from "./device/identity";
+import { exportDevices } from "./devices/export";
 import { importEditor } from "./devices/import";
+import { checkPaths, countMatches, loadPage, type Row, sortKey } from "./devices/query";
 import { SelectionBar } from "./devices/selection";
 
-const FIELDS = [
-  "deviceId",
-  "status",
-  "connectionState",
-  "connectionStateUpdatedTime",
-  "lastActivityTime",
-  "lastMessageTime",
-  "cloudToDeviceMessageCount",
-] as const;
+/** A count or a sorted page may read every twin. */
+const SCAN_REFRESH_MS = 30_000;
 
-/** The chosen columns are `c0`, `c1` and so on. */
-type Row = Pick<Identity, (typeof FIELDS)[number]> & Record<string, unknown>;
-
-const FILTERS: Record<string, string> = {
-  connected: "connectionState = 'Connected'",
-  disconnected: "connectionState = 'Disconnected'",
-  disabled: "status = 'disabled'",
-  waiting: "cloudToDeviceMessageCount > 0",
+const FILTERS = {
+  "": "All",
+  connected: "Connected",
+  disconnected: "Disconnected",
+  disabled: "Disabled",
+  waiting: "Messages waiting",
 };
 
 /** Twin paths, one a line. */
@@ -45,41 +36,6 @@ const chosenColumns = createPreference("columns");
 
 const splitPaths = (text: string): string[] =>
   [...new Set(text.split(/[,\n]/).map((path) => path.trim()))].filter(Boolean);
-
-function select(paths: string[], ...conditions: (string | undefined)[]): string {
-  const columns = [...FIELDS, ...paths.map((path, index) => `${path} AS c${index}`)];
-  const condition = conditions.filter(Boolean).join(" AND ");
-  return `SELECT ${columns.join(", ")} FROM devices${condition && ` WHERE ${condition}`}`;
-}
-
-function searchCondition({ q, anywhere }: Place["params"]): string | undefined {
-  if (!q || isCondition(q)) return q && `(${q})`;
-  return anywhere
-    ? `deviceId LIKE ${quote(`%${q.replace(/[%_~]/g, "~$&")}%`)} ESCAPE '~'`
-    : `STARTSWITH(deviceId, ${quote(q)})`;
-}
-
-/** The devices whose ids begin with `prefix`. The registry lists by id from any position, and reads no others. */
-async function registryPage(prefix: string, paths: string[], cursor: string): Promise<Page<Row>> {
-  const listed = await page<Row>(`/devices?top=${PAGE_SIZE}`, cursor || prefix);
-  const rows = listed.rows.filter((row) => row.deviceId.startsWith(prefix));
-  const next = rows.length === listed.rows.length ? listed.next : undefined;
-  // The list begins after the prefix, which may be an id itself.
-  const ids = [cursor ? "" : prefix, ...rows.map((row) => row.deviceId)].filter(Boolean);
-  if (!ids.length || !(prefix || paths.length)) return { rows, next };
-  return { rows: (await queryPage<Row>(select(paths, `deviceId IN [${ids.map(quote)}]`), "", ids.length)).rows, next };
-}
-
-/** A query has no ORDER BY, which would read every twin for every page; so its pages are sorted one by one. */
-async function loadPage(params: Place["params"], paths: string[], cursor: string): Promise<Page<Row>> {
-  const { q = "", filter = "", anywhere } = params;
-  const isByPrefix = may("read-devices") && !filter && !anywhere && !isCondition(q) && ID_CHARACTERS.test(q);
-  const found = await (isByPrefix
-    ? registryPage(q, paths, cursor)
-    : queryPage<Row>(select(paths, FILTERS[filter], searchCondition(params)), cursor));
-  found.rows.sort((a, b) => (a.deviceId < b.deviceId ? -1 : 1));
-  return found;
-}
 
 function chooseColumns(): void {
   const field = (
@@ -92,7 +48,7 @@ function chooseColumns(): void {
     />
   );
   ask("Further columns", field, "Apply", async ({ paths = "" }) => {
-    await queryPage(select(splitPaths(paths)), "", 1);
+    await checkPaths(splitPaths(paths));
     chosenColumns.set(paths);
   });
 }
@@ -124,22 +80,61 @@ function Totals(): Content {
   return data && `${count(data.connectedDevices)} of ${count(data.devices)} connected`;
 }
 
-function List({ params }: Place): VNode {
+/** Returns the number of matches. The hub counts them only if they do not fit on the first page. */
+function useMatchCount({ q, filter, anywhere }: Place["params"], rows: Paged<Row>): number | undefined {
+  const hasPages = Boolean(rows.forward || rows.back);
+  const isKnown = !q && !filter && may("read-devices");
+  const params = { q, filter, anywhere };
+  const key = may("read-twins") && hasPages && !isKnown && JSON.stringify(params);
+  const counted = useLoad(key, () => countMatches(params), SCAN_REFRESH_MS).data?.rows[0]?.matches;
+  if (!hasPages) return rows.data?.length;
+  return isKnown ? (vitals.value.data?.devices ?? undefined) : counted;
+}
+
+const columns = (paths: string[]): Column<Row>[] => [
+  ["Device", (row) => <span title={row.deviceId}>{device(row.deviceId)}</span>, "id", "deviceId"],
+  ["State", (row) => badge(row.status === "disabled" ? row.status : row.connectionState), "", "connectionState"],
+  ["Since", (row) => ago(row.connectionStateUpdatedTime), "minor", "connectionStateUpdatedTime"],
+  ["Last activity", (row) => ago(row.lastActivityTime), "minor", "lastActivityTime"],
+  ["Last message", (row) => ago(row.lastMessageTime), "minor", "lastMessageTime"],
+  ...paths.map(
+    (path, index): Column<Row> => [path.replace(/^properties\./, ""), (row) => cell(row[`c${index}`]), "capped", path],
+  ),
+  ["Waiting", (row) => row.cloudToDeviceMessageCount || soft(0), "number", "cloudToDeviceMessageCount"],
+];
+
+const listActions = (params: Place["params"], paths: string[], hasRows: boolean): Content => [
+  may("read-twins") && [
+    <Button key="columns" onClick={chooseColumns}>
+      Columns
+    </Button>,
+    <Button key="export" onClick={hasRows ? () => exportDevices(params, paths).catch(notifyFailure) : undefined}>
+      Export CSV
+    </Button>,
+  ],
+  may("write-devices") && [
+    editorButton("Import", "Import devices", importEditor),
+    editorButton("Add device", "Add a device", newDeviceEditor, "primary"),
+  ],
+];
+
+function List(place: Place): VNode {
   const canQuery = may("read-twins");
   const chosen = splitPaths(chosenColumns.use());
+  const params: Place["params"] = canQuery ? place.params : {};
   const paths = canQuery ? chosen : [];
-  const rows = usePages(JSON.stringify([params, paths]), (cursor) => loadPage(canQuery ? params : {}, paths, cursor));
-  const actions = [
-    canQuery && (
-      <Button key="columns" onClick={chooseColumns}>
-        Columns
-      </Button>
-    ),
-    may("write-devices") && [
-      editorButton("Import", "Import devices", importEditor),
-      editorButton("Add device", "Add a device", newDeviceEditor, "primary"),
-    ],
-  ];
+  const order: Order = {
+    key: sortKey(params, paths),
+    isDescending: Boolean(params.desc),
+    link: (sort, isDescending) => linkWith({ sort, desc: Number(isDescending) }),
+  };
+  const rows = usePages(
+    JSON.stringify([params, paths]),
+    (cursor) => loadPage(params, paths, cursor),
+    order.key ? SCAN_REFRESH_MS : undefined,
+  );
+  const matches = useMatchCount(params, rows);
+  const isFiltered = Boolean(params.q || params.filter);
   const [selected, setSelected] = useState<string[]>([]);
   const shown = rows.data?.map((row) => row.deviceId) ?? [];
   const canSelect = (may("write-devices") || may("write-twins")) && shown.length + selected.length > 0;
@@ -153,45 +148,26 @@ function List({ params }: Place): VNode {
       }
     />
   );
+  const all = canQuery && matches !== undefined && matches > shown.length ? { params, count: matches } : undefined;
   return (
     <>
-      <Heading title="Devices" note={<Totals />} actions={actions} />
+      <Heading title="Devices" note={<Totals />} actions={listActions(params, paths, shown.length > 0)} />
       <div class="card">
         {canQuery && (
           <div class="bar">
             <Search name="q" label="Start of an id, or a condition such as tags.site = 'north'" />
-            <Tabs
-              look="chips"
-              choices={{
-                "": "All",
-                connected: "Connected",
-                disconnected: "Disconnected",
-                disabled: "Disabled",
-                waiting: "Messages waiting",
-              }}
-              current={params.filter}
-              link={(filter) => linkWith({ filter })}
-            />
+            {isFiltered && Boolean(matches) && soft(`${plural(matches ?? 0, "device")} found`)}
+            <Tabs look="chips" choices={FILTERS} current={params.filter} link={(filter) => linkWith({ filter })} />
           </div>
         )}
-        {canSelect && <SelectionBar ids={selected} shown={shown} onChange={setSelected} />}
+        {canSelect && <SelectionBar ids={selected} shown={shown} matches={all} onChange={setSelected} />}
         <Table
           label="Devices"
           rows={rows}
           rowKey={(row) => row.deviceId}
           empty={nothingFound(params)}
-          columns={[
-            canSelect && ["Selected", checkbox, "pick"],
-            ["Device", (row) => device(row.deviceId)],
-            ["State", (row) => badge(row.status === "disabled" ? row.status : row.connectionState)],
-            ["Since", (row) => ago(row.connectionStateUpdatedTime), "minor"],
-            ["Last activity", (row) => ago(row.lastActivityTime), "minor"],
-            ["Last message", (row) => ago(row.lastMessageTime), "minor"],
-            ...paths.map(
-              (path, index): Column<Row> => [path.replace(/^properties\./, ""), (row) => cell(row[`c${index}`])],
-            ),
-            ["Waiting", (row) => row.cloudToDeviceMessageCount || soft(0), "number"],
-          ]}
+          order={canQuery ? order : undefined}
+          columns={[canSelect && ["Selected", checkbox, "pick"], ...columns(paths)]}
         />
       </div>
     </>

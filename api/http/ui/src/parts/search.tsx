@@ -12,7 +12,7 @@ const MOST_SUGGESTIONS = 8;
 const TYPING_PAUSE_MS = 150;
 const CONDITIONS = ["status = 'disabled'", "connectionState = 'Connected'", "connectionState = 'Disconnected'"];
 
-export const ID_CHARACTERS = /^[\w\-.%*?!(),:=@$'+#]{0,128}$/;
+export const ID_CHARACTERS = /^[\w\-.%*?!(),:=@$'+#;]{0,128}$/;
 
 /** An id has no spaces, double quotes or angle brackets, but may have `=`, `'` and `(`. */
 export const isCondition = (text: string): boolean =>

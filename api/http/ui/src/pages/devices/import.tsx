@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import { saveFile } from "../../core/download";
 import { count, isObject, plural } from "../../core/format";
-import { type Failure, send } from "../../core/http";
+import { capitalize, type Failure, send } from "../../core/http";
 import { roost } from "../../core/shell";
 import { Button } from "../../parts/controls";
 import { type EditorProps, FieldError, type Files } from "../../parts/editor";
@@ -12,12 +12,11 @@ import { Table } from "../../parts/table";
 import type { ImportReport } from "../../schemas";
 import { type LineReport, preview } from "./import-preview";
 
-/** The file is read into memory. */
+/** The hub's limit for a request that it buffers. */
+const LARGEST_REQUEST_MIB = 16;
+/** A larger file of JSON lines is read into memory, and sent in parts. */
 const LARGEST_FILE_MIB = 100;
-/** A browser reads no response until it has sent the whole request, so a long one could block both sides. */
-const LINES_PER_REQUEST = 1000;
-/** A dry run waits for its response to be read, so its request must fit into the buffers of the connection. */
-const CHARACTERS_PER_REQUEST = 2 ** 17;
+const CHARACTERS_PER_PART = 2 ** 21;
 const SHOWN_ERRORS = 20;
 
 interface Outcome {
@@ -29,19 +28,10 @@ interface Outcome {
   interruption?: string;
 }
 
-async function readLines({ file }: Files): Promise<string[]> {
-  if (!file || file.size > LARGEST_FILE_MIB * 2 ** 20) {
-    throw new FieldError("file", `Choose a file of at most ${LARGEST_FILE_MIB} MiB, or use roost import`);
-  }
-  const text = (await file.text()).trimEnd();
-  if (!text) throw new FieldError("file", "The file is empty");
-  const lines = text.split("\n");
-  const invalid = lines.findIndex((line) => line.trim() && !isDocument(line));
-  if (invalid < 0) return lines;
-  throw new FieldError(
-    "file",
-    `Line ${invalid + 1} is not a JSON object. For tables and other formats, use roost import`,
-  );
+/** A request: a part of the file, and the number of its first line. */
+interface Part {
+  body: Blob | string;
+  firstLine: number;
 }
 
 function isDocument(line: string): boolean {
@@ -52,37 +42,49 @@ function isDocument(line: string): boolean {
   }
 }
 
-/** Returns the lines of the request that begins at the index `start`. */
-function batch(lines: string[], start: number): string[] {
-  let size = 0;
-  return lines.slice(start, start + LINES_PER_REQUEST).filter((line, index) => {
-    size += line.length;
-    return index === 0 || size <= CHARACTERS_PER_REQUEST;
-  });
+/** Returns the requests for a file. Only JSON lines can be split without parsing, which is left to the hub. */
+async function split({ file }: Files): Promise<Part[]> {
+  if (!file?.size) throw new FieldError("file", "The file is empty");
+  if (file.size <= LARGEST_REQUEST_MIB * 2 ** 20) return [{ body: file, firstLine: 1 }];
+  const lines = file.size > LARGEST_FILE_MIB * 2 ** 20 ? [] : (await file.text()).trimEnd().split("\n");
+  if (!isDocument(lines[0] ?? "")) {
+    const limits = `${LARGEST_REQUEST_MIB} MiB, or ${LARGEST_FILE_MIB} MiB of JSON lines`;
+    throw new FieldError("file", `Choose a file of at most ${limits}. For a larger one, use roost import`);
+  }
+  const parts: Part[] = [];
+  for (let start = 0, end = 0; start < lines.length; start = end) {
+    for (let size = 0; end < lines.length && size < CHARACTERS_PER_PART; end++) size += (lines[end]?.length ?? 0) + 1;
+    parts.push({ body: `${lines.slice(start, end).join("\n")}\n`, firstLine: start + 1 });
+  }
+  return parts;
 }
 
-async function upload(lines: string[], isDryRun: boolean): Promise<Outcome> {
+async function upload(files: Files, isDryRun: boolean): Promise<Outcome> {
   const outcome: Outcome = { succeeded: 0, failed: 0, reports: [] };
-  for (let start = 0; start < lines.length && !outcome.interruption; ) {
-    const sent = batch(lines, start);
+  for (const { body, firstLine } of await split(files)) {
+    let done = firstLine - 1;
     try {
-      const response = await send(`/api/admin/import?firstLine=${start + 1}${isDryRun ? "&dryRun=true" : ""}`, {
-        body: `${sent.join("\n")}\n`,
-        headers: { "content-type": "application/x-ndjson" },
+      // A browser reads no response until it has sent the whole request, so the hub must buffer it.
+      const response = await send(`/api/admin/import?buffer=true&firstLine=${firstLine}&dryRun=${isDryRun}`, {
+        body,
+        headers: { "content-type": "application/octet-stream" },
       });
       const reports = (await response.text())
         .split("\n")
         .flatMap((line): ImportReport[] => (line ? [JSON.parse(line)] : []));
       const result = reports.find((report) => report.type === "result");
-      outcome.reports.push(...reports.filter((report) => report.type === "error" || report.type === "change"));
+      outcome.reports = outcome.reports.concat(
+        reports.filter((report) => report.type === "error" || report.type === "change"),
+      );
       outcome.succeeded += result?.succeeded ?? 0;
       outcome.failed += result?.failed ?? 0;
-      if (!result?.complete) throw new Error(result?.reason ?? "The response ended early");
+      done = Math.max(done, result?.line ?? 0);
+      if (!result?.complete) throw new Error(capitalize(result?.reason ?? "the response ended early"));
     } catch (failure) {
-      if (isDryRun || (start === 0 && (failure as Failure).status)) throw failure;
-      outcome.interruption = `${(failure as Error).message}. The lines from ${start + 1} on may not have been imported.`;
+      if (isDryRun || (firstLine === 1 && (failure as Failure).status)) throw failure;
+      const interruption = `${(failure as Error).message}. The lines from ${done + 1} on may not have been imported.`;
+      return { ...outcome, interruption };
     }
-    start += sent.length;
   }
   return outcome;
 }
@@ -129,13 +131,13 @@ export const importEditor = (): EditorProps => ({
       label: "File",
       type: "file",
       required: true,
-      hint: 'One device a line, as an export has them: {"id": "pump-1", "tags": {"site": "north"}}',
+      hint: 'CSV with a header such as id,site,tags.room.floor, or JSON lines such as {"id": "pump-1", "tags": {"site": "north"}}',
     },
   ],
   command: ({ file }) => roost("import", [file]),
   dryRun: async (_, files) => {
-    const { succeeded, reports } = await upload(await readLines(files), true);
+    const { succeeded, reports } = await upload(files, true);
     return preview(succeeded, reports);
   },
-  run: async (_, files) => show("Result of the import", report(await upload(await readLines(files), false))),
+  run: async (_, files) => show("Result of the import", report(await upload(files, false))),
 });

@@ -1,22 +1,39 @@
 // Actions on one device or on several.
 import type { VNode } from "preact";
-import { plural } from "../../core/format";
+import { count, plural } from "../../core/format";
 import { api, Failure } from "../../core/http";
 import { parseExact } from "../../core/json";
 import { changes } from "../../core/load";
-import { encode } from "../../core/location";
+import { encode, type Place } from "../../core/location";
 import { may } from "../../core/session";
 import { roost } from "../../core/shell";
+import { createStore } from "../../core/store";
 import { Affected } from "../../parts/affected";
 import { Button } from "../../parts/controls";
 import { confirmButton, type EditorProps, editorButton } from "../../parts/editor";
-import { remove } from "../../parts/overlay";
+import type { Content } from "../../parts/layout";
+import { notifyFailure, remove } from "../../parts/overlay";
 import type { Device } from "../../schemas";
 import { REASON, updateDevice } from "../device/identity";
+import { readMatches } from "./query";
 
 /** A browser opens six connections to a host, and the page needs some itself. */
 const CONCURRENT_REQUESTS = 4;
 const NAMED_DEVICES = 10;
+/** The browser sends a request or two for each selected device. */
+const MOST_SELECTED = 10_000;
+const MOST_IN_COMMAND = 100;
+
+/** The progress of the running action. */
+const progress = createStore<{ done: number; total: number } | undefined>(undefined);
+
+function Progress(): Content {
+  const running = progress.use();
+  return running && running.total > NAMED_DEVICES && <p>{`${count(running.done)} of ${count(running.total)} done`}</p>;
+}
+
+const commandFor = (ids: string[], command: () => string): string =>
+  ids.length > MOST_IN_COMMAND ? "# Too many ids to show. roost device list --where lists them." : command();
 
 const subject = (ids: string[]): string => (ids.length === 1 ? ids.join() : plural(ids.length, "device"));
 const listed = (ids: string[]): string =>
@@ -27,6 +44,7 @@ const consequence = (text: string, ids: string[]): VNode => (
     <p>{text}</p>
     <Affected devices={ids.length} />
     {ids.length > 1 && <p class="soft">{listed(ids)}</p>}
+    <Progress />
   </>
 );
 
@@ -34,10 +52,15 @@ const consequence = (text: string, ids: string[]): VNode => (
 async function forEachDevice(ids: string[], run: (path: string) => Promise<unknown>): Promise<void> {
   const pending = ids.values();
   const failures = new Map<string, Failure>();
+  let done = 0;
   const work = async (): Promise<void> => {
-    for (const id of pending) await run(encode(id)).catch((failure) => failures.set(id, failure));
+    for (const id of pending) {
+      await run(encode(id)).catch((failure) => failures.set(id, failure));
+      progress.set({ done: ++done, total: ids.length });
+    }
   };
   await Promise.all(Array.from({ length: CONCURRENT_REQUESTS }, work));
+  progress.set(undefined);
   const [first] = failures.values();
   if (!first) return;
   if (failures.size === ids.length) throw first;
@@ -63,7 +86,9 @@ export function statusButton(verb: "Enable" | "Disable", ids: string[], reason?:
     initial: { statusReason: reason },
     inputs: [{ ...REASON, placeholder: reason === undefined ? "Unchanged" : "" }],
     command: ({ statusReason = "" }) =>
-      roost(`device ${verb.toLowerCase()}`, ids, { reason: isChanged(statusReason) && [statusReason] }),
+      commandFor(ids, () =>
+        roost(`device ${verb.toLowerCase()}`, ids, { reason: isChanged(statusReason) && [statusReason] }),
+      ),
     run: ({ statusReason = "" }) =>
       forEachDevice(ids, async (path) =>
         updateDevice(await api<Device>(`/devices/${path}`), {
@@ -80,9 +105,8 @@ export function deleteButton(ids: string[], onDeleted: () => void): VNode {
   const run = (path: string): Promise<unknown> =>
     remove(`/devices/${path}`).catch((failure: Failure) => failure.status === 404 || Promise.reject(failure));
   const warning = consequence("Keys, twins, modules and waiting messages are deleted for good.", ids);
-  return confirmButton("Delete", subject(ids), warning, roost("device delete", ids), () =>
-    forEachDevice(ids, run).then(onDeleted),
-  );
+  const command = commandFor(ids, () => roost("device delete", ids));
+  return confirmButton("Delete", subject(ids), warning, command, () => forEachDevice(ids, run).then(onDeleted));
 }
 
 const twinsEditor = (ids: string[]): EditorProps => ({
@@ -94,7 +118,9 @@ const twinsEditor = (ids: string[]): EditorProps => ({
     { name: "desired", label: "Desired properties", type: "json", placeholder: '{"interval": 10}' },
   ],
   command: ({ tags, desired }) =>
-    ids.map((id) => roost("twin update", [id], { tags: tags?.trim(), desired: desired?.trim() })).join("\n"),
+    commandFor(ids, () =>
+      ids.map((id) => roost("twin update", [id], { tags: tags?.trim(), desired: desired?.trim() })).join("\n"),
+    ),
   run: ({ tags, desired }) => {
     const body = {
       ...(tags?.trim() && { tags: parseExact(tags) }),
@@ -104,15 +130,31 @@ const twinsEditor = (ids: string[]): EditorProps => ({
   },
 });
 
+interface Matches {
+  params: Place["params"];
+  count: number;
+}
+
+/** Returns the ids of all matches as they are now, so that an action changes no device that matches only later. */
+async function matchingIds({ params, count: expected }: Matches): Promise<string[]> {
+  if (expected <= MOST_SELECTED) {
+    const { rows, isComplete } = await readMatches<{ deviceId: string }>(["deviceId"], params, MOST_SELECTED);
+    if (isComplete) return rows.map((row) => row.deviceId).sort();
+  }
+  throw new Failure(`At most ${count(MOST_SELECTED)} devices can be selected. Narrow the filter, or create a job`);
+}
+
 interface Props {
   /** The selected devices, on any page of the list. */
   ids: string[];
   /** The devices on this page. */
   shown: string[];
+  /** Present if the list has further pages. */
+  matches?: Matches;
   onChange: (ids: string[]) => void;
 }
 
-export function SelectionBar({ ids, shown, onChange }: Props): VNode {
+export function SelectionBar({ ids, shown, matches, onChange }: Props): VNode {
   const others = ids.filter((id) => !shown.includes(id));
   const hasAll = shown.length > 0 && ids.length - others.length === shown.length;
   const clear = (): void => onChange([]);
@@ -122,6 +164,11 @@ export function SelectionBar({ ids, shown, onChange }: Props): VNode {
         <input type="checkbox" checked={hasAll} onChange={() => onChange(hasAll ? others : [...others, ...shown])} />
         Select this page
       </label>
+      {matches && (
+        <Button onClick={() => matchingIds(matches).then(onChange, notifyFailure)}>
+          Select all {count(matches.count)} matches
+        </Button>
+      )}
       <span class="soft grow" role="status">
         {ids.length > 0 &&
           `${plural(ids.length, "device")} selected${others.length ? `, ${others.length} not on this page` : ""}`}
