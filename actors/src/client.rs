@@ -1,5 +1,6 @@
 //! The service-side API of a hub. It works on any node: each call is routed to the partition's leader.
 
+mod alarm_records;
 mod alarm_targets;
 mod alarms;
 mod authorities;

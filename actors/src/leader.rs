@@ -43,6 +43,7 @@ mod session;
 pub(crate) mod telemetry;
 pub(crate) mod term;
 mod twin_size;
+mod value_alarms;
 
 use std::sync::{Arc, OnceLock};
 
@@ -86,6 +87,8 @@ struct TermState {
     copy_failure: files::CopyFailure,
     jobs: jobs::JobTable,
     alarm_counts: alarms::RuleCounts,
+    /// Held during a dry run of an alarm rule.
+    alarm_dry_run: tokio::sync::Mutex<()>,
     /// For each issuer, the time of the last key set fetch that did not contain the requested key.
     key_misses: IssuerLocks<Option<tokio::time::Instant>>,
     /// Held while sessions are revalidated.
@@ -110,6 +113,7 @@ impl Leadership {
             copy_failure: Default::default(),
             jobs: Default::default(),
             alarm_counts: Default::default(),
+            alarm_dry_run: Default::default(),
             key_misses: Default::default(),
             revalidation: Default::default(),
         });

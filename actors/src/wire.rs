@@ -44,7 +44,7 @@ pub(crate) mod twin;
 
 use std::collections::BTreeSet;
 
-use roost_model::alarm::AlarmCounts;
+use roost_model::alarm::{AlarmCounts, DryRun, HistoryPosition, PastAlarm};
 use roost_model::device_stream::StreamSummary;
 use roost_model::document::{AppliedConfiguration, ConfigurationCounts};
 use roost_model::feed::FeedPage;
@@ -220,6 +220,8 @@ request::requests! {
     alarms {
         CountAlarms [30, 20] -> [0] Vec<(Timestamp, AlarmCounts)>, AtLeader, Always, 7;
         ReadLastMessages [30, 21] -> [0] Vec<Timestamp>, AtLeader, Always, 7;
+        ReadPastAlarms [30, 22] -> [0] Vec<(HistoryPosition, PastAlarm)>, AtLeader, Always, 8;
+        DryRunAlarmRule [30, 23] -> [0] DryRun, AtLeader, Always, 8;
     }
     gateway {
         ReadGateway [31, 0] -> [0] Option<gateway::GatewayView>, AtLeader, Always, 6;

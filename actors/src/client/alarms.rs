@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use roost_model::alarm::{Alarm, AlarmCounts};
-use roost_model::document::{AlarmRule, AlarmRules, AlarmSettings};
+use roost_model::alarm::{Alarm, AlarmCounts, AlarmRecord, Severity};
+use roost_model::document::{AlarmRule, AlarmRuleSpec, AlarmRules, AlarmSettings, AlarmTrigger};
 use roost_model::kv::{Key, Keyspace};
 use roost_model::query::{QueryText, Source};
 use roost_model::{DeviceId, ErrorCode, Identity, Level, PartitionId, Precondition, Timestamp};
@@ -40,7 +40,7 @@ impl HubClient {
             .ok_or_else(|| rule_not_found(name))
     }
 
-    /// Creates or replaces an alarm rule.
+    /// Creates or replaces an alarm rule on silence.
     ///
     /// # Errors
     /// 400004 for an invalid rule, 403002 past `alarms.max_rules`. 409000 if the rule exists and `may_replace` is
@@ -52,36 +52,36 @@ impl HubClient {
         target_condition: &str,
         may_replace: bool,
     ) -> Result<AlarmRule, HubError> {
-        let always = Precondition::None;
-        self.put_alarm_rule_if(name, silent_for, target_condition, may_replace, always)
+        let spec = AlarmRuleSpec {
+            trigger: AlarmTrigger::Silence(silent_for),
+            target_condition: target_condition.to_owned(),
+            severity: Severity::default(),
+        };
+        self.save_alarm_rule(name, &spec, may_replace, Precondition::None)
             .await
     }
 
-    /// Like [`HubClient::put_alarm_rule`], with a condition on the rule's [entity tag](AlarmRule::etag).
+    /// Like [`HubClient::put_alarm_rule`], for both kinds, and with a condition on the rule's
+    /// [entity tag](AlarmRule::etag).
     ///
     /// # Errors
     /// As [`HubClient::put_alarm_rule`], and 412001 if the precondition fails.
     #[doc(hidden)]
-    pub async fn put_alarm_rule_if(
+    pub async fn save_alarm_rule(
         &self,
         name: &str,
-        silent_for: Duration,
-        target_condition: &str,
+        spec: &AlarmRuleSpec,
         may_replace: bool,
         precondition: Precondition,
     ) -> Result<AlarmRule, HubError> {
         self.require_alarms()?;
         let limit = self.context.section::<AlarmSettings>()?.max_rules as usize;
-        let condition = self.condition_to_store(target_condition, Source::Devices);
         let change = |rules: Option<AlarmRules>| {
             let mut rules = rules.unwrap_or_default();
             let etag = rules.by_name.get(name).map(AlarmRule::etag);
             check_precondition(precondition, etag, "the alarm rule")?;
             let exists = etag.is_some();
-            let now = self.context.cluster.clock().now();
-            rules
-                .put(name, silent_for, &condition, now)
-                .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;
+            self.add_alarm_rule(&mut rules, name, spec)?;
             if exists && !may_replace {
                 let reason = format!("an alarm rule with the name {name} already exists");
                 return Err(HubError::new(ErrorCode::GenericConflict, reason));
@@ -95,14 +95,50 @@ impl HubClient {
             Ok(Some(rules))
         };
         let stored = self.update_document("", Precondition::None, change).await?;
-        for warning in QueryText::Condition(&condition, Source::Devices).stored_warnings() {
+        let rule = stored.unwrap_or_default().by_name.remove(name);
+        let rule = rule.ok_or_else(|| rule_not_found(name))?;
+        for warning in
+            QueryText::Condition(&rule.target_condition, Source::Devices).stored_warnings()
+        {
             tracing::warn!(rule = name, "in the condition of an alarm rule, {warning}");
         }
-        stored
-            .unwrap_or_default()
+        Ok(rule)
+    }
+
+    /// Returns the rule that [`HubClient::save_alarm_rule`] would create, and stores nothing.
+    ///
+    /// # Errors
+    /// 400004 for an invalid rule, 409000 before the cluster's upgrade is finished.
+    #[doc(hidden)]
+    pub fn preview_alarm_rule(
+        &self,
+        name: &str,
+        spec: &AlarmRuleSpec,
+    ) -> Result<AlarmRule, HubError> {
+        self.require_alarms()?;
+        let mut rules = AlarmRules::default();
+        self.add_alarm_rule(&mut rules, name, spec)?;
+        rules
             .by_name
             .remove(name)
             .ok_or_else(|| rule_not_found(name))
+    }
+
+    fn add_alarm_rule(
+        &self,
+        rules: &mut AlarmRules,
+        name: &str,
+        spec: &AlarmRuleSpec,
+    ) -> Result<(), HubError> {
+        let mut spec = spec.clone();
+        spec.target_condition = self.condition_to_store(&spec.target_condition, Source::Devices);
+        rules
+            .save(name, &spec, self.context.cluster.clock().now())
+            .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;
+        if rules.by_name.get(name).map(AlarmRule::level) > Some(Level::V0_4) {
+            self.require_alarms_on_values("alarms on values and the severity critical")?;
+        }
+        Ok(())
     }
 
     /// Deletes an alarm rule. The leaders then clear its alarms.
@@ -156,6 +192,23 @@ impl HubClient {
         after: Option<(DeviceId, String)>,
         limit: usize,
     ) -> Result<(Vec<Alarm>, Option<Alarm>), HubError> {
+        let (records, last) = self.open_alarms(rule, device, after, limit).await?;
+        let alarms = records.iter().map(AlarmRecord::to_alarm).collect();
+        Ok((alarms, last.as_ref().map(AlarmRecord::to_alarm)))
+    }
+
+    /// Like [`HubClient::alarms`], with the severity, values and acknowledgement of each alarm.
+    ///
+    /// # Errors
+    /// As [`HubClient::alarms`].
+    #[doc(hidden)]
+    pub async fn open_alarms(
+        &self,
+        rule: Option<&str>,
+        device: Option<&DeviceId>,
+        after: Option<(DeviceId, String)>,
+        limit: usize,
+    ) -> Result<(Vec<AlarmRecord>, Option<AlarmRecord>), HubError> {
         if let Some(rule) = rule {
             self.alarm_rule(rule)?;
         }
@@ -189,7 +242,7 @@ impl HubClient {
                     )
                     .await?;
                 for entry in &entries {
-                    let alarm = Alarm::from_entry(entry).map_err(|error| {
+                    let alarm = AlarmRecord::from_entry(entry).map_err(|error| {
                         HubError::new(
                             ErrorCode::ServerError,
                             format!("an alarm cannot be read: {error}"),
@@ -235,6 +288,15 @@ impl HubClient {
             .map(|(partition, devices)| self.ask(partition, ReadLastMessages(devices)));
         let times = try_join_all(requests).await?.into_iter().flatten();
         Ok(by_partition.into_values().flatten().zip(times).collect())
+    }
+
+    /// Fails with 409000 unless all nodes support the alarm features of level 8, of which `features` names some.
+    pub(super) fn require_alarms_on_values(&self, features: &str) -> Result<(), HubError> {
+        if self.level() < Level::V0_5 {
+            let reason = format!("{features} need all nodes upgraded: run `roost cluster upgrade`");
+            return Err(HubError::new(ErrorCode::GenericConflict, reason));
+        }
+        Ok(())
     }
 
     /// Fails with 409000 unless all nodes support alarms.

@@ -1,4 +1,5 @@
-//! Raises and clears the alarms of a partition's silent devices.
+//! Raises and clears the alarms of a partition's silent devices, and clears any alarm whose device or rule has
+//! changed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::{Leadership, ServeAtLeader};
 use crate::node::alarms::OpenAlarmsGauge;
 use crate::node::offload;
-use crate::wire::alarms::{CountAlarms, ReadLastMessages};
+use crate::wire::alarms::{CountAlarms, ReadLastMessages, ReadPastAlarms};
 use crate::wire::error::{Refused, storage_error};
 use crate::wire::request::Answer;
 
@@ -28,7 +29,8 @@ struct AlarmDuty {
     leadership: Leadership,
     /// The start of the term, or the end of the last outage within it.
     available_since: Timestamp,
-    gauges: BTreeMap<String, OpenAlarmsGauge>,
+    /// By the name and the kind of the rule.
+    gauges: BTreeMap<(String, &'static str), OpenAlarmsGauge>,
 }
 
 /// Leader task: monitors devices while the hub has alarm rules, or the partition has open alarms.
@@ -40,7 +42,7 @@ pub(super) async fn monitor_devices(leadership: Leadership) {
         leadership,
     };
     loop {
-        let stored = duty.stored_rules();
+        let stored = duty.leadership.alarm_rules();
         if let Err(refused) = duty.run(stored.as_ref()).await {
             duty.leadership
                 .back_off("monitoring silent devices", &refused)
@@ -48,7 +50,7 @@ pub(super) async fn monitor_devices(leadership: Leadership) {
             duty.available_since = duty.leadership.now();
             continue;
         }
-        while duty.is_current(stored.as_ref()) {
+        while duty.leadership.has_alarm_rules(stored.as_ref()) {
             if meta.changed().await.is_err() {
                 return;
             }
@@ -56,29 +58,50 @@ pub(super) async fn monitor_devices(leadership: Leadership) {
     }
 }
 
-impl AlarmDuty {
-    fn stored_rules(&self) -> Option<StoredDocument> {
-        let context = &self.leadership.context;
-        let meta = context.meta_state();
-        meta.document(context.hub.id(), &DocumentKey::of::<AlarmRules>(""))
+pub(super) fn read_rules(stored: Option<&StoredDocument>) -> Result<AlarmRules, Refused> {
+    let rules = stored.map(StoredDocument::read::<AlarmRules>).transpose();
+    let rules = rules.map_err(|error| {
+        tracing::error!(%error, "cannot read the alarm rules");
+        Refused::Unknown
+    })?;
+    Ok(rules.unwrap_or_default())
+}
+
+/// Returns the label `kind` of a rule's gauge.
+fn kind_of(rule: &AlarmRule) -> &'static str {
+    if rule.value.is_some() {
+        "value"
+    } else {
+        "silence"
+    }
+}
+
+impl Leadership {
+    pub(super) fn alarm_rules(&self) -> Option<StoredDocument> {
+        let meta = self.context.meta_state();
+        meta.document(self.context.hub.id(), &DocumentKey::of::<AlarmRules>(""))
             .cloned()
     }
 
-    fn is_current(&self, stored: Option<&StoredDocument>) -> bool {
-        self.stored_rules().map(|document| document.etag) == stored.map(|document| document.etag)
+    /// Returns whether `stored` is the current version of the rules.
+    pub(super) fn has_alarm_rules(&self, stored: Option<&StoredDocument>) -> bool {
+        self.alarm_rules().map(|document| document.etag) == stored.map(|document| document.etag)
     }
 
+    /// Returns the hub's name as its events have it.
+    pub(super) fn short_hub_name(&self) -> Result<String, Refused> {
+        let settings = self.settings().ok_or(Refused::Unknown)?;
+        Ok(settings.configuration.name.short().to_owned())
+    }
+}
+
+impl AlarmDuty {
     /// Applies one version of the rules until it is replaced, or there is nothing left to monitor.
     async fn run(&mut self, stored: Option<&StoredDocument>) -> Result<(), Refused> {
         let leadership = self.leadership.clone();
-        let rules = stored.map(StoredDocument::read::<AlarmRules>).transpose();
-        let rules = rules.map_err(|error| {
-            tracing::error!(%error, "cannot read the alarm rules");
-            Refused::Unknown
-        })?;
-        let rules = rules.unwrap_or_default();
+        let rules = read_rules(stored)?;
         self.gauges
-            .retain(|name, _| rules.by_name.contains_key(name));
+            .retain(|(name, kind), _| rules.by_name.get(name).map(kind_of) == Some(*kind));
         let first = leadership
             .reader()
             .entries(&Key::new(Keyspace::Alarm, ""), None, 1);
@@ -92,7 +115,7 @@ impl AlarmDuty {
             .read(move |reader| AlarmMonitor::new(reader, &owned_rules, since).map(Box::new))
             .await?;
         let mut last_step = leadership.now();
-        while self.is_current(stored) && !monitor.is_finished() {
+        while leadership.has_alarm_rules(stored) && !monitor.is_finished() {
             let now = leadership.now();
             if now.since(last_step) >= AlarmRule::MIN_SILENT_FOR {
                 // The process was suspended or the clock has jumped, so devices get a grace period again.
@@ -105,6 +128,10 @@ impl AlarmDuty {
                 .read(move |_| Ok((monitor.step(now)?, monitor)))
                 .await?;
             let elapsed = started_at.elapsed();
+            if !leadership.has_alarm_rules(stored) {
+                // The step may have mistaken an alarm of the new rules for one of a deleted rule.
+                break;
+            }
             if let Some(counts) = monitor.counts() {
                 self.publish(&rules, counts);
             }
@@ -123,10 +150,9 @@ impl AlarmDuty {
 
     async fn propose(&self, changes: &[AlarmChange]) -> Result<(), Refused> {
         let leadership = &self.leadership;
-        let settings = leadership.settings().ok_or(Refused::Unknown)?;
         let started_at = Instant::now();
         let command = EntryCommand::ChangeAlarms {
-            hub: settings.configuration.name.short().to_owned(),
+            hub: leadership.short_hub_name()?,
             changes: changes.to_vec(),
         };
         leadership.propose(command).await?;
@@ -140,8 +166,14 @@ impl AlarmDuty {
         let leadership = &self.leadership;
         let mut published = Vec::new();
         for ((name, rule), counts) in rules.by_name.iter().zip(counts) {
-            let gauge = self.gauges.entry(name.clone()).or_insert_with(|| {
-                OpenAlarmsGauge::new(leadership.context.hub.label(), leadership.partition(), name)
+            let kind = kind_of(rule);
+            let gauge = self.gauges.entry((name.clone(), kind)).or_insert_with(|| {
+                OpenAlarmsGauge::new(
+                    leadership.context.hub.label(),
+                    leadership.partition(),
+                    name,
+                    kind,
+                )
             });
             gauge.set(counts.open);
             published.push((rule.created_at, *counts));
@@ -154,6 +186,18 @@ impl ServeAtLeader for CountAlarms {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
         Ok(leadership.state.alarm_counts.lock().clone())
+    }
+}
+
+impl ServeAtLeader for ReadPastAlarms {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        leadership
+            .read(move |reader| {
+                let (rule, device) = (self.rule.as_deref(), self.device.as_ref());
+                reader.past_alarms(rule, device, self.before, self.limit as usize)
+            })
+            .await
     }
 }
 

@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 
 use super::{
     Leadership, alarms, configurations, events, files, gateway, jobs, login, oidc, partition,
-    query, queue, readers, relays, revocation, routing,
+    query, queue, readers, relays, revocation, routing, value_alarms,
 };
 
 /// Creates a duty's future. Called before the term's first request is served, so that it can subscribe to events
@@ -32,6 +32,7 @@ const DUTIES: &[Duty] = &[
     |leader| Box::pin(configurations::reconcile_configurations(leader)),
     |leader| Box::pin(login::wills::publish_wills(leader)),
     |leader| Box::pin(alarms::monitor_devices(leader)),
+    |leader| Box::pin(value_alarms::evaluate_events(leader)),
 ];
 
 /// The duties of one term, not yet running.

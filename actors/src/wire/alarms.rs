@@ -1,7 +1,9 @@
-//! Requests about silent devices.
+//! Requests about alarms.
 
 use bincode::{Decode, Encode};
-use roost_model::DeviceId;
+use roost_model::alarm::HistoryPosition;
+use roost_model::document::AlarmRule;
+use roost_model::{DeviceId, Timestamp};
 
 /// Reads a partition's alarm counts, keyed by the creation time of each alarm rule.
 #[derive(Debug, Clone, Encode, Decode)]
@@ -10,3 +12,21 @@ pub(crate) struct CountAlarms;
 /// Reads when each device last sent telemetry.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ReadLastMessages(pub(crate) Vec<DeviceId>);
+
+/// Reads a partition's newest past alarms that precede `before`.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReadPastAlarms {
+    pub(crate) rule: Option<String>,
+    pub(crate) device: Option<DeviceId>,
+    pub(crate) before: Option<HistoryPosition>,
+    pub(crate) limit: u32,
+}
+
+/// Evaluates a rule on the events since `from`, or on about the newest `max_bytes` of them.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct DryRunAlarmRule {
+    pub(crate) name: String,
+    pub(crate) rule: Box<AlarmRule>,
+    pub(crate) from: Timestamp,
+    pub(crate) max_bytes: u64,
+}

@@ -1,12 +1,30 @@
-//! Alarms for devices that have stopped sending telemetry.
+//! Alarms for devices that have stopped sending telemetry, or whose messages meet a condition.
+
+mod conditions;
+mod dry_run;
+mod members;
+mod reading;
+mod record;
 
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use serde::Serialize;
 
-use crate::codec::{self, CodecError};
+#[doc(hidden)]
+pub use self::conditions::{AlarmPhase, ValueConditions};
+#[doc(hidden)]
+pub use self::dry_run::{DryRun, DryRunAlarm};
+#[doc(hidden)]
+pub use self::reading::{MessageReader, Reading};
+#[doc(hidden)]
+pub use self::record::{
+    Acknowledgement, AlarmCause, AlarmRecord, AlarmValues, HistoryPosition, PastAlarm, ValueCause,
+};
+use crate::codec::CodecError;
 use crate::document::AlarmRule;
+#[doc(hidden)]
+pub use crate::document::Severity;
 use crate::id::{DeviceId, Generation};
 use crate::kv::{Entry, Key, Keyspace};
 use crate::time::Timestamp;
@@ -19,7 +37,7 @@ pub struct Alarm {
     pub generation: Generation,
     pub rule: String,
     pub rule_created_at: Timestamp,
-    /// The rule's duration when the alarm was raised.
+    /// The rule's duration when the alarm was raised. Zero for an alarm on values.
     pub silent_for: Duration,
     /// When the alarm was raised.
     pub since: Timestamp,
@@ -36,8 +54,11 @@ pub enum ClearReason {
     DeviceDeleted,
     NoLongerMatched,
     RuleDeleted,
-    /// The rule now allows a longer silence.
+    /// The rule now allows a longer silence, or has another condition.
     RuleChanged,
+    /// A message has cleared an alarm on values. Since level 8.
+    #[doc(hidden)]
+    ConditionCleared,
 }
 
 /// The numbers of devices that a rule applies to.
@@ -48,6 +69,22 @@ pub struct AlarmCounts {
     pub matched: u64,
     /// The devices with an open alarm.
     pub open: u64,
+}
+
+impl ClearReason {
+    /// Returns the name in events and responses.
+    #[doc(hidden)]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::MessageReceived => "messageReceived",
+            Self::DeviceDisabled => "deviceDisabled",
+            Self::DeviceDeleted => "deviceDeleted",
+            Self::NoLongerMatched => "noLongerMatched",
+            Self::RuleDeleted => "ruleDeleted",
+            Self::RuleChanged => "ruleChanged",
+            Self::ConditionCleared => "conditionCleared",
+        }
+    }
 }
 
 impl Alarm {
@@ -75,10 +112,13 @@ impl Alarm {
     /// # Errors
     /// Fails if the value is corrupt or was written by a later release.
     pub fn from_entry(entry: &Entry) -> Result<Self, CodecError> {
-        codec::decode(1, &entry.value).map(|(_, alarm)| alarm)
+        AlarmRecord::from_entry(entry).map(|record| record.to_alarm())
     }
 
     pub fn key(&self) -> Key {
         Key::of_device(Keyspace::Alarm, &self.device, self.rule.as_bytes())
     }
 }
+
+#[cfg(test)]
+mod tests;

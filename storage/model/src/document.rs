@@ -33,6 +33,8 @@ use thiserror::Error;
 
 pub use self::access::{AccessSettings, NetworkList, PolicyList};
 pub use self::alarms::{AlarmRule, AlarmRules, AlarmSettings};
+#[doc(hidden)]
+pub use self::alarms::{AlarmRuleSpec, AlarmTrigger, Severity, ValueRule, ValueTrigger};
 pub use self::backup::BackupSettings;
 pub use self::ceilings::Ceilings;
 #[doc(hidden)]
@@ -129,9 +131,10 @@ impl DocumentKind {
     #[doc(hidden)]
     pub fn level_of(self, stored: &StoredDocument) -> Level {
         match (self, codec::version(&stored.bytes)) {
-            (Self::ProvisioningSettings | Self::Profile | Self::UserDirectory, Some(2..)) => {
-                Level::V0_5
-            }
+            (
+                Self::AlarmRules | Self::ProvisioningSettings | Self::Profile | Self::UserDirectory,
+                Some(2..),
+            ) => Level::V0_5,
             _ => self.level(),
         }
     }

@@ -69,6 +69,15 @@ pub enum Keyspace {
     /// generation. Deleted with the identity. Written only from level 8.
     #[doc(hidden)]
     PendingModule,
+    /// The alarms on values whose condition has not held long enough, by device and rule. Written only from level 8.
+    #[doc(hidden)]
+    PendingAlarm,
+    /// Cleared alarms, by the time of clearing. Written only from level 8.
+    #[doc(hidden)]
+    PastAlarm,
+    /// The cleared alarms of each device and rule. Written only from level 8.
+    #[doc(hidden)]
+    PastAlarmIndex,
 }
 
 /// The name of an entry within its partition. Entries are ordered by keyspace and bytes.
@@ -123,7 +132,15 @@ impl Keyspace {
     /// Returns whether transactions may write this keyspace. Only the state machine writes the others.
     pub fn is_writable(self) -> bool {
         self >= Self::Enrollment
-            && !matches!(self, Self::LastMessage | Self::Alarm | Self::PendingModule)
+            && !matches!(
+                self,
+                Self::LastMessage
+                    | Self::Alarm
+                    | Self::PendingModule
+                    | Self::PendingAlarm
+                    | Self::PastAlarm
+                    | Self::PastAlarmIndex
+            )
     }
 }
 
@@ -156,6 +173,8 @@ impl Key {
         let mut parts = text.split(['\0', '/']);
         let name = match self.keyspace {
             Keyspace::Partition
+            | Keyspace::PastAlarm
+            | Keyspace::PastAlarmIndex
             | Keyspace::ProfileUse
             | Keyspace::PublishRules
             | Keyspace::Retained => return None,
@@ -169,6 +188,7 @@ impl Key {
             | Keyspace::LinkCredentials
             | Keyspace::Login
             | Keyspace::MoveLock
+            | Keyspace::PendingAlarm
             | Keyspace::PendingModule
             | Keyspace::PendingRegistration
             | Keyspace::Registration

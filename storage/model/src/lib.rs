@@ -22,6 +22,7 @@
 //! | [`sas`], [`connection_string`] | shared access signatures and the strings that carry keys |
 //! | [`query`] | the query language over twins |
 //! | [`routing`] | routes, endpoints and the language of their conditions |
+//! | [`alarm`] | alarms, and the evaluation of messages by rules on values |
 //! | [`device_stream`] | ids, paths and summaries of device streams |
 //! | [`plain`] | logins, publishes and retained messages of plain MQTT devices |
 //! | [`digital_twin`] | the Plug and Play view of a twin |

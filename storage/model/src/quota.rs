@@ -98,7 +98,11 @@ impl Keyspace {
             Self::SessionProgress => (LOG_ENTRY, None, Quota::IndexOf(Self::KeptSession)),
             Self::SharedSubscription => (LOG_ENTRY, None, Quota::ScaledByIdentities),
             Self::LastMessage => (SMALL_ROW, Some(Telemetry), identities),
-            Self::Alarm => (SMALL_ROW, None, Quota::Setting("alarms.max_rules")),
+            Self::Alarm | Self::PendingAlarm => {
+                (SMALL_ROW, None, Quota::Setting("alarms.max_rules"))
+            }
+            Self::PastAlarm => (SMALL_ROW, None, Quota::Fixed),
+            Self::PastAlarmIndex => (SMALL_ROW, None, Quota::IndexOf(Self::PastAlarm)),
             Self::Audit => (LOG_ENTRY, None, Quota::Fixed),
             Self::Intermediates => (2 * MAX_CHAIN_BYTES, Some(Connect), identities),
             Self::PublishRules => (LARGE_ROW, None, Quota::Documents),

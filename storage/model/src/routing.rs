@@ -23,12 +23,14 @@ mod state;
 mod worker;
 
 pub use body::{UnreadableBody, escaped_units, replace_lone_surrogates};
+pub(crate) use condition::{AlarmCondition, Input};
 pub use condition::{Condition, InvalidCondition, Place, Subject, Truth};
 pub use document::{InvalidRouting, Routing};
 pub use endpoint::{ConnectionParts, Encoding, Endpoint, EndpointKind, FileSettings};
 pub use endpoint_lists::Endpoints;
 #[doc(hidden)]
 pub use intent::SYSTEM_NAMES;
+pub(crate) use intent::describe_mistake;
 pub use message::{Message, RoutedMessage, twin_for_conditions};
 pub use revise::HubRouting;
 pub use route::{BUILT_IN_ENDPOINT, Enrichment, FALLBACK_NAME, Route, RouteInput, RouteSource};

@@ -1,4 +1,5 @@
-//! Finds the alarms that a partition's leader has to raise and clear.
+//! Finds the alarms for silence that a partition's leader has to raise and clear. It also counts the alarms on values,
+//! and clears those whose device or rule has changed.
 //!
 //! ```text
 //!  a scan of open alarms, then of devices ─┐
@@ -14,13 +15,13 @@ mod rules;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
-use roost_model::alarm::{Alarm, AlarmCounts};
+use roost_model::alarm::{AlarmCounts, AlarmRecord};
 use roost_model::document::AlarmRules;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::{DeviceId, Identity, MessageSource, SequenceNumber, Timestamp};
 
 use self::rules::{CompiledRules, DeviceState};
-use crate::change_feed::ChangeFeed;
+use crate::change_feed::{Change, ChangeFeed};
 use crate::error::PartitionError;
 use crate::op::AlarmChange;
 use crate::reader::Reader;
@@ -46,7 +47,7 @@ pub struct AlarmMonitor {
     next_event: SequenceNumber,
     devices: BTreeMap<DeviceId, DeviceState>,
     deadlines: BTreeSet<(Timestamp, DeviceId)>,
-    /// The devices with an open alarm, keyed by the hash that the event index uses for them.
+    /// The devices with an open alarm for silence, keyed by the hash that the event index uses for them.
     silent: HashMap<u32, Vec<DeviceId>>,
     counts: Vec<AlarmCounts>,
 }
@@ -72,7 +73,7 @@ impl AlarmMonitor {
         Ok(Self {
             reader: reader.clone(),
             rules: CompiledRules::new(rules, available_since)?,
-            feed: reader.follow_changes(false),
+            feed: reader.follow_alarm_changes(Change::AlarmEvaluated),
             scan: Scan::Alarms(Vec::new()),
             needs_rescan: false,
             has_scanned: false,
@@ -216,24 +217,23 @@ impl AlarmMonitor {
         &self,
         prefix: &Key,
         after: Option<&[u8]>,
-    ) -> Result<Vec<Alarm>, PartitionError> {
-        let entries = self.reader.entries(prefix, after, STEP_DEVICES)?;
-        let alarms: Result<Vec<_>, _> = entries.iter().map(Alarm::from_entry).collect();
-        alarms.map_err(|error| PartitionError::row("alarm", error))
+    ) -> Result<Vec<AlarmRecord>, PartitionError> {
+        self.reader.alarms(prefix, after, STEP_DEVICES)
     }
 
     /// Replaces a device's state, and updates the deadlines and counts.
     fn track(&mut self, device: DeviceId, mut state: DeviceState, now: Timestamp) {
         let before = self.devices.remove(&device).unwrap_or_default();
         let hash = window::hash(identity::device_key(&device));
-        if state.open == 0 {
+        let on_silence = self.rules.on_silence;
+        if state.open & on_silence == 0 {
             if let Some(devices) = self.silent.get_mut(&hash) {
                 devices.retain(|id| *id != device);
                 if devices.is_empty() {
                     self.silent.remove(&hash);
                 }
             }
-        } else if before.open == 0 {
+        } else if before.open & on_silence == 0 {
             self.silent.entry(hash).or_default().push(device.clone());
             state.schedule(now.saturating_add(RECHECK_DELAY));
         }

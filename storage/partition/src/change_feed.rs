@@ -20,6 +20,10 @@ pub(crate) enum Change {
     Report,
     /// It has connected or subscribed.
     Session,
+    /// A message or a timer has raised or cleared one of its alarms on values.
+    AlarmEvaluated,
+    /// A change of the device or the rule has cleared one of its alarms on values.
+    AlarmCleared,
 }
 
 /// The identities that have changed since the feed was opened, each once. The feed closes on drop.
@@ -28,7 +32,8 @@ pub struct ChangeFeed(Arc<Mutex<Pending>>);
 
 #[derive(Debug, Default)]
 struct Pending {
-    with_sessions: bool,
+    /// The kind of change that the feed follows besides those to documents.
+    extra: Option<Change>,
     /// Maps each identity to whether only its reported properties changed.
     identities: BTreeMap<Identity, bool>,
     has_overflowed: bool,
@@ -59,9 +64,9 @@ impl ChangeFeed {
 }
 
 impl ChangeFeeds {
-    pub(crate) fn open(&self, with_sessions: bool) -> ChangeFeed {
+    pub(crate) fn open(&self, extra: Option<Change>) -> ChangeFeed {
         let pending = Arc::new(Mutex::new(Pending {
-            with_sessions,
+            extra,
             ..Pending::default()
         }));
         self.0.lock().push(Arc::downgrade(&pending));
@@ -79,7 +84,9 @@ impl ChangeFeeds {
             };
             let pending = &mut *feed.lock();
             for (identity, change) in changes {
-                if pending.with_sessions || *change != Change::Session {
+                if matches!(change, Change::Document | Change::Report)
+                    || pending.extra == Some(*change)
+                {
                     let is_report = pending.identities.entry(identity.clone()).or_insert(true);
                     *is_report &= *change == Change::Report;
                 }

@@ -169,36 +169,16 @@ impl Command {
             | Self::BuildIndex(_)
             | Self::Renew(_) => Level::FIRST,
             Self::SaveLane(_) | Self::DeleteLane(_) => Level::ROUTES,
-            Self::EntryCommand(op) if **op == EntryCommand::PublishDueWills => Level::V0_4,
             Self::JobCommand(op) if matches!(**op, JobCommand::ReconcileIfUnchanged(..)) => {
                 Level::V0_4
             }
-            Self::EntryCommand(op) if matches!(**op, EntryCommand::ChangeAlarms { .. }) => {
-                Level::V0_4
-            }
-            Self::EntryCommand(op) if matches!(**op, EntryCommand::RecordCloseCause { .. }) => {
-                Level::V0_4
-            }
-            Self::EntryCommand(op) if matches!(**op, EntryCommand::ChangeSlot { .. }) => {
-                Level::V0_4
-            }
-            Self::EntryCommand(op)
-                if matches!(
-                    **op,
-                    EntryCommand::RestoreIdentity(_)
-                        | EntryCommand::MergeIdentity(_)
-                        | EntryCommand::RecordRelays(_)
-                ) =>
-            {
-                Level::V0_5
-            }
+            Self::EntryCommand(op) => op.level(),
             Self::FileCommand(op) => op.level(),
             Self::SaveLaneDeadLetters(_)
             | Self::AnnounceStream(_)
             | Self::JobCommand(_)
             | Self::Connect(_)
-            | Self::SetLogin(_)
-            | Self::EntryCommand(_) => Level::DOCUMENTS,
+            | Self::SetLogin(_) => Level::DOCUMENTS,
         }
     }
 

@@ -1,5 +1,6 @@
 //! The state that operations work on while entries are applied.
 
+mod alarms;
 mod announcements;
 mod configurations;
 mod entries;

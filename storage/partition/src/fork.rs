@@ -29,6 +29,7 @@ use roost_model::{
 use crate::error::PartitionError;
 use crate::position::Position;
 use crate::sessions::Sessions;
+use crate::table::alarm::{self, AlarmCursor};
 use crate::table::mark::{self, Mark};
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::pending_will::{self, PendingWill};
@@ -116,6 +117,7 @@ pub fn fork_in_term(
     let mut batch = Batch::default();
     let next = SequenceNumber(raise(row.next.get(), at));
     advance_route_workers(&rows, &row, next, at, &mut batch)?;
+    advance_alarm_cursor(&rows, &row, next, &mut batch)?;
     pause_jobs(&rows, at, &mut batch)?;
     close_window(&rows, &row, next, &mut batch)?;
     skip_event_numbers(&rows, &mut row, next, &mut batch);
@@ -367,6 +369,24 @@ fn advance_route_workers(
             &rows.prefix.key(&route_worker::suffix(worker.id)),
             &worker.encode(),
         );
+    }
+    Ok(())
+}
+
+/// Does the same for the cursor of the alarm rules.
+fn advance_alarm_cursor(
+    rows: &Rows,
+    row: &PartitionRow,
+    next: SequenceNumber,
+    batch: &mut Batch,
+) -> Result<(), PartitionError> {
+    let suffix = entry::suffix(&alarm::cursor_key());
+    if let Some(stored) = rows.get(PARTITION, &suffix)? {
+        let cursor: AlarmCursor = entry::decode_internal(&stored)?;
+        if cursor.next >= row.next {
+            let advanced = entry::encode_internal(&AlarmCursor { next, ..cursor });
+            batch.put(PARTITION, &rows.prefix.key(&suffix), &advanced);
+        }
     }
     Ok(())
 }

@@ -67,6 +67,7 @@ mod settings;
 mod shared;
 mod table;
 mod transaction;
+mod value_monitor;
 mod will;
 
 #[cfg(test)]
@@ -89,6 +90,8 @@ pub use hub_events::HubEvents;
 pub use import::Import;
 pub use index::IndexPath;
 pub use log_page::{LogEntry, LogPage};
+#[doc(hidden)]
+pub use op::{AcknowledgeAlarm, AlarmEvaluation};
 pub use op::{
     AddTargets, AlarmChange, AnnounceStream, AppendEvents, Appended, Attach, Attached, BuildIndex,
     CatalogCommand, CommitFile, Connect, CreateIdentity, DeleteCheckpoint, DeleteDeadLetters,
@@ -129,4 +132,6 @@ pub use table::checkpoint::Checkpoint;
 pub use table::route_worker::StoredLane;
 pub use table::slot::{Slot, Slots};
 pub use table::{META_TABLE, tables};
+#[doc(hidden)]
+pub use value_monitor::{AlarmDryRun, ValueMonitor, ValueStep};
 pub use will::Will;

@@ -4,6 +4,7 @@
 //! succeeds completely or rejects without side effects.
 
 mod alarm;
+mod alarm_evaluation;
 mod announce_stream;
 mod append_events;
 mod attach;
@@ -36,7 +37,9 @@ mod trim_events;
 mod update_identity;
 mod update_twin;
 
-pub use alarm::AlarmChange;
+pub use alarm::{AcknowledgeAlarm, AlarmChange};
+pub use alarm_evaluation::AlarmEvaluation;
+pub(crate) use alarm_evaluation::ValueChange;
 pub use announce_stream::AnnounceStream;
 pub use append_events::{AppendEvents, Appended};
 pub use attach::{Attach, Attached};

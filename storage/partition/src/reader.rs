@@ -4,6 +4,7 @@
 //! every entry that the caller has seen applied; linearizable reads also need the leader to confirm with a quorum that
 //! it still leads.
 
+mod alarms;
 mod backup;
 mod checkpoints;
 mod entries;

@@ -33,6 +33,7 @@
 //!
 //! Ids and tags are never reused. Values begin with a version byte.
 
+pub(crate) mod alarm;
 pub(crate) mod checkpoint;
 pub(crate) mod entry;
 pub(crate) mod event;

@@ -1,15 +1,20 @@
 //! A hub's alarm rules, and the limit on their number.
 
+mod trigger;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
+pub use self::trigger::{AlarmRuleSpec, AlarmTrigger, Severity, ValueRule, ValueTrigger};
 use super::section::check_ranges;
 use super::{DeviceConfiguration, Document, DocumentKind, InvalidDocument, SettingsSection};
+use crate::codec::{self, CodecError};
 use crate::configuration::InvalidConfiguration;
 use crate::etag::ETag;
+use crate::level::Level;
 use crate::query::{Program, Source};
 use crate::time::Timestamp;
 
@@ -17,6 +22,9 @@ use crate::time::Timestamp;
 const MAX_RULES: u32 = 100;
 const MAX_NAME_CHARS: usize = 64;
 const MAX_CONDITION_BYTES: usize = 4096;
+
+/// Layout 1 of [`AlarmRules`]: the duration, target condition and creation time of each rule, and the last such time.
+type SilenceRules = (BTreeMap<String, (Duration, String, Timestamp)>, Timestamp);
 
 /// The section `alarms` of the hub's settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
@@ -31,19 +39,26 @@ pub struct AlarmSettings {
 #[non_exhaustive]
 pub struct AlarmRules {
     pub by_name: BTreeMap<String, AlarmRule>,
-    /// The creation time of the newest rule that the hub has ever had.
+    /// The newest creation time or revision that any of the hub's rules has ever had.
     pub last_created_at: Timestamp,
 }
 
-/// Raises an alarm for each enabled device that meets a condition and sends no telemetry for some time.
+/// Raises an alarm for each enabled device that meets a condition and sends no telemetry for some time, or
+/// certain values.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct AlarmRule {
+    /// Zero for a rule on values.
     pub silent_for: Duration,
     /// The condition that selects devices. An empty condition selects all of them.
     pub target_condition: String,
     /// Unique in the hub, so it distinguishes the rule from a deleted one of the same name.
     pub created_at: Timestamp,
+    #[doc(hidden)]
+    pub severity: Severity,
+    /// `None` for a rule on silence.
+    #[doc(hidden)]
+    pub value: Option<ValueRule>,
 }
 
 impl AlarmRule {
@@ -73,6 +88,29 @@ impl AlarmRule {
         ETag::of_content(self)
     }
 
+    /// Returns the lowest level of a cluster whose nodes all understand the rule.
+    #[doc(hidden)]
+    pub fn level(&self) -> Level {
+        if self.value.is_none() && self.severity == Severity::default() {
+            Level::V0_4
+        } else {
+            Level::V0_5
+        }
+    }
+
+    /// Returns the revision of a rule on values.
+    #[doc(hidden)]
+    pub fn revision(&self) -> Option<Timestamp> {
+        self.value.as_ref().map(|value| value.revision)
+    }
+
+    /// Describes what is probably a mistake in the conditions of a rule on values.
+    #[doc(hidden)]
+    pub fn warnings(&self) -> Vec<String> {
+        let value = self.value.as_ref();
+        value.map_or_else(Vec::new, |value| value.trigger.warnings())
+    }
+
     fn check(&self, name: &str) -> Result<(), InvalidDocument> {
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
         if name.is_empty() || name.len() > MAX_NAME_CHARS || !name.bytes().all(is_allowed) {
@@ -80,7 +118,9 @@ impl AlarmRule {
                 "the name of an alarm rule must be 1 to {MAX_NAME_CHARS} characters of A-Z, a-z, 0-9 and -._"
             ));
         }
-        if self.silent_for < Self::MIN_SILENT_FOR {
+        if let Some(value) = &self.value {
+            value.trigger.check()?;
+        } else if self.silent_for < Self::MIN_SILENT_FOR {
             return invalid(format!(
                 "silentFor must be at least {:?}, not {:?}",
                 Self::MIN_SILENT_FOR,
@@ -92,7 +132,7 @@ impl AlarmRule {
 }
 
 impl AlarmRules {
-    /// Adds or replaces a rule. A replaced rule keeps its creation time.
+    /// Adds or replaces a rule on silence. A replaced rule keeps its creation time.
     ///
     /// # Errors
     /// Fails if the name, the duration or the condition is invalid.
@@ -103,20 +143,54 @@ impl AlarmRules {
         target_condition: &str,
         now: Timestamp,
     ) -> Result<(), InvalidDocument> {
-        let created_at = match self.by_name.get(name) {
-            Some(replaced) => replaced.created_at,
-            None => now.max(
-                self.last_created_at
-                    .saturating_add(Duration::from_millis(1)),
-            ),
-        };
-        let rule = AlarmRule {
-            silent_for,
+        let spec = AlarmRuleSpec {
+            trigger: AlarmTrigger::Silence(silent_for),
             target_condition: target_condition.to_owned(),
-            created_at,
+            severity: Severity::default(),
         };
+        self.save(name, &spec, now)
+    }
+
+    /// Like [`AlarmRules::put`], for both kinds. A rule on values keeps its revision unless `raise_when` changes.
+    ///
+    /// # Errors
+    /// Fails if the name, a duration or a condition is invalid.
+    #[doc(hidden)]
+    pub fn save(
+        &mut self,
+        name: &str,
+        spec: &AlarmRuleSpec,
+        now: Timestamp,
+    ) -> Result<(), InvalidDocument> {
+        let unused = now.max(
+            self.last_created_at
+                .saturating_add(Duration::from_millis(1)),
+        );
+        let replaced = self.by_name.get(name);
+        let mut rule = AlarmRule {
+            silent_for: Duration::ZERO,
+            target_condition: spec.target_condition.clone(),
+            created_at: replaced.map_or(unused, |rule| rule.created_at),
+            severity: spec.severity,
+            value: None,
+        };
+        match &spec.trigger {
+            AlarmTrigger::Silence(silent_for) => rule.silent_for = *silent_for,
+            AlarmTrigger::Value(trigger) => {
+                trigger.check_intent()?;
+                let same = replaced
+                    .and_then(|rule| rule.value.as_ref())
+                    .filter(|value| value.trigger.raise_when.trim() == trigger.raise_when.trim());
+                rule.value = Some(ValueRule {
+                    trigger: trigger.clone(),
+                    revision: same.map_or(unused, |value| value.revision),
+                    starts_at: same.map_or(now, |value| value.starts_at),
+                });
+            }
+        }
         rule.check(name)?;
-        self.last_created_at = self.last_created_at.max(created_at);
+        let newest = rule.revision().unwrap_or(rule.created_at);
+        self.last_created_at = self.last_created_at.max(newest);
         self.by_name.insert(name.to_owned(), rule);
         Ok(())
     }
@@ -124,7 +198,41 @@ impl AlarmRules {
 
 impl Document for AlarmRules {
     const KIND: DocumentKind = DocumentKind::AlarmRules;
-    const VERSION: u8 = 1;
+    const VERSION: u8 = 2;
+
+    /// Uses layout 1 unless a rule needs level 8. Such a rule is refused below that level.
+    fn encode_at(&self, _level: Level) -> Vec<u8> {
+        if self.by_name.values().any(|rule| rule.level() > Level::V0_4) {
+            return codec::encode(Self::VERSION, self);
+        }
+        let rules = self.by_name.iter().map(|(name, rule)| {
+            let condition = rule.target_condition.clone();
+            (name.clone(), (rule.silent_for, condition, rule.created_at))
+        });
+        codec::encode::<SilenceRules>(1, &(rules.collect(), self.last_created_at))
+    }
+
+    fn decode_stored(bytes: &[u8]) -> Result<Self, CodecError> {
+        if codec::version(bytes) != Some(1) {
+            return codec::decode_versioned(Self::VERSION, bytes);
+        }
+        let (_, (rules, last_created_at)) = codec::decode::<SilenceRules>(1, bytes)?;
+        let mut by_name = BTreeMap::new();
+        for (name, (silent_for, target_condition, created_at)) in rules {
+            let rule = AlarmRule {
+                silent_for,
+                target_condition,
+                created_at,
+                severity: Severity::default(),
+                value: None,
+            };
+            by_name.insert(name, rule);
+        }
+        Ok(Self {
+            by_name,
+            last_created_at,
+        })
+    }
 
     fn validate(&self) -> Result<(), InvalidDocument> {
         if self.by_name.len() > MAX_RULES as usize {

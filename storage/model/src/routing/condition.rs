@@ -2,9 +2,11 @@
 //!
 //! Source: IoT Hub developer guide, "IoT Hub message routing query syntax". See `docs/reference/conditions.md`.
 
+mod alarm;
 mod evaluate;
 mod expression;
 mod function;
+mod inputs;
 mod lexer;
 mod parser;
 mod value;
@@ -17,7 +19,9 @@ use serde::Serialize;
 use serde_json::Value as Json;
 
 use crate::limits::{MAX_CONDITION_BYTES, MAX_CONDITION_WORK_BYTES};
+pub(crate) use alarm::AlarmCondition;
 use expression::Expression;
+pub(crate) use inputs::Input;
 use value::{Type, Value};
 
 /// A condition whose syntax and types were checked.
@@ -39,6 +43,18 @@ pub trait Subject {
 
     /// Returns the body, if it is declared as JSON and parses.
     fn json_body(&self) -> Option<&Json>;
+
+    /// Looks up a value by its name in a device's history. Only the conditions of alarm rules can ask for one.
+    #[doc(hidden)]
+    fn field(&self, _name: &str) -> Option<&Json> {
+        None
+    }
+
+    /// Returns whether a string with a plain decimal number counts as that number where one is needed.
+    #[doc(hidden)]
+    fn reads_decimal_text(&self) -> bool {
+        false
+    }
 }
 
 /// The result of a condition. A message is routed only if it is `True`.
@@ -77,11 +93,16 @@ impl Condition {
     /// # Errors
     /// Returns the first syntax or type error.
     pub fn parse(text: &str) -> Result<Self, InvalidCondition> {
+        Self::parse_for(text, false)
+    }
+
+    /// Parses the condition of a route, or that of an [alarm rule](AlarmCondition).
+    fn parse_for(text: &str, is_alarm: bool) -> Result<Self, InvalidCondition> {
         let parsed = if text.len() > MAX_CONDITION_BYTES {
             let message = format!("a condition has at most {MAX_CONDITION_BYTES} bytes");
             Err(SpannedError(message, 0..0))
         } else {
-            lexer::tokenize(text).and_then(|tokens| parser::parse(text, &tokens))
+            lexer::tokenize(text).and_then(|tokens| parser::parse(text, &tokens, is_alarm))
         };
         parsed.map_err(|SpannedError(message, range)| InvalidCondition {
             message,

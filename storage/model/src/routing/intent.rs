@@ -4,6 +4,7 @@
 
 mod unmatched;
 
+use super::condition::Condition;
 use super::document::{InvalidRouting, Routing};
 use super::route::Route;
 use crate::nearest::{Reach, nearest};
@@ -80,7 +81,15 @@ pub(super) fn check(document: &Routing, stored: &Routing) -> Result<(), InvalidR
 }
 
 fn condition_mistake(route: &Route) -> Option<Mistake> {
-    let condition = route.compile().ok()?;
+    mistake_in(&route.compile().ok()?)
+}
+
+/// Describes the mistake for which a new route with this condition would be refused.
+pub(crate) fn describe_mistake(condition: &Condition) -> Option<String> {
+    mistake_in(condition).map(|mistake| mistake.to_string())
+}
+
+fn mistake_in(condition: &Condition) -> Option<Mistake> {
     if let Some(result) = condition.non_boolean_type() {
         return Some(Mistake::NeverTrue(result));
     }

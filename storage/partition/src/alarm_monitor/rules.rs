@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use roost_model::Timestamp;
-use roost_model::alarm::{Alarm, ClearReason};
+use roost_model::alarm::{Alarm, AlarmCause, AlarmRecord, ClearReason};
 use roost_model::document::{AlarmRule, AlarmRules};
 use roost_model::query::{Lookup, Program};
 
@@ -21,6 +21,8 @@ const RULES_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(super) struct CompiledRules {
     all: Vec<CompiledRule>,
+    /// The bit set of the rules on silence.
+    pub(super) on_silence: u128,
     last_created_at: Timestamp,
     /// Since when the partition has been able to receive messages.
     available_since: Timestamp,
@@ -56,7 +58,9 @@ impl CompiledRules {
     ) -> Result<Self, PartitionError> {
         debug_assert!(rules.by_name.len() <= u128::BITS as usize);
         let mut all = Vec::new();
+        let mut on_silence = 0;
         for (name, rule) in &rules.by_name {
+            on_silence |= u128::from(rule.value.is_none()) << all.len();
             let condition = rule
                 .condition()
                 .map_err(|error| PartitionError::row("alarm rule", error))?;
@@ -68,6 +72,7 @@ impl CompiledRules {
         }
         Ok(Self {
             all,
+            on_silence,
             last_created_at: rules.last_created_at,
             available_since,
         })
@@ -93,7 +98,7 @@ impl CompiledRules {
     pub(super) fn decide(
         &self,
         row: Option<&TwinRow<'_>>,
-        open: &[Alarm],
+        open: &[AlarmRecord],
         event_at: Timestamp,
         now: Timestamp,
     ) -> (DeviceState, Vec<AlarmChange>) {
@@ -101,10 +106,11 @@ impl CompiledRules {
         let mut changes = Vec::new();
         for alarm in open {
             let timeout = self.available_since.saturating_add(RULES_TIMEOUT);
-            if alarm.rule_created_at > self.last_created_at && now < timeout {
+            let written_at = alarm.revision().unwrap_or(alarm.rule_created_at);
+            if written_at > self.last_created_at && now < timeout {
                 state.schedule(timeout);
             } else if let Some(reason) = self.clear_reason(alarm, row, event_at, now) {
-                changes.push(AlarmChange::Clear(alarm.clone(), reason));
+                changes.push(AlarmChange::Clear(alarm.to_alarm(), reason));
             }
         }
         let Some(row) = row.filter(|row| row.is_enabled()) else {
@@ -124,17 +130,20 @@ impl CompiledRules {
                 .max(self.available_since.saturating_add(grace));
             if open.iter().any(|alarm| alarm.rule == compiled.name) {
                 state.open |= 1 << index;
+            } else if compiled.rule.value.is_some() {
+                continue;
             } else if now < due {
                 state.schedule(due);
             } else {
                 let device = row.identity().device.clone();
-                changes.push(AlarmChange::Raise(Alarm::new(
+                let alarm = Alarm::new(
                     device,
                     row.generation(),
                     &compiled.name,
                     &compiled.rule,
                     last,
-                )));
+                );
+                changes.push(AlarmChange::raise(alarm, compiled.rule.severity));
             }
         }
         (state, changes)
@@ -142,7 +151,7 @@ impl CompiledRules {
 
     fn clear_reason(
         &self,
-        alarm: &Alarm,
+        alarm: &AlarmRecord,
         row: Option<&TwinRow<'_>>,
         event_at: Timestamp,
         now: Timestamp,
@@ -158,13 +167,23 @@ impl CompiledRules {
             return Some(ClearReason::RuleDeleted);
         };
         if !row.is_enabled() {
-            Some(ClearReason::DeviceDisabled)
+            return Some(ClearReason::DeviceDisabled);
         } else if !compiled.matches(row) {
-            Some(ClearReason::NoLongerMatched)
-        } else if row.last_message_at().max(event_at) > alarm.last_message_at {
+            return Some(ClearReason::NoLongerMatched);
+        } else if compiled.rule.revision() != alarm.revision() {
+            return Some(ClearReason::RuleChanged);
+        }
+        let AlarmCause::Silence {
+            silent_for,
+            last_message_at,
+        } = alarm.cause
+        else {
+            return None;
+        };
+        if row.last_message_at().max(event_at) > last_message_at {
             Some(ClearReason::MessageReceived)
-        } else if compiled.rule.silent_for > alarm.silent_for
-            && now < compiled.deadline(row, alarm.last_message_at)
+        } else if compiled.rule.silent_for > silent_for
+            && now < compiled.deadline(row, last_message_at)
         {
             Some(ClearReason::RuleChanged)
         } else {

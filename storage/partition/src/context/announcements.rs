@@ -1,14 +1,13 @@
 //! Events that the hub stores about its devices, in the same write as the changes that they report.
 
-use roost_model::alarm::{Alarm, ClearReason};
+use roost_model::alarm::{AlarmRecord, ClearReason};
 use roost_model::device_stream::StreamSummary;
 use roost_model::event::{EventKind, encode_record_as};
 use roost_model::job::{JobId, TargetRecord, TargetState};
 use roost_model::twin::{ChangeNotice, TwinDocument};
 use roost_model::{
     AuthKind, AuthMethod, AuthScope, ConnectionEpoch, Event, Generation, Identity, IdentityRecord,
-    MessageSource, Origin, SystemProperty, Timestamp, TwinRef, digital_twin, duration,
-    identity_key,
+    Level, MessageSource, Origin, SystemProperty, Timestamp, TwinRef, digital_twin, identity_key,
 };
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -236,29 +235,25 @@ impl Context<'_> {
         self.announce(announcement, &record.to_json(job, identity))
     }
 
-    /// Emits the event for an alarm that was raised, or cleared for `reason`, whatever the hub's settings are.
+    /// Emits the event for an alarm that was raised, or cleared for a reason at a time, whatever the hub's settings are.
     pub(crate) fn announce_alarm(
         &mut self,
         hub: &str,
-        alarm: &Alarm,
-        reason: Option<ClearReason>,
+        alarm: &AlarmRecord,
+        cleared: Option<(ClearReason, Timestamp)>,
     ) -> Result<(), PartitionError> {
-        let last = alarm.last_message_at;
-        let mut body = json!({
-            "deviceId": alarm.device.as_str(),
-            "rule": alarm.rule,
-            "silentFor": duration::to_text(alarm.silent_for),
-            "since": alarm.since.to_iso(),
-            "lastMessageTime": (last != Timestamp::NEVER).then(|| last.to_iso()),
-        });
-        if let Some(reason) = reason {
-            body["reason"] = json!(reason);
+        let mut body = alarm.to_json(cleared);
+        if self.level < Level::V0_5
+            && let Some(fields) = body.as_object_mut()
+        {
+            // Replicas of an earlier release must store the same bytes.
+            fields.retain(|name, _| name != "severity" && name != "clearedTime");
         }
         let announcement = Announcement {
             identity: &Identity::device(alarm.device.clone()),
             generation: alarm.generation,
             source: EventKind::DeviceAlarm.source(),
-            operation: reason.map_or("alarmRaised", |_| "alarmCleared"),
+            operation: cleared.map_or("alarmRaised", |_| "alarmCleared"),
             schema: "deviceAlarmNotification",
         };
         self.emit(hub, EventKind::DeviceAlarm, announcement, &body)

@@ -1,12 +1,14 @@
-//! Raises and clears alarms. An alarm's row and its event are written atomically, so its raise and clear events always
-//! alternate.
+//! Raises alarms for silence, and clears and acknowledges alarms of both kinds.
 
 use bincode::{Decode, Encode};
-use roost_model::Identity;
-use roost_model::alarm::{Alarm, ClearReason};
+use roost_model::alarm::{Acknowledgement, Alarm, AlarmCause, AlarmRecord, ClearReason, Severity};
+use roost_model::{DeviceId, Level, Timestamp};
 
-use crate::context::Context;
+use crate::change_feed::Change;
+use crate::context::{Context, Stop};
 use crate::error::PartitionError;
+use crate::rejection::Rejection;
+use crate::table::alarm::open_key;
 
 /// A leader's decision about an alarm. It has no effect if it is outdated when it is applied.
 ///
@@ -18,53 +20,108 @@ pub enum AlarmChange {
     Raise(Alarm),
     /// Closes the alarm if it is open. [`ClearReason::MessageReceived`] also requires a later message.
     Clear(Alarm, ClearReason),
+    /// Like `Raise`, with a severity other than the default. Since level 8.
+    #[doc(hidden)]
+    RaiseWithSeverity(Alarm, Severity),
+}
+
+/// Records who has acknowledged an open alarm, unless somebody has. Fails with [`Rejection::PreconditionFailed`] if the
+/// alarm that was raised at `since` is not open.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct AcknowledgeAlarm {
+    pub device: DeviceId,
+    pub rule: String,
+    pub since: Timestamp,
+    pub by: String,
 }
 
 impl AlarmChange {
     /// An upper bound on the encoded size.
     pub(super) const MAX_BYTES: usize = 256;
 
+    /// Returns the change of the lowest level that raises the alarm.
+    pub(crate) fn raise(alarm: Alarm, severity: Severity) -> Self {
+        if severity == Severity::default() {
+            Self::Raise(alarm)
+        } else {
+            Self::RaiseWithSeverity(alarm, severity)
+        }
+    }
+
+    pub(crate) fn level(&self) -> Level {
+        match self {
+            Self::Raise(_) | Self::Clear(..) => Level::V0_4,
+            Self::RaiseWithSeverity(..) => Level::V0_5,
+        }
+    }
+
     pub(super) fn apply(self, hub: &str, context: &mut Context<'_>) -> Result<(), PartitionError> {
         match self {
-            Self::Raise(alarm) => raise(alarm, hub, context),
-            Self::Clear(alarm, reason) => clear(alarm, reason, hub, context),
+            Self::Raise(alarm) => raise(alarm, Severity::default(), hub, context),
+            Self::RaiseWithSeverity(alarm, severity) => raise(alarm, severity, hub, context),
+            Self::Clear(alarm, reason) => clear(&alarm, reason, hub, context),
         }
     }
 }
 
-fn raise(mut alarm: Alarm, hub: &str, context: &mut Context<'_>) -> Result<(), PartitionError> {
-    let key = alarm.key();
-    let device = context.identity(&Identity::device(alarm.device.clone()))?;
-    let is_current =
-        device.is_some_and(|device| device.generation == alarm.generation && device.is_enabled());
-    if !is_current
-        || context.last_message_at(&alarm.device)? != alarm.last_message_at
-        || context.entry::<Alarm>(&key)?.is_some()
+impl AcknowledgeAlarm {
+    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<(), Stop> {
+        let key = open_key(&self.device, &self.rule);
+        let open = context.alarm(&key)?;
+        let Some(mut record) = open.filter(|record| record.since == self.since) else {
+            return Err(Rejection::PreconditionFailed.into());
+        };
+        if record.acknowledgement.is_none() {
+            record.acknowledgement = Some(Acknowledgement::new(&self.by, context.at));
+            context.put_alarm(&key, &record);
+        }
+        Ok(())
+    }
+}
+
+fn raise(
+    alarm: Alarm,
+    severity: Severity,
+    hub: &str,
+    context: &mut Context<'_>,
+) -> Result<(), PartitionError> {
+    let record = AlarmRecord {
+        severity,
+        since: context.at,
+        ..AlarmRecord::from(alarm)
+    };
+    if !context.may_raise(&record)?
+        || context.last_message_at(&record.device)? != record.message_at()
+        || context.alarm(&record.key())?.is_some()
     {
         return Ok(());
     }
-    alarm.since = context.at;
-    context.put_entry(&key, &alarm);
-    context.announce_alarm(hub, &alarm, None)
+    context.open_alarm(hub, &record)
 }
 
 fn clear(
-    mut alarm: Alarm,
+    alarm: &Alarm,
     reason: ClearReason,
     hub: &str,
     context: &mut Context<'_>,
 ) -> Result<(), PartitionError> {
-    let key = alarm.key();
-    if context.entry::<Alarm>(&key)?.as_ref() != Some(&alarm) {
+    let open = context.alarm(&alarm.key())?;
+    let Some(mut record) = open.filter(|record| record.to_alarm() == *alarm) else {
         return Ok(());
-    }
-    if reason == ClearReason::MessageReceived {
-        let last = context.last_message_at(&alarm.device)?;
-        if last <= alarm.last_message_at {
-            return Ok(());
+    };
+    match &mut record.cause {
+        AlarmCause::Silence {
+            last_message_at, ..
+        } if reason == ClearReason::MessageReceived => {
+            let last = context.last_message_at(&alarm.device)?;
+            if last <= *last_message_at {
+                return Ok(());
+            }
+            *last_message_at = last;
         }
-        alarm.last_message_at = last;
+        AlarmCause::Silence { .. } => {}
+        AlarmCause::Value(_) => context.record_alarm_change(&alarm.device, Change::AlarmCleared),
     }
-    context.delete_entry(&key);
-    context.announce_alarm(hub, &alarm, Some(reason))
+    let now = context.at;
+    context.close_alarm(hub, record, reason, now)
 }

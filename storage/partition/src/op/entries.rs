@@ -4,9 +4,10 @@ use bincode::{Decode, Encode};
 use roost_model::history::{CloseCauses, Connection};
 use roost_model::kv::{Key, Keyspace, Transaction};
 use roost_model::plain::{Retained, RetainedLimits};
-use roost_model::{ConnectionEpoch, ETag, Identity, SequenceNumber, Timestamp};
+use roost_model::{ConnectionEpoch, ETag, Identity, Level, SequenceNumber, Timestamp};
 
-use super::alarm::AlarmChange;
+use super::alarm::{AcknowledgeAlarm, AlarmChange};
+use super::alarm_evaluation::AlarmEvaluation;
 use super::merge_identity::MergeIdentity;
 use super::put_identity::IdentityPut;
 use super::restore_identity::RestoreIdentity;
@@ -59,6 +60,15 @@ pub enum EntryCommand {
     /// Has the outcomes of [`crate::PutIdentity`] too. Since level 8.
     #[doc(hidden)]
     MergeIdentity(Box<MergeIdentity>),
+    /// Changes alarms on values. `hub` is the hub's short name, for their events. Since level 8.
+    #[doc(hidden)]
+    EvaluateAlarms {
+        hub: String,
+        evaluation: Box<AlarmEvaluation>,
+    },
+    /// Since level 8.
+    #[doc(hidden)]
+    AcknowledgeAlarm(Box<AcknowledgeAlarm>),
     /// Advances the last message time of the gateways with these scopes, which have relayed messages. Since level 8.
     #[doc(hidden)]
     RecordRelays(Vec<(String, Timestamp)>),
@@ -72,6 +82,28 @@ pub(crate) enum EntryOutcome {
 }
 
 impl EntryCommand {
+    /// Returns the minimum cluster level for this command.
+    pub(crate) fn level(&self) -> Level {
+        match self {
+            Self::Commit(_)
+            | Self::RemoveRetained(_)
+            | Self::SetRetainedLimits(_)
+            | Self::IndexChildren => Level::DOCUMENTS,
+            Self::PublishDueWills | Self::RecordCloseCause { .. } | Self::ChangeSlot { .. } => {
+                Level::V0_4
+            }
+            Self::ChangeAlarms { changes, .. } => {
+                let levels = changes.iter().map(AlarmChange::level);
+                levels.fold(Level::V0_4, Level::max)
+            }
+            Self::RestoreIdentity(_)
+            | Self::MergeIdentity(_)
+            | Self::RecordRelays(_)
+            | Self::EvaluateAlarms { .. }
+            | Self::AcknowledgeAlarm(_) => Level::V0_5,
+        }
+    }
+
     pub(crate) fn size_hint(&self) -> usize {
         match self {
             Self::Commit(transaction) => transaction.size(),
@@ -81,6 +113,8 @@ impl EntryCommand {
             Self::RecordRelays(relays) => relays.iter().map(|(scope, _)| scope.len()).sum(),
             Self::RecordCloseCause { cause, .. } => cause.len(),
             Self::ChangeAlarms { changes, .. } => changes.len() * AlarmChange::MAX_BYTES,
+            Self::EvaluateAlarms { evaluation, .. } => evaluation.size_hint(),
+            Self::AcknowledgeAlarm(acknowledge) => acknowledge.by.len(),
             Self::RemoveRetained(topics) => topics.iter().map(|(topic, _)| topic.len()).sum(),
             Self::SetRetainedLimits(_) | Self::IndexChildren | Self::PublishDueWills => 0,
         }
@@ -120,6 +154,8 @@ impl EntryCommand {
                 epoch,
                 cause,
             } => record_close_cause(&identity, epoch, cause, context)?,
+            Self::EvaluateAlarms { hub, evaluation } => evaluation.apply(&hub, context)?,
+            Self::AcknowledgeAlarm(acknowledge) => acknowledge.apply(context)?,
             Self::ChangeAlarms { hub, changes } => {
                 for change in changes {
                     change.apply(&hub, context)?;

@@ -149,7 +149,10 @@ impl Reader {
         self.internal_entry(&entry::key_of_identity(Keyspace::RetainedRefusal, identity))
     }
 
-    fn internal_entry<T: Decode<()>>(&self, key: &Key) -> Result<Option<T>, PartitionError> {
+    pub(super) fn internal_entry<T: Decode<()>>(
+        &self,
+        key: &Key,
+    ) -> Result<Option<T>, PartitionError> {
         let row = self.read(|rows, _| Ok(rows.get(PARTITION, &entry::suffix(key))?))?;
         row.map(|row| entry::decode_internal(&row)).transpose()
     }

@@ -8,7 +8,7 @@ use roost_model::job::{Job, JobId, JobShare, JobSpec, TargetRecord, TargetState,
 use roost_model::{Generation, Identity, Timestamp, identity_key};
 
 use super::Reader;
-use crate::change_feed::ChangeFeed;
+use crate::change_feed::{Change, ChangeFeed};
 use crate::error::PartitionError;
 use crate::table::job::{self, Kind};
 use crate::table::{self, PARTITION};
@@ -21,7 +21,9 @@ impl Reader {
     /// Opens a feed of the identities whose twin or record changes, and of those that connect or subscribe if
     /// `with_sessions` is set.
     pub fn follow_changes(&self, with_sessions: bool) -> ChangeFeed {
-        self.shared.change_feeds.open(with_sessions)
+        self.shared
+            .change_feeds
+            .open(with_sessions.then_some(Change::Session))
     }
 
     pub fn job(&self, id: &JobId) -> Result<Option<Job>, PartitionError> {

@@ -9,7 +9,7 @@ use crate::error::PartitionError;
 use crate::table::pending_will::{self, PendingWill};
 use crate::table::{
     BACKUP_TABLES, CHECKPOINT, FEEDBACK, IDENTITY, PARTITION, QUEUE, QUEUE_EXPIRY, SESSION, TWIN,
-    entry, file, identity, job, queue, queue_expiry, route_worker, slot, window,
+    alarm, entry, file, identity, job, queue, queue_expiry, route_worker, slot, window,
 };
 
 const _: () = assert!(BACKUP_TABLES.len() == 8, "a new table needs an owner");
@@ -94,6 +94,11 @@ fn of_entry(suffix: &[u8], value: &[u8], count: u16) -> Result<Owner, PartitionE
         }
         Keyspace::Partition if key == entry::child_index_key() => Owner::Rebuilt,
         Keyspace::Partition if key == entry::retained_limits_key() => Owner::All,
+        // Like events, past alarms stay where they were written.
+        Keyspace::Partition if key == alarm::cursor_key() || key == alarm::history_head_key() => {
+            Owner::Source
+        }
+        Keyspace::PastAlarm | Keyspace::PastAlarmIndex => Owner::Source,
         Keyspace::PublishRules => Owner::All,
         Keyspace::ProfileUse => Owner::Rebuilt,
         Keyspace::Retained => Owner::Partition(partition_of(

@@ -11,7 +11,7 @@
 //!
 //! | keyspace | key | value |
 //! |---|---|---|
-//! | `Partition` | a name | [`RetainedLimits`], [`ChildIndex`], [wills](pending_will) |
+//! | `Partition` | a name | [`RetainedLimits`], [`ChildIndex`], [wills](pending_will), [`AlarmCursor`], [`HistoryHead`] |
 //! | `History` | identity key | connections, the oldest first |
 //! | `CloseCauses` | identity key | [`CloseCauses`] |
 //! | `Child` | scope, 0, device | nothing |
@@ -22,16 +22,19 @@
 //! | `RetainedUsage` | device | [`RetainedLimits`] |
 //! | `RetainedRefusal` | identity key | [`RefusedRecords`] |
 //! | `LastMessage` | device | [`Timestamp`] |
-//! | `Alarm` | device, 0, rule | [`Alarm`] |
+//! | `Alarm`, `PendingAlarm` | device, 0, rule | an [alarm](alarm::decode) |
+//! | `PastAlarm` | [position](alarm), device, 0, rule | [`PastAlarm`] |
+//! | `PastAlarmIndex` | device, 0, rule | positions, the oldest first |
 //! | `PendingModule` | identity key | the [`ETag`] of the module, or of its device, when it was created or restored |
 
 use bincode::{Decode, Encode};
-use roost_model::alarm::Alarm;
+use roost_model::alarm::PastAlarm;
 use roost_model::history::{CloseCauses, Connection};
 use roost_model::kv::{Entry, Key, Keyspace};
 use roost_model::plain::{Login, PublishRules, Retained, RetainedLimits};
 use roost_model::{ConnectionEpoch, DeviceId, ETag, Identity, Timestamp, codec, identity_key};
 
+use super::alarm::{self, AlarmCursor, HistoryHead};
 use super::pending_will::{self, PendingWill};
 use crate::error::PartitionError;
 
@@ -138,7 +141,14 @@ fn decode_value<T: Decode<()>>(bytes: &[u8]) -> Result<T, PartitionError> {
 
 /// Checks that a backup row decodes as the type that the state machine expects.
 pub(crate) fn check(suffix: &[u8], row: &[u8]) -> Result<(), PartitionError> {
-    match parse_suffix(suffix)?.keyspace {
+    let key = parse_suffix(suffix)?;
+    match key.keyspace {
+        Keyspace::Partition if key.bytes == alarm::CURSOR => {
+            decode_internal::<AlarmCursor>(row).map(drop)
+        }
+        Keyspace::Partition if key.bytes == alarm::HISTORY_HEAD => {
+            decode_internal::<HistoryHead>(row).map(drop)
+        }
         Keyspace::Partition if key_bytes(suffix) == CHILD_INDEX => {
             decode_internal::<ChildIndex>(row).map(drop)
         }
@@ -153,7 +163,12 @@ pub(crate) fn check(suffix: &[u8], row: &[u8]) -> Result<(), PartitionError> {
         }
         Keyspace::History => decode_internal::<Vec<Connection>>(row).map(drop),
         Keyspace::LastMessage => decode_internal::<Timestamp>(row).map(drop),
-        Keyspace::Alarm => decode_internal::<Alarm>(row).map(drop),
+        Keyspace::Alarm | Keyspace::PendingAlarm => alarm::decode(&decode(key, row)?).map(drop),
+        Keyspace::PastAlarm => {
+            alarm::split_past_key(&key.bytes)?;
+            decode_internal::<PastAlarm>(row).map(drop)
+        }
+        Keyspace::PastAlarmIndex => decode_internal::<Vec<alarm::Position>>(row).map(drop),
         Keyspace::CloseCauses => decode_internal::<CloseCauses>(row).map(drop),
         Keyspace::PendingModule => decode_internal::<ETag>(row).map(drop),
         Keyspace::Login => decode_internal::<Login>(row).map(drop),

@@ -35,6 +35,25 @@ pub(crate) fn properties_if(
     }))
 }
 
+/// Returns the body of a record.
+pub(crate) fn body(record: &[u8]) -> Option<&[u8]> {
+    let (header, content) = record.split_at_checked(HEADER_LEN)?;
+    let key_len = u16::from_le_bytes(*header.last_chunk::<2>()?);
+    let mut rest = content.get(usize::from(key_len)..)?;
+    for _ in 0..take_varint(&mut rest).ok()? {
+        read_array::<1>(&mut rest).ok()?;
+        let length = take_varint(&mut rest).ok()?;
+        take_bytes(&mut rest, length)?;
+    }
+    for _ in 0..take_varint(&mut rest).ok()? {
+        let length = take_varint(&mut rest).ok()?;
+        take_bytes(&mut rest, length)?;
+        let length = take_varint(&mut rest).ok()?.saturating_sub(1);
+        take_bytes(&mut rest, length)?;
+    }
+    Some(rest)
+}
+
 fn take_bytes<'a>(rest: &mut &'a [u8], length: u64) -> Option<&'a [u8]> {
     rest.split_off(..usize::try_from(length).ok()?)
 }

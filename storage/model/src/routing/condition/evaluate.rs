@@ -8,7 +8,7 @@ use serde_json::Value as Json;
 
 use super::Subject;
 use super::expression::{Expression, Operator, Step};
-use super::value::Value;
+use super::value::{Type, Value};
 
 impl Expression {
     /// Evaluates the expression, charging each string read or built to `budget`. Undefined once that is exhausted.
@@ -36,29 +36,40 @@ impl Expression {
                     .and_then(|body| follow(body, path, false));
                 found.map(Value::of_json)
             }
+            Self::Field(name) => subject.field(name).map(Value::of_json),
             Self::Twin(path) => follow(twin, path, true).map(Value::of_json),
             Self::Not(operand) => match operand.evaluate(subject, twin, budget) {
                 Value::Bool(truth) => Some(Value::Bool(!truth)),
                 _ => None,
             },
-            Self::Negate(operand) => match operand.evaluate(subject, twin, budget) {
-                Value::Number(number) => Some(Value::Number(-number)),
-                _ => None,
-            },
+            Self::Negate(operand) => {
+                match as_number(subject, operand.evaluate(subject, twin, budget)) {
+                    Value::Number(number) => Some(Value::Number(-number)),
+                    _ => None,
+                }
+            }
             Self::Chain(first, links) => {
                 let first = first.evaluate(subject, twin, budget);
                 Some(links.iter().fold(first, |left, (operator, right)| {
                     if operator.short_circuits_on(&left) {
-                        left
+                        return left;
+                    }
+                    let value = right.evaluate(subject, twin, budget);
+                    if subject.reads_decimal_text() && operator.needs_numbers(&left, &value) {
+                        operator.apply(left.into_decimal(), value.into_decimal())
                     } else {
-                        operator.apply(left, right.evaluate(subject, twin, budget))
+                        operator.apply(left, value)
                     }
                 }))
             }
             Self::Call(function, arguments) => {
-                let values = arguments
-                    .iter()
-                    .map(|argument| argument.evaluate(subject, twin, budget));
+                let values = arguments.iter().enumerate().map(|(index, argument)| {
+                    let value = argument.evaluate(subject, twin, budget);
+                    match function.parameter(index) {
+                        Type::Number => as_number(subject, value),
+                        _ => value,
+                    }
+                });
                 function.apply(&values.collect::<Vec<_>>())
             }
         };
@@ -66,6 +77,15 @@ impl Expression {
             budget.set(budget.get().saturating_sub(text.len()));
         }
         value.unwrap_or(Value::Undefined)
+    }
+}
+
+/// Prepares a value for a place that needs a number.
+fn as_number<'a>(subject: &impl Subject, value: Value<'a>) -> Value<'a> {
+    if subject.reads_decimal_text() {
+        value.into_decimal()
+    } else {
+        value
     }
 }
 
@@ -91,7 +111,18 @@ impl Operator {
         }
     }
 
-    fn apply<'a>(self, left: Value<'a>, right: Value<'a>) -> Value<'a> {
+    /// Returns whether an operand is text, although this is arithmetic or a comparison with a number.
+    fn needs_numbers(self, left: &Value<'_>, right: &Value<'_>) -> bool {
+        match (left, right) {
+            (Value::Text(_), Value::Number(_)) | (Value::Number(_), Value::Text(_)) => {
+                self != Self::Concatenate
+            }
+            (Value::Text(_), Value::Text(_)) => self.operand_type() == Some(Type::Number),
+            _ => false,
+        }
+    }
+
+    pub(super) fn apply<'a>(self, left: Value<'a>, right: Value<'a>) -> Value<'a> {
         let ordered = |holds: fn(Ordering) -> bool| order(&left, &right).map(holds);
         let arithmetic = |compute: fn(f64, f64) -> f64| match (&left, &right) {
             (Value::Number(left), Value::Number(right)) => Value::number(compute(*left, *right)),

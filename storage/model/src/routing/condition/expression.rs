@@ -13,6 +13,8 @@ pub(super) enum Expression {
     /// `{$name}`
     System(String),
     Body(Vec<Step>),
+    /// `field('name')`
+    Field(String),
     Twin(Vec<Step>),
     Not(Box<Expression>),
     Negate(Box<Expression>),
@@ -64,6 +66,11 @@ impl Operator {
             Self::Add | Self::Subtract | Self::Concatenate => 6,
             Self::Multiply | Self::Divide | Self::Remainder => 7,
         }
+    }
+
+    /// Returns whether this is one of `<`, `<=`, `>` and `>=`.
+    pub(super) fn orders(self) -> bool {
+        self.precedence() == Self::Less.precedence()
     }
 
     /// Returns the type of both operands and of the result; `None` for comparisons and `??`.

@@ -92,6 +92,10 @@ impl Function {
         }
     }
 
+    pub(super) fn tests_presence(&self) -> bool {
+        self.name == "is_defined"
+    }
+
     pub(super) fn check_count(&self, count: usize) -> Result<(), String> {
         let (counts, expected) = match self.kind {
             Kind::Power | Kind::OfTwoTexts(_) => (2..=2, "two arguments"),

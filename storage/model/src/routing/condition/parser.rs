@@ -23,6 +23,8 @@ struct Parser<'p> {
     /// The end offset of the last consumed token.
     end: usize,
     depth: usize,
+    /// Whether this is the condition of an alarm rule.
+    is_alarm: bool,
     reads_twin: bool,
     system_names: Vec<String>,
 }
@@ -30,12 +32,17 @@ struct Parser<'p> {
 /// An expression with its type and its byte range in the condition.
 struct TypedExpr(Expression, Type, Range<usize>);
 
-pub(super) fn parse(text: &str, tokens: &[Spanned<'_>]) -> Result<Condition, SpannedError> {
+pub(super) fn parse(
+    text: &str,
+    tokens: &[Spanned<'_>],
+    is_alarm: bool,
+) -> Result<Condition, SpannedError> {
     let mut parser = Parser {
         text,
         rest: tokens,
         end: 0,
         depth: 0,
+        is_alarm,
         reads_twin: false,
         system_names: Vec::new(),
     };
@@ -216,6 +223,9 @@ impl<'p> Parser<'p> {
         let range = self.next_range();
         self.advance();
         if self.accept('(') {
+            if self.is_alarm && word.eq_ignore_ascii_case("field") {
+                return self.field();
+            }
             return self.call(word, range);
         }
         let (root, fields) = word.split_at(word.find('.').unwrap_or(word.len()));
@@ -223,6 +233,7 @@ impl<'p> Parser<'p> {
             let path = self.path(fields, range.start)?;
             let expression = match path.first() {
                 Some(Step::Field(_)) => Expression::Body(path),
+                _ if self.is_alarm => Expression::Body(path),
                 _ => Expression::Constant(Value::Undefined),
             };
             return Ok((expression, Type::Any));
@@ -280,6 +291,16 @@ impl<'p> Parser<'p> {
                 _ => "",
             };
         }
+    }
+
+    /// Parses the rest of `field('name')`.
+    fn field(&mut self) -> Result<(Expression, Type), SpannedError> {
+        let Some(Token::Text(name)) = self.peek() else {
+            return Err(self.expected("the name of a field in quotes"));
+        };
+        self.advance();
+        self.require(')')?;
+        Ok((Expression::Field(name.clone()), Type::Any))
     }
 
     /// Parses a call after its `(`.

@@ -6,6 +6,7 @@ use std::fmt;
 use serde_json::Value as Json;
 
 use crate::limits::MAX_CONDITION_TEXT_BYTES;
+use crate::telemetry::number_in;
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Value<'a> {
@@ -51,6 +52,15 @@ impl<'a> Value<'a> {
             Json::Array(_) => Self::Array,
             Json::Object(_) => Self::Object,
         }
+    }
+
+    /// Converts a string with a plain decimal number to that number. Returns any other value unchanged.
+    pub(super) fn into_decimal(self) -> Self {
+        let number = match &self {
+            Self::Text(text) => number_in(&Json::from(&**text)),
+            _ => None,
+        };
+        number.map_or(self, Self::Number)
     }
 
     /// Concatenates two strings. Undefined for other types, or if the result would be too long.

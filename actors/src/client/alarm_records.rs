@@ -1,0 +1,152 @@
+//! The acknowledgement and the history of alarms, and dry runs of rules.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use roost_model::alarm::{Acknowledgement, AlarmRecord, DryRun, HistoryPosition, PastAlarm};
+use roost_model::document::AlarmRuleSpec;
+use roost_model::{ByteSize, DeviceId, ErrorCode, Level, Timestamp};
+use roost_partition::{AcknowledgeAlarm, EntryCommand};
+
+use super::HubClient;
+use crate::wire::alarms::{DryRunAlarmRule, ReadPastAlarms};
+use crate::wire::error::HubError;
+
+const DRY_RUN_PERIOD: Duration = Duration::from_secs(24 * 3600);
+/// The size of the events that a dry run reads. Each partition has an equal share.
+const DRY_RUN_BYTES: ByteSize = ByteSize::mebibytes(128);
+const MAX_HISTORY_PAGE: usize = 1000;
+
+impl HubClient {
+    /// Records that `by` has acknowledged an open alarm, unless somebody has, and returns the alarm.
+    ///
+    /// # Errors
+    /// 404000 if it is not open, 404001 for an unknown device. 412001 if `since` is given and the alarm was raised at
+    /// another time. 409000 before the cluster's upgrade is finished.
+    #[doc(hidden)]
+    pub async fn acknowledge_alarm(
+        &self,
+        device: &DeviceId,
+        rule: &str,
+        by: &str,
+        since: Option<Timestamp>,
+    ) -> Result<AlarmRecord, HubError> {
+        self.require_alarms_on_values("acknowledgements of alarms")?;
+        let not_open = || {
+            let reason = format!("device {device} has no open alarm of the rule {rule:.64}");
+            HubError::new(ErrorCode::GenericNotFound, reason)
+        };
+        let mut alarm = self.open_alarm(device, rule).await?.ok_or_else(not_open)?;
+        if since.is_some_and(|since| since != alarm.since) {
+            let reason = "that alarm was cleared, and another has been raised since";
+            return Err(HubError::new(ErrorCode::PreconditionFailed, reason));
+        }
+        if alarm.acknowledgement.is_some() {
+            return Ok(alarm);
+        }
+        let own = Acknowledgement::new(by, self.context.cluster.clock().now());
+        let command = EntryCommand::AcknowledgeAlarm(Box::new(AcknowledgeAlarm {
+            device: device.clone(),
+            rule: rule.to_owned(),
+            since: alarm.since,
+            by: own.by.clone(),
+        }));
+        let partition = self.partition_of_name(device.as_str());
+        let written = self.write_entries(partition, command).await;
+        written.map_err(|error| match error.code() {
+            ErrorCode::PreconditionFailed => not_open(),
+            _ => error,
+        })?;
+        // Somebody else may have been first, and the alarm may have been cleared by now.
+        let stored = self.open_alarm(device, rule).await.unwrap_or_default();
+        let stored = stored.filter(|stored| stored.since == alarm.since);
+        alarm.acknowledgement = stored.and_then(|it| it.acknowledgement).or(Some(own));
+        Ok(alarm)
+    }
+
+    /// Returns up to `limit` cleared alarms, the most recently cleared first. If there are more, also returns the next
+    /// call's `before`. The result is empty before the cluster's upgrade is finished.
+    ///
+    /// # Errors
+    /// 503001 when a partition has no leader.
+    #[doc(hidden)]
+    pub async fn alarm_history(
+        &self,
+        rule: Option<&str>,
+        device: Option<&DeviceId>,
+        before: Option<HistoryPosition>,
+        limit: usize,
+    ) -> Result<(Vec<PastAlarm>, Option<HistoryPosition>), HubError> {
+        if self.level() < Level::V0_5 {
+            return Ok((Vec::new(), None));
+        }
+        let limit = limit.clamp(1, MAX_HISTORY_PAGE);
+        let mut partitions = BTreeSet::from_iter(self.all_partitions());
+        if let Some(device) = device {
+            let count = self.partition_count().max(1);
+            let ranges = self.former_partitions().ranges_of(device, count);
+            partitions = ranges.into_iter().map(|(partition, _)| partition).collect();
+        }
+        let request = ReadPastAlarms {
+            rule: rule.map(str::to_owned),
+            device: device.cloned(),
+            before,
+            limit: limit as u32 + 1,
+        };
+        let requests = partitions
+            .into_iter()
+            .map(|partition| self.ask(partition, request.clone()));
+        let mut found = Vec::from_iter(try_join_all(requests).await?.into_iter().flatten());
+        found.sort_by_key(|(position, _)| Reverse(*position));
+        let last = (found.len() > limit).then(|| found[limit - 1].0);
+        found.truncate(limit);
+        Ok((found.into_iter().map(|(_, past)| past).collect(), last))
+    }
+
+    /// Returns the alarms that a rule on values would have raised in the last day, given the current devices and twins.
+    /// Reads only the newest events if there are too many; `max_read` lowers that limit.
+    ///
+    /// # Errors
+    /// 400004 for an invalid rule or one on silence, 409000 before the cluster's upgrade is finished, 503001 when a
+    /// partition has no leader.
+    #[doc(hidden)]
+    pub async fn dry_run_alarm_rule(
+        &self,
+        name: &str,
+        spec: &AlarmRuleSpec,
+        max_read: Option<ByteSize>,
+    ) -> Result<DryRun, HubError> {
+        let rule = self.preview_alarm_rule(name, spec)?;
+        if rule.value.is_none() {
+            let reason = "only a rule with raiseWhen can be tried on past events";
+            return Err(HubError::new(ErrorCode::ArgumentInvalid, reason));
+        }
+        let max_read = max_read.map_or(DRY_RUN_BYTES, |given| given.min(DRY_RUN_BYTES));
+        let now = self.context.cluster.clock().now();
+        let request = DryRunAlarmRule {
+            name: name.to_owned(),
+            rule: Box::new(rule),
+            from: now.saturating_sub(DRY_RUN_PERIOD),
+            max_bytes: max_read.bytes() / u64::from(self.partition_count().max(1)),
+        };
+        let requests = self
+            .all_partitions()
+            .map(|partition| self.ask(partition, request.clone()));
+        let mut result = DryRun::default();
+        for part in try_join_all(requests).await? {
+            result.merge(part);
+        }
+        Ok(result)
+    }
+
+    async fn open_alarm(
+        &self,
+        device: &DeviceId,
+        rule: &str,
+    ) -> Result<Option<AlarmRecord>, HubError> {
+        let (mut alarms, _) = Box::pin(self.open_alarms(Some(rule), Some(device), None, 1)).await?;
+        Ok(alarms.pop())
+    }
+}

@@ -1,0 +1,128 @@
+//! Evaluates a partition's events by the alarm rules on values, and serves dry runs of such rules.
+
+use std::time::Duration;
+
+use roost_model::Level;
+use roost_model::document::StoredDocument;
+use roost_model::kv::{Key, Keyspace};
+use roost_partition::{AlarmDryRun, EntryCommand, ValueMonitor};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::alarms::read_rules;
+use super::{Leadership, ServeAtLeader};
+use crate::node::alarms::EvaluationMetrics;
+use crate::wire::alarms::DryRunAlarmRule;
+use crate::wire::error::{Refused, storage_error};
+use crate::wire::request::Answer;
+
+/// The shortest pause once all events are evaluated, so that the next step has many.
+const BATCH_INTERVAL: Duration = Duration::from_millis(50);
+/// The longest further pause without a new event. It bounds how late a timer expires.
+const IDLE_INTERVAL: Duration = Duration::from_millis(250);
+/// A dry run returns what it has found after this long, so that its request does not time out.
+const DRY_RUN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Leader task: follows the stream while the hub has rules on values. Without any, it waits for a change of the rules.
+pub(super) async fn evaluate_events(leadership: Leadership) {
+    let mut meta = leadership.context.meta.clone();
+    loop {
+        let stored = leadership.alarm_rules();
+        if let Err(refused) = run(&leadership, stored.as_ref()).await {
+            leadership
+                .back_off("evaluating alarm rules", &refused)
+                .await;
+            continue;
+        }
+        while leadership.has_alarm_rules(stored.as_ref()) {
+            if meta.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+}
+
+/// Applies one version of the rules until it is replaced, or there is nothing left to do.
+///
+/// This is not background work: it must keep up with the devices, like a route.
+async fn run(leadership: &Leadership, stored: Option<&StoredDocument>) -> Result<(), Refused> {
+    let rules = read_rules(stored)?;
+    if rules.by_name.values().all(|rule| rule.value.is_none()) {
+        let prefix = Key::new(Keyspace::PendingAlarm, "");
+        let has_timers = leadership.context.meta_state().level >= Level::V0_5
+            && stored.is_some()
+            && !leadership
+                .reader()
+                .entries(&prefix, None, 1)
+                .map_err(storage_error)?
+                .is_empty();
+        if !has_timers {
+            return Ok(());
+        }
+    }
+    let started_at = leadership.now();
+    leadership.barrier().await?;
+    let mut monitor = leadership
+        .read(move |reader| ValueMonitor::new(reader, &rules, started_at).map(Box::new))
+        .await?;
+    let (hub, partition) = (leadership.context.hub.label(), leadership.partition());
+    let metrics = EvaluationMetrics::new(&hub, partition);
+    let mut appended = leadership.handle.appended();
+    while !monitor.is_finished() {
+        appended.mark_unchanged();
+        let now = leadership.now();
+        let step;
+        (step, monitor) = leadership
+            .read(move |_| Ok((monitor.step(now)?, monitor)))
+            .await?;
+        if !leadership.has_alarm_rules(stored) {
+            break;
+        }
+        metrics.record(&step);
+        if step.has_skipped {
+            tracing::warn!(%hub, %partition, "events were deleted before the alarm rules had read them");
+        }
+        if let Some(evaluation) = step.evaluation {
+            let hub = leadership.short_hub_name()?;
+            let evaluation = Box::new(evaluation);
+            let command = EntryCommand::EvaluateAlarms { hub, evaluation };
+            leadership.propose(command).await?;
+        }
+        if !step.has_backlog {
+            sleep(BATCH_INTERVAL).await;
+            let _ = timeout(IDLE_INTERVAL, appended.changed()).await;
+        }
+    }
+    Ok(())
+}
+
+impl ServeAtLeader for DryRunAlarmRule {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let deadline = Instant::now() + DRY_RUN_TIMEOUT;
+        leadership.barrier().await?;
+        let _one_at_a_time = leadership.state.alarm_dry_run.lock().await;
+        let Self {
+            name,
+            rule,
+            from,
+            max_bytes,
+        } = self;
+        let times = from..leadership.now();
+        let mut dry_run = leadership
+            .read(move |reader| {
+                AlarmDryRun::new(reader, &name, *rule, times, max_bytes).map(Box::new)
+            })
+            .await?;
+        while Instant::now() < deadline {
+            let started_at = Instant::now();
+            let is_complete;
+            (is_complete, dry_run) = leadership
+                .read(move |_| Ok((dry_run.step()?, dry_run)))
+                .await?;
+            if is_complete {
+                break;
+            }
+            leadership.budget().spend(started_at.elapsed()).await;
+        }
+        Ok(dry_run.finish())
+    }
+}

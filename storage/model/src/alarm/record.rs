@@ -1,0 +1,246 @@
+//! Open and past alarms of both kinds.
+
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use serde_json::{Map, Value as Json, json};
+
+use super::{Alarm, ClearReason};
+use crate::codec::{self, CodecError};
+use crate::document::Severity;
+use crate::duration;
+use crate::id::{DeviceId, Generation, ModuleId, PartitionId};
+use crate::kv::{Entry, Key, Keyspace};
+use crate::time::Timestamp;
+
+/// The layout of a row that holds an [`Alarm`].
+const SILENCE_LAYOUT: u8 = 1;
+/// The layout of a row that holds an [`AlarmRecord`]. Since level 8.
+const RECORD_LAYOUT: u8 = 2;
+const MAX_VALUES: usize = 8;
+/// The maximum length of a recorded value, and of its name.
+const MAX_VALUE_BYTES: usize = 128;
+/// The maximum length of a recorded condition, and of a user's name.
+pub(super) const MAX_TEXT_BYTES: usize = 256;
+
+/// An alarm of one rule for one device.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct AlarmRecord {
+    pub device: DeviceId,
+    pub generation: Generation,
+    pub rule: String,
+    pub rule_created_at: Timestamp,
+    /// The rule's severity when the alarm was raised.
+    pub severity: Severity,
+    /// When the alarm was raised.
+    pub since: Timestamp,
+    pub cause: AlarmCause,
+    pub acknowledgement: Option<Acknowledgement>,
+}
+
+/// What raised an alarm. Variants are encoded by position: append only.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum AlarmCause {
+    Silence {
+        silent_for: Duration,
+        last_message_at: Timestamp,
+    },
+    Value(ValueCause),
+}
+
+/// The message that made a rule's condition true.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct ValueCause {
+    /// The [revision](crate::document::ValueRule::revision) of the condition.
+    pub revision: Timestamp,
+    /// The first 256 bytes of the condition.
+    pub raise_when: String,
+    /// When the message was enqueued.
+    pub message_at: Timestamp,
+    /// The sender, if it is a module.
+    pub module: Option<ModuleId>,
+    pub values: AlarmValues,
+}
+
+/// The first values that a condition has read, each as its name and its JSON text. Long ones are truncated.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct AlarmValues(Vec<(String, String)>);
+
+/// Who has acknowledged an alarm, and when.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Acknowledgement {
+    pub by: String,
+    pub at: Timestamp,
+}
+
+/// An alarm that was cleared.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct PastAlarm {
+    pub alarm: AlarmRecord,
+    pub cleared_at: Timestamp,
+    pub reason: ClearReason,
+}
+
+/// The place of a past alarm in the hub's history. Later alarms compare greater.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct HistoryPosition {
+    pub cleared_at: Timestamp,
+    /// Counts the partition's past alarms.
+    pub number: u64,
+    pub partition: PartitionId,
+}
+
+impl AlarmRecord {
+    /// An upper bound on the encoded size.
+    pub const MAX_BYTES: usize = 4096;
+
+    /// Decodes an entry of [`Keyspace::Alarm`] or [`Keyspace::PendingAlarm`].
+    ///
+    /// # Errors
+    /// Fails if the value is corrupt or was written by a later release.
+    pub fn from_entry(entry: &Entry) -> Result<Self, CodecError> {
+        if codec::version(&entry.value) == Some(SILENCE_LAYOUT) {
+            let decoded = codec::decode::<Alarm>(SILENCE_LAYOUT, &entry.value);
+            return decoded.map(|(_, alarm)| alarm.into());
+        }
+        codec::decode(RECORD_LAYOUT, &entry.value).map(|(_, record)| record)
+    }
+
+    /// Returns the value of the alarm's entry, in the oldest layout that can hold it.
+    pub fn to_entry_value(&self) -> Vec<u8> {
+        let alarm = self.to_alarm();
+        if Self::from(alarm.clone()) == *self {
+            codec::encode(SILENCE_LAYOUT, &alarm)
+        } else {
+            codec::encode(RECORD_LAYOUT, self)
+        }
+    }
+
+    pub fn key(&self) -> Key {
+        Key::of_device(Keyspace::Alarm, &self.device, self.rule.as_bytes())
+    }
+
+    /// Returns the revision of the rule's condition, or `None` for an alarm for silence.
+    pub fn revision(&self) -> Option<Timestamp> {
+        match &self.cause {
+            AlarmCause::Silence { .. } => None,
+            AlarmCause::Value(cause) => Some(cause.revision),
+        }
+    }
+
+    /// Returns the time of the message that raised the alarm, or of the last one before the silence.
+    pub fn message_at(&self) -> Timestamp {
+        match &self.cause {
+            AlarmCause::Silence {
+                last_message_at, ..
+            } => *last_message_at,
+            AlarmCause::Value(cause) => cause.message_at,
+        }
+    }
+
+    /// Returns the fields that an [`Alarm`] has. An alarm on values gets a `silent_for` of zero.
+    pub fn to_alarm(&self) -> Alarm {
+        Alarm {
+            device: self.device.clone(),
+            generation: self.generation,
+            rule: self.rule.clone(),
+            rule_created_at: self.rule_created_at,
+            silent_for: match self.cause {
+                AlarmCause::Silence { silent_for, .. } => silent_for,
+                AlarmCause::Value(_) => Duration::ZERO,
+            },
+            since: self.since,
+            last_message_at: self.message_at(),
+        }
+    }
+
+    /// Returns the body of the event for the alarm being raised, or being cleared for a reason at a time.
+    pub fn to_json(&self, cleared: Option<(ClearReason, Timestamp)>) -> Json {
+        let mut body = json!({
+            "deviceId": self.device.as_str(),
+            "rule": self.rule,
+            "severity": self.severity,
+            "since": self.since.to_iso(),
+        });
+        let message_at = self.message_at();
+        match &self.cause {
+            AlarmCause::Silence { silent_for, .. } => {
+                let time = (!message_at.is_never()).then(|| message_at.to_iso());
+                body["silentFor"] = json!(duration::to_text(*silent_for));
+                body["lastMessageTime"] = json!(time);
+            }
+            AlarmCause::Value(cause) => {
+                body["raiseWhen"] = json!(cause.raise_when);
+                body["values"] = Json::Object(cause.values.to_json());
+                body["messageTime"] = json!(message_at.to_iso());
+                if let Some(module) = &cause.module {
+                    body["moduleId"] = json!(module.as_str());
+                }
+            }
+        }
+        if let Some(acknowledgement) = &self.acknowledgement {
+            body["acknowledgedBy"] = json!(acknowledgement.by);
+            body["acknowledgedTime"] = json!(acknowledgement.at.to_iso());
+        }
+        if let Some((reason, at)) = cleared {
+            body["reason"] = json!(reason.name());
+            body["clearedTime"] = json!(at.to_iso());
+        }
+        body
+    }
+}
+
+impl From<Alarm> for AlarmRecord {
+    fn from(alarm: Alarm) -> Self {
+        Self {
+            device: alarm.device,
+            generation: alarm.generation,
+            rule: alarm.rule,
+            rule_created_at: alarm.rule_created_at,
+            severity: Severity::default(),
+            since: alarm.since,
+            cause: AlarmCause::Silence {
+                silent_for: alarm.silent_for,
+                last_message_at: alarm.last_message_at,
+            },
+            acknowledgement: None,
+        }
+    }
+}
+
+impl AlarmValues {
+    /// Adds a value, unless there are enough. An array or object that is too long becomes a string.
+    pub(super) fn push(&mut self, name: &str, value: &Json) {
+        if self.0.len() >= MAX_VALUES {
+            return;
+        }
+        let mut json = value.to_string();
+        if json.len() > MAX_VALUE_BYTES {
+            let mut text = truncated(value.as_str().unwrap_or(&json), MAX_VALUE_BYTES);
+            // Escapes would make the JSON text up to six times as long.
+            text.retain(|character| !character.is_control());
+            json = Json::String(text).to_string();
+        }
+        self.0.push((truncated(name, MAX_VALUE_BYTES), json));
+    }
+
+    pub fn to_json(&self) -> Map<String, Json> {
+        let parse = |json: &str| serde_json::from_str::<Json>(json).unwrap_or_default();
+        let values = self.0.iter();
+        values
+            .map(|(name, json)| (name.clone(), parse(json)))
+            .collect()
+    }
+}
+
+impl Acknowledgement {
+    /// Keeps the first 256 bytes of `by`.
+    pub fn new(by: &str, at: Timestamp) -> Self {
+        let by = truncated(by, MAX_TEXT_BYTES);
+        Self { by, at }
+    }
+}
+
+pub(super) fn truncated(text: &str, max_bytes: usize) -> String {
+    text[..text.floor_char_boundary(max_bytes)].to_owned()
+}

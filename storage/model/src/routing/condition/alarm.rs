@@ -1,0 +1,167 @@
+//! The conditions of alarm rules. They are those of routes, with `field('NAME')` and any `$body` path.
+
+use std::cell::Cell;
+
+use serde_json::Value as Json;
+
+use super::expression::{Expression, Operator};
+use super::inputs::Input;
+use super::value::Value;
+use super::{Condition, InvalidCondition, Subject, Truth};
+use crate::limits::MAX_CONDITION_WORK_BYTES;
+use crate::plain::TOPIC_PROPERTY;
+
+/// The properties that tell a device's series of values apart.
+const SERIES_PROPERTIES: [&str; 3] = [TOPIC_PROPERTY, "dt-subject", "connectionModuleId"];
+
+/// A condition that can tell a message that contradicts it from one that is about something else.
+#[derive(Debug, Clone)]
+pub(crate) struct AlarmCondition {
+    pub(crate) condition: Condition,
+    pub(crate) inputs: Vec<Input>,
+    /// The terms of the top-level `AND` that only select a series, such as `mqtt-topic = 'hall'`.
+    selectors: Vec<Expression>,
+}
+
+impl AlarmCondition {
+    pub(crate) fn parse(text: &str) -> Result<Self, InvalidCondition> {
+        let condition = Condition::parse_for(text, true)?;
+        let inputs = Input::all_of(&condition.expression);
+        let mut selectors = conjuncts(&condition.expression);
+        let reads_body = inputs.iter().any(Input::is_in_body);
+        selectors.retain(|term| reads_body && is_selector(term));
+        Ok(Self {
+            condition,
+            inputs,
+            selectors,
+        })
+    }
+
+    pub(crate) fn is_true(&self, subject: &impl Subject, twin: &Json) -> bool {
+        self.condition.evaluate(subject, twin) == Truth::True
+    }
+
+    /// Like [`Condition::evaluate`], but a message that lacks a field or belongs to another series is never false.
+    pub(crate) fn evaluate(&self, subject: &impl Subject, twin: &Json) -> Truth {
+        let has_field = |input: &Input| input.value(subject, twin).is_some();
+        let is_selected = |term: &Expression| {
+            let budget = Cell::new(MAX_CONDITION_WORK_BYTES);
+            term.evaluate(subject, twin, &budget) == Value::Bool(true)
+        };
+        match self.condition.evaluate(subject, twin) {
+            Truth::False
+                if !(self.fields().all(has_field) && self.selectors.iter().all(is_selected)) =>
+            {
+                Truth::Undefined
+            }
+            truth => truth,
+        }
+    }
+
+    /// Returns whether the condition reads the twin, unless the message has none of its fields.
+    pub(crate) fn needs_twin(&self, subject: &impl Subject) -> bool {
+        let has_field = |input: &Input| input.value(subject, &Json::Null).is_some();
+        self.condition.reads_twin
+            && (self.fields().next().is_none() || self.fields().any(has_field))
+    }
+
+    /// Describes what is probably a mistake, as the rest of a sentence that begins with the condition's name.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        if self.inputs.is_empty() {
+            return vec!["is a constant, because it reads nothing of a message".to_owned()];
+        }
+        let terms = conjuncts(&self.condition.expression);
+        let comparisons = Vec::from_iter(terms.iter().filter_map(comparison));
+        let mut warnings = Vec::new();
+        for Input { name, .. } in &self.inputs {
+            let mut bounds = Vec::new();
+            for (_, operator, constant) in comparisons.iter().filter(|found| found.0 == *name) {
+                match constant {
+                    Value::Number(number) => bounds.push((*operator, *number)),
+                    Value::Text(text) if operator.orders() && text.parse::<f64>().is_ok() => {
+                        warnings.push(format!(
+                            "compares {name} with the text '{text:.64}', and text is ordered alphabetically: remove the quotes to compare numbers"
+                        ));
+                    }
+                    _ => {}
+                }
+            }
+            if !is_satisfiable(&bounds) {
+                warnings.push(format!(
+                    "is never true, because no value of {name} meets all of its comparisons"
+                ));
+            }
+        }
+        warnings
+    }
+
+    /// Returns the values in the body that the condition expects.
+    fn fields(&self) -> impl Iterator<Item = &Input> {
+        let inputs = self.inputs.iter();
+        inputs.filter(|input| input.is_in_body() && !input.is_optional)
+    }
+}
+
+/// Returns the terms of a top-level `AND`, or else the expression itself.
+fn conjuncts(expression: &Expression) -> Vec<Expression> {
+    let Expression::Chain(first, links) = expression else {
+        return vec![expression.clone()];
+    };
+    let is_other = |(operator, _): &(Operator, Expression)| *operator != Operator::And;
+    let head_length = links.iter().rposition(is_other).map_or(0, |last| last + 1);
+    let (head, tail) = links.split_at(head_length);
+    let mut terms = if head.is_empty() {
+        conjuncts(first)
+    } else {
+        vec![Expression::Chain(first.clone(), head.to_vec())]
+    };
+    terms.extend(tail.iter().flat_map(|(_, term)| conjuncts(term)));
+    terms
+}
+
+fn is_selector(term: &Expression) -> bool {
+    let inputs = Input::all_of(term);
+    let names_series = |input: &Input| {
+        let name = input.name.trim_matches(['{', '$', '}']);
+        let mut known = SERIES_PROPERTIES.iter();
+        known.any(|property| property.eq_ignore_ascii_case(name))
+    };
+    !inputs.is_empty() && inputs.iter().all(names_series)
+}
+
+/// Returns the parts of a term that compares an input with a constant.
+fn comparison(term: &Expression) -> Option<(String, Operator, Value<'static>)> {
+    let Expression::Chain(left, links) = term else {
+        return None;
+    };
+    let [(operator, right)] = links.as_slice() else {
+        return None;
+    };
+    let is_path = matches!(
+        **left,
+        Expression::Body(_) | Expression::Field(_) | Expression::Twin(_)
+    );
+    let constant = match right {
+        Expression::Constant(value) => value.clone(),
+        Expression::Negate(operand) => match **operand {
+            Expression::Constant(Value::Number(number)) => Value::Number(-number),
+            _ => return None,
+        },
+        _ => return None,
+    };
+    let input = Input::all_of(left).pop().filter(|_| is_path)?;
+    Some((input.name, *operator, constant))
+}
+
+/// Returns whether some number meets all comparisons. If one does, so does a bound or a number next to one.
+fn is_satisfiable(bounds: &[(Operator, f64)]) -> bool {
+    let meets_all = |number: f64| {
+        bounds.iter().all(|(operator, bound)| {
+            operator.apply(Value::Number(number), Value::Number(*bound)) != Value::Bool(false)
+        })
+    };
+    let mut candidates = bounds
+        .iter()
+        .flat_map(|(_, bound)| [bound.next_down(), *bound, bound.next_up()]);
+    bounds.is_empty() || candidates.any(meets_all)
+}
