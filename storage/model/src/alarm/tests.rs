@@ -178,12 +178,16 @@ fn a_condition_that_cannot_match_gets_a_warning() {
         ("$body.t > '8'", "", "remove the quotes"),
         ("1 > 2", "", "constant"),
         ("$body.t > 8", "$body.t > 8", "the same as"),
+        ("$body.t > 8", "$body.t < 9", "overlaps"),
     ] {
         let warnings = rule(raise_when, clear_when).warnings().concat();
         assert!(warnings.contains(warning), "{raise_when}: {warnings}");
     }
     for raise_when in ["$body.t > 8 OR $body.t < 5", "$body.t > 5 AND $body.t < 8"] {
         assert_eq!(rule(raise_when, "").warnings(), [""; 0]);
+    }
+    for clear_when in ["$body.t <= 8", "$body.t < 7", "$body.reset = 1"] {
+        assert_eq!(rule("$body.t > 8", clear_when).warnings(), [""; 0]);
     }
 }
 

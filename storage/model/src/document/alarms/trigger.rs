@@ -121,6 +121,13 @@ impl ValueTrigger {
         if self.clear_when.trim() == self.raise_when.trim() {
             warnings
                 .push("clearWhen is the same as raiseWhen, so no message clears an alarm".into());
+        } else if let Ok((raise, Some(clear))) = self.compile()
+            && raise.overlaps(&clear)
+        {
+            warnings.push(
+                "clearWhen overlaps raiseWhen, and a value that meets both does not clear an alarm"
+                    .into(),
+            );
         }
         warnings
     }

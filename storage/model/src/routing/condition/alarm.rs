@@ -1,6 +1,7 @@
 //! The conditions of alarm rules. They are those of routes, with `field('NAME')` and any `$body` path.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
 
@@ -93,6 +94,20 @@ impl AlarmCondition {
             }
         }
         warnings
+    }
+
+    /// Returns whether both conditions only compare the same field with numbers, and some value meets both.
+    pub(crate) fn overlaps(&self, other: &Self) -> bool {
+        let both = [self, other].into_iter();
+        let mut bounds = BTreeMap::<String, Vec<(Operator, f64)>>::new();
+        for term in both.flat_map(|one| conjuncts(&one.condition.expression)) {
+            let Some((name, operator, Value::Number(number))) = comparison(&term) else {
+                return false;
+            };
+            bounds.entry(name).or_default().push((operator, number));
+        }
+        // Conditions on different fields, such as an alarm code and a reset flag, need not exclude each other.
+        bounds.len() == 1 && bounds.values().all(|bounds| is_satisfiable(bounds))
     }
 
     /// Returns the values in the body that the condition expects.
