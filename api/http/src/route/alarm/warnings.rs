@@ -12,7 +12,7 @@ use tokio::time::timeout;
 /// How long the response to a saved rule waits for each check.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 /// How much of the newest events a saved rule is tried on.
-const SAMPLE_SIZE: ByteSize = ByteSize::new(4 << 20);
+const SAMPLE_SIZE: ByteSize = ByteSize::mebibytes(4);
 
 /// Returns the warnings for a rule, given the number of its devices and its dry run, where those are known.
 pub(super) fn describe(
