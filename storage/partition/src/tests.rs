@@ -38,3 +38,4 @@ mod subscriptions;
 mod support;
 mod telemetry;
 mod twins;
+mod value_alarms;

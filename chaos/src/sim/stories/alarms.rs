@@ -1,9 +1,10 @@
-//! Alarms for a silent device, while leaders crash.
+//! Alarms for a silent device and for its values, while leaders crash.
 
 use roost_actors::HubClient;
-use roost_model::Event;
-use roost_model::document::AlarmRule;
+use roost_model::alarm::Severity;
+use roost_model::document::{AlarmRule, AlarmRuleSpec, AlarmTrigger, ValueTrigger};
 use roost_model::event::EventKind;
+use roost_model::{Event, Precondition};
 use tokio::time::sleep;
 
 use super::*;
@@ -67,4 +68,76 @@ fn alarms_alternate_across_crashes_and_none_is_raised_for_a_device_that_sends() 
         });
         assert_eq!(found, expected);
     }
+}
+
+/// Sends `count` values. Each pair raises an alarm with a value of its own, and clears it.
+async fn flap(session: Arc<Session>, count: u64) {
+    for number in 0..count {
+        let value = if number % 2 == 0 { 100 + number } else { 0 };
+        let event = Event {
+            body: format!(r#"{{"t":{value}}}"#).into(),
+            ..Event::default()
+        };
+        session.send(event).await.unwrap().await.unwrap();
+        sleep(Duration::from_millis(200)).await;
+    }
+}
+
+/// The invariant: every acknowledged message takes effect exactly once and in order, whichever leader evaluates it.
+#[test]
+fn each_value_raises_or_clears_exactly_once_while_leaders_crash() {
+    const MESSAGES: u64 = 81;
+    let _in_place = InPlace::enter();
+    let (mut world, leader, edge, session) = connected(1, "value-alarms");
+    let hub = world.nodes[&edge].services().unwrap().system.hub();
+    let client = hub.clone();
+    command(&mut world, edge.0, |_| async move {
+        let spec = AlarmRuleSpec {
+            trigger: AlarmTrigger::Value(ValueTrigger {
+                raise_when: "$body.t > 8".to_owned(),
+                ..ValueTrigger::default()
+            }),
+            target_condition: String::new(),
+            severity: Severity::Critical,
+        };
+        let saved = client.save_alarm_rule("r", &spec, false, Precondition::None);
+        Box::pin(saved).await.unwrap();
+    });
+    advance_time(&mut world, 1_000);
+    let session = Arc::new(session);
+    let sent = done(&world.nodes[&edge], flap(Arc::clone(&session), MESSAGES));
+    // The crashes come at different moments between a message and its evaluation.
+    let other = (1..=NODES)
+        .map(NodeId)
+        .find(|node| ![leader, edge].contains(node));
+    for (node, delay) in [(leader, 2_010), (other.unwrap(), 4_030), (leader, 4_070)] {
+        advance_time(&mut world, delay);
+        world.crash(node, Loss::Unsynced).unwrap();
+        world.start(node).unwrap();
+    }
+    assert!(world.run_until(LIMIT, |_| sent.lock().is_some()).unwrap());
+
+    let expected = ["alarmRaised", "alarmCleared"].into_iter().cycle();
+    let expected = Vec::from_iter(expected.take(MESSAGES as usize));
+    let found = command(&mut world, edge.0, |_| {
+        operations(hub.clone(), expected.len())
+    });
+    assert_eq!(found, expected);
+    let (acknowledged, past) = command(&mut world, edge.0, |_| async move {
+        let id = device().device;
+        let acknowledged = Box::pin(hub.acknowledge_alarm(&id, "r", "operator", None)).await;
+        let history = Box::pin(hub.alarm_history(None, Some(&id), None, 100)).await;
+        (acknowledged.unwrap(), history.unwrap().0)
+    });
+    let alarms = past
+        .iter()
+        .rev()
+        .map(|past| &past.alarm)
+        .chain([&acknowledged]);
+    let values = alarms.map(|alarm| alarm.to_json(None)["values"]["$body.t"].as_u64().unwrap());
+    assert_eq!(
+        Vec::from_iter(values),
+        Vec::from_iter((100..100 + MESSAGES).step_by(2))
+    );
+    assert_eq!(acknowledged.acknowledgement.unwrap().by, "operator");
 }

@@ -1,0 +1,176 @@
+//! A replica with both alarm monitors, driven as its leader would.
+
+use std::time::Duration;
+
+use roost_model::alarm::{AlarmRecord, PastAlarm, Severity};
+use roost_model::document::{AlarmRuleSpec, AlarmRules, AlarmTrigger, ValueTrigger};
+use roost_model::event::EventKind;
+use roost_model::kv::{Key, Keyspace};
+use roost_model::{Level, Precondition};
+use serde_json::Value;
+
+use crate::tests::backups::restored;
+use crate::tests::support::{Replica, id, one_shot};
+use crate::{AlarmMonitor, DeleteIdentity, EntryCommand, Outcome, ValueMonitor};
+
+/// Has at most one rule, which is named `r`.
+pub(super) struct Leader {
+    pub(super) rules: AlarmRules,
+    pub(super) silence: AlarmMonitor,
+    pub(super) values: ValueMonitor,
+    /// The evaluations that were applied.
+    pub(super) applied: Vec<EntryCommand>,
+    pub(super) gaps: usize,
+    /// Last, so that the monitors do not keep its database open.
+    pub(super) replica: Replica,
+}
+
+pub(super) fn spec(raise_when: &str, hold_for_seconds: u64, clear_when: &str) -> AlarmRuleSpec {
+    AlarmRuleSpec {
+        trigger: AlarmTrigger::Value(ValueTrigger {
+            raise_when: raise_when.to_owned(),
+            hold_for: Duration::from_secs(hold_for_seconds),
+            clear_when: clear_when.to_owned(),
+        }),
+        target_condition: String::new(),
+        severity: Severity::Warning,
+    }
+}
+
+impl Leader {
+    pub(super) fn new(identities: &[&str]) -> Self {
+        let mut replica = Replica::new();
+        replica.level = Level::V0_5;
+        for name in identities {
+            replica.create(name);
+        }
+        let (reader, rules) = (replica.reader(), AlarmRules::default());
+        Self {
+            silence: AlarmMonitor::new(&reader, &rules, replica.now).unwrap(),
+            values: ValueMonitor::new(&reader, &rules, replica.now).unwrap(),
+            rules,
+            applied: Vec::new(),
+            gaps: 0,
+            replica,
+        }
+    }
+
+    pub(super) fn begin_term(&mut self) {
+        let (reader, now) = (self.replica.reader(), self.replica.now);
+        self.silence = AlarmMonitor::new(&reader, &self.rules, now).unwrap();
+        self.values = ValueMonitor::new(&reader, &self.rules, now).unwrap();
+    }
+
+    pub(super) fn save(&mut self, spec: &AlarmRuleSpec) {
+        self.rules.save("r", spec, self.replica.now).unwrap();
+        self.begin_term();
+    }
+
+    /// Continues with a restored backup.
+    pub(super) fn restore(&mut self) {
+        let target = restored(&mut self.replica, |_, _| {});
+        let _source = std::mem::replace(&mut self.replica, target);
+        self.begin_term();
+    }
+
+    pub(super) fn recreate(&mut self, name: &str) {
+        self.replica.run(DeleteIdentity {
+            identity: id(name),
+            precondition: Precondition::None,
+        });
+        self.replica.create(name);
+    }
+
+    pub(super) fn send(&mut self, name: &str, value: u64) {
+        self.send_body(name, &format!(r#"{{"t":{value}}}"#));
+    }
+
+    pub(super) fn send_body(&mut self, name: &str, body: &str) {
+        let record = self.replica.reader().identity(&id(name)).unwrap().unwrap();
+        self.replica.append(&[one_shot(&record, body)]);
+    }
+
+    /// Runs one step of the rules on values. Returns whether there may be more to do.
+    pub(super) fn step_values(&mut self) -> bool {
+        let step = self.values.step(self.replica.now).unwrap();
+        self.gaps += usize::from(step.has_skipped);
+        let Some(evaluation) = step.evaluation.map(Box::new) else {
+            return step.has_backlog;
+        };
+        let hub = "hub".to_owned();
+        let command = EntryCommand::EvaluateAlarms { hub, evaluation };
+        let outcome = self.replica.run(command.clone());
+        assert!(matches!(outcome, Outcome::EntriesWritten(_)), "{outcome:?}");
+        self.applied.push(command);
+        true
+    }
+
+    /// Like [`Leader::step_values`], for the other monitor.
+    pub(super) fn step_silence(&mut self) -> bool {
+        let changes = self.silence.step(self.replica.now).unwrap();
+        if changes.is_empty() {
+            return self.silence.has_backlog();
+        }
+        let hub = "hub".to_owned();
+        self.replica
+            .run(EntryCommand::ChangeAlarms { hub, changes });
+        true
+    }
+
+    /// Runs both monitors until neither has anything to do.
+    pub(super) fn run(&mut self) {
+        while self.step_values() || self.step_silence() {}
+    }
+
+    pub(super) fn wait(&mut self, seconds: u64) {
+        self.replica.now.0 += seconds * 1000;
+        self.run();
+    }
+
+    pub(super) fn open(&self) -> Vec<AlarmRecord> {
+        self.replica.reader().open_alarms(None, 1000).unwrap()
+    }
+
+    pub(super) fn timers(&self) -> u64 {
+        let prefix = Key::new(Keyspace::PendingAlarm, "");
+        self.replica.reader().count_entries(&prefix).unwrap()
+    }
+
+    /// Returns the past alarms, newest first. Reads them in pages.
+    pub(super) fn history(&self, device: Option<&str>) -> Vec<PastAlarm> {
+        let (reader, device) = (self.replica.reader(), device.map(|name| id(name).device));
+        let mut all = Vec::new();
+        let mut before = None;
+        loop {
+            let page = reader.past_alarms(Some("r"), device.as_ref(), before, 999);
+            let page = page.unwrap();
+            let Some((last, _)) = page.last() else {
+                return all;
+            };
+            before = Some(*last);
+            all.extend(page.into_iter().map(|(_, past)| past));
+        }
+    }
+
+    /// Returns the bodies of the alarms' events.
+    pub(super) fn events(&self) -> Vec<Value> {
+        let reader = self.replica.reader();
+        let batches = reader.events(reader.bounds().begin, usize::MAX, usize::MAX);
+        let batches = batches.unwrap();
+        let records = batches.iter().flat_map(|batch| batch.iter());
+        records
+            .map(|record| record.unwrap().1)
+            .filter(|record| record.kind() == EventKind::DeviceAlarm)
+            .map(|record| serde_json::from_slice(&record.event().unwrap().body).unwrap())
+            .collect()
+    }
+
+    /// Returns `DEVICE raised` or `DEVICE REASON` for each event.
+    pub(super) fn summary(&self) -> Vec<String> {
+        let describe = |body: &Value| {
+            let device = body["deviceId"].as_str().unwrap();
+            format!("{device} {}", body["reason"].as_str().unwrap_or("raised"))
+        };
+        self.events().iter().map(describe).collect()
+    }
+}
