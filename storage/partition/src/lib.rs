@@ -25,6 +25,7 @@
 //! purged.
 
 mod alarm_monitor;
+mod announcement;
 mod backup;
 mod change_feed;
 mod chunk;

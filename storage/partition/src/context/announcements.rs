@@ -2,35 +2,23 @@
 
 use roost_model::alarm::{AlarmRecord, ClearReason};
 use roost_model::device_stream::StreamSummary;
-use roost_model::event::{EventKind, encode_record_as};
 use roost_model::job::{JobId, TargetRecord, TargetState};
 use roost_model::twin::{ChangeNotice, TwinDocument};
 use roost_model::{
-    AuthKind, AuthMethod, AuthScope, ConnectionEpoch, Event, Generation, Identity, IdentityRecord,
-    Level, MessageSource, Origin, SystemProperty, Timestamp, TwinRef, digital_twin, identity_key,
+    ConnectionEpoch, Generation, Identity, IdentityRecord, MessageSource, Timestamp, TwinRef,
+    digital_twin, identity_key,
 };
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::Context;
+use crate::announcement::{Announcement, Emission, encode_alarm};
 use crate::error::PartitionError;
 use crate::hub_events::HubEvents;
-
-/// These events are attributed to the hub, not the device.
-const HUB_AUTH: AuthMethod = AuthMethod::new(AuthScope::Hub, AuthKind::Sas);
 
 /// The size at which pending events are stored as a row, because a row cannot be split for transfer. A row exceeds this
 /// size by at most one event.
 const ROW_BYTES: usize = 1 << 20;
-
-/// An event that the hub emits about an identity.
-struct Announcement<'a> {
-    identity: &'a Identity,
-    generation: Generation,
-    source: MessageSource,
-    operation: &'a str,
-    schema: &'a str,
-}
 
 impl Context<'_> {
     /// Emits a twin change event.
@@ -242,21 +230,9 @@ impl Context<'_> {
         alarm: &AlarmRecord,
         cleared: Option<(ClearReason, Timestamp)>,
     ) -> Result<(), PartitionError> {
-        let mut body = alarm.to_json(cleared);
-        if self.level < Level::V0_5
-            && let Some(fields) = body.as_object_mut()
-        {
-            // Replicas of an earlier release must store the same bytes.
-            fields.retain(|name, _| name != "severity" && name != "clearedTime");
-        }
-        let announcement = Announcement {
-            identity: &Identity::device(alarm.device.clone()),
-            generation: alarm.generation,
-            source: EventKind::DeviceAlarm.source(),
-            operation: cleared.map_or("alarmRaised", |_| "alarmCleared"),
-            schema: "deviceAlarmNotification",
-        };
-        self.emit(hub, EventKind::DeviceAlarm, announcement, &body)
+        let emission = self.emission(hub);
+        encode_alarm(&mut self.announced, emission, self.level, alarm, cleared)?;
+        self.count_announcement()
     }
 
     /// Stores the hub's pending events as one batch. Called at the end of an entry, and
@@ -280,57 +256,21 @@ impl Context<'_> {
             return Ok(());
         };
         let hub = hub.hub.clone();
-        self.emit(&hub, source.into(), announcement, body)
+        let emission = self.emission(&hub);
+        announcement.encode(&mut self.announced, emission, body)?;
+        self.count_announcement()
     }
 
-    fn emit(
-        &mut self,
-        hub: &str,
-        kind: EventKind,
-        announcement: Announcement<'_>,
-        body: &impl Serialize,
-    ) -> Result<(), PartitionError> {
-        let source = announcement.source;
-        let body = serde_json::to_vec(body).map_err(|error| PartitionError::row("twin", error))?;
-        let sequence = self.row.next.get() + u64::from(self.announced_count);
-        let content_type = match source {
-            MessageSource::DigitalTwinChange => "application/json-patch+json",
-            _ => "application/json",
-        };
-        let system = vec![
-            (SystemProperty::CorrelationId, {
-                let generation = announcement.generation.get();
-                format!("{generation:016x}{sequence:016x}")
-            }),
-            (SystemProperty::UserId, hub.to_owned()),
-            (SystemProperty::ContentType, content_type.to_owned()),
-            (SystemProperty::ContentEncoding, "utf-8".to_owned()),
-        ];
-        let mut properties = vec![property("deviceId", announcement.identity.device.as_str())];
-        if let Some(module) = &announcement.identity.module {
-            properties.push(property("moduleId", module.as_str()));
+    fn emission<'h>(&self, hub: &'h str) -> Emission<'h> {
+        Emission {
+            hub,
+            at: self.at,
+            sequence: self.row.next.get() + u64::from(self.announced_count),
         }
-        properties.extend([
-            property("hubName", hub),
-            property("opType", announcement.operation),
-            property("operationTimestamp", &self.at.to_iso()),
-            property("iothub-message-schema", announcement.schema),
-        ]);
-        let event = Event {
-            system,
-            properties,
-            body: body.into(),
-        };
-        let origin = Origin {
-            identity: announcement.identity,
-            generation: announcement.generation,
-            auth: HUB_AUTH,
-            source,
-            // The event belongs to no session, so it has no epoch or sequence number.
-            epoch: ConnectionEpoch(0),
-            sequence: 0,
-        };
-        encode_record_as(&mut self.announced, &origin, kind, &event);
+    }
+
+    /// Counts the event that was just encoded, and stores the pending events if they fill a row.
+    fn count_announcement(&mut self) -> Result<(), PartitionError> {
         self.announced_count += 1;
         if self.announced.len() >= ROW_BYTES {
             self.store_announcements()?;
@@ -343,8 +283,4 @@ impl Context<'_> {
 #[serde(rename_all = "camelCase")]
 struct ConnectionBody {
     sequence_number: String,
-}
-
-fn property(name: &str, value: &str) -> (String, Option<String>) {
-    (name.to_owned(), Some(value.to_owned()))
 }

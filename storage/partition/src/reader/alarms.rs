@@ -2,11 +2,14 @@
 
 use std::collections::VecDeque;
 
-use roost_model::DeviceId;
+use bytes::BytesMut;
 use roost_model::alarm::{AlarmRecord, HistoryPosition, PastAlarm};
 use roost_model::kv::{Key, Keyspace};
+use roost_model::routing::Message;
+use roost_model::{DeviceId, Level, Record, SequenceNumber};
 
 use super::Reader;
+use crate::announcement::{Emission, encode_alarm};
 use crate::change_feed::{Change, ChangeFeed};
 use crate::error::PartitionError;
 use crate::table::alarm::{self, AlarmCursor, HistoryHead};
@@ -22,6 +25,22 @@ impl Reader {
         limit: usize,
     ) -> Result<Vec<AlarmRecord>, PartitionError> {
         self.alarms(&Key::new(Keyspace::Alarm, ""), after, limit)
+    }
+
+    /// Rebuilds the event that raised an open alarm, except for its sequence number. `hub` is the hub's short name.
+    #[doc(hidden)]
+    pub fn raised_event(&self, hub: &str, alarm: &AlarmRecord) -> Result<Message, PartitionError> {
+        let sequence = SequenceNumber::FIRST;
+        let emission = Emission {
+            hub,
+            at: alarm.since,
+            sequence: sequence.get(),
+        };
+        let mut bytes = BytesMut::new();
+        encode_alarm(&mut bytes, emission, Level::NEWEST, alarm, None)?;
+        Record::try_from(bytes.freeze())
+            .and_then(|record| Message::decode(self.partition(), sequence, alarm.since, &record))
+            .map_err(|error| PartitionError::row("alarm", error))
     }
 
     /// Returns the newest past alarms that precede `before`, newest first. Scans the keys of the whole history.
