@@ -61,7 +61,12 @@ const STORIES = {
     await tab.sees("30 days");
     await tab.sees("How long a job and its records are kept after its end. Default: 2592000.");
     await tab.push("Manual");
-    await tab.sees("/usr/share/doc/roost/html");
+    const links = tab.getByRole("dialog").getByRole("link");
+    await links.first().waitFor();
+    for (const url of await links.evaluateAll((all) => all.map((link) => link.href))) {
+      assert.match(await (await tab.request.get(url)).text(), /^# /, url);
+    }
+    await audit(tab, "manual");
     await tab.push("Close");
   },
 };

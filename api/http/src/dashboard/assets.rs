@@ -12,7 +12,15 @@ const STYLES: &str = include_str!("../../ui/dist/app.css");
 const NOTICES: &str = include_str!("../../ui/dist/notices.txt");
 
 /// The guides that the page links to. They are embedded, because a node may have neither the manual nor the internet.
-const GUIDES: [(&str, &str); 3] = [
+const GUIDES: [(&str, &str); 5] = [
+    (
+        "dashboard.md",
+        include_str!("../../../../docs/guides/dashboard.md"),
+    ),
+    (
+        "alarms.md",
+        include_str!("../../../../docs/guides/alarms.md"),
+    ),
     (
         "devices.md",
         include_str!("../../../../docs/guides/devices.md"),

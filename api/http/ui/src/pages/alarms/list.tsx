@@ -1,7 +1,7 @@
 // Open and past alarms as tables.
 import type { VNode } from "preact";
 import { cell, clock, duration } from "../../core/format";
-import { api, apiExact, PAGE_SIZE } from "../../core/http";
+import { apiExact, PAGE_SIZE } from "../../core/http";
 import { type Paged, usePages } from "../../core/load";
 import { encode, type Params, withParams } from "../../core/location";
 import { may } from "../../core/session";
