@@ -90,6 +90,7 @@ impl DevCommand {
             .args(line.split(' '))
             .env("ROOST_DATA", self.folder.join("new/data"))
             .env_remove("ROOST_CONNECTION_STRING")
+            .env_remove("ROOST_CONTEXT")
             .env_remove("ROOST_CA")
             .output()
             .await

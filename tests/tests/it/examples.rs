@@ -46,6 +46,7 @@ impl Example {
             .env("ROOST_BINARY", roost_binary().unwrap())
             .env("ROOST_DATA", file().ca.parent().unwrap())
             .env_remove("ROOST_CONNECTION_STRING")
+            .env_remove("ROOST_CONTEXT")
             .env_remove("ROOST_CA")
             .env("DEVICE", device.id.as_str())
             .env("CONSUMER_GROUP", device.id.as_str())

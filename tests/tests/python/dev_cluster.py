@@ -84,7 +84,7 @@ class DevCluster:
 
     def command(self, *arguments, stdin=None):
         environment = {**os.environ, "ROOST_DATA": str(self.folder)}
-        for name in ["ROOST_CONNECTION_STRING", "ROOST_CA"]:
+        for name in ["ROOST_CONNECTION_STRING", "ROOST_CONTEXT", "ROOST_CA"]:
             environment.pop(name, None)
         command = [self.binary, *map(str, arguments)]
         return subprocess.run(command, input=stdin, capture_output=True, text=True, env=environment)

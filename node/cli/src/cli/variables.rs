@@ -6,7 +6,7 @@ use clap::{ArgMatches, Command};
 use super::input::warn;
 
 /// Returns the ids of the options whose environment variables must be ignored: an option takes precedence over a
-/// variable, and `ROOST_CONNECTION_STRING` over `ROOST_CONTEXT`.
+/// variable, and `ROOST_CONNECTION_STRING` and `ROOST_DATA` over `ROOST_CONTEXT`.
 pub(super) fn overridden(mut matches: &ArgMatches) -> &'static [&'static str] {
     while let Some((_, inner)) = matches.subcommand() {
         matches = inner;
@@ -30,7 +30,11 @@ pub(super) fn overridden(mut matches: &ArgMatches) -> &'static [&'static str] {
             warn("ROOST_CONNECTION_STRING selects the hub, not ROOST_CONTEXT; unset one of them");
             &["context"]
         }
-        _ => &["data"],
+        (.., Some(ValueSource::EnvVariable)) => {
+            warn("ROOST_DATA selects the hub, not ROOST_CONTEXT; unset one of them");
+            &["context"]
+        }
+        _ => &[],
     }
 }
 

@@ -6,6 +6,9 @@ use roost_admin::WhoAmI;
 
 use super::input;
 use crate::service::{Received, ServiceClient, ServiceError, TargetArgs};
+use crate::style;
+
+const LABEL_WIDTH: usize = 10;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -42,14 +45,24 @@ pub(super) async fn fetch(client: &ServiceClient) -> Result<Received<WhoAmI>, Se
 }
 
 pub(super) fn print(caller: &WhoAmI) {
-    print_field("hub", &caller.hub);
-    print_field("policy", caller.policy.as_deref().unwrap_or_default());
-    print_field("name", caller.name.as_deref().unwrap_or_default());
-    print_field("issuer", caller.issuer.as_deref().unwrap_or_default());
-    print_field("subject", caller.subject.as_deref().unwrap_or_default());
-    print_field("groups", &caller.groups.join(", "));
-    print_field("rights", &caller.rights);
-    print_field("roles", &caller.roles.join(", "));
+    let permissions = style::label("permissions", "rights");
+    let width = if caller.rights.is_empty() {
+        LABEL_WIDTH
+    } else {
+        LABEL_WIDTH.max(permissions.len() + 2)
+    };
+    for (label, value) in [
+        ("hub", caller.hub.as_str()),
+        ("policy", caller.policy.as_deref().unwrap_or_default()),
+        ("name", caller.name.as_deref().unwrap_or_default()),
+        ("issuer", caller.issuer.as_deref().unwrap_or_default()),
+        ("subject", caller.subject.as_deref().unwrap_or_default()),
+        ("groups", caller.groups.join(", ").as_str()),
+        (permissions, caller.rights.as_str()),
+        ("roles", caller.roles.join(", ").as_str()),
+    ] {
+        print_field(&format!("{label:<width$}"), value);
+    }
     if caller.subject.is_some() && caller.roles.is_empty() {
         input::warn("you have no role; the hub's owner gives one with `roost role grant`");
     }
@@ -58,6 +71,6 @@ pub(super) fn print(caller: &WhoAmI) {
 /// Prints a value after its label, unless it is empty.
 pub(super) fn print_field(label: &str, value: &str) {
     if !value.is_empty() {
-        outln!("{label:<10}{}", one_line(value));
+        outln!("{label:<LABEL_WIDTH$}{}", one_line(value));
     }
 }

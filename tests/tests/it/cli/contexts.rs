@@ -135,7 +135,7 @@ async fn options_precede_variables_and_both_precede_the_current_context() {
         ("ROOST_CONTEXT=owner whoami", OWNER),
         ("ROOST_CONTEXT= ROOST_CONNECTION_STRING= whoami", SERVICE),
         ("ROOST_DATA=dev whoami", OWNER),
-        ("ROOST_DATA=dev ROOST_CONTEXT=service whoami", SERVICE),
+        ("ROOST_DATA=dev ROOST_CONTEXT=service whoami", OWNER),
         ("ROOST_CONTEXT=service whoami --data dev", OWNER),
         (&format!("ROOST_CONTEXT=service whoami {options}"), OWNER),
         (&format!("{variables} whoami"), OWNER),

@@ -93,6 +93,11 @@ impl ShowArgs {
             let text = value
                 .as_str()
                 .map_or_else(|| value.to_string(), str::to_owned);
+            let text = if field == "startAt" {
+                style::time(text)
+            } else {
+                text
+            };
             outln!(
                 "  {field:<24}{}",
                 one_line(if text.contains("-----BEGIN") {
