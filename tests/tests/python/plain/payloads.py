@@ -30,31 +30,31 @@ def table(hub, device, *options):
 
 
 def a_gateways_notices_and_relayed_messages_count_for_the_gateway_only(hub):
-    zigbee = hub.client(hub.device("quiet-z", "zigbee2mqtt"))
-    lora = hub.client(hub.device("quiet-l", "chirpstack"), node=1)
-    hub.run("device", "create", "quiet-door", "--parent", "quiet-z")
-    hub.run("device", "create", "quiet-meter", "--parent", "quiet-l")
-    hub.run("alarm", "rule", "create", "quiet", "--silent-for", "10s", "--where", "STARTSWITH(deviceId, 'quiet-')")
+    zigbee = hub.client(hub.device("mute-z", "zigbee2mqtt"))
+    lora = hub.client(hub.device("mute-l", "chirpstack"), node=1)
+    hub.run("device", "create", "mute-door", "--parent", "mute-z")
+    hub.run("device", "create", "mute-meter", "--parent", "mute-l")
+    hub.run("alarm", "rule", "create", "mute", "--silent-for", "10s", "--where", "STARTSWITH(deviceId, 'mute-')")
 
     def silent():
-        return {alarm["deviceId"] for alarm in hub.rest("GET", "/alarms?rule=quiet")["alarms"]}
+        return {alarm["deviceId"] for alarm in hub.rest("GET", "/alarms?rule=mute")["alarms"]}
 
     until("four alarms", lambda: len(silent()) == 4)
 
     def send_notices():
-        zigbee.publish("quiet-z/quiet-door/availability", '{"state":"offline"}', retain=True)
-        lora.publish("application/1/device/quiet-meter/event/ack", '{"acknowledged":false}', qos=2)
+        zigbee.publish("mute-z/mute-door/availability", '{"state":"offline"}', retain=True)
+        lora.publish("application/1/device/mute-meter/event/ack", '{"acknowledged":false}', qos=2)
 
-    until("the gateways' alarms to clear", lambda: send_notices() or silent() == {"quiet-door", "quiet-meter"})
-    equal([last_message(hub, "quiet-door"), last_message(hub, "quiet-meter")], [NEVER, NEVER])
-    equal(latest(hub, "quiet-door"), {"quiet-z/quiet-door/availability.state": "offline"})
+    until("the gateways' alarms to clear", lambda: send_notices() or silent() == {"mute-door", "mute-meter"})
+    equal([last_message(hub, "mute-door"), last_message(hub, "mute-meter")], [NEVER, NEVER])
+    equal(latest(hub, "mute-door"), {"mute-z/mute-door/availability.state": "offline"})
 
     def send_readings():
-        zigbee.publish("quiet-z/quiet-door", '{"contact":true}')
-        lora.publish("application/1/device/quiet-meter/event/up", '{"fCnt":1}')
+        zigbee.publish("mute-z/mute-door", '{"contact":true}')
+        lora.publish("application/1/device/mute-meter/event/up", '{"fCnt":1}')
 
     until("all alarms to clear", lambda: send_readings() or not silent())
-    hub.run("alarm", "rule", "delete", "quiet")
+    hub.run("alarm", "rule", "delete", "mute")
 
 
 def history_reads_named_items_text_and_long_numbers(hub):
