@@ -73,9 +73,13 @@ fn alarms_alternate_across_crashes_and_none_is_raised_for_a_device_that_sends() 
 /// Sends `count` values. Each pair raises an alarm with a value of its own, and clears it.
 async fn flap(session: Arc<Session>, count: u64) {
     for number in 0..count {
-        let value = if number % 2 == 0 { 100 + number } else { 0 };
+        let value = if number % 2 == 0 {
+            100 + number
+        } else {
+            number
+        };
         let event = Event {
-            body: format!(r#"{{"t":{value}}}"#).into(),
+            body: value.to_string().into(),
             ..Event::default()
         };
         session.send(event).await.unwrap().await.unwrap();
@@ -94,7 +98,7 @@ fn each_value_raises_or_clears_exactly_once_while_leaders_crash() {
     command(&mut world, edge.0, |_| async move {
         let spec = AlarmRuleSpec {
             trigger: AlarmTrigger::Value(ValueTrigger {
-                raise_when: "$body.t > 8".to_owned(),
+                raise_when: "$body > 99".to_owned(),
                 ..ValueTrigger::default()
             }),
             target_condition: String::new(),
@@ -134,7 +138,7 @@ fn each_value_raises_or_clears_exactly_once_while_leaders_crash() {
         .rev()
         .map(|past| &past.alarm)
         .chain([&acknowledged]);
-    let values = alarms.map(|alarm| alarm.to_json(None)["values"]["$body.t"].as_u64().unwrap());
+    let values = alarms.map(|alarm| alarm.to_json(None)["values"]["$body"].as_u64().unwrap());
     assert_eq!(
         Vec::from_iter(values),
         Vec::from_iter((100..100 + MESSAGES).step_by(2))
