@@ -87,6 +87,8 @@ struct TermState {
     copy_failure: files::CopyFailure,
     jobs: jobs::JobTable,
     alarm_counts: alarms::RuleCounts,
+    /// Held from the check that the alarm rules are current until their evaluation is applied.
+    alarm_evaluation: tokio::sync::Mutex<()>,
     /// Held during a dry run of an alarm rule.
     alarm_dry_run: tokio::sync::Mutex<()>,
     /// For each issuer, the time of the last key set fetch that did not contain the requested key.
@@ -113,6 +115,7 @@ impl Leadership {
             copy_failure: Default::default(),
             jobs: Default::default(),
             alarm_counts: Default::default(),
+            alarm_evaluation: Default::default(),
             alarm_dry_run: Default::default(),
             key_misses: Default::default(),
             revalidation: Default::default(),

@@ -102,6 +102,8 @@ impl AlarmDuty {
         let rules = read_rules(stored)?;
         self.gauges
             .retain(|(name, kind), _| rules.by_name.get(name).map(kind_of) == Some(*kind));
+        // Otherwise an alarm of the last rule could be raised after that rule's deletion has ended the monitoring.
+        drop(leadership.state.alarm_evaluation.lock().await);
         let first = leadership
             .reader()
             .entries(&Key::new(Keyspace::Alarm, ""), None, 1);

@@ -74,6 +74,7 @@ async fn run(leadership: &Leadership, stored: Option<&StoredDocument>) -> Result
         (step, monitor) = leadership
             .read(move |_| Ok((monitor.step(now)?, monitor)))
             .await?;
+        let evaluating = leadership.state.alarm_evaluation.lock().await;
         if !leadership.has_alarm_rules(stored) {
             break;
         }
@@ -87,6 +88,7 @@ async fn run(leadership: &Leadership, stored: Option<&StoredDocument>) -> Result
             let command = EntryCommand::EvaluateAlarms { hub, evaluation };
             leadership.propose(command).await?;
         }
+        drop(evaluating);
         if !step.has_backlog {
             sleep(BATCH_INTERVAL).await;
             let _ = timeout(IDLE_INTERVAL, appended.changed()).await;
