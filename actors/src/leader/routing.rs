@@ -8,6 +8,7 @@
 //!
 //! Routing never delays an acknowledgement. After a leader fails, up to one second of events is delivered again.
 
+mod alert_state;
 mod alerts;
 mod backoff;
 mod dead_letters;

@@ -7,7 +7,6 @@
 //! The stored alarms are newer than any event. An event that they contradict is not sent, so that a backlog, a replay
 //! or a failover neither fires a cleared alarm nor resolves an open one.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,14 +15,14 @@ use roost_model::kv::{Key, Keyspace};
 use roost_model::routing::{
     Failure, Message, RoutedMessage, Selector, Subject as _, twin_for_conditions,
 };
-use roost_model::{SequenceNumber, Timestamp};
 use serde_json::Value as Json;
 use tokio::time::Instant;
 
+use super::alert_state::{Outage, Step};
 use super::worker::RouteWorker;
 use super::{read, unreadable};
 use crate::leader::Leadership;
-use crate::node::sink::{ALARM_MISSED, Destination, Verdict};
+use crate::node::sink::{ALARM_MISSED, Verdict};
 
 /// The interval between the starts of rounds.
 const ROUND_INTERVAL: Duration = Duration::from_secs(60);
@@ -42,50 +41,11 @@ const MAX_CLEARED: usize = 1000;
 /// An outage is noticed at most this long after the first event that it delays.
 const OUTAGE_MARGIN: Duration = Duration::from_secs(60);
 
-pub(super) struct AlertState {
-    /// When the next step is due. `None` unless the endpoint is an Alertmanager that is not paused.
-    pub(super) due_at: Option<Instant>,
-    round_started_at: Instant,
-    step: Step,
-    /// The events of recently cleared alarms, by the alarm's key.
-    cleared: BTreeMap<Vec<u8>, RoutedMessage>,
-    outage: Option<Outage>,
-}
-
-/// The next step of a round.
-#[derive(Clone)]
-enum Step {
-    Cleared,
-    /// The page of open alarms after this key.
-    Open(Option<Vec<u8>>),
-}
-
-/// The events that the endpoint's last outage has delayed.
-#[derive(Clone, Copy)]
-struct Outage {
-    since: Timestamp,
-    end: SequenceNumber,
-}
-
 /// An event, and the alarm that is now open for its device and rule.
 struct AlarmEvent {
     message: RoutedMessage,
     key: Key,
     open: Option<AlarmRecord>,
-}
-
-impl AlertState {
-    pub(super) fn new(destination: &Destination) -> Self {
-        let endpoint = &destination.endpoint;
-        let now = Instant::now();
-        Self {
-            due_at: (endpoint.is_alertmanager() && endpoint.is_paused != Some(true)).then_some(now),
-            round_started_at: now,
-            step: Step::Cleared,
-            cleared: BTreeMap::new(),
-            outage: None,
-        }
-    }
 }
 
 impl AlarmEvent {

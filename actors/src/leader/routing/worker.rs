@@ -13,7 +13,7 @@ use roost_model::routing::{
 use roost_model::{ETag, SequenceNumber, Timestamp};
 use tokio::time::{Instant, timeout};
 
-use super::alerts::AlertState;
+use super::alert_state::AlertState;
 use super::backlog;
 use super::handover::Handover;
 use super::legacy_format::LegacyFormat;
