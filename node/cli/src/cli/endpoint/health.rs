@@ -171,7 +171,9 @@ fn print_partitions(endpoint: &EndpointHealth) {
     if !endpoint.partitions.is_empty() {
         out!("\n{table}");
     }
-    if let Some(failing) = failing_partition(endpoint) {
+    let is_blocked =
+        |entry: &&EndpointPartition| entry.failing_since.is_some() && entry.backlog > 0;
+    if let Some(failing) = endpoint.partitions.iter().find(is_blocked) {
         let name = one_line(&endpoint.endpoint_id);
         let event = format!("{}-{}", failing.partition, failing.next_sequence_number);
         outln!(
