@@ -175,7 +175,7 @@ def outage(site):
     server.await_firing("too-warm early")
     [alert] = server.alerts()
     print(alert)
-    own = {"alertname": "too-warm", "rule": "too-warm", "hub": site.hub.name, "device": "early"}
+    own = {"alertname": "too-warm", "rule": "too-warm", "hub": "roost.local", "device": "early"}
     assert alert["labels"] == own | {"severity": "critical", "site": "north"}, alert
     assert alert["annotations"]["description"] == "$body.t = 9.5", alert
     site.report("ends", 10)
