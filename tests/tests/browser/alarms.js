@@ -82,7 +82,7 @@ const STORIES = {
     await room.send(body);
     await tab.setViewportSize({ width: 390, height: 844 });
     try {
-      await tab.go(`live?device=${ROOM}&last=1`);
+      await tab.go(`live?device=${ROOM}&last=100`);
       const cell = tab.getByRole("cell").filter({ hasText: body });
       const isClipped = (element) => element.scrollWidth > element.clientWidth || element.scrollHeight > element.clientHeight;
       assert.equal(await cell.evaluate(isClipped), false);

@@ -57,7 +57,7 @@ const Rules = ({ rules }: { rules: Loaded<AlarmRule[]> }): VNode => (
       columns={[
         ["Rule", (rule) => <a href={linkWith({ rule: rule.name })}>{rule.name}</a>, "wrap"],
         ["Raised when", trigger, "wrap"],
-        ["Watches", (rule) => (rule.targetCondition ? code(rule.targetCondition) : soft("all devices")), "wrap"],
+        ["Watches", (rule) => (rule.targetCondition ? code(rule.targetCondition) : soft("all devices")), "capped"],
         ["Severity", severityBadge],
         ["Devices", (rule) => count(rule.matchedDevices), "number"],
         ["Open", (rule) => <b class={rule.openAlarms ? "bad" : ""}>{count(rule.openAlarms)}</b>, "number"],

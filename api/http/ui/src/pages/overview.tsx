@@ -115,7 +115,7 @@ function OpenAlarms(): Content {
           stacked
           rows={{ data: data.alarms }}
           columns={[
-            ["Device", (alarm) => device(alarm.deviceId), "wrap"],
+            ["Device", (alarm) => device(alarm.deviceId), "capped narrow"],
             ["Rule", (alarm) => alarm.rule, "wrap"],
             ["Severity", severityBadge],
             ["Cause", cause, "wrap"],

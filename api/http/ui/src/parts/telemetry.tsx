@@ -24,6 +24,7 @@ export const eventColumns = (hasDevice: boolean): (Column<Event> | false)[] => [
   hasDevice && [
     "Device",
     (event) => device(system(event, "connection-device-id"), system(event, "connection-module-id")),
+    "capped narrow",
   ],
   ["Source", (event) => soft(event.properties["mqtt-topic"] ?? system(event, "message-source")), "minor"],
   ["Body", bodyPreview, "clip"],

@@ -64,7 +64,7 @@ export const OpenAlarms = ({ filter, hasDevice = false, empty }: Props): VNode =
     rowKey={keyOf}
     empty={empty}
     columns={[
-      hasDevice && ["Device", (alarm) => device(alarm.deviceId), "wrap"],
+      hasDevice && ["Device", (alarm) => device(alarm.deviceId), "capped narrow"],
       ["Rule", ruleLink, "wrap"],
       ["Severity", severityBadge],
       ["Raised", (alarm) => ago(alarm.since)],
@@ -86,7 +86,7 @@ export function PastAlarms({ filter, hasDevice = false, empty }: Props): VNode {
       rows={rows}
       empty={rows.forward ? <Empty title="No alarms found so far">The next page searches further back.</Empty> : empty}
       columns={[
-        hasDevice && ["Device", (alarm) => device(alarm.deviceId), "wrap"],
+        hasDevice && ["Device", (alarm) => device(alarm.deviceId), "capped narrow"],
         ["Rule", (alarm) => alarm.rule, "wrap"],
         ["Severity", severityBadge],
         ["Raised", (alarm) => at(alarm.since)],

@@ -60,7 +60,7 @@ function dryRunReport({ dryRun, warnings }: AlarmRule): Content {
             stacked
             rows={{ data: examples }}
             columns={[
-              ["Device", (alarm) => alarm.deviceId, "wrap"],
+              ["Device", (alarm) => alarm.deviceId, "capped narrow"],
               ["Cause", cause, "wrap"],
               ["Raised", (alarm) => at(alarm.since)],
               ["Cleared", (alarm) => (alarm.clearedTime ? at(alarm.clearedTime) : soft("not yet"))],
