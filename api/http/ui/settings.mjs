@@ -16,7 +16,12 @@ function rowsOf(page) {
     const [[first = "", ...headers] = [], , ...body] = table
       .trim()
       .split("\n")
-      .map((line) => line.split("|").slice(1, -1).map((text) => plain(text.trim())));
+      .map((line) =>
+        line
+          .split("|")
+          .slice(1, -1)
+          .map((text) => plain(text.trim())),
+      );
     if (first !== "setting" && !first.endsWith(".")) continue;
     for (const [names = "", ...cells] of body) {
       const row = Object.fromEntries(headers.map((header, index) => [header, cells[index]]));
@@ -36,7 +41,8 @@ export function settings(schemas, page) {
   const describe = (path, schema) => {
     const reference = schema.oneOf?.[0]?.$ref?.replace(/.*\//, "");
     const { properties } = reference ? (schemas[reference] ?? {}) : schema;
-    if (properties) return Object.entries(properties).flatMap(([name, inner]) => describe(path ? `${path}.${name}` : name, inner));
+    if (properties)
+      return Object.entries(properties).flatMap(([name, inner]) => describe(path ? `${path}.${name}` : name, inner));
     const { meaning, range = "", default: documented = "" } = rows.get(path) ?? {};
     if (!meaning) throw new Error(`docs/reference/settings.md does not give the meaning of ${path}`);
     return [[path, [meaning, `${schema.default ?? ""}` || documented, range]]];

@@ -46,7 +46,9 @@ const STORIES = {
     for (const place of ["alarms?tab=history&rule=warm", `devices/${ROOM}/alarms`]) {
       await tab.go(place);
       await tab.getByRole("heading", { name: place.startsWith("alarms") ? "Alarms" : ROOM, exact: true }).waitFor();
-      await table(tab, "Past alarms").getByText(/by .*iothubowner/).waitFor();
+      await table(tab, "Past alarms")
+        .getByText(/by .*iothubowner/)
+        .waitFor();
       await tab.sees("The value is normal again");
       await audit(tab, place);
     }
@@ -61,9 +63,17 @@ const STORIES = {
     await fill(tab, { Name: "door", Devices: `deviceId = '${ROOM}'`, Severity: "critical" });
     await submitRefused(tab, "Create", { "Raise when": "temperature > 8" }, "Raise when");
     await tab.sees("did you mean $body.temperature?");
-    await submitRefused(tab, "Create", { "Raise when": "$body.doors != 'closed'", "For at least": "soon" }, "For at least");
+    await submitRefused(
+      tab,
+      "Create",
+      { "Raise when": "$body.doors != 'closed'", "For at least": "soon" },
+      "For at least",
+    );
     await submit(tab, "Create", { "For at least": "1s" });
-    await tab.getByRole("status").filter({ hasText: /Saved, with .*\$body\.doors/ }).waitFor();
+    await tab
+      .getByRole("status")
+      .filter({ hasText: /Saved, with .*\$body\.doors/ })
+      .waitFor();
     await audit(tab, "a saved rule's warning");
 
     const before = await stored();
@@ -84,7 +94,8 @@ const STORIES = {
     try {
       await tab.go(`live?device=${ROOM}&last=100`);
       const cell = tab.getByRole("cell").filter({ hasText: body });
-      const isClipped = (element) => element.scrollWidth > element.clientWidth || element.scrollHeight > element.clientHeight;
+      const isClipped = (element) =>
+        element.scrollWidth > element.clientWidth || element.scrollHeight > element.clientHeight;
       assert.equal(await cell.evaluate(isClipped), false);
       assert.equal(await tab.locator(".scroll").evaluate(isClipped), false);
       await audit(tab, "live on a phone");

@@ -33,7 +33,8 @@ export function useLoad<T>(key: string | false, load: () => Promise<T>, interval
       );
       if (!isCurrent) return;
       // After a 401 the page's forms must stay until their input is collected for the next session.
-      const isTransient = outcome.error && ([0, 401].includes(outcome.error.status ?? 0) || outcome.error.status >= 429);
+      const isTransient =
+        outcome.error && ([0, 401].includes(outcome.error.status ?? 0) || outcome.error.status >= 429);
       setState((last) => ({ key, data: isTransient && last.key === key ? last.data : undefined, ...outcome }));
       const isScan = (outcome.data as Page<unknown> | undefined)?.plan?.match(/looked-at=\d{4}/);
       const cost = isScan ? Math.min(LONGEST_REFRESH_MS, (performance.now() - began) * COST_FACTOR) : 0;

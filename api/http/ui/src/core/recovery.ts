@@ -24,7 +24,8 @@ interface Kept {
 
 const STORAGE_KEY = "drafts";
 /** Credentials in a field that is not meant for them, such as a twin or a message. */
-const CREDENTIAL = /(pass(word|wd|phrase)?|pwd|secret|token|key|sig|authorization)\\?"?\s*[:=]|PRIVATE KEY|:\/\/[^/\s]*@/i;
+const CREDENTIAL =
+  /(pass(word|wd|phrase)?|pwd|secret|token|key|sig|authorization)\\?"?\s*[:=]|PRIVATE KEY|:\/\/[^/\s]*@/i;
 
 const mounted = new Map<string, () => Typed | undefined>();
 let kept: Kept = { page: "", forms: {} };

@@ -104,7 +104,8 @@ export function resumeDialog(): void {
   const keptTitle = (): string | undefined => keptForms().find((typed) => typed.dialog)?.dialog;
   if (interrupted && interrupted.title === keptTitle()) dialog.set(interrupted);
   interrupted = undefined;
-  const remind = (): unknown => keptTitle() && notify(`What you typed in “${keptTitle()}” is kept until you open it`, "info");
+  const remind = (): unknown =>
+    keptTitle() && notify(`What you typed in “${keptTitle()}” is kept until you open it`, "info");
   if (keptTitle()) setTimeout(remind, REOPEN_MS);
 }
 

@@ -124,7 +124,11 @@ export function Certificates(): VNode {
         empty={<Empty title="No certificates">Add a CA to admit the devices whose certificates it has signed.</Empty>}
         columns={[
           ["Name", (row) => <b>{row.name}</b>],
-          ["Use", ({ authority }) => (authority ? ["CA of devices ", !authority.isVerified && badge("unverified")] : "Server")],
+          [
+            "Use",
+            ({ authority }) =>
+              authority ? ["CA of devices ", !authority.isVerified && badge("unverified")] : "Server",
+          ],
           ["Subject", (row) => soft(row.subject), "clip minor"],
           ["Revoked", (row) => count(row.authority?.revocationList?.entries), "number minor"],
           ["Validity", daysLeft],

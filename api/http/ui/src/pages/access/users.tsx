@@ -35,7 +35,13 @@ const issuerRoute = (name = ""): string => `/admin/issuers/${encode(name)}`;
 const issuerInputs = (stored?: Issuer): Inputs => [
   { name: "name", label: "Name", required: true, half: true, disabled: Boolean(stored), refusal: /exists/ },
   { name: "audience", label: "Audience", required: true, half: true, hint: "The aud claim of access tokens." },
-  { name: "url", label: "URL", required: true, placeholder: "https://id.example.com", hint: "The iss claim of tokens." },
+  {
+    name: "url",
+    label: "URL",
+    required: true,
+    placeholder: "https://id.example.com",
+    hint: "The iss claim of tokens.",
+  },
   { name: "clientId", label: "Client id", half: true, hint: "Needed for people to sign in." },
   {
     name: "clientSecret",
@@ -112,7 +118,8 @@ const issuerDetails = (issuer: Issuer): VNode => (
     <Warnings warnings={issuer.warnings} />
     <Facts
       facts={{
-        "Redirect URI": issuer.clientId && code(`${location.origin}/ui/oidc/${session.value?.hub?.name}/${issuer.name}/callback`),
+        "Redirect URI":
+          issuer.clientId && code(`${location.origin}/ui/oidc/${session.value?.hub?.name}/${issuer.name}/callback`),
         Scopes: issuer.scope,
         "Groups claim": issuer.groupsClaim,
         "Signing keys": issuer.keyIds.join(", "),
@@ -160,7 +167,9 @@ const grantEditor = (issuers: Issuer[], users: KnownUser[]): EditorProps => ({
     { name: "role", label: "Role", choices: ROLES },
     issuerInput(issuers),
     { name: "holder", label: "To", half: true, choices: { "": "A group", user: "One user" } },
-    holder ? subjectInput(users) : { name: "group", label: "Group", required: true, hint: "A value of the groups claim." },
+    holder
+      ? subjectInput(users)
+      : { name: "group", label: "Group", required: true, hint: "A value of the groups claim." },
   ],
   command: ({ role, issuer, group, subject }) => roost("role grant", [role], { issuer, group, subject }),
   async run({ role, issuer, group, subject }) {
@@ -215,12 +224,19 @@ function Holders({ issuers }: { issuers: Issuer[] }): VNode {
           columns={[
             ["Role", (row) => <b>{row.role}</b>],
             ["Issuer", (row) => row.issuer],
-            ["Granted to", (row) => (row.group ? ["group ", code(row.group)] : ["user ", describeUser(row, users)]), "wide"],
+            [
+              "Granted to",
+              (row) => (row.group ? ["group ", code(row.group)] : ["user ", describeUser(row, users)]),
+              "wide",
+            ],
             ["Actions", revokeButton, "actions"],
           ]}
         />
       </Card>
-      <Card title="Blocked users" actions={editorButton("Block user", "Block a user", () => blockEditor(issuers, users))}>
+      <Card
+        title="Blocked users"
+        actions={editorButton("Block user", "Block a user", () => blockEditor(issuers, users))}
+      >
         <Table
           label="Blocked users"
           stacked
@@ -252,7 +268,9 @@ export function Users(): VNode {
           rows={issuers}
           rowKey={(row) => row.name}
           detail={issuerDetails}
-          empty={<Empty title="No issuers">Add an OpenID Connect provider to let people sign in with their accounts.</Empty>}
+          empty={
+            <Empty title="No issuers">Add an OpenID Connect provider to let people sign in with their accounts.</Empty>
+          }
           columns={[
             ["Issuer", (row) => <b>{row.name}</b>],
             ["URL", (row) => row.url, "wrap"],

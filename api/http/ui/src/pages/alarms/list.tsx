@@ -28,7 +28,9 @@ export const severityBadge = ({ severity }: { severity?: string }): VNode =>
 /** The values that raised an alarm, or the start of its device's silence. */
 export function cause({ raiseWhen, values, lastMessageTime }: Alarm): Content {
   if (!raiseWhen) return lastMessageTime ? `Silent since ${clock(lastMessageTime)}` : "No message yet";
-  const pairs = Object.entries(values ?? {}).map(([name, value]) => `${name.replace(/^\$body\./, "")} = ${cell(value)}`);
+  const pairs = Object.entries(values ?? {}).map(
+    ([name, value]) => `${name.replace(/^\$body\./, "")} = ${cell(value)}`,
+  );
   return <span title={raiseWhen}>{code(pairs.join(", ") || raiseWhen)}</span>;
 }
 

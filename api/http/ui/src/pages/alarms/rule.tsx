@@ -45,7 +45,10 @@ function dryRunReport({ dryRun, warnings }: AlarmRule): Content {
   return (
     <>
       {dryRun && (
-        <Notice tone="info" title={`This rule would have raised ${plural(dryRun.raised, "alarm")}. Nothing is saved yet.`}>
+        <Notice
+          tone="info"
+          title={`This rule would have raised ${plural(dryRun.raised, "alarm")}. Nothing is saved yet.`}
+        >
           It was tried on {plural(dryRun.events, "message")} since {clock(dryRun.from)}
           {dryRun.complete ? "." : ". Earlier ones were not read."}
           {examples.length < dryRun.raised && ` The list shows ${count(examples.length)} of the alarms.`}
@@ -138,7 +141,9 @@ export const ruleEditor = (stored?: AlarmRule): EditorProps => ({
       label: "Raise when",
       required: true,
       placeholder: "$body.temperature > 8",
-      hint: stored ? "A change clears the rule's open alarms." : "A limit may come from the twin, as in $twin.tags.limit.",
+      hint: stored
+        ? "A change clears the rule's open alarms."
+        : "A limit may come from the twin, as in $twin.tags.limit.",
     },
     kind === "values" && {
       name: "clearWhen",

@@ -31,7 +31,13 @@ export const Alarms = ({ id }: Subject): VNode => (
         empty={
           <Empty title="No open alarms">
             {may("write-configurations") &&
-              may("read-events") && ["To watch a value, set a threshold on ", <a key="chart" href={deviceLink(id, "telemetry")}>its chart</a>, "."]}
+              may("read-events") && [
+                "To watch a value, set a threshold on ",
+                <a key="chart" href={deviceLink(id, "telemetry")}>
+                  its chart
+                </a>,
+                ".",
+              ]}
           </Empty>
         }
       />

@@ -37,7 +37,9 @@ const baseOf = ({ etag, tags, properties }: Document): Base => ({
 });
 
 const listChanges = (patch: Section): VNode => (
-  <pre>{leaves(patch).map(([path, value]) => (value === null ? `− ${path}\n` : `+ ${path} = ${stringify(value)}\n`))}</pre>
+  <pre>
+    {leaves(patch).map(([path, value]) => (value === null ? `− ${path}\n` : `+ ${path} = ${stringify(value)}\n`))}
+  </pre>
 );
 
 /** The patch that the editor's text stands for, or what is wrong with that text. */
@@ -95,7 +97,8 @@ function Editor({ twin, id, module, path }: Subject & { twin: Document }): VNode
   const isStale = isDirty && base.etag !== twin.etag;
   useDraft(isDirty);
   const save = async (): Promise<void> => {
-    if (error || !isDirty) throw new Failure(`Nothing was saved: the text ${error ? "has an error" : "has not changed"}`);
+    if (error || !isDirty)
+      throw new Failure(`Nothing was saved: the text ${error ? "has an error" : "has not changed"}`);
     const body = { tags: patch.tags, properties: patch.desired && { desired: patch.desired } };
     await api(`/twins/${path}`, { method: "PATCH", headers: ifMatch(base.etag), body }).catch((failure: Failure) => {
       throw failure.status === 412 ? new Failure("Nothing was saved: reapply your changes to the newer twin") : failure;
@@ -124,7 +127,9 @@ function Editor({ twin, id, module, path }: Subject & { twin: Document }): VNode
         ),
       ]}
     >
-      {isLost && !draft && !attempt && <Notice tone="warn" title="Your changes were not kept, because they may hold a secret" />}
+      {isLost && !draft && !attempt && (
+        <Notice tone="warn" title="Your changes were not kept, because they may hold a secret" />
+      )}
       <textarea
         aria-label="Tags and desired properties"
         rows={Math.min(28, text.split("\n").length + 2)}

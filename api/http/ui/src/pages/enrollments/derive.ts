@@ -12,7 +12,9 @@ const REGISTRATION_ID = /^[\w.:-]{1,128}$/;
 export const deriveEditor = (group: string): EditorProps => ({
   submit: "Show",
   intro: `The keys are derived from those of the group. ${SHOWN_WARNING}`,
-  inputs: [{ name: "id", label: "Registration id", required: true, hint: "In the same letter case as the device uses." }],
+  inputs: [
+    { name: "id", label: "Registration id", required: true, hint: "In the same letter case as the device uses." },
+  ],
   command: ({ id }) => roost("enrollment derive-key", [group, id?.trim()]),
   async run(values) {
     const id = values.id?.trim() ?? "";
@@ -20,7 +22,8 @@ export const deriveEditor = (group: string): EditorProps => ({
       throw new FieldError("id", "An id has up to 128 characters of A-Z, a-z, 0-9 and -._:");
     }
     const route = `/enrollmentGroups/${encode(group)}/attestationmechanism`;
-    const { primaryKey, secondaryKey } = (await api<Attestation>(route, { method: "POST", headers: SHOW_KEYS })).symmetricKey ?? {};
+    const { primaryKey, secondaryKey } =
+      (await api<Attestation>(route, { method: "POST", headers: SHOW_KEYS })).symmetricKey ?? {};
     if (!primaryKey || !secondaryKey) throw new Failure(`The group ${group} has no keys`);
     showKeys(id, { primaryKey: await hmac(primaryKey, id), secondaryKey: await hmac(secondaryKey, id) });
   },
