@@ -10,8 +10,8 @@ use crate::nearest::{Reach, is_same, nearest};
 pub(super) const MAX_TAG_COLUMNS: usize = 500;
 const MAX_NAME_BYTES: usize = 256;
 
-/// The suffix of a column whose cells are JSON values instead of text.
-const JSON_SUFFIX: &str = ":json";
+/// The suffix, after a colon, of a column whose cells are JSON values instead of text.
+const JSON_SUFFIX: &str = "json";
 
 /// Fields that the hub maintains, and that exported lists contain.
 const READ_ONLY: [&str; 6] = [
@@ -76,7 +76,10 @@ impl TagColumn {
         if name.len() > MAX_NAME_BYTES {
             return Err(format!("has a name of more than {MAX_NAME_BYTES} bytes"));
         }
-        let dotted = name.strip_suffix(JSON_SUFFIX).unwrap_or(name);
+        let dotted = match name.rsplit_once(':') {
+            Some((dotted, suffix)) if suffix.eq_ignore_ascii_case(JSON_SUFFIX) => dotted,
+            _ => name,
+        };
         // The keys of a twin cannot contain spaces.
         let keys = dotted.split('.').map(|key| key.trim().replace(' ', "_"));
         let mut path = Vec::from_iter(keys);

@@ -38,7 +38,7 @@ fn tag_columns_are_read_as_spreadsheets_save_them() {
 
 #[test]
 fn a_json_column_gives_numbers_booleans_and_objects() {
-    let table = "id;floor:json;tags.indoor:json;tags.a;tags.a.b\na;2;TRUE;;x\nb;\"\"\"2\"\"\";;x;\nc;2,5;;;\nd;;;x;y\n";
+    let table = "id;floor:json;tags.indoor:JSON;tags.a;tags.a.b\na;2;TRUE;;x\nb;\"\"\"2\"\"\";;x;\nc;2,5;;;\nd;;;x;y\n";
     let found = rows(table).unwrap();
     let tags = json!({"floor": 2, "indoor": true, "a": {"b": "x"}});
     assert_eq!(found[0]["tags"], tags);

@@ -41,7 +41,7 @@ const isPlainText = (value: unknown): boolean =>
 
 /** Returns whether an import reads the path as the name of a column unchanged. */
 const isPlainPath = (path: string): boolean =>
-  path.length <= LONGEST_TAG_PATH && !/[\s\p{C};]|\.\.|\.$|:json$/u.test(path);
+  path.length <= LONGEST_TAG_PATH && !/[\s\p{C};]|\.\.|\.$|:json$/iu.test(path);
 
 /** An import replaces a device's tags with those in its row, so the columns hold all of them. */
 function tagColumns(rows: Row[]): Column[] {
