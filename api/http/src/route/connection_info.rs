@@ -12,8 +12,8 @@ use crate::respond::{self, HandlerResult};
 /// The bytes in a line of PEM, which has 64 characters (RFC 7468, section 2).
 const PEM_LINE_BYTES: usize = 48;
 
-/// Returns the ports, the CA that devices must trust, and whether the hub has a CA for their certificates. Roost
-/// extension.
+/// Returns the ports, the CA that devices must trust, and whether the hub has a CA for their certificates.
+/// Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/connection-info", operation_id = "getConnectionInfo",
     params(("host" = Option<String>, Query, description = "The name that devices dial; the hub's name when absent")),
     responses((status = 200, body = ConnectionInfo), (status = 503))))]
