@@ -34,6 +34,8 @@ before(async () => {
   fs.mkdirSync(inFolder(""));
   browser = await launch();
   tab = await openTab(browser, { permissions: ["clipboard-read", "clipboard-write"] });
+  // Leaving the import form asks whether to discard it.
+  tab.on("dialog", (question) => question.accept());
   await tab.goto(hub.printed.match(/http:\S+#sr=\S+/)[0]);
   await tab.sees("This hub has no devices yet");
 });
@@ -102,7 +104,6 @@ async function confirmImport(result) {
 }
 
 async function leaveImport() {
-  tab.once("dialog", (question) => question.accept());
   await tab.push("Back");
   await tab.getByRole("dialog").waitFor({ state: "hidden" });
 }
@@ -121,6 +122,7 @@ story("the panel's code connects a first device, whatever its id", async () => {
   fs.writeFileSync(inFolder(ca.name), ca.buffer);
   await auditBothWidths("Connect");
   for (const language of Object.keys(PROGRAMS)) await runSnippet(ODD_ID, language);
+  await audit(tab, "Connect with a message");
 
   const authorization = await copy("Copy token");
   await hub.call("POST", `/${route(ODD_ID)}/messages/events`, {}, { authorization });

@@ -154,9 +154,9 @@ function Arrival({ id, path, identity, connection }: SummaryProps): VNode {
       <div class="inset stack" aria-live="polite">
         {time && !time.startsWith("0001") ? (
           <Notice tone="good" title="A message has arrived">
-            <div aria-live="off">
+            <p aria-live="off">
               {ago(time)} {event && bodyPreview(event)} {history}
-            </div>
+            </p>
           </Notice>
         ) : (
           <Notice tone="idle" title="Waiting for the first message…" />
@@ -210,9 +210,8 @@ export function Connect(props: SummaryProps): Content {
         <Arrival {...props} />
         <p class="soft">
           <a href={`/ui/guides/${guide}.md`} target="_blank" rel="noreferrer">
-            Read the manual's guide
+            Read the manual on connecting this kind of device
           </a>
-          . The package installs the whole manual in {code("/usr/share/doc/roost")}.
         </p>
       </div>
     </>

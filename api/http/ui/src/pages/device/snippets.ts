@@ -1,4 +1,4 @@
-// Programs that connect a device and send one message. They are shortened from those in examples/.
+// Programs that connect a device and send one message. They are adapted from those in examples/.
 import { shellWord } from "../../core/shell";
 
 export const CA_FILE = "hub-ca.pem";
