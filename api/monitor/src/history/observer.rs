@@ -12,6 +12,9 @@ use super::record::{ClusterHistory, Election, Outage, OutageEnd, keep_last};
 const MAX_OBSERVED: usize = 200;
 /// How long this node must have reached a majority before it blames a missing link on its peer.
 const SETTLE_TIME: Duration = Duration::from_secs(3);
+/// After an outage, a replica may still name its former leader until an election replaces it. That takes at most this
+/// long.
+const STALE_LEADER_TIME: Duration = Duration::from_secs(10);
 
 /// This node's view of the cluster at one time.
 #[derive(Debug)]
@@ -47,8 +50,8 @@ struct Observed {
 
 #[derive(Debug, Default)]
 struct HubElections {
-    /// When each partition was last seen with a reachable leader.
-    last_led_at: BTreeMap<PartitionId, Timestamp>,
+    /// Each partition's last reachable leader, and when it was seen.
+    last_led: BTreeMap<PartitionId, (NodeId, Timestamp)>,
     /// The last term in which this node has led each partition.
     terms: BTreeMap<PartitionId, u64>,
     won: Vec<Election>,
@@ -176,7 +179,8 @@ impl Observer {
         let has_majority = sighting.has_majority();
         for &(hub, partition, role) in roles {
             let hub = self.hubs.entry(hub).or_default();
-            let last_led_at = hub.last_led_at.get(&partition).copied();
+            let last_led = hub.last_led.get(&partition).copied();
+            let last_led_at = last_led.map(|(_, at)| at);
             // The first election in a new cluster is no change.
             let is_first = last_led_at.is_none() && sighting.incarnation.get() <= 1;
             if let Role::Leader { term } = role
@@ -191,11 +195,20 @@ impl Observer {
                     last_led_at,
                 });
                 keep_last(&mut hub.won, MAX_OBSERVED);
+                hub.last_led.insert(partition, (sighting.me, sighting.now));
                 self.revision += 1;
             }
             let leader = role.leader(sighting.me);
-            if has_majority && leader.is_some_and(|leader| sighting.reaches(leader)) {
-                hub.last_led_at.insert(partition, sighting.now);
+            let Some(leader) = leader.filter(|leader| has_majority && sighting.reaches(*leader))
+            else {
+                continue;
+            };
+            let linked_since = self.up.get(&leader).map(|(_, since)| *since);
+            let back_since = linked_since.max(self.majority_since).unwrap_or_default();
+            let may_be_stale = last_led.is_some_and(|(last, at)| last == leader && at < back_since)
+                && sighting.now.since(back_since) < STALE_LEADER_TIME;
+            if !may_be_stale {
+                hub.last_led.insert(partition, (leader, sighting.now));
             }
         }
     }

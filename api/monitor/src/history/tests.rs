@@ -122,14 +122,18 @@ fn a_leader_records_its_election_with_the_time_without_a_leader() {
     for (second, up, role) in [
         (9, [1, 1, 1], Role::Follower { leader }),
         (10, [1, 1, 0], Role::Follower { leader }),
-        (11, [1, 1, 0], Role::Leader { term: 2 }),
-        (12, [1, 1, 0], Role::Leader { term: 2 }),
+        // The former leader has restarted, and leads nothing yet.
+        (20, [1, 1, 2], Role::Follower { leader }),
+        (21, [1, 1, 2], Role::Leader { term: 2 }),
+        (22, [1, 1, 2], Role::Leader { term: 2 }),
     ] {
         let roles = [(HubId::default(), PartitionId(0), role)];
-        observer.observe_roles(&sighting(1, second, up), &roles);
+        let sighting = sighting(1, second, up);
+        observer.observe_nodes(&sighting);
+        observer.observe_roles(&sighting, &roles);
     }
     let expected = Election {
-        at: at(11),
+        at: at(21),
         partition: PartitionId(0),
         leader: NodeId(1),
         term: 2,
