@@ -27,7 +27,7 @@ async function retryFailedRollout({ hub, tab }) {
     deviceIds: IDS,
     updateTwin: { properties: { desired: { fw: { version: "3.0", state: "installed" } } } },
     rollout: {
-      waves: ["100%"],
+      waves: ["2", "100%"],
       soakSeconds: 5400,
       succeedWhen: SUCCEED_WHEN,
       failWhen: "properties.reported.fw.state = 'failed' OR connectionState = 'Disconnected'",

@@ -57,7 +57,8 @@ function role(partition: PartitionOverview, node: Node): Content {
 
 function downSince(node: Node, outages: NodeOutage[] = []): Content {
   const outage = !isUp(node) && outages.find((one) => one.node === node.id && !one.endTime);
-  return outage && [outage.isStartKnown ? "" : "before ", at(outage.startTime), <br key="break" />, ago(outage.startTime)];
+  if (!outage) return undefined;
+  return [outage.isStartKnown ? "" : "before ", at(outage.startTime), <br key="break" />, ago(outage.startTime)];
 }
 
 const nodeCard = (node: Node, outages?: NodeOutage[]): VNode => (

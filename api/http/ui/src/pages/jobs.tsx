@@ -100,7 +100,8 @@ function Progress({ job }: { job: Job }): VNode {
   const { deviceJobStatistics: counts, rollout, rolloutStatus } = job;
   const wave = (size: string | number, index: number): VNode => {
     const ahead = index + 1 - rolloutStatus.wave;
-    const word = ahead > 0 ? "to come" : ahead ? "done" : job.status === "cancelled" ? job.status : rolloutStatus.state;
+    const later = isActive(job) ? "to come" : "not started";
+    const word = ahead > 0 ? later : ahead ? "done" : job.status === "cancelled" ? job.status : rolloutStatus.state;
     return badge(`Wave ${index + 1} · ${size} · ${word}`, toneOf(word));
   };
   const number = (tone: string, value: number): VNode => <b class={value ? `big ${tone}` : "big"}>{count(value)}</b>;

@@ -49,7 +49,7 @@ export function Changes({ history: { data, error } }: { history: Loaded<OutageHi
     error,
     number: page + 1,
     back: page ? () => setPage(page - 1) : undefined,
-    forward: all && all.length > end ? () => setPage(page + 1) : undefined,
+    forward: (all?.length ?? 0) > end ? () => setPage(page + 1) : undefined,
   };
   return (
     <Card title="Elections and outages" note="The latest first">

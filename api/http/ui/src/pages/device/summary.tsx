@@ -146,6 +146,7 @@ export function Summary({ connection, identity, ...subject }: SummaryProps): VNo
       <Card title="Connection history" note="The last 20">
         <Table
           label="Connection history"
+          stacked
           rows={part(connection, ({ history }) => history ?? [])}
           empty={<Empty title="No connection on record">A request over HTTPS does not count as one.</Empty>}
           columns={[

@@ -21,7 +21,8 @@ const threshold = ({ failedPercent, minDevices, action }: NonNullable<Rollout["a
   `once ${plural(minDevices, "device")} or a wave have finished`;
 
 const hours = ({ days, from, to, timeZone, timeZoneTag }: NonNullable<Rollout["window"]>): string =>
-  `${days?.join(", ") || "Daily"} ${from} to ${to} (${timeZoneTag ? `${timeZoneTag}, or else ` : ""}${timeZone ?? "UTC"})`;
+  `${days?.join(", ") || "Daily"} ${from} to ${to} ` +
+  `(${timeZoneTag ? `${timeZoneTag}, or else ` : ""}${timeZone ?? "UTC"})`;
 
 export function Rules({ rollout }: { rollout: Rollout }): VNode {
   const { succeedWhen, failWhen, soakSeconds, abort, retries, ratePerMinute, window } = rollout;
