@@ -43,12 +43,13 @@ class Alertmanager(Target):
     """Runs with TLS, a password, and the configuration of the guide."""
 
     smtp = None
+    group_by = "alertname, device"
 
     def command(self):
         guide = (ROOT / "docs/guides/alertmanager.md").read_text()
         config = re.search(r"```yaml\n(.*?)```", guide, re.S)[1]
         config = config.replace("localhost:25", f"{self.smtp.host}:{self.smtp.port}")
-        grouping = "group_by: [alertname, device]\n  group_wait: 0s\n  group_interval: 1s"
+        grouping = f"group_by: [{self.group_by}]\n  group_wait: 0s\n  group_interval: 1s"
         config = re.sub(r"group_by: .*", grouping, config)
         (self.folder / "alertmanager.yml").write_text(config)
         web = {
@@ -87,6 +88,12 @@ class Alertmanager(Target):
             until("the alerts", lambda: firing() == sorted(expected), ROUND_TIMEOUT)
         except AssertionError as error:
             raise AssertionError(f"{firing()} instead of {expected}") from error
+
+
+class GroupingAlertmanager(Alertmanager):
+    """Sends one mail for all devices of a rule."""
+
+    group_by = "alertname"
 
 
 class Site:
@@ -211,16 +218,16 @@ def outage(site):
 
 
 def cluster(site):
-    first, second = site.start(Alertmanager), site.start(Alertmanager)
+    first, second = site.start(GroupingAlertmanager), site.start(GroupingAlertmanager)
     # More than a page in each partition.
     silent = [f"silent-{number}" for number in range(1200)]
-    site.run("device", "create", *silent)
+    for start in range(0, len(silent), 100):
+        batch = silent[start : start + 100]
+        site.hub.call("POST", "/devices", [{"id": name, "importMode": "create"} for name in batch])
     site.run("alarm", "rule", "create", "quiet", "--silent-for", "10s", "--where", "STARTSWITH(deviceId, 'silent-')")
     site.add_room("room")
     site.report("room", 9)
     site.create_endpoint(first, second)
-    # The Alertmanagers of this story would otherwise send a mail for each device.
-    site.smtp.kill()
     site.run("route", "create", "alarms", "--endpoint", "on-call")
     quiet = [f"quiet {device}" for device in silent]
     for server in (first, second):
