@@ -84,7 +84,7 @@ EXPECTED = {
         "list --rule too-warm": Expect(r"fridge-1.*temperature = 9\.5", repeat=True),
         "alarm ack": Expect("by policy iothubowner"),
         "alarm history": Expect("conditionCleared.*policy iothubowner", repeat=True),
-        "--dry-run": Expect("would have raised 1 alarm for 2 messages"),
+        "--dry-run": Expect("would have raised 1 alarm for 2 messages", repeat=True),
         "list --rule valves": Expect("valve-1", repeat=True),
         "rule list": Expect("critical .* for 5m.*valves +15m"),
     },

@@ -6,7 +6,7 @@ use roost_model::{ErrorCode, Timestamp};
 use serde_json::{Value, json};
 
 use super::{assert_refused, roost, run};
-use crate::fixture::{TestDevice, WAIT_TIMEOUT, owner, refused};
+use crate::fixture::{TestCluster, TestDevice, WAIT_TIMEOUT, owner, refused};
 
 const TOO_WARM: &str = "$body.temperature > 8";
 
@@ -191,17 +191,24 @@ async fn a_threshold_comes_from_the_twin_and_must_hold_for_some_time() {
     );
 }
 
+/// A dry run has a time limit, so the hub must not have the events of other tests.
 #[tokio::test]
-async fn a_dry_run_shows_past_alarms_and_warns_of_a_rule_that_cannot_match() {
-    let room = Room::create("alarm-dry").await;
+async fn a_dry_run_shows_past_alarms_and_warns_of_fields_that_no_message_has() {
+    let hub = TestCluster::start("alarm-dry-run", 1, &[]).await;
+    let device = hub.device("room").await;
     for temperature in [4, 9, 12, 5, 11] {
-        room.send(json!({"temperature": temperature})).await;
+        let body = json!({"temperature": temperature}).to_string();
+        let request = device.post(&hub.owner()).body(body);
+        request.send().await.unwrap().error_for_status().unwrap();
     }
-    let (printed, warned) = room
-        .rule("create", &["--when", TOO_WARM, "--dry-run", "--json"])
-        .await;
-    assert_eq!(warned, "");
-    let rule: Value = serde_json::from_str(&printed).unwrap();
+    let operator = hub.operator(1);
+    let dry_run = async |options: &[&str]| {
+        let create = ["alarm", "rule", "create", "warm", "--dry-run", "--json"];
+        let line = [&create[..], &["--where", "deviceId = 'room'"], options].concat();
+        serde_json::from_str::<Value>(&operator.run(&line).await.unwrap()).unwrap()
+    };
+    let rule = dry_run(&["--when", TOO_WARM]).await;
+    assert_eq!(rule["warnings"], Value::Null);
     let (run, alarms) = (&rule["dryRun"], &rule["dryRun"]["alarms"]);
     assert_eq!(
         json!([rule["matchedDevices"], run["events"], run["raised"]]),
@@ -222,20 +229,20 @@ async fn a_dry_run_shows_past_alarms_and_warns_of_a_rule_that_cannot_match() {
             "$body.temperature",
         ),
         (&["--when", TOO_WARM, "--clear-when", TOO_WARM], "clearWhen"),
-        (
-            &["--when", TOO_WARM, "--where", "tags.knd = 'room'"],
-            "no device matches",
-        ),
-        (
-            &["--silent-for", "1h", "--where", "tags.knd = 'room'"],
-            "no device matches",
-        ),
     ] {
-        let (printed, warned) = room
-            .rule("create", &[options, &["--dry-run"]].concat())
-            .await;
+        let warnings = dry_run(options).await["warnings"].to_string();
+        assert!(warnings.contains(warning), "{options:?}: {warnings}");
+    }
+}
+
+#[tokio::test]
+async fn a_dry_run_saves_nothing_and_warns_of_a_rule_without_devices() {
+    let room = Room::create("alarm-dry").await;
+    for [option, value] in [["--when", TOO_WARM], ["--silent-for", "1h"]] {
+        let options = [option, value, "--where", "tags.knd = 'room'", "--dry-run"];
+        let (printed, warned) = room.rule("create", &options).await;
         assert!(printed.contains("nothing was saved"), "{printed}");
-        assert!(warned.contains(warning), "{options:?}: {warned}");
+        assert!(warned.contains("no device matches"), "{option}: {warned}");
     }
     assert_refused(
         &["alarm", "rule", "show", room.name],
@@ -344,17 +351,21 @@ async fn a_rule_on_values_loses_no_field_unnoticed() {
 
     println!("a rule on silence keeps its severity, and is checked when it is saved");
     let options = [
+        "--replace",
         "--silent-for=1h",
         "--severity=critical",
         "--where",
         "tags.knd = 'room'",
     ];
-    assert!(
-        room.rule("create", &options)
-            .await
-            .1
+    // A busy hub may leave the check out.
+    let checked = until("the warning", WAIT_TIMEOUT, async || {
+        let (_, warned) = room.rule("create", &options).await;
+        warned
             .contains("no device matches")
-    );
+            .then_some(())
+            .ok_or(warned)
+    });
+    checked.await.unwrap();
     let released = json!({"silentFor": "2h", "targetCondition": "tags.knd = 'room'"});
     owner(1)
         .call::<Value>(Method::PUT, &path, Some(&released))

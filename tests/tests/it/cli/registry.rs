@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 
 use super::{assert_refused, roost};
-use crate::fixture::file;
+use crate::fixture::{POLICIES, file};
 
 async fn piped(line: &str) -> String {
     roost(&Vec::from_iter(line.split(' '))).await
@@ -146,6 +146,7 @@ async fn consumer_groups_are_created_listed_and_deleted() {
 
 #[tokio::test]
 async fn no_keys_removes_keys_from_piped_output_and_json() {
+    let _guard = POLICIES.lock().await;
     piped("device create cli-no-keys").await;
     piped("module create cli-no-keys m").await;
     piped("policy create cli-no-keys --permissions ServiceConnect").await;
