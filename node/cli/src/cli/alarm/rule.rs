@@ -258,7 +258,7 @@ fn print_dry_run(rule: &AlarmRule) {
         outln!("only the first {} are listed", run.alarms.len());
     }
     if !run.complete {
-        input::warn("the last day has more events than a dry run reads, so it read the newest");
+        input::warn("the dry run reached its limit of size or time, and left out some events");
     }
 }
 
