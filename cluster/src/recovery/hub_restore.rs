@@ -86,11 +86,18 @@ impl HubRestore {
     /// Writes rows of a partition. Blocks on disk I/O.
     ///
     /// # Errors
-    /// A row is damaged, the disk is nearly full, or the database fails.
+    /// A row is damaged or needs a higher level than the cluster's, the disk is nearly full, or the database fails.
     pub fn write(&self, partition: PartitionId, rows: &[BackupRow]) -> Result<(), RecoveryError> {
         let shared = self.cluster.shared();
         if shared.storage.log.free_bytes()? < MIN_FREE_BYTES {
             return Err(RecoveryError::NoRoom(shared.me));
+        }
+        if shared.meta_state().level < Level::V0_5 {
+            for row in rows {
+                if row.needs_level_8()? {
+                    return Err(HubAdminError::UpgradeUnfinished.into());
+                }
+            }
         }
         let group = partition_group(self.hub, partition);
         Ok(self.writer.write(&shared.storage.state, group, rows)?)

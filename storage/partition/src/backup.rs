@@ -353,6 +353,15 @@ impl BackupRow {
         key.filter(|_| self.table == PARTITION)
     }
 
+    /// Returns whether the row is an entry that nodes below level 8 cannot decode.
+    ///
+    /// # Errors
+    /// Fails if the row is corrupt.
+    #[doc(hidden)]
+    pub fn needs_level_8(&self) -> Result<bool, PartitionError> {
+        Ok(self.table == PARTITION && entry::needs_level_8(&self.suffix, &self.value)?)
+    }
+
     /// Checks that the row decodes fully.
     ///
     /// # Errors

@@ -11,6 +11,7 @@ use crate::document::Severity;
 use crate::duration;
 use crate::id::{DeviceId, Generation, ModuleId, PartitionId};
 use crate::kv::{Entry, Key, Keyspace};
+use crate::level::Level;
 use crate::time::Timestamp;
 
 /// The layout of a row that holds an [`Alarm`].
@@ -104,6 +105,15 @@ impl AlarmRecord {
             return decoded.map(|(_, alarm)| alarm.into());
         }
         codec::decode(RECORD_LAYOUT, &entry.value).map(|(_, record)| record)
+    }
+
+    /// Returns the lowest level at which every node can decode an alarm's entry.
+    pub fn level_of(entry: &Entry) -> Level {
+        if codec::version(&entry.value) == Some(SILENCE_LAYOUT) {
+            Level::V0_4
+        } else {
+            Level::V0_5
+        }
     }
 
     /// Returns the value of the alarm's entry, in the oldest layout that can hold it.

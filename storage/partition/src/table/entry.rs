@@ -28,11 +28,13 @@
 //! | `PendingModule` | identity key | the [`ETag`] of the module, or of its device, when it was created or restored |
 
 use bincode::{Decode, Encode};
-use roost_model::alarm::PastAlarm;
+use roost_model::alarm::{AlarmRecord, PastAlarm};
 use roost_model::history::{CloseCauses, Connection};
 use roost_model::kv::{Entry, Key, Keyspace};
 use roost_model::plain::{Login, PublishRules, Retained, RetainedLimits};
-use roost_model::{ConnectionEpoch, DeviceId, ETag, Identity, Timestamp, codec, identity_key};
+use roost_model::{
+    ConnectionEpoch, DeviceId, ETag, Identity, Level, Timestamp, codec, identity_key,
+};
 
 use super::alarm::{self, AlarmCursor, HistoryHead};
 use super::pending_will::{self, PendingWill};
@@ -137,6 +139,18 @@ pub(crate) fn decode_internal<T: Decode<()>>(row: &[u8]) -> Result<T, PartitionE
 fn decode_value<T: Decode<()>>(bytes: &[u8]) -> Result<T, PartitionError> {
     let decoded = codec::decode(VERSION, bytes).map(|(_, value)| value);
     decoded.map_err(|error| PartitionError::row("entry", error))
+}
+
+/// Returns whether a row is an entry that nodes below level 8 cannot decode.
+pub(crate) fn needs_level_8(suffix: &[u8], row: &[u8]) -> Result<bool, PartitionError> {
+    if suffix.first() != Some(&TAG) {
+        return Ok(false);
+    }
+    let key = parse_suffix(suffix)?;
+    if key.keyspace == Keyspace::Alarm {
+        return Ok(AlarmRecord::level_of(&decode(key, row)?) >= Level::V0_5);
+    }
+    Ok(key.keyspace >= Keyspace::PendingModule)
 }
 
 /// Checks that a backup row decodes as the type that the state machine expects.

@@ -11,8 +11,10 @@ use roost_model::{Level, Status, Timestamp};
 use serde_json::json;
 
 use self::leader::{Leader, spec};
-use super::support::{id, merge, one_shot, update, update_twin};
-use crate::{AcknowledgeAlarm, AlarmDryRun, EntryCommand, Outcome, TrimEvents, UpdateTwin};
+use super::support::{PARTITION, id, merge, one_shot, update, update_twin};
+use crate::{
+    AcknowledgeAlarm, AlarmDryRun, EntryCommand, Outcome, PartitionBackup, TrimEvents, UpdateTwin,
+};
 
 const TOO_WARM: &str = "$body.t > 8";
 
@@ -145,6 +147,33 @@ fn the_first_acknowledgement_of_a_silent_device_stays_and_reaches_the_history() 
     assert_eq!(past.reason, ClearReason::MessageReceived);
     assert_eq!(past.alarm.severity, Severity::Critical);
     assert_eq!(past.alarm.acknowledgement.unwrap().by, "first");
+}
+
+#[test]
+fn a_backup_needs_level_8_once_an_alarm_is_acknowledged_or_past() {
+    let needs_level_8 = |leader: &Leader| {
+        let mut backup = PartitionBackup::new(PARTITION);
+        let mut export = leader.replica.reader().backup_rows().unwrap();
+        let mut rows = Vec::new();
+        while let Some(chunk) = export.next_chunk().unwrap() {
+            rows.extend(backup.read_rows(chunk).unwrap());
+        }
+        rows.iter().any(|row| row.needs_level_8().unwrap())
+    };
+    let mut leader = Leader::new(&["a"]);
+    leader.save(&AlarmRuleSpec {
+        trigger: AlarmTrigger::Silence(Duration::from_secs(10)),
+        target_condition: String::new(),
+        severity: Severity::Warning,
+    });
+    leader.wait(11);
+    assert!(!needs_level_8(&leader));
+    let since = leader.open()[0].since;
+    assert!(acknowledge(&mut leader, since, "operator"));
+    assert!(needs_level_8(&leader));
+    leader.send("a", 1);
+    leader.run();
+    assert!(leader.open().is_empty() && needs_level_8(&leader));
 }
 
 #[test]
