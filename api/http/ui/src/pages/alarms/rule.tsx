@@ -50,7 +50,7 @@ function dryRunReport({ dryRun, warnings }: AlarmRule): Content {
           title={`This rule would have raised ${plural(dryRun.raised, "alarm")}. Nothing is saved yet.`}
         >
           It was tried on {plural(dryRun.events, "message")} since {clock(dryRun.from)}
-          {dryRun.complete ? "." : ". Earlier ones were not read."}
+          {dryRun.complete ? "." : ". Some were not read."}
           {examples.length < dryRun.raised && ` The list shows ${count(examples.length)} of the alarms.`}
         </Notice>
       )}
