@@ -331,14 +331,13 @@ story("a policy is offered what it may do, until its key is replaced", () =>
   }),
 );
 
-for (const register of [deviceStories, formStories, rolloutStories]) register(story, () => ({ hub, tab }));
-
-for (const register of [alarmStories, inputStories, accessStories]) register(story, () => ({ hub, tab }));
+for (const register of [deviceStories, formStories, rolloutStories, alarmStories, inputStories, accessStories]) {
+  register(story, () => ({ hub, tab }));
+}
 
 story("every page is accessible, in the light on a desk and in the dark on a phone", async () => {
-  const tabs = ["", "/connect", "/telemetry", "/alarms", "/twin", "/messages", "/methods", "/modules", "/mqtt", "/operations"].map(
-    (name) => `devices/lamp-7${name}`,
-  );
+  const names = "connect telemetry alarms twin messages methods modules mqtt operations".split(" ");
+  const tabs = ["devices/lamp-7", ...names.map((name) => `devices/lamp-7/${name}`)];
   const menu = tab.getByRole("navigation", { name: "Pages" }).getByRole("link");
   const queries = { queries: "?q=SELECT%20*%20FROM%20devices", live: "?last=100", operations: "?level=Warning" };
   const pages = await menu.evaluateAll((links) => links.map(({ hash }) => hash.slice(2)));
@@ -373,7 +372,8 @@ story("a failover is seen without a reload", async () => {
   process.kill(hub.killed.pid, "SIGKILL");
   await tab.sees(`Node ${leader} does not answer`);
   await audit(tab, "overview in trouble");
-  await hub.connect("moves");
+  // The device's partition may still be without a leader.
+  await until("the device's return", () => hub.connect("moves").catch(() => false));
   await tab.go("devices/moves");
   await tab.row(/Node lost\s*\d+ s/).waitFor();
   await tab.go("cluster");
