@@ -123,9 +123,11 @@ function Progress({ job }: { job: Job }): VNode {
       </div>
       <Facts
         facts={{
-          Targets: job.retryOf
-            ? ["The failed devices of ", jobLink(job.retryOf)]
-            : code(job.queryCondition ?? "a list of ids"),
+          Targets: job.retryOf ? (
+            <p>The failed devices of {jobLink(job.retryOf)}</p>
+          ) : (
+            code(job.queryCondition ?? "a list of ids")
+          ),
           [task(job)]: code(cell(job.cloudToDeviceMethod ? job.cloudToDeviceMethod.payload : job.updateTwin)),
           Start: ago(job.startTime),
           "Soak time left": rolloutStatus.soakEndTime && soakLeft(rolloutStatus.soakEndTime),
