@@ -36,12 +36,14 @@ mod query;
 mod queue;
 mod readers;
 mod registry;
+mod relays;
 mod revocation;
 mod routing;
 mod session;
 pub(crate) mod telemetry;
 pub(crate) mod term;
 mod twin_size;
+mod value_alarms;
 
 use std::sync::{Arc, OnceLock};
 
@@ -85,6 +87,10 @@ struct TermState {
     copy_failure: files::CopyFailure,
     jobs: jobs::JobTable,
     alarm_counts: alarms::RuleCounts,
+    /// Held from the check that the alarm rules are current until their evaluation is applied.
+    alarm_evaluation: tokio::sync::Mutex<()>,
+    /// Held during a dry run of an alarm rule.
+    alarm_dry_run: tokio::sync::Mutex<()>,
     /// For each issuer, the time of the last key set fetch that did not contain the requested key.
     key_misses: IssuerLocks<Option<tokio::time::Instant>>,
     /// Held while sessions are revalidated.
@@ -109,6 +115,8 @@ impl Leadership {
             copy_failure: Default::default(),
             jobs: Default::default(),
             alarm_counts: Default::default(),
+            alarm_evaluation: Default::default(),
+            alarm_dry_run: Default::default(),
             key_misses: Default::default(),
             revalidation: Default::default(),
         });

@@ -5,41 +5,17 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const mqtt = require("mqtt");
 const { audit } = require("./browser");
+const { command, fill, submit, submitRefused } = require("./dialog");
 const { until } = require("./hub");
 
 const MARKUP = "<img src=x onerror=alert(1)>";
 const THUMBPRINT = "AB".repeat(32);
-
-/** Sets fields of the open dialog by their labels. */
-async function fill(tab, values) {
-  for (const [label, value] of Object.entries(values)) {
-    const field = tab.getByRole("dialog").getByLabel(label, { exact: true });
-    if (typeof value === "boolean") await field.setChecked(value);
-    else if (await field.evaluate((element) => element.matches("select"))) await field.selectOption(value);
-    else await field.fill(value);
-  }
-}
-
-async function submit(tab, button, values = {}) {
-  await fill(tab, values);
-  await tab.push(button, tab.getByRole("dialog"));
-  await tab.getByRole("dialog").waitFor({ state: "hidden" });
-}
-
-/** Submits the dialog, and waits until the field labelled `marked` is refused. */
-async function submitRefused(tab, button, values, marked) {
-  await fill(tab, values);
-  await tab.push(button, tab.getByRole("dialog"));
-  await tab.getByLabel(marked, { exact: true }).and(tab.locator("[aria-invalid=true]")).waitFor();
-}
 
 async function openNewDevice(tab) {
   await tab.go("devices");
   await tab.push("Add device");
   await tab.getByText("More options").click();
 }
-
-const command = (tab) => tab.locator(".command pre").textContent();
 
 const STORIES = {
   async "a device is created, and its data is paged, drawn, zoomed and exported as text"({ hub, tab }) {
@@ -53,7 +29,7 @@ const STORIES = {
     await tab.sees("No stored messages");
     await audit(tab, "empty history");
     const pump = await hub.connect("pump-1", { key });
-    await pump.send({ leak: 0.004, note: "=1+1", "@name": MARKUP });
+    await pump.send({ leak: 0.004, note: "=1+1", "@name": MARKUP, serial: "000123", text: "1;-2;-x" });
     await Promise.all(Array.from({ length: 55 }, (_, level) => pump.send({ level: level - 5 })));
     await tab.reload();
     await tab.getByRole("img", { name: "level: from -5 to 49" }).waitFor();
@@ -72,14 +48,13 @@ const STORIES = {
     assert.equal(await tab.locator("img").count(), 0);
 
     const [download] = await Promise.all([tab.waitForEvent("download"), tab.push("Export CSV")]);
-    const [header, ...rows] = fs
-      .readFileSync(await download.path(), "utf8")
-      .trim()
-      .split("\r\n");
-    assert.equal(header, `"enqueuedTimeUtc","'@name","leak","level","note","properties","body"`);
+    const file = fs.readFileSync(await download.path(), "utf8").trim();
+    assert.equal(file, await hub.roost("telemetry", "pump-1", "--since", "1h", "--spreadsheet", "--field-columns"));
+    const [header, ...rows] = file.split("\r\n");
+    assert.ok(header.startsWith("time,") && header.endsWith(",'@name,leak,level,note,serial,text"), header);
     assert.equal(rows.length, 56);
-    assert.ok(rows[0].includes(`,"${MARKUP}",0.004,,"'=1+1",`), rows[0]);
-    assert.ok(rows[1].includes(",,,-5,,"), rows[1]);
+    assert.ok(rows[0].endsWith(`,${MARKUP},0.004,,'=1+1,'000123,"1;-2;'-x"`), rows[0]);
+    assert.ok(rows[1].endsWith(",,,-5,,,"), rows[1]);
 
     const plot = tab.locator(".plot").first();
     await plot.dragTo(plot, { sourcePosition: { x: 20, y: 20 }, targetPosition: { x: 200, y: 20 } });

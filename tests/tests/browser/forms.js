@@ -180,6 +180,7 @@ async function createEveryKind({ address }) {
     amqp: { URL: `amqp://${address}`, Address: "/queues/a" },
     nats: { URL: `nats://${address}`, Subject: "iot.{deviceId}" },
     influxdb: { URL: `http://${address}/write?db=iot` },
+    alertmanager: { URL: `http://${address}` },
     storageContainers: {
       "Connection string": `BlobEndpoint=https://${address}/a;AccountName=a;AccountKey=YQ==`,
       Container: "events",
@@ -232,7 +233,7 @@ async function rollOutFirmware() {
   assert.doesNotMatch((await hub.request("GET", "/jobs/v2/query")).text, /fw-9\.2/);
   const command = await shownCommand();
   await submit("Start");
-  await tab.sees(/1 of 1 .*failed.* form-pump-\d: failWhen holds/);
+  await tab.sees(/1 of 1 .*failed.* form-pump-\d: reported fw.state = "failed"/);
   await row("Outcomes", "ReportedFailure").waitFor();
   await row("Outcomes", "Pending").first().waitFor({ state: "detached" });
   await tab.push("Cancel job");
@@ -382,7 +383,7 @@ async function createAlarmRule() {
   await hub.register("form-mute");
   await tab.go("alarms");
   await tab.push("New rule");
-  await fill({ Name: "form-quiet", Devices: "deviceId = 'form-mute'" });
+  await fill({ Name: "form-quiet", Watches: { value: "silence" }, Devices: "deviceId = 'form-mute'" });
   await refuse("Create", "Silent for", "soon");
   await fill({ "Silent for": "10s" });
   await submitBothWays("Create", read, () => hub.call("DELETE", route));

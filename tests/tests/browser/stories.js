@@ -9,10 +9,14 @@ const http = require("node:http");
 const path = require("node:path");
 const { after, before, test } = require("node:test");
 const mqtt = require("mqtt");
+const accessStories = require("./access");
+const alarmStories = require("./alarms");
 const { audit, launch, openTab } = require("./browser");
 const deviceStories = require("./devices");
 const formStories = require("./forms");
 const { Hub, KEY, token, until } = require("./hub");
+const inputStories = require("./input");
+const rolloutStories = require("./rollouts");
 
 const [binary, folder] = process.argv.slice(2);
 const HOST = "127.0.84.1";
@@ -327,12 +331,13 @@ story("a policy is offered what it may do, until its key is replaced", () =>
   }),
 );
 
-for (const register of [deviceStories, formStories]) register(story, () => ({ hub, tab }));
+for (const register of [deviceStories, formStories, rolloutStories, alarmStories, inputStories, accessStories]) {
+  register(story, () => ({ hub, tab }));
+}
 
 story("every page is accessible, in the light on a desk and in the dark on a phone", async () => {
-  const tabs = ["", "/telemetry", "/twin", "/messages", "/methods", "/modules", "/mqtt", "/operations"].map(
-    (name) => `devices/lamp-7${name}`,
-  );
+  const names = "connect telemetry alarms twin messages methods modules mqtt operations".split(" ");
+  const tabs = ["devices/lamp-7", ...names.map((name) => `devices/lamp-7/${name}`)];
   const menu = tab.getByRole("navigation", { name: "Pages" }).getByRole("link");
   const queries = { queries: "?q=SELECT%20*%20FROM%20devices", live: "?last=100", operations: "?level=Warning" };
   const pages = await menu.evaluateAll((links) => links.map(({ hash }) => hash.slice(2)));
@@ -362,10 +367,20 @@ story("a failover is seen without a reload", async () => {
     return partitions.find((partition) => partition.leader > 1);
   });
   hub.killed = hub.manifest.nodes[leader - 1];
+  await hub.register("moves");
+  await hub.connect("moves", { node: leader - 1 });
   process.kill(hub.killed.pid, "SIGKILL");
   await tab.sees(`Node ${leader} does not answer`);
   await audit(tab, "overview in trouble");
+  // The device's partition may still be without a leader.
+  await until("the device's return", () => hub.connect("moves").catch(() => false));
+  await tab.go("devices/moves");
+  await tab.row(/Node lost\s*\d+ s/).waitFor();
   await tab.go("cluster");
+  // The hub remembers what happened before the page was loaded.
+  await tab.reload();
+  await tab.sees(`Node ${leader} stopped answering`);
+  await tab.sees("Down since");
   await tab.sees(/Node \d leads partition \d in term/);
   await audit(tab, "cluster in trouble");
 });

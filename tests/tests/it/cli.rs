@@ -1,10 +1,12 @@
 //! The `roost` commands against the shared cluster: output, effects and errors.
 
+mod alarms;
 mod bulk_audit;
 mod c2d;
 mod ca;
 mod changes;
 mod cluster;
+mod contexts;
 mod device;
 mod diagnose;
 mod files;

@@ -90,6 +90,7 @@ impl DevCommand {
             .args(line.split(' '))
             .env("ROOST_DATA", self.folder.join("new/data"))
             .env_remove("ROOST_CONNECTION_STRING")
+            .env_remove("ROOST_CONTEXT")
             .env_remove("ROOST_CA")
             .output()
             .await
@@ -177,7 +178,7 @@ async fn a_connection_string_that_was_written_beforehand_works_at_every_start() 
 async fn bad_input_is_refused_with_its_cause_and_leaves_no_folder() {
     let dev = DevCommand::new(20);
     dev.write("syntax.json", "{\"id\": \"a\"}\n{'id': 'b'}\n");
-    dev.write("column.csv", "id,colour\nlamp,red\n");
+    dev.write("column.csv", "id,stauts\nlamp,enabled\n");
     dev.write(
         "key.csv",
         &format!("id,primaryKey,secondaryKey\na,{KEY},{KEY}\nb,short,{KEY}\n"),
@@ -189,7 +190,7 @@ async fn bad_input_is_refused_with_its_cause_and_leaves_no_folder() {
         ("--hostname a/b", "--hostname"),
         ("--devices missing.csv", "missing.csv"),
         ("--devices syntax.json", "syntax.json: line 2"),
-        ("--devices column.csv", "colour"),
+        ("--devices column.csv", "stauts"),
         ("--nodes 1 --devices key.csv", "(line 3)"),
         ("--listen 127.0.36.29", "127.0.36.29:8883: another process"),
         ("--listen 0.0.0.0", "0.0.0.0:8883"),
@@ -217,10 +218,10 @@ async fn the_demo_runs_again_after_a_restart_and_keeps_changes() {
     dev.until_shown("job show cold-room-fw-1.1", "2 succeeded")
         .await;
     assert!(dev.run("route list").await.contains("open-doors"));
+    let rules = dev.run("alarm rule list").await;
     assert!(
-        dev.run("alarm rule list")
-            .await
-            .contains("silent-cold-rooms")
+        rules.contains("silent-cold-rooms") && rules.contains("too-warm"),
+        "{rules}"
     );
     dev.run("device disable cold-room-01").await;
     dev.run("device update cold-room-02 --x509-ca").await;

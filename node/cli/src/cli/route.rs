@@ -74,6 +74,8 @@ enum RouteCommand {
         /// The file: the routing, or Azure's template or description of a hub; `-` is standard input
         file: String,
         #[command(flatten)]
+        confirm: Confirm,
+        #[command(flatten)]
         target: TargetArgs,
     },
 }
@@ -100,7 +102,7 @@ struct RouteFields {
     #[arg(long, visible_alias = "endpoint", value_name = "NAME")]
     endpoint_name: Option<String>,
     /// DeviceMessages (the default), TwinChangeEvents, DeviceLifecycleEvents, DeviceConnectionStateEvents,
-    /// DeviceJobLifecycleEvents, DigitalTwinChangeEvents or DeviceAlarmEvents
+    /// DeviceJobLifecycleEvents, DigitalTwinChangeEvents or DeviceAlarmEvents (the default for an Alertmanager)
     #[arg(long, visible_alias = "source", value_name = "SOURCE")]
     source_type: Option<RouteInput>,
     /// The condition that messages must match; all messages by default
@@ -133,23 +135,16 @@ impl RouteArgs {
             RouteCommand::Create(Change { route, members }) => {
                 let mut new = Route::new(&route.name);
                 members.apply(&mut new)?;
-                let client = connect(&route.target)?;
-                client
-                    .change_routing(|config| {
-                        config.routes.push(new.clone());
-                        Ok(())
-                    })
-                    .await?;
+                create(&connect(&route.target)?, &new, &members).await?;
                 ("created", route.name)
             }
             RouteCommand::Update(Change { route, members }) => {
                 let client = connect(&route.target)?;
-                client
-                    .change_routing(|config| {
-                        let position = route_position(config, &route.name)?;
-                        members.apply(&mut config.routes[position])
-                    })
-                    .await?;
+                let updated = client.change_routes(|config| {
+                    let position = route_position(config, &route.name)?;
+                    members.apply(&mut config.routes[position])
+                });
+                warn(&updated.await?);
                 if members.enabled == Some(false) {
                     eprintln!(
                         "note: messages that waited only for this route are not sent; `roost endpoint pause` keeps a backlog"
@@ -170,16 +165,20 @@ impl RouteArgs {
                 ("deleted", name)
             }
             RouteCommand::Fallback { members, target } => {
-                connect(&target)?
-                    .change_routing(|config| {
-                        let new = || Route::new(FALLBACK_NAME);
-                        members.apply(config.fallback_route.get_or_insert_with(new))
-                    })
-                    .await?;
+                let client = connect(&target)?;
+                let updated = client.change_routes(|config| {
+                    let new = || Route::new(FALLBACK_NAME);
+                    members.apply(config.fallback_route.get_or_insert_with(new))
+                });
+                warn(&updated.await?);
                 ("updated", FALLBACK_NAME.to_owned())
             }
-            RouteCommand::Import { file, target } => {
-                return import(&connect(&target)?, &file).await;
+            RouteCommand::Import {
+                file,
+                confirm,
+                target,
+            } => {
+                return import(&connect(&target)?, &file, confirm).await;
             }
         };
         outln!("{} {name}", Paint::stdout().good(verb));
@@ -209,6 +208,33 @@ impl RouteFields {
     }
 }
 
+fn leads_to_alertmanager(route: &Route, routing: &Routing) -> bool {
+    let mut endpoints = routing.endpoints.get("alertmanager").into_iter().flatten();
+    endpoints.any(|endpoint| {
+        let mut names = route.endpoint_names.iter();
+        names.any(|name| name.eq_ignore_ascii_case(&endpoint.name))
+    })
+}
+
+async fn create(client: &ServiceClient, route: &Route, given: &RouteFields) -> anyhow::Result<()> {
+    let created = client.change_routes(|config| {
+        let mut new = route.clone();
+        if given.source_type.is_none() && leads_to_alertmanager(&new, config) {
+            new.source = RouteInput::DeviceAlarmEvents.to_string();
+        }
+        config.routes.push(new);
+        Ok(())
+    });
+    warn(&created.await?);
+    Ok(())
+}
+
+fn warn(warnings: &[String]) {
+    for warning in warnings {
+        input::warn(warning);
+    }
+}
+
 /// Validates a condition. The error quotes the offending line and marks the position.
 fn check_condition(text: &str) -> anyhow::Result<()> {
     let Err(error) = Condition::parse(text) else {
@@ -234,7 +260,7 @@ fn check_condition(text: &str) -> anyhow::Result<()> {
 }
 
 /// Replaces the routing, and prints the entries that were removed.
-async fn import(client: &ServiceClient, file: &str) -> anyhow::Result<()> {
+async fn import(client: &ServiceClient, file: &str, confirm: Confirm) -> anyhow::Result<()> {
     let mut document = input::json("the routing", file)?;
     ignored::repeated_keys("the routing", &document);
     let root: Value = serde_json::from_str(document.get())?;
@@ -243,9 +269,16 @@ async fn import(client: &ServiceClient, file: &str) -> anyhow::Result<()> {
         document = serde_json::value::to_raw_value(inner)?;
     }
     let before = names(&client.routing().await?);
+    if !before.is_empty() {
+        confirm.ask(&format!(
+            "Replace all endpoints, routes and enrichments of {}?",
+            client.host()
+        ))?;
+    }
     let saved = client
         .send_json(reqwest::Method::PUT, &["admin", "routing"], &document)
         .await?;
+    warn(&saved.route_warnings());
     let saved: Routing = saved.json().await?;
     for endpoint in saved.endpoints.values().flatten() {
         ignored::endpoint_settings(endpoint);

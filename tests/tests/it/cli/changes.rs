@@ -65,6 +65,10 @@ async fn a_terminal_is_asked_before_something_is_deleted() {
         "ca delete cli-asked",
         "backup slot delete cli-asked",
         "c2d dead-letters cli-asked --clear",
+        "c2d purge cli-asked",
+        "device regenerate-key cli-asked --key both",
+        "policy rotate-key cli-asked secondary",
+        "hub certificate remove",
         "cluster remove --id 99",
         "hub set retention.age=1m",
     ] {
@@ -94,7 +98,8 @@ async fn an_alarm_rule_keeps_what_an_update_omits_and_a_replacement_names_it() {
     };
     let (old, new) = ("tags.kept = 1", "tags.kept = 2");
     let create = ["create", "cli-kept", "--replace", "--silent-for", "2h"];
-    assert_eq!(rule(&[&create[..], &["--where", old]].concat()).await.1, "");
+    let (_, shown) = rule(&[&create[..], &["--where", old]].concat()).await;
+    assert!(!shown.contains("--replace"), "{shown}");
     let read = owner(0).authorized(Method::GET, path).send().await.unwrap();
     let updated = rule(&["update", "cli-kept", "--silent-for", "3h"]).await;
     assert_eq!(updated.0, json!(["3h", old]));

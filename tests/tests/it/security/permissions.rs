@@ -64,6 +64,8 @@ GET    /jobs                                                           O R W
 GET    /jobs/{id}                                                      O R W
 DELETE /jobs/{id}                                                      O W
 GET    /alarms                                                         O S
+GET    /alarms/history                                                 O S
+POST   /alarms/rules/{name}/devices/{id}/acknowledge                   O S
 GET    /alarms/rules                                                   O S
 GET    /alarms/rules/{name}                                            O S
 PUT    /alarms/rules/{name}                                            O S
@@ -214,6 +216,7 @@ POST   /digitaltwins/{id}/components/{component}/commands/{command}    O S
 POST   /devices/{id}/applyConfigurationContent                         O S
 GET    /admin/events                                                   O R W
 GET    /admin/whoami                                                   O S P R W
+GET    /admin/connection-info                                          O R W
 GET    /admin/issuers                                                  O
 GET    /admin/issuers/{name}                                           O
 PUT    /admin/issuers/{name}                                           O
@@ -235,6 +238,7 @@ GET    /devices/{id}/modules/{mid}/telemetry                           O S
 GET    /devices/{id}/modules/{mid}/telemetry/latest                    O S
 GET    /devices/{id}/modules/{mid}/telemetry/series                    O S
 GET    /admin/overview/history                                          O R W
+GET    /admin/outages                                                   O R W
 GET    /admin/problems                                                  O R W
 GET    /admin/limits                                                    O R W
 GET    /devices/{id}/mqtt/subscriptions                                 O R W

@@ -25,8 +25,10 @@ const ROLES: &str = "
 /admin/addresses                                    -       -
 /admin/restore                                      -       -
 /admin/events                                       rtgCo   -
+/admin/connection-info                              rtgCo   -
 /admin/overview                                     rtgCo   -
 /admin/problems                                     rtgCo   -
+/admin/outages                                      rtgCo   -
 /admin/limits                                       rtgCo   -
 /admin/routing/health                               rtgCo   -
 /admin/files-status                                 rtgCo   -
@@ -53,6 +55,7 @@ const ROLES: &str = "
 /jobs/v2                                            rtgCo   Co
 /jobs                                               rtgCo   gCo
 /configurations                                     rtgCo   Co
+/alarms/rules/{name}/devices                        -       tCo
 /alarms                                             rtgCo   Co
 /messages/serviceBound                              cCo     cCo
 /messages/events/consumerGroups/{cg}/partitions     rctgCo  cCo

@@ -93,6 +93,11 @@ impl ShowArgs {
             let text = value
                 .as_str()
                 .map_or_else(|| value.to_string(), str::to_owned);
+            let text = if field == "startAt" {
+                style::time(text)
+            } else {
+                text
+            };
             outln!(
                 "  {field:<24}{}",
                 one_line(if text.contains("-----BEGIN") {
@@ -157,8 +162,8 @@ fn print_partitions(endpoint: &EndpointHealth) {
             entry.partition.to_string(),
             entry.next_sequence_number.to_string(),
             entry.backlog.to_string(),
-            entry.waiting_since.clone().unwrap_or_default(),
-            entry.failing_since.clone().unwrap_or_default(),
+            style::time(entry.waiting_since.as_deref().unwrap_or_default()),
+            style::time(entry.failing_since.as_deref().unwrap_or_default()),
             entry.dead_letter_count.to_string(),
             entry.lost_count.to_string(),
         ]);
@@ -166,7 +171,9 @@ fn print_partitions(endpoint: &EndpointHealth) {
     if !endpoint.partitions.is_empty() {
         out!("\n{table}");
     }
-    if let Some(failing) = failing_partition(endpoint) {
+    let is_blocked =
+        |entry: &&EndpointPartition| entry.failing_since.is_some() && entry.backlog > 0;
+    if let Some(failing) = endpoint.partitions.iter().find(is_blocked) {
         let name = one_line(&endpoint.endpoint_id);
         let event = format!("{}-{}", failing.partition, failing.next_sequence_number);
         outln!(

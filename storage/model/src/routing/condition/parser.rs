@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::expression::{Expression, Operator, Step};
 use super::function::Function;
-use super::lexer::{Spanned, Token};
+use super::lexer::{Spanned, Token, tokenize};
 use super::value::{Type, Value};
 use super::{Condition, SpannedError};
 use crate::limits::MAX_CONDITION_DEPTH;
@@ -23,6 +23,8 @@ struct Parser<'p> {
     /// The end offset of the last consumed token.
     end: usize,
     depth: usize,
+    /// Whether this is the condition of an alarm rule.
+    is_alarm: bool,
     reads_twin: bool,
     system_names: Vec<String>,
 }
@@ -30,12 +32,17 @@ struct Parser<'p> {
 /// An expression with its type and its byte range in the condition.
 struct TypedExpr(Expression, Type, Range<usize>);
 
-pub(super) fn parse(text: &str, tokens: &[Spanned<'_>]) -> Result<Condition, SpannedError> {
+pub(super) fn parse(
+    text: &str,
+    tokens: &[Spanned<'_>],
+    is_alarm: bool,
+) -> Result<Condition, SpannedError> {
     let mut parser = Parser {
         text,
         rest: tokens,
         end: 0,
         depth: 0,
+        is_alarm,
         reads_twin: false,
         system_names: Vec::new(),
     };
@@ -115,7 +122,7 @@ impl<'p> Parser<'p> {
                     required
                 }
                 None if *operator != Operator::Coalesce => {
-                    check_comparable(type_so_far, right.1, start..self.end)?;
+                    self.check_comparable((type_so_far, left), (right.1, right.2))?;
                     Type::Bool
                 }
                 None if type_so_far == right.1 => type_so_far,
@@ -216,6 +223,9 @@ impl<'p> Parser<'p> {
         let range = self.next_range();
         self.advance();
         if self.accept('(') {
+            if self.is_alarm && word.eq_ignore_ascii_case("field") {
+                return self.field();
+            }
             return self.call(word, range);
         }
         let (root, fields) = word.split_at(word.find('.').unwrap_or(word.len()));
@@ -223,6 +233,7 @@ impl<'p> Parser<'p> {
             let path = self.path(fields, range.start)?;
             let expression = match path.first() {
                 Some(Step::Field(_)) => Expression::Body(path),
+                _ if self.is_alarm => Expression::Body(path),
                 _ => Expression::Constant(Value::Undefined),
             };
             return Ok((expression, Type::Any));
@@ -282,6 +293,16 @@ impl<'p> Parser<'p> {
         }
     }
 
+    /// Parses the rest of `field('name')`.
+    fn field(&mut self) -> Result<(Expression, Type), SpannedError> {
+        let Some(Token::Text(name)) = self.peek() else {
+            return Err(self.expected("the name of a field in quotes"));
+        };
+        self.advance();
+        self.require(')')?;
+        Ok((Expression::Field(name.clone()), Type::Any))
+    }
+
     /// Parses a call after its `(`.
     fn call(
         &mut self,
@@ -309,29 +330,56 @@ impl<'p> Parser<'p> {
             return Ok(());
         }
         let source = &self.text[range.clone()];
-        let hint = hint(found, required);
+        let hint = hint(source, found, required);
         let message = format!("{source} is {found}, but {required} is needed here{hint}");
+        Err(SpannedError(message, range))
+    }
+
+    fn check_comparable(
+        &self,
+        (left, left_range): (Type, Range<usize>),
+        (right, right_range): (Type, Range<usize>),
+    ) -> Result<(), SpannedError> {
+        if left.fits(right) {
+            return Ok(());
+        }
+        let range = left_range.start..right_range.end;
+        let hint = [
+            hint(&self.text[left_range], left, right),
+            hint(&self.text[right_range], right, left),
+        ];
+        let message = format!("{left} cannot be compared with {right}{}", hint.concat());
         Err(SpannedError(message, range))
     }
 }
 
-fn check_comparable(left: Type, right: Type, range: Range<usize>) -> Result<(), SpannedError> {
-    if left.fits(right) {
-        return Ok(());
-    }
-    let hint = [hint(left, right), hint(right, left)].concat();
-    Err(SpannedError(
-        format!("{left} cannot be compared with {right}{hint}"),
-        range,
-    ))
+/// Returns whether `text` is nothing but the name of an application property.
+pub(super) fn is_property_name(text: &str) -> bool {
+    let is_keyword = ["not", "true", "false", "null", "undefined"]
+        .iter()
+        .any(|keyword| keyword.eq_ignore_ascii_case(text));
+    let is_word = matches!(tokenize(text).as_deref(), Ok([(Token::Word(_), _)]));
+    is_word && !is_keyword && !text.starts_with(['$', '.'])
 }
 
-fn hint(found: Type, required: Type) -> &'static str {
-    match (found, required) {
-        (Type::Text, Type::Number) => "; properties are always text, and as_number converts them",
-        (Type::Text, Type::Bool) => "; properties are always text, so compare them with 'true'",
-        _ => "",
+/// Returns advice for an operand of the wrong type. A bare name is usually meant as a field of the body or the twin.
+fn hint(operand: &str, found: Type, required: Type) -> String {
+    let conversion = match (found, required) {
+        (Type::Text, Type::Number) => "properties are always text, and as_number converts them",
+        (Type::Text, Type::Bool) => "properties are always text, so compare them with 'true'",
+        _ => return String::new(),
+    };
+    if !is_property_name(operand) {
+        return format!("; {conversion}");
     }
+    let prefix = match operand.split_once('.') {
+        Some(("body" | "twin", _)) => "$",
+        Some(("tags" | "properties", _)) => "$twin.",
+        _ => "$body.",
+    };
+    format!(
+        "; did you mean {prefix}{operand:.64}? A name without $ is a message property; {conversion}"
+    )
 }
 
 fn is_in_twin_section(path: &[Step]) -> bool {
