@@ -58,7 +58,7 @@ it: ## integration tests whose names contain T=FILTER (SUITE=it)
 	@scripts/it.sh $(SUITE) $(T)
 
 test: setup ## everything: format, lints, unit and integration tests with real processes and SDKs (SKIP="NAME…")
-	@$(PREFLIGHT) test
+	@$(PREFLIGHT) test --all-tests
 	@$(TEST) --skip $(SKIP)
 
 test-unprivileged: ## the part of `make test` that needs neither port 443 nor test packages

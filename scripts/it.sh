@@ -13,4 +13,4 @@ fi
 ROOST_PYTHON=$(scripts/python-env.sh)
 ROOST_NODE_PATH=$(scripts/node-env.sh)
 export ROOST_PYTHON ROOST_NODE_PATH
-exec scripts/dev-cargo.sh test --test "$suite" -- "$@"
+exec python3 -B scripts/test_runner/scratch.py scripts/dev-cargo.sh test --test "$suite" -- "$@"

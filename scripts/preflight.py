@@ -18,6 +18,14 @@ from pathlib import Path
 # For each kind of build: its folder in the target directory, and the GiB that it needs there.
 SPACE = {"dev": ("debug", 7), "test": ("debug", 20), "release": ("release", 5), "dist": ("dist-build", 8)}
 MIN_FREE_GIB = 1
+# The most that the clusters of `make test` hold at one time.
+TEST_DATA_GIB = 5
+# The default of `files.min_free_space`: with less, nodes refuse uploads.
+FILES_RESERVE_GIB = 1
+# Nodes place no replicas on a disk that has less free than both of these; see cluster/src/control/usage.rs.
+PLACEMENT_RESERVE_GIB = 10
+PLACEMENT_RESERVE_RATIO = 0.15
+MAKE_ROOM = "free some space, or set ROOST_CACHE to a folder on another disk"
 MAX_NODES = 64
 # MQTT, AMQP, HTTPS, the cluster and metrics.
 NODE_PORTS = (8883, 5671, 443, 7600, 9600)
@@ -49,13 +57,38 @@ def disk_problems(build: str) -> Iterator[str]:
         return
     free = shutil.disk_usage(folder).free / 2**30
     if free < needed:
-        built = int(subprocess.check_output(["du", "-sk", folder]).split()[0]) / 2**20
-        remaining = max(needed - built, MIN_FREE_GIB)
+        remaining = max(needed - used_gib(folder), MIN_FREE_GIB)
         if free < remaining:
-            yield (
-                f"the disk of {folder} has {free:.1f} GiB free, and the build needs {remaining:.1f} GiB; "
-                "free some space, or set ROOST_CACHE to a folder on another disk"
-            )
+            yield f"the disk of {folder} has {free:.1f} GiB free, and the build needs {remaining:.1f} GiB; {MAKE_ROOM}"
+
+
+def test_data_problems() -> Iterator[str]:
+    """Checks the room for the tests' nodes. Like them, it counts only the blocks that any user may take."""
+    target = Path(os.environ["CARGO_TARGET_DIR"])
+    disk = shutil.disk_usage(target)
+    profile, whole_build = SPACE["test"]
+    build = max(whole_build - used_gib(target / profile), 0)
+    # The run deletes what earlier runs have left.
+    free = disk.free / 2**30 + used_gib(target / "tmp")
+    placement_reserve = min(PLACEMENT_RESERVE_GIB, disk.total / 2**30 * PLACEMENT_RESERVE_RATIO)
+
+    def shortage(reserve: float, consequence: str) -> str:
+        return (
+            f"the disk of {target} has {free:.1f} GiB for the tests, which need {build + TEST_DATA_GIB + reserve:.1f}: "
+            f"{build:.1f} for the rest of the build, {TEST_DATA_GIB} for their clusters, and {reserve:.1f} below which "
+            f"nodes {consequence}; {MAKE_ROOM}"
+        )
+
+    if free < build + TEST_DATA_GIB + FILES_RESERVE_GIB:
+        yield shortage(FILES_RESERVE_GIB, "refuse uploads")
+    elif free < build + TEST_DATA_GIB + placement_reserve:
+        print(f"warning: {shortage(placement_reserve, 'take no new replicas')}", file=sys.stderr)
+
+
+def used_gib(folder: Path) -> float:
+    # `du` fails if a file disappears meanwhile, but still prints the total.
+    total = subprocess.run(["du", "-skx", folder], capture_output=True).stdout.split()
+    return int(total[0]) / 2**20 if total else 0
 
 
 def port_problems(first: ipaddress.IPv4Address, nodes: int) -> Iterator[str]:
@@ -98,10 +131,13 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("build", choices=SPACE)
     parser.add_argument("--data", type=Path, help="the folder of the development cluster that will be started")
+    parser.add_argument("--all-tests", action="store_true", help="also check the room for the clusters of `make test`")
     parser.add_argument("--nodes", default="")
     parser.add_argument("--first-address", default="")
     arguments = parser.parse_args()
     problems = [*compiler_problems(), *disk_problems(arguments.build)]
+    if arguments.all_tests and not problems:
+        problems += test_data_problems()
     if arguments.build == "test":
         problems += test_tool_problems()
     if arguments.data:

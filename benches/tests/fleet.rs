@@ -1,14 +1,13 @@
 //! A small fleet behind gateways loses a node. Only goals that are independent of machine speed are checked.
 
 use std::net::Ipv4Addr;
-use std::path::Path;
 use std::process::Command;
 
-use roost_chaos::harness::DevCluster;
+use roost_chaos::harness::{DevCluster, scratch};
 
 #[test]
 fn gateways_reconnect_after_a_node_is_killed_and_no_acknowledged_message_is_lost() {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("fleet");
+    let folder = scratch(env!("CARGO_TARGET_TMPDIR"), "fleet");
     let _cluster = DevCluster::start(&folder, 3, Ipv4Addr::new(127, 0, 66, 1)).unwrap();
     let output = Command::new(env!("CARGO_BIN_EXE_roost-load"))
         .args([

@@ -1,15 +1,14 @@
 //! Checks that the requests of `roost-load neighbours` still fit a real hub's limits.
 
 use std::net::Ipv4Addr;
-use std::path::Path;
 use std::process::Command;
 
-use roost_chaos::harness::{DevCluster, DevFile};
+use roost_chaos::harness::{DevCluster, DevFile, scratch};
 use serde_json::{Value, json};
 
 #[test]
 fn the_hub_accepts_every_measured_request() {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("neighbours");
+    let folder = scratch(env!("CARGO_TARGET_TMPDIR"), "neighbours");
     let _cluster = DevCluster::start(&folder, 1, Ipv4Addr::new(127, 0, 65, 1)).unwrap();
     let output = Command::new(env!("CARGO_BIN_EXE_roost-load"))
         .args([

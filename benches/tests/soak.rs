@@ -1,14 +1,13 @@
 //! Checks that `roost-load soak` runs against a real hub, and that the node's gauges account for its memory.
 
 use std::net::Ipv4Addr;
-use std::path::Path;
 
-use roost_chaos::harness::{DevCluster, DevFile, Probes, Timeout, until};
+use roost_chaos::harness::{DevCluster, DevFile, Probes, Timeout, scratch, until};
 use tokio::process::Command;
 
 #[tokio::test]
 async fn a_mixed_load_fills_buffers_that_the_allocated_total_includes() {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("soak");
+    let folder = scratch(env!("CARGO_TARGET_TMPDIR"), "soak");
     let _cluster = DevCluster::start(&folder, 1, Ipv4Addr::new(127, 0, 67, 1)).unwrap();
     let output = Command::new(env!("CARGO_BIN_EXE_roost-load"))
         .args(["soak", "--operations", "10000", "-c", "4", "--hub"])

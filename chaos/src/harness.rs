@@ -18,6 +18,7 @@ mod probes;
 mod python;
 mod release;
 mod replicas;
+mod scratch;
 mod service;
 mod target;
 mod trust;
@@ -39,6 +40,8 @@ pub use python::python;
 pub use release::Release;
 pub use replicas::Replicas;
 pub use rustix::process::Signal;
+#[doc(hidden)]
+pub use scratch::scratch;
 pub use service::{ServiceClient, ServiceRefusal};
 pub use target::{Arrival, Target, TargetFacts, TargetFault};
 pub use trust::Trust;

@@ -3,8 +3,8 @@
 //! `roost-chaos membership` also asserts how long they stall.
 
 use std::net::Ipv4Addr;
-use std::path::Path;
 
+use roost_chaos::harness::scratch;
 use roost_chaos::membership::{self, Plan};
 use roost_chaos::publish;
 
@@ -18,7 +18,7 @@ async fn nodes_join_and_leave_while_devices_keep_sending() {
         window: 16,
         rate: 15,
         partitions: 4,
-        folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join("membership"),
+        folder: scratch(env!("CARGO_TARGET_TMPDIR"), "membership"),
         first_address: Ipv4Addr::new(127, 0, 21, 1),
     };
     let report = membership::run_until(&plan, MIN_ACKED).await.unwrap();

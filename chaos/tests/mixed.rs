@@ -3,8 +3,8 @@
 //! once. `roost-chaos kill` asserts the failover times.
 
 use std::net::Ipv4Addr;
-use std::path::Path;
 
+use roost_chaos::harness::scratch;
 use roost_chaos::mixed::{self, Evidence, Plan};
 use roost_chaos::publish;
 
@@ -17,7 +17,7 @@ async fn nothing_acknowledged_is_lost_when_the_busiest_node_is_killed_ten_times(
         publishers: 16,
         rounds: 10,
         hasty: false,
-        folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join("mixed"),
+        folder: scratch(env!("CARGO_TARGET_TMPDIR"), "mixed"),
         first_address: Ipv4Addr::new(127, 0, 22, 1),
     };
     let minimum = Evidence {

@@ -1,8 +1,7 @@
 //! A hub's address fails over, and the hub moves with it to three other nodes: nothing acknowledged is lost, idle
 //! devices are disconnected, and no device reconnects more than once.
 
-use std::path::Path;
-
+use roost_chaos::harness::scratch;
 use roost_chaos::nemesis::moves::{self, Plan, Step};
 use roost_chaos::publish;
 
@@ -23,7 +22,7 @@ async fn a_hub_keeps_its_address_through_failures_and_a_move() {
         move_rate: "20MB".to_owned(),
         // `make chaos` enforces the timing goals.
         holds_goals: false,
-        folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join("moves"),
+        folder: scratch(env!("CARGO_TARGET_TMPDIR"), "moves"),
         tag: 25,
     };
     let report = Box::pin(moves::run(&plan)).await.unwrap();

@@ -4,13 +4,14 @@
 use std::path::Path;
 use std::time::Duration;
 
+use roost_chaos::harness::scratch;
 use roost_chaos::mixed::Evidence;
 use roost_chaos::nemesis::{self, Fault, Goals, Plan};
 use roost_chaos::publish;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_invariants_hold_under_injected_faults() {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR"));
+    let root = env!("CARGO_TARGET_TMPDIR");
     assert!(
         rustix::process::geteuid().is_root(),
         "this test needs root for network namespaces and loop devices"
@@ -34,8 +35,8 @@ async fn the_invariants_hold_under_injected_faults() {
         // `make chaos` asserts the failover times.
         goals: Goals::Told,
         hold: Duration::from_secs(1),
-        folder: folder.join("nemesis"),
-        report: folder.join("nemesis-report"),
+        folder: scratch(root, "nemesis"),
+        report: Path::new(root).join("nemesis-report"),
         tag: 28,
         ..Plan::default()
     };

@@ -1,12 +1,11 @@
 //! Checks on three idle nodes that wrong clocks lose no data, and that a node reports the loss of its quorum.
 
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use roost_chaos::harness::{
     Clocks, ClusterStatus, DeviceCredential, Fleet, FleetPlan, Logs, ServiceClient, Signal,
-    Timeout, from_now, until,
+    Timeout, from_now, scratch, until,
 };
 use roost_chaos::publish;
 use roost_model::{DeviceId, partition_of};
@@ -32,7 +31,7 @@ fn prepare(name: &str) -> anyhow::Result<Fleet> {
     let plan = FleetPlan {
         partitions: PARTITIONS,
         logs: Logs::Usual,
-        ..FleetPlan::new(&Path::new(env!("CARGO_TARGET_TMPDIR")).join(name), NODES)
+        ..FleetPlan::new(&scratch(env!("CARGO_TARGET_TMPDIR"), name), NODES)
     };
     Fleet::prepare(plan)
 }

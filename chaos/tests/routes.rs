@@ -2,8 +2,8 @@
 //! device, and once if the endpoint deduplicates.
 
 use std::net::Ipv4Addr;
-use std::path::Path;
 
+use roost_chaos::harness::scratch;
 use roost_chaos::publish;
 use roost_chaos::routes::{self, Plan};
 
@@ -15,7 +15,7 @@ async fn routed_messages_survive_killed_leaders_and_endpoints() {
         devices: 12,
         rate: 5,
         rounds: 1,
-        folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join("routes"),
+        folder: scratch(env!("CARGO_TARGET_TMPDIR"), "routes"),
         first_address: Ipv4Addr::new(127, 0, 27, 1),
     };
     let report = routes::run_until(&plan, MIN_ACKED).await.unwrap();

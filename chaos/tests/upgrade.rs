@@ -6,9 +6,7 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests fail as tests do")]
 
-use std::path::Path;
-
-use roost_chaos::harness::{Release, loopback_network, python, roost_binary};
+use roost_chaos::harness::{Release, loopback_network, python, roost_binary, scratch};
 use roost_chaos::publish;
 use roost_chaos::upgrade::{self, Plan, Report};
 
@@ -18,7 +16,7 @@ async fn upgrade_from(commit: &str) -> Report {
         earlier: Release::released(commit).unwrap(),
         devices: 3,
         publishers: 6,
-        folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join(&name),
+        folder: scratch(env!("CARGO_TARGET_TMPDIR"), &name),
         first_address: loopback_network(&name),
     };
     let report = upgrade::run_short(&plan).await.unwrap();
@@ -98,7 +96,7 @@ fn run_archive_story(commit: &str, story: &str) {
         .args(["-B", script])
         .arg(roost_binary().unwrap())
         .arg(Release::released(commit).unwrap().binary)
-        .arg(Path::new(env!("CARGO_TARGET_TMPDIR")).join(&name))
+        .arg(scratch(env!("CARGO_TARGET_TMPDIR"), &name))
         .arg(loopback_network(&name).to_string())
         .arg(story)
         .status();

@@ -9,6 +9,7 @@ import sys
 import time
 
 import programs
+import scratch
 from job import LOCK, LOGS, ROOT, TEST_DATA, Job, run_all
 from report import summarize
 
@@ -33,7 +34,9 @@ class Run:
         formatting = Job("format", ["cargo", "fmt", "--all", "--", "--check"])
         # The house rules do not link RocksDB, so they need not wait for its build.
         house = Job("house", [CARGO, "test", "--test", "house"], environment={"ROOST_WITHOUT_ROCKSDB": "1"})
-        self.phase("format and house rules", [formatting], [house])
+        own_tests = [sys.executable, "-B", "-m", "unittest", "discover", "tests"]
+        runner = Job("runner", own_tests, ROOT / "scripts/test_runner")
+        self.phase("format and house rules", [formatting, runner], [house])
 
     def check_scripts(self) -> None:
         sdks = {
@@ -84,6 +87,8 @@ def main() -> None:
         fcntl.flock(lock, fcntl.LOCK_EX)
     shutil.rmtree(LOGS, ignore_errors=True)
     LOGS.mkdir(parents=True)
+    if arguments.scope == "all":
+        scratch.remove_leftovers(TEST_DATA)
     print(f"each step writes its output to {LOGS}")
 
     started = time.monotonic()
@@ -96,7 +101,9 @@ def main() -> None:
     if not all(job.passed for job in run.finished):
         sys.exit(1)
     if arguments.scope == "all":
-        shutil.rmtree(TEST_DATA, ignore_errors=True)
+        # The shared clusters were still stopping when their program ended.
+        for record in LOGS.glob("*.scratch"):
+            scratch.remove_recorded(record)
 
 
 try:

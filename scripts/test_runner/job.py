@@ -7,17 +7,22 @@ import signal
 import subprocess
 import threading
 import time
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
 
+import scratch
+
 ROOT = Path(__file__).resolve().parents[2]
 CACHE = Path(os.environ.get("ROOST_CACHE", Path.home() / ".cache/roost"))
 LOGS = CACHE / "test-logs"
-# The folders of the tests' nodes, which are kept only after a failure.
+# The folders of the tests' nodes.
 TEST_DATA = Path(os.environ.get("CARGO_TARGET_DIR", CACHE / "target")) / "tmp"
 # Tests use fixed folders and addresses, so only one run at a time may use a cache.
 LOCK = CACHE / "test.lock"
+# Seconds between two looks at the log of a running job.
+LOG_INTERVAL = 0.5
 
 
 @dataclass
@@ -46,11 +51,13 @@ class Job:
 
     def run(self) -> None:
         started = time.monotonic()
+        record = self.log.with_suffix(".scratch")
+        ended = threading.Event()
         with self.log.open("w") as log:
             self.process = subprocess.Popen(
                 self.command,
                 cwd=self.folder,
-                env=os.environ | self.environment,
+                env=os.environ | self.environment | {scratch.RECORD_VARIABLE: str(record)},
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
@@ -58,13 +65,19 @@ class Job:
             )
             timer = threading.Timer(self.timeout, self.stop)
             timer.start()
+            remover = threading.Thread(target=scratch.remove_as_tests_pass, args=(record, follow(self.log, ended)))
+            remover.start()
             _, status, usage = os.wait4(self.process.pid, 0)
             timer.cancel()
+            ended.set()
             self.process.returncode = os.waitstatus_to_exitcode(status)
             self.wall = time.monotonic() - started
             self.cpu = usage.ru_utime + usage.ru_stime
             if self.wall >= self.timeout:
                 log.write(f"\nstopped: still running after {self.timeout:.0f} s\n")
+        remover.join()
+        if self.passed:
+            scratch.remove_recorded(record)
         print(self.row() if self.passed else f"{self.row()}\n{self.failure()}", flush=True)
 
     def stop(self) -> None:
@@ -79,6 +92,16 @@ class Job:
         """Returns the output without passed tests and cargo's progress."""
         noise = re.compile(r'test .* \.\.\. ok|\{"reason":|\s+(Compiling|Checking) ')
         return "\n".join(line for line in self.output.splitlines() if not noise.match(line))
+
+
+def follow(log: Path, ended: threading.Event) -> Iterator[str]:
+    """Yields the lines of a growing file until its writer has ended."""
+    with log.open(errors="replace") as file:
+        rest, is_last = "", False
+        while not is_last:
+            is_last = ended.wait(LOG_INTERVAL)
+            *lines, rest = (rest + file.read()).split("\n")
+            yield from lines
 
 
 def run_all(title: str, queues: list[list[Job]], at_once: int) -> list[Job]:

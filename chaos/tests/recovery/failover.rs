@@ -1,11 +1,10 @@
 //! Commands and a continuous backup leave a failed node for the other addresses of the hub's name.
 
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 
 use anyhow::Context as _;
-use roost_chaos::harness::{Fleet, FleetPlan, until};
+use roost_chaos::harness::{Fleet, FleetPlan, scratch, until};
 use roost_mqtt::client::{Client, QoS};
 use rustix::process::Signal;
 
@@ -55,7 +54,7 @@ async fn use_hub(fleet: &Fleet, shell: &Shell, mark: &str) -> anyhow::Result<()>
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_leave_a_frozen_an_isolated_and_a_stopped_node() -> anyhow::Result<()> {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("failover");
+    let folder = scratch(env!("CARGO_TARGET_TMPDIR"), "failover");
     let mut fleet = FleetPlan::new(&folder, 3).prepare().await?;
     fleet.set_launcher(1, ["env", "ROOST_NODE__DISK_EXIT_TIMEOUT=10m"]);
     fleet.start_all(1..=3).await?;

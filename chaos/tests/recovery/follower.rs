@@ -1,10 +1,9 @@
 //! A continuous backup waits for its hub and for unreadable files, and is missed when it has stopped.
 
 use std::fs;
-use std::path::Path;
 
 use anyhow::Context as _;
-use roost_chaos::harness::{Fleet, FleetPlan, until};
+use roost_chaos::harness::{Fleet, FleetPlan, scratch, until};
 use serde_json::Value;
 
 use crate::files::blocks;
@@ -32,7 +31,7 @@ async fn assert_reported(fleet: &Fleet, shell: &Shell, is_reported: bool) -> any
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_waits_for_its_hub_and_its_files_and_is_missed_after_a_restore()
 -> anyhow::Result<()> {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("follower");
+    let folder = scratch(env!("CARGO_TARGET_TMPDIR"), "follower");
     let mut fleet = FleetPlan::new(&folder, 1).prepare().await?;
     fleet.start_all(1..=1).await?;
     let shell = Shell::new(&fleet, 1)?;

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use std::path::Path;
 
 use anyhow::{Context, bail, ensure};
 use reqwest::Method;
 use reqwest::header::ETAG;
 use roost_chaos::harness::{
-    DeviceCredential, Fleet, FleetPlan, Logs, Operator, Place, ServiceClient, Timeout, until,
+    DeviceCredential, Fleet, FleetPlan, Logs, Operator, Place, ServiceClient, Timeout, scratch,
+    until,
 };
 use roost_model::DeviceId;
 use roost_mqtt::client::{Client, QoS};
@@ -35,7 +35,7 @@ impl Hub {
             partitions: PARTITIONS,
             limits: "feedback_batch_seconds = 1",
             logs: Logs::Usual,
-            ..FleetPlan::new(&Path::new(env!("CARGO_TARGET_TMPDIR")).join(name), nodes)
+            ..FleetPlan::new(&scratch(env!("CARGO_TARGET_TMPDIR"), name), nodes)
         })?;
         let mut hub = Hub {
             fleet,

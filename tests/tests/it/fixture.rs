@@ -12,7 +12,7 @@ mod snapshot;
 mod test_cluster;
 
 use std::net::Ipv4Addr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::LazyLock;
 
@@ -71,13 +71,10 @@ static CLUSTER: LazyLock<DevCluster> = LazyLock::new(|| {
     cluster
 });
 
-/// Returns the path of `name` in the tests' temporary folder.
-///
-/// Creates that folder, because Cargo does so only when it compiles.
+/// Returns the path of `name` in the tests' temporary folder. No other test may use the same name, because the data in
+/// it is deleted when this one has passed.
 pub(crate) fn scratch(name: &str) -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR"));
-    std::fs::create_dir_all(folder).unwrap();
-    folder.join(name)
+    roost_chaos::harness::scratch(env!("CARGO_TARGET_TMPDIR"), name)
 }
 
 pub(crate) fn cluster() -> &'static DevCluster {
