@@ -1,10 +1,11 @@
 //! The house rules that no compiler checks: the direction of imports between crates and between modules, the crate
 //! of each framework, the length of files and functions, retired names, the files that comments and docs cite, locks
-//! on the meta state, and the manual.
+//! on the meta state, examples in doc comments, and the manual.
 
 mod arrows;
 mod circles;
 mod citations;
+mod doctests;
 mod imports;
 mod locks;
 mod member;

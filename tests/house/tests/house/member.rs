@@ -1,7 +1,7 @@
 //! The manifests of the workspace members.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use toml::{Table, Value};
 
@@ -12,10 +12,14 @@ use super::tree;
 pub(super) struct Member {
     /// The package's name.
     pub(super) name: String,
+    /// The folder of its manifest, relative to the root.
+    pub(super) folder: PathBuf,
     /// Packages named in any dependency table: normal, dev, build and per target.
     pub(super) dependencies: BTreeSet<String>,
     /// Whether the manifest has `[lints] workspace = true`.
     pub(super) inherits_lints: bool,
+    /// Whether the manifest lacks `[lib] doctest = false`.
+    pub(super) runs_doctests: bool,
 }
 
 impl Member {
@@ -51,10 +55,17 @@ impl Member {
             .and_then(|lints| lints.get("workspace"))
             .and_then(Value::as_bool)
             .unwrap_or(false);
+        let runs_doctests = manifest
+            .get("lib")
+            .and_then(|lib| lib.get("doctest"))
+            .and_then(Value::as_bool)
+            .unwrap_or(true);
         Member {
             name,
+            folder: folder.to_owned(),
             dependencies,
             inherits_lints,
+            runs_doctests,
         }
     }
 }
