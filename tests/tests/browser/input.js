@@ -68,10 +68,10 @@ const STORIES = {
     assert.match(text, /"gain":1\.0/);
   },
 
-  async "input outlasts the end of a session, and its secrets are not stored"({ hub, tab: first }) {
+  async "input outlasts the end of a session, only for its author, and its secrets are not stored"({ hub, tab: first }) {
     const tab = await openTab(first.context().browser());
-    const signIn = async () => {
-      await tab.getByLabel("Connection string of a policy").fill(hub.connectionString("iothubowner"));
+    const signIn = async (policy = "iothubowner") => {
+      await tab.getByLabel("Connection string of a policy").fill(hub.connectionString(policy));
       await tab.push("Sign in");
     };
     const expire = async () => {
@@ -102,6 +102,12 @@ const STORIES = {
       assert.equal(await tab.getByLabel("Token", { exact: true }).inputValue(), "hunter2");
       assert.equal(await storage(tab), "[{},{}]");
       assert.deepEqual(tab.faults, []);
+
+      await expire();
+      await signIn("service");
+      await tab.getByRole("button", { name: "Sign out" }).waitFor();
+      assert.equal(await tab.getByLabel("Token", { exact: true }).count(), 0);
+      assert.equal(await storage(tab), "[{},{}]");
     } finally {
       await tab.context().close();
     }

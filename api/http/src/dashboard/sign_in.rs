@@ -5,6 +5,7 @@ use actix_web::{HttpRequest, HttpResponse};
 use percent_encoding::percent_decode_str;
 use roost_model::Permissions;
 use serde::Serialize;
+use serde_json::json;
 
 use super::Dashboard;
 use super::code_flow::Client;
@@ -48,6 +49,8 @@ struct HubSession {
     policy: String,
     /// The user's display name, or else the subject.
     user: Option<String>,
+    /// Identifies the hub, and the policy or user. Unsaved input returns only to a session with the same value.
+    principal: String,
     rights: String,
     roles: Vec<String>,
     actions: Vec<String>,
@@ -63,11 +66,17 @@ impl HubSession {
                 user.name.clone()
             }
         });
+        let name = session.edge.hub().to_string();
+        let subject = session.principal.user();
+        let subject = subject.map(|user| [&user.issuer_url, &user.subject]);
+        let hub = session.edge.unit().id().get();
+        let principal = json!([name, hub, session.principal.policy, subject]).to_string();
         HubSession {
-            name: session.edge.hub().to_string(),
+            name,
             host: session.host.to_string(),
             policy: session.principal.policy,
             user,
+            principal,
             rights: permissions.rights().to_string(),
             roles: permissions.roles().names(),
             actions: permissions

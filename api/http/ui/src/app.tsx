@@ -13,7 +13,7 @@ import { SignIn } from "./pages/sign-in";
 import { Button } from "./parts/controls";
 import { Icon } from "./parts/icon";
 import { type Content, Empty, ErrorNotice, Heading, Notice } from "./parts/layout";
-import { interruptDialog, notify, notifyFailure, Overlays, resumeDialog } from "./parts/overlay";
+import { closeDialog, interruptDialog, notify, notifyFailure, Overlays, resumeDialog } from "./parts/overlay";
 import { GlobalSearch } from "./parts/search";
 import { SavedWarnings } from "./parts/warnings";
 import { showShortcuts } from "./shortcuts";
@@ -145,7 +145,7 @@ function Shell({ hub }: Session): VNode {
       <main ref={main} tabIndex={-1}>
         <Outage />
         <SavedWarnings />
-        <Page key={`${hub?.name} ${key}`} entry={current} />
+        <Page key={`${hub?.principal} ${key}`} entry={current} />
       </main>
     </div>
   );
@@ -156,6 +156,12 @@ export function App(): Content {
   const hasSession = isSignedIn(state);
   document.documentElement.style.colorScheme = theme.use();
   useLayoutEffect(() => void (refused && refreshSession().catch(notifyFailure)), [refused]);
+  const [principal, previous] = [state?.hub?.principal, useRef<string | undefined>(undefined)];
+  // A link or another tab can replace the session while a dialog is open.
+  useLayoutEffect(() => {
+    if (principal && previous.current && principal !== previous.current) closeDialog();
+    previous.current = principal ?? previous.current;
+  }, [principal]);
   useLayoutEffect(() => (hasSession ? resumeDialog() : interruptDialog()), [hasSession]);
   useLayoutEffect(() => (hasSession && problem ? notify(problem, "bad") : undefined), [problem, hasSession]);
   return (

@@ -1,4 +1,4 @@
-// Keeps what was typed from the end of a session to the next sign-in.
+// Keeps what was typed from the end of a session until the same user or policy signs in to that hub again.
 //
 // Single sign-on leaves the page, so the values are also written to the tab's session storage, without secrets.
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
@@ -16,7 +16,8 @@ export interface Typed {
 }
 
 interface Kept {
-  hub?: string;
+  /** The `principal` of the session that has ended. */
+  owner?: string;
   /** The address of the page, behind `#`. */
   page: string;
   forms: Record<string, Typed>;
@@ -47,8 +48,8 @@ function withoutSecrets({ values, secrets = [], dialog, isIncomplete }: Typed): 
 }
 
 /** Collects the input of all forms. Call it before they are unmounted. */
-export function keepForms(hub: string): void {
-  kept = { hub, page: location.hash, forms: {} };
+export function keepForms(owner: string): void {
+  kept = { owner, page: location.hash, forms: {} };
   for (const [key, read] of mounted) {
     const typed = read();
     if (typed) kept.forms[key] = typed;
@@ -61,9 +62,9 @@ export function keepForms(hub: string): void {
   }
 }
 
-/** Empties the storage after a sign-in to `hub`, and drops input that was meant for another hub. */
-export function releaseForms(hub: string): void {
-  if (kept.hub !== hub) kept = { page: "", forms: {} };
+/** Empties the storage after a sign-in, and drops the input unless `principal` typed it. The cluster key has none. */
+export function releaseForms(principal: string | undefined): void {
+  if (!principal || kept.owner !== principal) kept = { page: "", forms: {} };
   kept.page = "";
   try {
     sessionStorage.removeItem(STORAGE_KEY);

@@ -8,7 +8,15 @@ import { createStore } from "./store";
 
 /** `SessionDocument` in `api/http/src/dashboard/sign_in.rs`. */
 export interface Session {
-  hub: { name: string; host: string; policy: string; user?: string | null; roles?: string[]; actions?: Action[] } | null;
+  hub: {
+    name: string;
+    host: string;
+    policy: string;
+    principal: string;
+    user?: string | null;
+    roles?: string[];
+    actions?: Action[];
+  } | null;
   isOperator: boolean;
   now: number;
   issuers?: { name: string; url: string }[];
@@ -67,8 +75,9 @@ export async function refreshSession(): Promise<void> {
   const state: Session = await (await send(`/session${location.search}`)).json();
   clockOffset = state.now - Date.now();
   const before = session.value;
-  if (before?.hub && !state.hub) keepForms(before.hub.name);
-  if (state.hub && !before?.hub) releaseForms(state.hub.name);
+  if (before?.hub && !state.hub) keepForms(before.hub.principal);
+  const isNew = state.hub ? state.hub.principal !== before?.hub?.principal : state.isOperator && !isSignedIn(before);
+  if (isNew) releaseForms(state.hub?.principal);
   if (isSignedIn(before) && !isSignedIn(state)) {
     signInProblem.set("Your session has ended, or its access was revoked. Sign in again");
   }

@@ -38,7 +38,7 @@ export function SignIn(): VNode {
       </div>
       <div class="card stack">
         {problem && <ErrorNotice error={new Error(problem)} />}
-        {keptForms().length > 0 && <Notice tone="info" title="What you typed is kept. Sign in here to continue." />}
+        {keptForms().length > 0 && <Notice tone="info" title="What you typed is kept. Sign in as before to continue." />}
         {issuers?.map(({ name, url }) => (
           <Fragment key={name}>
             <a class="button primary" href={url} onClick={savePage}>
