@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use roost_model::alarm::{Acknowledgement, AlarmRecord, DryRun, HistoryPosition, PastAlarm};
 use roost_model::document::AlarmRuleSpec;
-use roost_model::{ByteSize, DeviceId, ErrorCode, Level, Timestamp};
+use roost_model::{DeviceId, ErrorCode, Level, Timestamp};
 use roost_partition::{AcknowledgeAlarm, EntryCommand};
 
 use super::HubClient;
@@ -15,8 +15,6 @@ use crate::wire::alarms::{DryRunAlarmRule, ReadPastAlarms};
 use crate::wire::error::HubError;
 
 const DRY_RUN_PERIOD: Duration = Duration::from_secs(24 * 3600);
-/// The size of the events that a dry run reads. Each partition has an equal share.
-const DRY_RUN_BYTES: ByteSize = ByteSize::mebibytes(128);
 const MAX_HISTORY_PAGE: usize = 1000;
 
 impl HubClient {
@@ -106,7 +104,7 @@ impl HubClient {
     }
 
     /// Returns the alarms that a rule on values would have raised in the last day, given the current devices and twins.
-    /// Reads only the newest events if there are too many; `max_read` lowers that limit.
+    /// Leaves out the oldest events if time runs out, and those beyond a partition's share of `max_events`.
     ///
     /// # Errors
     /// 400004 for an invalid rule or one on silence, 409000 before the cluster's upgrade is finished, 503001 when a
@@ -116,20 +114,20 @@ impl HubClient {
         &self,
         name: &str,
         spec: &AlarmRuleSpec,
-        max_read: Option<ByteSize>,
+        max_events: Option<u64>,
     ) -> Result<DryRun, HubError> {
         let rule = self.preview_alarm_rule(name, spec)?;
         if rule.value.is_none() {
             let reason = "only a rule with raiseWhen can be tried on past events";
             return Err(HubError::new(ErrorCode::ArgumentInvalid, reason));
         }
-        let max_read = max_read.map_or(DRY_RUN_BYTES, |given| given.min(DRY_RUN_BYTES));
+        let partitions = u64::from(self.partition_count().max(1));
         let now = self.context.cluster.clock().now();
         let request = DryRunAlarmRule {
             name: name.to_owned(),
             rule: Box::new(rule),
             from: now.saturating_sub(DRY_RUN_PERIOD),
-            max_bytes: max_read.bytes() / u64::from(self.partition_count().max(1)),
+            max_events: max_events.map_or(u64::MAX, |all| all.div_ceil(partitions)),
         };
         let requests = self
             .all_partitions()

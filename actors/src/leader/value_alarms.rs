@@ -1,26 +1,24 @@
 //! Evaluates a partition's events by the alarm rules on values, and serves dry runs of such rules.
 
+mod dry_run;
+
 use std::time::Duration;
 
 use roost_model::Level;
 use roost_model::document::StoredDocument;
 use roost_model::kv::{Key, Keyspace};
-use roost_partition::{AlarmDryRun, EntryCommand, ValueMonitor};
-use tokio::time::{Instant, sleep, timeout};
+use roost_partition::{EntryCommand, ValueMonitor};
+use tokio::time::{sleep, timeout};
 
+use super::Leadership;
 use super::alarms::read_rules;
-use super::{Leadership, ServeAtLeader};
 use crate::node::alarms::EvaluationMetrics;
-use crate::wire::alarms::DryRunAlarmRule;
 use crate::wire::error::{Refused, storage_error};
-use crate::wire::request::Answer;
 
 /// The shortest pause once all events are evaluated, so that the next step has many.
 const BATCH_INTERVAL: Duration = Duration::from_millis(50);
 /// The longest further pause without a new event. It bounds how late a timer expires.
 const IDLE_INTERVAL: Duration = Duration::from_millis(250);
-/// A dry run returns what it has found after this long, so that its request does not time out.
-const DRY_RUN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Leader task: follows the stream while the hub has rules on values. Without any, it waits for a change of the rules.
 pub(super) async fn evaluate_events(leadership: Leadership) {
@@ -95,36 +93,4 @@ async fn run(leadership: &Leadership, stored: Option<&StoredDocument>) -> Result
         }
     }
     Ok(())
-}
-
-impl ServeAtLeader for DryRunAlarmRule {
-    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        let deadline = Instant::now() + DRY_RUN_TIMEOUT;
-        leadership.barrier().await?;
-        let _one_at_a_time = leadership.state.alarm_dry_run.lock().await;
-        let Self {
-            name,
-            rule,
-            from,
-            max_bytes,
-        } = self;
-        let times = from..leadership.now();
-        let mut dry_run = leadership
-            .read(move |reader| {
-                AlarmDryRun::new(reader, &name, *rule, times, max_bytes).map(Box::new)
-            })
-            .await?;
-        while Instant::now() < deadline {
-            let started_at = Instant::now();
-            let is_complete;
-            (is_complete, dry_run) = leadership
-                .read(move |_| Ok((dry_run.step()?, dry_run)))
-                .await?;
-            if is_complete {
-                break;
-            }
-            leadership.budget().spend(started_at.elapsed()).await;
-        }
-        Ok(dry_run.finish())
-    }
 }

@@ -22,11 +22,11 @@ pub(crate) struct ReadPastAlarms {
     pub(crate) limit: u32,
 }
 
-/// Evaluates a rule on the events since `from`, or on about the newest `max_bytes` of them.
+/// Evaluates a rule on the events since `from`, or on the newest `max_events` of them.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct DryRunAlarmRule {
     pub(crate) name: String,
     pub(crate) rule: Box<AlarmRule>,
     pub(crate) from: Timestamp,
-    pub(crate) max_bytes: u64,
+    pub(crate) max_events: u64,
 }

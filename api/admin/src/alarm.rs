@@ -80,11 +80,11 @@ pub struct AlarmRule {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct AlarmDryRun {
-    /// The start of the examined time.
+    /// All events from this time on were examined.
     pub from: String,
     /// The number of examined events.
     pub events: u64,
-    /// False if a limit left some events of the last day unexamined.
+    /// False if the time limit left the oldest events of the last day unexamined.
     pub complete: bool,
     /// The number of alarms, including those that `alarms` has no room for.
     pub raised: u64,

@@ -29,7 +29,8 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
         (status = 200, body = roost_admin::Routing, headers(
             ("ETag" = String),
             ("roost-warnings" = String,
-                description = "A percent-encoded JSON array of texts; present if a new or changed route may never match"))),
+                description = "A percent-encoded JSON array of texts; present if a new or changed route may never \
+                    match, or was not checked"))),
         (status = 400, description = "The first error, with its location; nothing was changed"),
         (status = 409), (status = 412), (status = 503))))]
 pub(crate) async fn put(mut call: Call) -> HandlerResult {

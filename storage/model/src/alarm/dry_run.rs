@@ -29,7 +29,7 @@ pub struct DryRun {
     pub overlapping: u64,
     /// The time from which all partitions were read.
     pub from: Timestamp,
-    /// Whether a limit has left out some events.
+    /// Whether a limit has left out events before `from`.
     pub is_truncated: bool,
     /// The number of messages in which each input of the conditions had a value.
     pub inputs: BTreeMap<String, u64>,

@@ -244,3 +244,31 @@ fn a_dry_run_finds_the_alarms_that_the_rule_has_raised() {
     assert_eq!(result.alarms[0].cleared_at, Some(past.cleared_at));
     assert_eq!(result.alarms[1].alarm, leader.open()[0]);
 }
+
+#[test]
+fn a_limited_dry_run_reads_the_newest_events_and_says_where_it_began() {
+    let mut leader = Leader::new(&["a"]);
+    leader.save(&spec(TOO_WARM, 0, ""));
+    let start = leader.replica.now.saturating_add(Duration::from_secs(1));
+    // The monitors do not run, so that the stream has only these events.
+    for value in [9, 1, 1, 9] {
+        leader.replica.now.0 += 20_000;
+        leader.send("a", value);
+    }
+    let newest = leader.replica.reader().bounds().last_enqueued_at;
+    let run = |max_events| {
+        let (reader, rule) = (leader.replica.reader(), leader.rules.by_name["r"].clone());
+        let times = start..leader.replica.now;
+        let mut dry_run = AlarmDryRun::new(&reader, "r", rule, times, max_events).unwrap();
+        assert_eq!(dry_run.available(), 4);
+        while !dry_run.step().unwrap() {}
+        dry_run.finish()
+    };
+    let limited = run(1);
+    assert_eq!((limited.messages, limited.is_truncated), (1, true));
+    assert_eq!(limited.from, newest);
+    assert_eq!(limited.alarms[0].alarm.since, newest);
+    let whole = run(4);
+    assert_eq!((whole.messages, whole.is_truncated), (4, false));
+    assert_eq!((whole.from, whole.raised), (start, 2));
+}

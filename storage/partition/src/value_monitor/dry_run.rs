@@ -17,6 +17,7 @@ use crate::reader::Reader;
 pub struct AlarmDryRun {
     evaluator: Evaluator,
     remaining: Range<SequenceNumber>,
+    available: u64,
     end: Timestamp,
     pending: BTreeMap<DeviceId, AlarmRecord>,
     /// The position of each device's open alarm in the result, if it is listed.
@@ -26,7 +27,7 @@ pub struct AlarmDryRun {
 }
 
 impl AlarmDryRun {
-    /// Prepares to read the events that were enqueued within `times`, or about the newest `max_bytes` of them.
+    /// Prepares to read the events that were enqueued within `times`, or the newest `max_events` of them.
     ///
     /// # Errors
     /// Fails on a database error or a corrupt row, or if a condition does not compile.
@@ -35,7 +36,7 @@ impl AlarmDryRun {
         name: &str,
         rule: AlarmRule,
         times: Range<Timestamp>,
-        max_bytes: u64,
+        max_events: u64,
     ) -> Result<Self, PartitionError> {
         let mut rules = AlarmRules::default();
         rules.by_name.insert(name.to_owned(), rule);
@@ -44,22 +45,30 @@ impl AlarmDryRun {
             ..DryRun::default()
         };
         let mut first = reader.sequence_at_or_after(times.start)?;
-        let within = reader.sequence_within(max_bytes)?;
-        if within > first {
-            first = within;
+        let next = reader.bounds().next;
+        let available = next.get().saturating_sub(first.get());
+        if available > max_events {
+            first = SequenceNumber(next.get() - max_events);
             let oldest = reader.events(first, 1, 1)?.pop();
             result.from = oldest.map_or(times.end, |batch| batch.header.enqueued_at);
             result.is_truncated = true;
         }
         Ok(Self {
             evaluator: Evaluator::new(reader, &rules, times.start)?,
-            remaining: first..reader.bounds().next,
+            remaining: first..next,
+            available,
             end: times.end,
             pending: BTreeMap::new(),
             open: BTreeMap::new(),
             devices: BTreeSet::new(),
             result,
         })
+    }
+
+    /// Returns the number of events within the run's times, including those that `max_events` leaves out. Numbers that
+    /// a restore has skipped count as events.
+    pub fn available(&self) -> u64 {
+        self.available
     }
 
     /// Does a bounded amount of work, and returns whether the run is complete. Blocks on the disk.
@@ -76,10 +85,9 @@ impl AlarmDryRun {
         Ok(is_complete)
     }
 
-    /// Returns what has been found so far.
+    /// Returns the result of a complete run.
     pub fn finish(mut self) -> DryRun {
         self.result.devices = self.devices.len() as u64;
-        self.result.is_truncated |= !self.remaining.is_empty();
         self.result
     }
 

@@ -23,8 +23,8 @@ const MAX_EVENTS: u16 = 32;
 const MAX_ROUTES: usize = 16;
 /// Proxies limit the size of a response's headers.
 const MAX_HEADER_BYTES: usize = 2048;
-/// A partition that takes longer is left out, because the routing is saved already.
-const READ_TIMEOUT: Duration = Duration::from_secs(1);
+/// A partition that takes longer is left out with a warning, because the routing is saved already.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns the header for the enabled routes that are new or changed, if there is a warning.
 pub(super) async fn header(
@@ -36,9 +36,27 @@ pub(super) async fn header(
     if changed.is_empty() {
         return None;
     }
-    let recent = recent_events(hub).await;
-    let warnings = changed.iter().filter_map(|route| route.warning(&recent));
-    encode(&Vec::from_iter(warnings))
+    let (recent, unread) = recent_events(hub).await;
+    let mut warnings = Vec::from_iter(describe_omissions(changed.len(), unread));
+    let examined = changed.iter().take(MAX_ROUTES);
+    warnings.extend(examined.filter_map(|route| route.warning(&recent)));
+    encode(&warnings)
+}
+
+/// Says what was not checked, given the numbers of changed routes and of partitions that could not be read.
+fn describe_omissions(routes: usize, unread: usize) -> Option<String> {
+    let omission = if unread > 0 {
+        format!(
+            "was not checked against all recent events: {unread} of the partitions did not respond"
+        )
+    } else if routes > MAX_ROUTES {
+        format!(
+            "only {MAX_ROUTES} of the {routes} changed routes were checked against recent events"
+        )
+    } else {
+        return None;
+    };
+    Some(format!("the routing is saved, but {omission}"))
 }
 
 fn changed_routes<'r>(saved: &'r Routing, before: &Routing) -> Vec<&'r Route> {
@@ -46,15 +64,19 @@ fn changed_routes<'r>(saved: &'r Routing, before: &Routing) -> Vec<&'r Route> {
         let is_conditional = route.condition.as_ref().is_some_and(|text| text != "true");
         route.is_enabled && is_conditional && !before.all_routes().any(|old| old == *route)
     });
-    changed.take(MAX_ROUTES).collect()
+    changed.collect()
 }
 
-async fn recent_events(hub: &HubClient) -> Vec<Message> {
+/// Returns the newest events, and the number of partitions that could not be read.
+async fn recent_events(hub: &HubClient) -> (Vec<Message>, usize) {
     let mut lookups = Vec::new();
     for partition in 0..hub.partition_count() {
         lookups.push(stream_end(hub, PartitionId(partition)));
     }
-    let mut ends = Vec::from_iter(join_all(lookups).await.into_iter().flatten());
+    let ends = join_all(lookups).await;
+    let mut unread = ends.iter().filter(|end| end.is_none()).count();
+    let mut ends = Vec::from_iter(ends.into_iter().flatten());
+    ends.retain(|(time, ..)| time.is_some());
     ends.sort_unstable_by_key(|(time, ..)| Reverse(*time));
     ends.truncate(MAX_PARTITIONS);
     let mut reads = Vec::new();
@@ -62,17 +84,18 @@ async fn recent_events(hub: &HubClient) -> Vec<Message> {
         reads.push(events_before(hub, partition, end));
     }
     let pages = join_all(reads).await;
-    pages.into_iter().flatten().flatten().collect()
+    unread += pages.iter().filter(|page| page.is_none()).count();
+    (pages.into_iter().flatten().flatten().collect(), unread)
 }
 
-/// Returns the time of a partition's last event, and its next sequence number.
+/// Returns the time of a partition's last event, if it has one, and its next sequence number.
 async fn stream_end(
     hub: &HubClient,
     partition: PartitionId,
-) -> Option<(Timestamp, PartitionId, SequenceNumber)> {
+) -> Option<(Option<Timestamp>, PartitionId, SequenceNumber)> {
     let lookup = Box::pin(hub.partition_info(partition));
     let info = timeout(READ_TIMEOUT, lookup).await.ok()?.ok()?;
-    Some((info.last_enqueued_at?, partition, info.next_sequence))
+    Some((info.last_enqueued_at, partition, info.next_sequence))
 }
 
 async fn events_before(
@@ -97,4 +120,18 @@ fn encode(warnings: &[String]) -> Option<HeaderValue> {
         let value = HeaderValue::from_str(&text).ok();
         value.filter(|_| text.len() <= MAX_HEADER_BYTES)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{MAX_ROUTES, describe_omissions};
+
+    #[test]
+    fn only_an_incomplete_check_is_reported() {
+        assert_eq!(describe_omissions(MAX_ROUTES, 0), None);
+        let unread = describe_omissions(1, 2).unwrap();
+        assert!(unread.ends_with("2 of the partitions did not respond"));
+        let skipped = describe_omissions(MAX_ROUTES + 1, 0).unwrap();
+        assert!(skipped.contains("only 16 of the 17 changed routes"));
+    }
 }

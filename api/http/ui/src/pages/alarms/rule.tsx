@@ -50,7 +50,7 @@ function dryRunReport({ dryRun, warnings }: AlarmRule): Content {
           title={`This rule would have raised ${plural(dryRun.raised, "alarm")}. Nothing is saved yet.`}
         >
           It was tried on {plural(dryRun.events, "message")} since {clock(dryRun.from)}
-          {dryRun.complete ? "." : ". Some were not read."}
+          {dryRun.complete ? "." : ". There was no time for the whole day, so earlier alarms may be missing."}
           {examples.length < dryRun.raised && ` The list shows ${count(examples.length)} of the alarms.`}
         </Notice>
       )}

@@ -1,0 +1,129 @@
+//! Tries a rule on as many of a partition's newest events as its time limit allows.
+//!
+//! Events must be evaluated oldest first, so a single pass that ran out of time would miss the newest ones. Instead,
+//! each pass starts further back than the one before, and the result is that of the last pass that reached the end.
+
+use std::time::Duration;
+
+use roost_model::alarm::DryRun;
+use roost_partition::AlarmDryRun;
+use tokio::time::Instant;
+
+use crate::leader::{Leadership, ServeAtLeader};
+use crate::wire::alarms::DryRunAlarmRule;
+use crate::wire::error::Refused;
+use crate::wire::request::Answer;
+
+/// A dry run returns what it has found after this long, so that its request does not time out.
+const DRY_RUN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The number of events in the first pass, which has no time limit.
+const FIRST_PASS_EVENTS: u64 = 64;
+/// A pass reads at most this many times as many events as the one before.
+const GROWTH: u64 = 8;
+
+impl ServeAtLeader for DryRunAlarmRule {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let deadline = Instant::now() + DRY_RUN_TIMEOUT;
+        leadership.barrier().await?;
+        let _one_at_a_time = leadership.state.alarm_dry_run.lock().await;
+        let mut count = FIRST_PASS_EVENTS.min(self.max_events);
+        let mut pass = begin_pass(leadership, &self, count).await?;
+        let total = pass.available().min(self.max_events);
+        let mut result = DryRun::default();
+        let mut time_limit = None;
+        loop {
+            let started_at = Instant::now();
+            let Some(found) = complete_pass(leadership, pass, time_limit).await? else {
+                break;
+            };
+            result = found;
+            let left = deadline.saturating_duration_since(Instant::now());
+            let Some(next) = next_pass_size(count, total, started_at.elapsed(), left) else {
+                break;
+            };
+            count = next;
+            time_limit = Some(deadline);
+            // The last pass must also cover the events that have arrived meanwhile.
+            let max_events = if count < total {
+                count
+            } else {
+                self.max_events
+            };
+            pass = begin_pass(leadership, &self, max_events).await?;
+        }
+        Ok(result)
+    }
+}
+
+async fn begin_pass(
+    leadership: &Leadership,
+    request: &DryRunAlarmRule,
+    max_events: u64,
+) -> Result<Box<AlarmDryRun>, Refused> {
+    let (name, rule) = (request.name.clone(), request.rule.clone());
+    let times = request.from..leadership.now();
+    leadership
+        .read(move |reader| AlarmDryRun::new(reader, &name, *rule, times, max_events).map(Box::new))
+        .await
+}
+
+/// Returns `None` if the deadline passes first.
+async fn complete_pass(
+    leadership: &Leadership,
+    mut pass: Box<AlarmDryRun>,
+    deadline: Option<Instant>,
+) -> Result<Option<DryRun>, Refused> {
+    while deadline.is_none_or(|deadline| Instant::now() < deadline) {
+        let started_at = Instant::now();
+        let is_complete;
+        (is_complete, pass) = leadership.read(move |_| Ok((pass.step()?, pass))).await?;
+        if is_complete {
+            return Ok(Some(pass.finish()));
+        }
+        leadership.budget().spend(started_at.elapsed()).await;
+    }
+    Ok(None)
+}
+
+/// Returns the number of events for the next pass, after one over `count` of `total` events. Returns `None` if all were
+/// read, or if no longer pass is likely to end in the time that is left.
+fn next_pass_size(count: u64, total: u64, took: Duration, left: Duration) -> Option<u64> {
+    // Dividing the total keeps the earlier passes small in comparison with the last.
+    let mut wanted = total;
+    while wanted > count.saturating_mul(GROWTH).max(1) {
+        wanted = wanted.div_ceil(GROWTH);
+    }
+    // A quarter of the time is left for variations in speed.
+    let affordable = u128::from(count) * (left * 3 / 4).as_micros() / took.as_micros().max(1);
+    let next = wanted.min(u64::try_from(affordable).unwrap_or(u64::MAX));
+    (next > count).then_some(next)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the sizes of the passes over `total` events, each of which takes 10 µs.
+    fn passes(total: u64) -> Vec<u64> {
+        let mut left = DRY_RUN_TIMEOUT;
+        let sizes = std::iter::successors(Some(FIRST_PASS_EVENTS), |count| {
+            let took = Duration::from_micros(10 * count);
+            left = left.checked_sub(took).unwrap();
+            next_pass_size(*count, total, took, left)
+        });
+        sizes.collect()
+    }
+
+    #[test]
+    fn passes_grow_until_one_covers_all_events() {
+        assert_eq!(passes(0), [64]);
+        assert_eq!(passes(64), [64]);
+        assert_eq!(passes(65), [64, 65]);
+        assert_eq!(passes(256_000), [64, 500, 4000, 32_000, 256_000]);
+    }
+
+    #[test]
+    fn the_last_pass_is_shortened_to_end_in_time() {
+        assert_eq!(passes(800_000), [64, 196, 1563, 12_500, 100_000, 289_257]);
+    }
+}
