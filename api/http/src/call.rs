@@ -12,6 +12,7 @@ use roost_actors::client::HubClient;
 use roost_cluster::Cluster;
 use roost_edge::client_exceptions::http::HttpClient;
 use roost_edge::{Credential, Edge, Principal, Refusal};
+use roost_model::pool::SharedPool;
 use roost_model::{
     Action, Actions, DeviceId, ErrorCode, Identity, ModuleId, PartitionId, SasToken,
 };
@@ -334,6 +335,10 @@ impl Call {
 
     pub(crate) fn shutdown(&self) -> &CancellationToken {
         &self.shared.shutdown
+    }
+
+    pub(crate) fn buffered_imports(&self) -> &SharedPool {
+        &self.shared.buffered_imports
     }
 
     pub(crate) fn headers(&self) -> &HeaderMap {

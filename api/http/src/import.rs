@@ -29,6 +29,7 @@ use crate::audit::Record;
 use crate::call::Call;
 use crate::error::ApiError;
 use crate::login_guard::LoginGuard;
+pub(crate) use feed::MAX_BUFFERED_IMPORTS;
 pub(crate) use logins::PendingLogins;
 use options::ImportParams;
 pub(crate) use options::Options;
@@ -58,7 +59,8 @@ pub(crate) fn start(
     let (send, chunks) = mpsc::channel(BUFFERED_CHUNKS);
     let shutdown = call.shutdown().clone();
     if options.is_buffered {
-        actix_web::rt::spawn(feed::run_buffered(payload, send, shutdown));
+        let slots = (call.buffered_imports().clone(), call.edge().unit().id());
+        actix_web::rt::spawn(feed::run_buffered(payload, slots, send, shutdown));
     } else {
         actix_web::rt::spawn(feed::run(payload, send, shutdown));
     }

@@ -5,10 +5,12 @@ use std::sync::Arc;
 
 use roost_actors::client::HubClient;
 use roost_edge::Edge;
+use roost_model::pool::SharedPool;
 use roost_monitor::Monitor;
 use tokio_util::sync::CancellationToken;
 
 use crate::body::BodyLimits;
+use crate::import::MAX_BUFFERED_IMPORTS;
 use crate::{Admin, HttpConfig, WebSocketTunnels};
 
 /// The services behind the routes.
@@ -36,6 +38,8 @@ impl fmt::Debug for HttpState {
 pub(crate) struct Shared {
     pub(crate) state: HttpState,
     pub(crate) body: BodyLimits,
+    /// The slots for imports whose bodies are held in memory.
+    pub(crate) buffered_imports: SharedPool,
     pub(crate) monitor: Monitor,
     /// Fires when the server is to stop: long polls return, and streams end.
     pub(crate) shutdown: CancellationToken,
@@ -50,6 +54,7 @@ impl Shared {
         Shared {
             state,
             body,
+            buffered_imports: SharedPool::new(MAX_BUFFERED_IMPORTS),
             monitor: Monitor::default(),
             shutdown,
         }

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use actix_web::web::{self, Bytes};
 use futures::StreamExt;
+use roost_model::HubId;
+use roost_model::pool::{PoolPermit, SharedPool};
 use roost_model::text::{Decoder, InvalidText};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -11,6 +13,8 @@ use tokio_util::sync::CancellationToken;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The size limit of a body that is read before it is imported.
 const MAX_BUFFERED_BYTES: usize = 16 << 20;
+/// The number of such bodies that a listener holds for one hub. All hubs together may have twice as many.
+pub(crate) const MAX_BUFFERED_IMPORTS: usize = 2;
 /// Such a body is forwarded in chunks of this size.
 const CHUNK_BYTES: usize = 32 << 10;
 
@@ -25,8 +29,22 @@ pub(super) enum BodyError {
     Stopping,
     #[error("a buffered import has at most {} MiB; `roost import` has no limit", MAX_BUFFERED_BYTES >> 20)]
     TooLarge,
+    #[error("other buffered imports have kept the node busy for a minute: try again later")]
+    Busy,
     #[error(transparent)]
     Encoding(#[from] InvalidText),
+}
+
+/// A body in memory. Its slot is free once the last of its chunks is dropped.
+struct BufferedText {
+    text: String,
+    _slot: PoolPermit,
+}
+
+impl AsRef<[u8]> for BufferedText {
+    fn as_ref(&self) -> &[u8] {
+        self.text.as_bytes()
+    }
 }
 
 /// Forwards the body to `chunks`, with back-pressure.
@@ -46,11 +64,12 @@ pub(super) async fn run(
 /// Like [`run`], but reads and decodes the whole body first. If that fails, only the error is forwarded.
 pub(super) async fn run_buffered(
     mut payload: web::Payload,
+    (slots, hub): (SharedPool, HubId),
     chunks: mpsc::Sender<Result<Bytes, BodyError>>,
     shutdown: CancellationToken,
 ) {
-    let mut text = match read_text(&mut payload, &shutdown).await {
-        Ok(text) => Bytes::from(text),
+    let mut text = match buffer(&mut payload, &slots, hub, &shutdown).await {
+        Ok(text) => text,
         Err(error) => {
             // Sending fails only if the import has already ended.
             let _ = chunks.send(Err(error)).await;
@@ -68,6 +87,32 @@ pub(super) async fn run_buffered(
             return;
         }
     }
+}
+
+/// Waits for a slot, and then reads the body.
+async fn buffer(
+    payload: &mut web::Payload,
+    slots: &SharedPool,
+    hub: HubId,
+    shutdown: &CancellationToken,
+) -> Result<Bytes, BodyError> {
+    let waiting = tokio::time::timeout(IDLE_TIMEOUT, slots.acquire(hub));
+    let slot = match shutdown.run_until_cancelled(waiting).await {
+        Some(Ok(slot)) => slot,
+        Some(Err(_)) => {
+            // The client reads no response until it has sent everything.
+            let mut size = 0;
+            while size <= MAX_BUFFERED_BYTES
+                && let Some(chunk) = next_chunk(payload, shutdown).await
+            {
+                size += chunk?.len();
+            }
+            return Err(BodyError::Busy);
+        }
+        None => return Err(BodyError::Stopping),
+    };
+    let text = read_text(payload, shutdown).await?;
+    Ok(Bytes::from_owner(BufferedText { text, _slot: slot }))
 }
 
 async fn read_text(
@@ -105,5 +150,34 @@ async fn next_chunk(
             Ok(None) => None,
             Err(_) => Some(Err(BodyError::IdleTimeout)),
         },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use actix_web::FromRequest;
+    use actix_web::test::TestRequest;
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[actix_web::test]
+    async fn a_buffered_import_waits_while_its_hub_holds_all_slots() {
+        let (slots, shutdown) = (SharedPool::new(1), CancellationToken::new());
+        let read = async |hub: HubId| {
+            let (request, mut payload) = TestRequest::post().set_payload("id\na\n").to_http_parts();
+            let payload = web::Payload::from_request(&request, &mut payload);
+            let mut payload = payload.await.unwrap();
+            buffer(&mut payload, &slots, hub, &shutdown).await.unwrap()
+        };
+        let chunk = read(HubId(1)).await.slice(..2);
+        let mut second = pin!(read(HubId(1)));
+        assert!(second.as_mut().now_or_never().is_none());
+        assert_eq!(read(HubId(2)).await, "id\na\n");
+        drop(chunk);
+        assert_eq!(second.await, "id\na\n");
+        assert_eq!(slots.used(), 0);
     }
 }
