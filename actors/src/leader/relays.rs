@@ -22,10 +22,13 @@ const BATCH_GATEWAYS: usize = 512;
 /// The scopes of gateways, each with the time of its last relayed message.
 type Relays = Vec<(String, Timestamp)>;
 
-/// Leader task: reports which gateways have relayed messages to this partition.
+/// Leader task: reports which gateways have relayed messages to this partition. Sleeps while none has.
 pub(super) async fn report_relays(leadership: Leadership) {
     let mut unreported = BTreeMap::<String, Timestamp>::new();
     loop {
+        if unreported.is_empty() {
+            leadership.reader().wait_for_relays().await;
+        }
         sleep(INTERVAL).await;
         if leadership.context.meta_state().level < Level::V0_5 {
             continue;

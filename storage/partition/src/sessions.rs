@@ -9,6 +9,7 @@ mod relays;
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::Bound;
+use std::task::{Context, Poll};
 
 use roost_engine::SeededBug;
 use roost_model::plain::is_plain;
@@ -256,6 +257,11 @@ impl Sessions {
     /// Returns the scope of each gateway that has relayed a message since the last call, and the time of its last one.
     pub(crate) fn take_relays(&mut self) -> Vec<(String, Timestamp)> {
         self.relays.take()
+    }
+
+    /// Is ready once [`Sessions::take_relays`] has something to return.
+    pub(crate) fn poll_relays(&mut self, context: &Context<'_>) -> Poll<()> {
+        self.relays.poll(context)
     }
 
     /// Replays a stored batch, advancing sessions as [`Sessions::admit`] did.

@@ -106,6 +106,12 @@ impl Reader {
         self.shared.sessions.write().take_relays()
     }
 
+    /// Waits until [`Reader::take_relays`] has something to return. Only one task may wait at a time.
+    #[doc(hidden)]
+    pub async fn wait_for_relays(&self) {
+        std::future::poll_fn(|context| self.shared.sessions.write().poll_relays(context)).await;
+    }
+
     /// Returns the distinct grants of the sessions that policies have authorized.
     pub fn policy_grants(&self) -> Vec<Grant> {
         let sessions = self.shared.sessions.read();

@@ -1,5 +1,10 @@
 //! The time of the last message of gateways and their children.
 
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Wake, Waker};
+
 use roost_model::{GatewayGrant, GatewayProof, Grant, Level, Record, Timestamp};
 
 use super::support::{GROUP, Replica, create, edge, id, record};
@@ -87,4 +92,28 @@ fn a_relayed_message_counts_for_the_gateway_once_it_is_reported() {
         replica.run(EntryCommand::RecordRelays(vec![(scope.clone(), at)]));
         assert_eq!(last_message_at(&replica, "g"), sent);
     }
+}
+
+struct WakeFlag(AtomicBool);
+
+impl Wake for WakeFlag {
+    fn wake(self: Arc<Self>) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+#[test]
+fn only_a_relayed_message_wakes_the_task_that_reports_them() {
+    let (mut replica, _) = gateway_with_child(Level::V0_5);
+    let flag = Arc::new(WakeFlag(AtomicBool::new(false)));
+    let waker = Waker::from(Arc::clone(&flag));
+    let mut context = Context::from_waker(&waker);
+    let reader = replica.reader();
+    let mut waiting = pin!(reader.wait_for_relays());
+    assert!(waiting.as_mut().poll(&mut context).is_pending());
+    replica.send_event("g", "its own reading");
+    assert!(!flag.0.load(Ordering::Relaxed));
+    replica.send_event("c", "reading");
+    assert!(flag.0.load(Ordering::Relaxed));
+    assert!(waiting.poll(&mut context).is_ready());
 }
