@@ -79,6 +79,8 @@ async fn an_alarm_on_a_value_is_raised_acknowledged_cleared_and_remembered() {
         (printed.as_str(), warned.as_str()),
         ("created alarm-story\n", "")
     );
+    assert!(!room.rule("show", &[]).await.0.contains("silentFor"));
+    assert!(room.rule("show", &["--json"]).await.0.contains("silentFor"));
     let ack = ["alarm", "ack", name, "--rule", name];
     assert_refused(&ack, "no open alarm").await;
 
@@ -258,6 +260,8 @@ async fn a_dry_run_saves_nothing_and_warns_of_a_rule_without_devices() {
         "temperature > 8",
     ];
     assert_refused(&bare, "$body.temperature").await;
+    let expanded = [&bare[..5], &[".temperature > 8"]].concat();
+    assert_refused(&expanded, "use single quotes").await;
 
     println!("a token for one rule reads no events");
     let token = owner(0).token(

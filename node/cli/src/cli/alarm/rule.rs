@@ -1,5 +1,6 @@
 //! `roost alarm rule …`
 
+use anyhow::bail;
 use clap::{ArgGroup, Args, Subcommand};
 use roost::output::{Paint, out, outln, pretty_json};
 use roost_admin::alarm::{AlarmRule, AlarmRuleRequest, AlarmSeverity};
@@ -110,7 +111,15 @@ impl RuleCommand {
                 let client = ServiceClient::new(&target.resolve()?)?;
                 let response = client.get(&["alarms", "rules", &name], &[]).await?;
                 let rule: Received<AlarmRule> = response.json().await?;
-                outln!("{}", style::document(&rule, json)?);
+                let mut fields = serde_json::to_value(&rule)?;
+                // The hub sends the empty field because earlier clients require it.
+                if let Some(fields) = fields.as_object_mut()
+                    && rule.silent_for.is_empty()
+                    && !json
+                {
+                    fields.retain(|name, _| name != "silentFor");
+                }
+                outln!("{}", style::document(&fields, json)?);
                 Ok(())
             }
             Self::Delete {
@@ -132,7 +141,7 @@ impl CreateArgs {
     async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let RuleArgs { name, dry_run, .. } = &self.rule;
-        let mut request = self.rule.request();
+        let mut request = self.rule.request()?;
         // Replacing needs no right to read, so a failed read does not stop it.
         let before = if self.replace {
             Some(client.alarm_rule(name).await)
@@ -164,7 +173,7 @@ impl CreateArgs {
 impl UpdateArgs {
     async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let changes = self.rule.request();
+        let changes = self.rule.request()?;
         let rule = client
             .update_alarm_rule(&self.rule.name, &changes, self.rule.dry_run)
             .await?;
@@ -173,7 +182,15 @@ impl UpdateArgs {
 }
 
 impl RuleArgs {
-    fn request(&self) -> AlarmRuleRequest {
+    fn request(&self) -> anyhow::Result<AlarmRuleRequest> {
+        for (option, condition) in [("--when", &self.when), ("--clear-when", &self.clear_when)] {
+            if let Some(path) = condition.as_deref().and_then(path_without_root) {
+                bail!(
+                    "{option} has {path} without $body or $twin before it. The shell removes those inside double \
+                     quotes: use single quotes, or write \\$body"
+                );
+            }
+        }
         let mut request = AlarmRuleRequest::default();
         request.raise_when.clone_from(&self.when);
         request.hold_for.clone_from(&self.hold_for);
@@ -181,7 +198,7 @@ impl RuleArgs {
         request.silent_for.clone_from(&self.silent_for);
         request.target_condition.clone_from(&self.condition);
         request.severity.clone_from(&self.severity);
-        request
+        Ok(request)
     }
 
     fn report(&self, verb: &str, rule: &AlarmRule) -> anyhow::Result<()> {
@@ -238,6 +255,30 @@ impl RuleArgs {
     }
 }
 
+/// Returns the first path outside of strings that begins with a dot, which is what a shell leaves of "$body.t".
+fn path_without_root(condition: &str) -> Option<&str> {
+    let is_separator = |c: char| c.is_whitespace() || "(),=<>!+-*/%|".contains(c);
+    let mut quote = None;
+    let mut previous = ' ';
+    let mut characters = condition.char_indices();
+    while let Some((index, character)) = characters.next() {
+        match (quote, character) {
+            (Some(_), '\\') => _ = characters.next(),
+            (Some(open), _) if open == character => quote = None,
+            (None, '\'' | '"') => quote = Some(character),
+            (None, '.') if is_separator(previous) => {
+                let rest = &condition[index..];
+                if rest[1..].starts_with(char::is_alphabetic) {
+                    return rest.split(is_separator).next();
+                }
+            }
+            _ => {}
+        }
+        previous = character;
+    }
+    None
+}
+
 fn print_dry_run(rule: &AlarmRule) {
     let devices = style::quantity(rule.matched_devices, "device", "devices");
     let Some(run) = &rule.dry_run else {
@@ -258,7 +299,10 @@ fn print_dry_run(rule: &AlarmRule) {
         outln!("only the first {} are listed", run.alarms.len());
     }
     if !run.complete {
-        input::warn("the dry run reached its limit of size or time, and left out some events");
+        input::warn(&format!(
+            "the dry run had no time for the whole day: it read all events since {}, and only some before",
+            style::time(&run.from)
+        ));
     }
 }
 
@@ -272,4 +316,23 @@ async fn list(target: &TargetArgs, json: bool) -> anyhow::Result<()> {
         out!("{}", tables::rules(&rules));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::path_without_root;
+
+    #[test]
+    fn a_path_whose_root_the_shell_has_removed_is_found() {
+        for (condition, path) in [
+            (".temperature > 8", Some(".temperature")),
+            ("kind = 'a' AND abs(.t)>.tags.limit", Some(".t")),
+            ("$body.t>.tags.limit", Some(".tags.limit")),
+            ("$body.temperature > .5", None),
+            ("$body[0].v > 8", None),
+            (r"field('a \' .b') = '.csv'", None),
+        ] {
+            assert_eq!(path_without_root(condition), path, "{condition}");
+        }
+    }
 }

@@ -369,6 +369,14 @@ fn hint(operand: &str, found: Type, required: Type) -> String {
         (Type::Text, Type::Bool) => "properties are always text, so compare them with 'true'",
         _ => return String::new(),
     };
+    // This is what a shell leaves of "$body.t" or "$twin.tags.t".
+    if let Some(path) = operand.strip_prefix('.')
+        && is_property_name(path)
+    {
+        let is_twin = matches!(path.split_once('.'), Some(("tags" | "properties", _)));
+        let root = if is_twin { "$twin" } else { "$body" };
+        return format!("; did you mean {root}.{path:.64}?");
+    }
     if !is_property_name(operand) {
         return format!("; {conversion}");
     }

@@ -101,6 +101,10 @@ fn an_error_has_its_cause_and_position() {
              A name without $ is a message property; properties are always text, and as_number converts them",
         ),
         (
+            ".prio > 7",
+            "line 1, column 1: text cannot be compared with a number; did you mean $body.prio?",
+        ),
+        (
             "7 < $messageId",
             "line 1, column 1: a number cannot be compared with text; \
              properties are always text, and as_number converts them",
