@@ -64,7 +64,9 @@ impl ClusterHistory {
                     known.from = seen.from;
                     known.is_start_known = seen.is_start_known;
                 }
-                known.end = known.end.or(seen.end);
+                // A peer may notice a quick restart only after it is over.
+                let end = known.end.or(seen.end);
+                known.end = end.map(|(at, end)| (at.max(known.from), end));
             }
             None => self.outages.push(seen.clone()),
         }
@@ -121,7 +123,10 @@ impl Outage {
     /// Returns whether two records describe the same outage.
     fn is_same(&self, other: &Outage) -> bool {
         let are_exact = self.is_start_known && other.is_start_known;
-        let tolerance = if !are_exact && self.incarnation == other.incarnation {
+        // Only a node's record of its own start is late. An outage that ended otherwise is over at its end.
+        let is_restart = |outage: &Outage| matches!(outage.end, Some((_, OutageEnd::Restarted)));
+        let has_restart = is_restart(self) || is_restart(other);
+        let tolerance = if !are_exact && has_restart && self.incarnation == other.incarnation {
             STARTUP_TIME
         } else {
             Duration::ZERO

@@ -67,6 +67,27 @@ fn an_outage_that_all_nodes_report_is_stored_once() {
 }
 
 #[test]
+fn an_outage_soon_after_a_reconnect_is_another_one() {
+    let inexact = |from, end| Outage {
+        is_start_known: false,
+        ..outage(3, from, end)
+    };
+    let merged = |first: &Outage, second: &Outage| {
+        let mut history = ClusterHistory::default();
+        history.add_outage(first);
+        history.add_outage(second);
+        history.outages
+    };
+    let reconnected = outage(3, 10, Some((15, OutageEnd::Reconnected)));
+    let open = inexact(45, None);
+    assert_eq!(merged(&reconnected, &open), [reconnected, open]);
+
+    let own_start = inexact(42, Some((42, OutageEnd::Restarted)));
+    let restarted = outage(3, 43, Some((43, OutageEnd::Restarted)));
+    assert_eq!(merged(&own_start, &outage(3, 43, None)), [restarted]);
+}
+
+#[test]
 fn a_node_that_was_cut_off_does_not_blame_its_peers() {
     let mut steps = vec![(1, [1, 1, 1]), (10, [0, 1, 1]), (11, [0, 0, 1])];
     let mut shown = ClusterHistory::default();
