@@ -24,7 +24,9 @@ Examples:
   xdg-open \"$(roost dashboard)\"
 
 The link holds no key. Whoever opens it within five minutes is signed in with the permissions of
-the policy. A node serves the dashboard if its configuration has `listen` under [dashboard].";
+the policy. If the context or the development cluster has a cluster key, they can also manage the
+cluster; --connection-string gives a link without that access. A node serves the dashboard if its
+configuration has `listen` under [dashboard].";
 
 /// Print a link that signs in to the dashboard
 #[derive(Debug, Args)]
@@ -54,13 +56,13 @@ impl DashboardArgs {
             return Ok(());
         }
         let mut keys = vec![target.credential.key()?.clone()];
-        keys.extend(self.development_cluster_key());
+        keys.extend(self.cluster_key());
         outln!("{}", sign_in_link(&url, &keys, LINK_LIFETIME));
         Ok(())
     }
 
-    /// Returns the cluster key, which unlocks the cluster pages, unless the user has given a credential.
-    fn development_cluster_key(&self) -> Option<ConnectionString> {
+    /// Returns the cluster key of the context or the development cluster, unless the user has given a credential.
+    fn cluster_key(&self) -> Option<ConnectionString> {
         let argument = self.target.connection_string.as_deref();
         if argument.is_some_and(|text| !tidy(text).is_empty()) {
             return None;

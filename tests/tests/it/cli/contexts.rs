@@ -81,10 +81,13 @@ async fn a_context_is_saved_privately_chosen_and_deleted() {
     user.expect("context list --json", r#""policy": "iothubowner""#)
         .await;
     user.expect_error("cluster healing", "(401)").await;
+    let link = "dashboard --url https://localhost:8600";
+    assert_eq!(user.run(link, true).await.matches("sig=").count(), 1);
     let replace = "context create service --cluster-key @owner.key";
     user.expect_error(replace, "--replace").await;
     user.expect(&format!("{replace} --replace"), "saved").await;
     user.expect("cluster healing", "").await;
+    assert_eq!(user.run(link, true).await.matches("sig=").count(), 2);
     user.expect("whoami", SERVICE).await;
 
     for (line, cause) in [
