@@ -73,7 +73,7 @@ pub(crate) struct Broker {
     /// Speak plain MQTT to the hub, with the client id as user name and this password. The devices must exist.
     #[arg(long, requires = "hub")]
     pub(crate) password: Option<String>,
-    /// Client id, which a hub also uses as the device id; {n} is the connection's number.
+    /// Client id, which a hub also uses as the device id; `n` in braces is the connection's number.
     #[arg(long, default_value = "load-{n}")]
     pub(crate) client_id: String,
     /// Topic to publish to. Used only with --target or --password.
@@ -289,7 +289,7 @@ pub(crate) struct Neighbours {
 pub(crate) struct Idle {
     #[command(flatten)]
     pub(crate) broker: Broker,
-    /// Subscribe each connection to this filter, in which {n} is its number; may be given several times.
+    /// Subscribe each connection to this filter, in which `n` in braces is its number; may be given several times.
     #[arg(long)]
     pub(crate) filter: Vec<String>,
 }
@@ -364,6 +364,19 @@ mod tests {
     #[test]
     fn the_clap_definition_is_valid() {
         Options::command().debug_assert();
+    }
+
+    /// Clap prints that placeholder as a line break, except in a default value.
+    #[test]
+    fn no_help_text_has_the_placeholder_for_the_number() {
+        let command = Options::command();
+        for argument in command
+            .get_subcommands()
+            .flat_map(clap::Command::get_arguments)
+        {
+            let help = argument.get_help().map(ToString::to_string);
+            assert!(!help.unwrap_or_default().contains("{n}"), "{argument:?}");
+        }
     }
 
     #[test]
