@@ -280,7 +280,7 @@ async fn a_node_reports_the_loss_of_its_quorum() -> anyhow::Result<()> {
         "a refusal to stop node 2",
         WAIT_TIMEOUT,
         async || match operator.run(&may_stop).await {
-            Err(output) if output.to_string().contains("majority") => Ok(()),
+            Err(output) if output.to_string().contains("quorum") => Ok(()),
             output => Err(format!("{output:?}")),
         },
     )

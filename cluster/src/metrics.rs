@@ -55,7 +55,7 @@ pub(crate) fn describe() {
     describe_gauge!(
         "roost_partitions_led",
         Unit::Count,
-        "partitions that this node leads with a majority of their voters in reach"
+        "partitions that this node leads with a quorum of their voters in reach"
     );
     describe_hub();
     describe_moves();

@@ -69,7 +69,7 @@ pub struct PolicyRequest {
     pub key_name: Option<String>,
     /// A comma-separated subset of `RegistryRead`, `RegistryWrite`, `ServiceConnect` and `DeviceConnect`.
     pub rights: Option<String>,
-    /// For example `reader`. Rights and roles are additive. Together they replace the policy's previous permissions.
+    /// For example `reader`. Permissions and roles are additive. Together they replace those that the policy had.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub roles: Option<Vec<String>>,
     /// Base64 of 16 to 64 bytes. When absent, the existing key is kept or a new one is generated.

@@ -25,10 +25,10 @@ pub struct WhoAmI {
     pub name: Option<String>,
     /// The groups through which a user has roles.
     pub groups: Vec<String>,
-    /// A policy's rights, for example `RegistryRead, ServiceConnect`.
+    /// A policy's permissions, for example `RegistryRead, ServiceConnect`.
     pub rights: String,
     pub roles: Vec<String>,
-    /// Everything that the rights and roles allow, for example `read-twins`.
+    /// The actions that the permissions and roles allow, for example `read-twins`.
     pub actions: Vec<String>,
     /// When the hub stops accepting the token, in ISO 8601.
     pub expires_at: String,

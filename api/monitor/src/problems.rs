@@ -163,7 +163,7 @@ fn partition_problem(partitions: &[PartitionOverview], nodes: &[NodeHealth]) -> 
     let (missing, remedy) = if has_quorum {
         ("leader", "one is elected")
     } else {
-        ("quorum", "a majority of their nodes is available")
+        ("quorum", "enough of their nodes are available")
     };
     let all = plural(partitions.len() as u64, "partition");
     let title = format!("No {missing} for {} of {all}", leaderless.len());

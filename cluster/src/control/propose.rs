@@ -89,7 +89,7 @@ impl Shared {
             // A leader without a quorum would wait forever.
             let proposed = self.propose_meta_once(payload.clone());
             let reason = match timeout_at(deadline, proposed).await {
-                Err(_) => "no majority has confirmed it".to_owned(),
+                Err(_) => "no quorum has confirmed it".to_owned(),
                 Ok(Ok(bytes)) => {
                     let decoded = codec::decode::<MetaOutcome>(VERSION, &bytes);
                     let (_, outcome) =

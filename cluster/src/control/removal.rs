@@ -50,7 +50,7 @@ pub enum RemovalError {
     Unavailable(MetaUnavailable),
     /// A group needs the node: without it, the group would have no majority.
     #[error(
-        "without node {node} {group} would have no majority: its voters are {voters}, of which \
+        "without node {node} {group} would have no quorum: its voters are {voters}, of which \
          {others} would be left; wait until it has moved, or bring a node back"
     )]
     NeedsIt {
@@ -356,7 +356,7 @@ mod tests {
         let refused = check_removable(NodeId(4), &members, &with_hubs(&[1]), &group).unwrap_err();
         assert_eq!(
             refused.to_string(),
-            "without node 4 the meta group would have no majority: its voters are 1, 2, 4, of which \
+            "without node 4 the meta group would have no quorum: its voters are 1, 2, 4, of which \
              2 would be left; wait until it has moved, or bring a node back"
         );
         assert_eq!(

@@ -68,7 +68,7 @@ impl Shared {
         if asked.iter().any(|node| level_of(*node).is_none()) {
             // Only an up-to-date meta state proves that the node has never started.
             let caught_up = self.catch_up_on_meta(Instant::now() + APPLY_TIMEOUT).await;
-            let reason = "no majority has confirmed which nodes have started";
+            let reason = "no quorum has confirmed which nodes have started";
             caught_up.ok_or_else(|| UpgradeError::Unavailable(MetaUnavailable(reason.into())))?;
             asked = require_level(&self.meta_state(), level, level_of)?;
         }

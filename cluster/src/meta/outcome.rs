@@ -116,7 +116,7 @@ pub enum MetaRejection {
     NoClusterKey,
     /// A partition of the new hub could not elect its first leader. The proposer checks this.
     #[error(
-        "node {0} is down, and a partition of the hub would have no majority: bring the node back or remove it"
+        "node {0} is down, and a partition of the hub would have no quorum: bring the node back or remove it"
     )]
     NodeIsDown(NodeId),
     /// A hub needs a node for each replica.

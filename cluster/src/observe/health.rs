@@ -226,7 +226,7 @@ impl Shared {
         lost.then(|| {
             let reached = reached.len();
             let voters = voters.len();
-            format!("a majority of the nodes: {reached} of {voters} can be reached")
+            format!("a quorum of the nodes: {reached} of {voters} can be reached")
         })
     }
 }

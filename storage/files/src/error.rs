@@ -23,10 +23,10 @@ pub enum WriteError {
     #[error("cannot read the body: {0}")]
     Body(io::Error),
     /// A full disk prevents a majority.
-    #[error("no majority of the replicas has room: the disk of node {node} is nearly full")]
+    #[error("no quorum of the replicas has room: the disk of node {node} is nearly full")]
     DiskFull { node: NodeId },
     /// No majority is reachable. The text gives each failed replica's reason. A retry may succeed.
-    #[error("no majority of the replicas is reachable: {0}")]
+    #[error("no quorum of the replicas is reachable: {0}")]
     NoMajority(String),
     /// The write timed out in the queue. A retry may succeed.
     #[error("too many uploads are being written at once: try again later")]

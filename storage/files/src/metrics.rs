@@ -39,7 +39,7 @@ pub fn describe() {
     describe_counter!(
         FAILED_WRITES,
         Unit::Count,
-        "blocks and block lists that were not stored on a majority, by reason"
+        "blocks and block lists that were not stored on a quorum, by reason"
     );
     describe_counter!(
         SLOW_REPLICAS,

@@ -1,4 +1,4 @@
-//! The actions of the service API. Rights and [roles](crate::Role) are sets of actions.
+//! The actions of the service API. Permissions and [roles](crate::Role) are sets of actions.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use bincode::{Decode, Encode};
 
 macro_rules! actions {
     ($($(#[$doc:meta])* $action:ident $name:literal,)*) => {
-        /// A permission that an HTTP route or an AMQP address requires. Variants are encoded by position: append only.
+        /// An action that an HTTP route or an AMQP address requires. Variants are encoded by position: append only.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
         #[non_exhaustive]
         pub enum Action {

@@ -88,7 +88,8 @@ impl Principal {
             Some(user) => format!("the role {}{}", Role::least_for(action), user.groups_hint()),
             None => action.requirement(),
         };
-        let reason = format!("{self} lacks the permission {action}, which needs {requirement}");
+        let reason =
+            format!("{self} may not perform the action {action}, which needs {requirement}");
         Err(Refusal::misdirected(
             ErrorCode::IotHubUnauthorizedAccess,
             reason,

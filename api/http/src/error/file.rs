@@ -121,7 +121,7 @@ impl From<WriteError> for FileFailure {
             }
             WriteError::NoMajority(_) => {
                 return FileFailure::unavailable(
-                    "cannot store the bytes on a majority of the nodes: try again",
+                    "cannot store the bytes on a quorum of the nodes: try again",
                     error,
                 );
             }

@@ -47,7 +47,7 @@ const STANDARD_HEADERS: [&str; 10] = [
 
 /// Writes a file, one of its blocks, or the block list that commits a file.
 ///
-/// The URL is that of `POST /devices/{id}/files`. 201 means that the bytes are on the disks of a majority. The body may
+/// The URL is that of `POST /devices/{id}/files`. 201 means that the bytes are on the disks of a quorum. The body may
 /// take any time, but times out after 60 s without data. Errors are those of Blob storage: `x-ms-error-code` and XML.
 #[cfg_attr(test, utoipa::path(put, path = "/files/{path}", operation_id = "putBlob",
     params(

@@ -31,7 +31,7 @@ const LOCK_TIMEOUT_PARAMETER: &str = "iothub-messagelocktimeout";
 /// The body is the message; its properties are headers, as those of messages that devices send, with
 /// `iothub-ack` (`none`, `positive`, `negative` or `full`) and `iothub-expiry` (ISO 8601). A batch of
 /// one message keeps the case of property names. 201 means that the message is durable on a
-/// majority, not that it is delivered.
+/// quorum, not that it is delivered.
 #[cfg_attr(test, utoipa::path(post, path = "/devices/{id}/messages/devicebound", operation_id = "sendDeviceMessage",
     params(
         ("iothub-ack" = Option<String>, Header, description = "Which outcomes produce a feedback record: `none` \

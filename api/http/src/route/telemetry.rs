@@ -19,7 +19,7 @@ use crate::{headers, offload, respond};
 /// The body is the message; its properties are headers (`iothub-messageid`, `iothub-correlationid`,
 /// `iothub-userid`, `iothub-contenttype`, `iothub-contentencoding`, `iothub-app-<name>`, others).
 /// With the content type of a batch all messages are stored or none. 204 means that they are
-/// durable on a majority.
+/// durable on a quorum.
 #[cfg_attr(test, utoipa::path(post, path = "/devices/{id}/messages/events", operation_id = "sendDeviceEvents",
     request_body(
         content((RawBody = "application/octet-stream"), (Vec<BatchItem> = "application/vnd.microsoft.iothub.json"))),

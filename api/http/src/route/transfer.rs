@@ -59,7 +59,7 @@ pub(crate) async fn export(call: Call) -> HandlerResult {
         ("firstLine" = Option<u64>, Query, minimum = 1,
             description = "The number of the body's first line; 1 when absent"),
         ("keepGenerations" = Option<bool>, Query,
-            description = "Gives new identities the `generationId` of their lines. Needs the right to manage the hub"),
+            description = "Gives new identities the `generationId` of their lines. Needs the action `manage-hub`"),
         ("dryRun" = Option<bool>, Query,
             description = "Changes nothing, and reports what each line would change. Read the response while sending"),
         ("buffer" = Option<bool>, Query,

@@ -56,9 +56,6 @@ pub(super) async fn container(
         }
         Some(failure) => return Err(failure),
     }
-    report.skip(
-        Step::Right,
-        "Azure checks the right to write only on a write",
-    );
+    report.skip(Step::Right, "Azure checks write access only on a write");
     Ok(())
 }

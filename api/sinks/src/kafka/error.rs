@@ -120,7 +120,7 @@ impl Error {
             // A user who may write to no topic is already refused a producer id.
             Code::TOPIC_AUTHORIZATION_FAILED | Code::CLUSTER_AUTHORIZATION_FAILED => Self::new(
                 Cause::MissingRight,
-                format!("the user needs the right Write on the topic {topic} ({code})"),
+                format!("the user needs an ACL for Write on the topic {topic} ({code})"),
             ),
             Code::THROTTLING_QUOTA_EXCEEDED => {
                 Self::new(Cause::Quota, format!("a quota is exceeded ({code})"))

@@ -133,7 +133,7 @@ async fn check_right(cluster: &mut Cluster, may_write: Option<bool>, report: &mu
                 format!("the user may write to the topic {topic}"),
             );
         }
-        (None, Ok(_)) => report.skip(Step::Right, "no broker reports the user's rights"),
+        (None, Ok(_)) => report.skip(Step::Right, "no broker reports the user's access"),
     }
 }
 

@@ -35,7 +35,7 @@ fn a_new_cluster_forms_only_when_its_first_leader_is_back() {
     world.start_all().unwrap();
     let (candidate, voters) = kill_first_candidate(&mut world);
     advance_time(&mut world, 10_000);
-    // The others have no membership entry; see docs/operations/install.md.
+    // The others have no membership entry; see docs/operations/troubleshooting.md.
     assert!(!meta(&world, voters[0].get()).is_formed());
     world.start(candidate).unwrap();
     assert!(world.run_until(LIMIT, |world| world.is_ready()).unwrap());

@@ -53,7 +53,7 @@ pub enum NoSuchKey {
     #[error("the hub has no such policy")]
     Policy,
     #[error(
-        "the cluster has no key yet, so the hub's owner has its rights; `roost cluster key` makes one"
+        "the cluster has no key yet, so the hub's owner has its permissions; `roost cluster key` makes one"
     )]
     ClusterKey,
     #[error(
@@ -136,7 +136,7 @@ impl KeyRequest {
 pub fn reset_access(dir: &Path, hub: Option<HubName>) -> anyhow::Result<()> {
     let response: Result<Option<String>, String> =
         exchange(dir, &Command::ResetAccess { hub }, REQUEST_TIMEOUT)
-            .context("the reset was not confirmed; it needs a majority of the nodes")?;
+            .context("the reset was not confirmed; it needs a quorum of the nodes")?;
     // An older node reads any request as one for the owner's key.
     let key = response.map_err(anyhow::Error::msg)?;
     anyhow::ensure!(key.is_none(), "the node's release has no access settings");

@@ -20,7 +20,7 @@ const LEVELS: [Severity; 3] = [Severity::Information, Severity::Warning, Severit
 /// Reads the feed of operations of all nodes: connections, refusals, requests and operators' changes. Roost extension.
 ///
 /// RegistryRead shows the categories `Connections`, `DeviceTelemetry` and `DeviceIdentityOperations`. `Routes`,
-/// `Provisioning` and `Administrative` require all rights, the others ServiceConnect as well.
+/// `Provisioning` and `Administrative` require all permissions, the others ServiceConnect as well.
 ///
 /// A request with `Accept: text/event-stream` gets server-sent events instead of a page. The id of each is a cursor,
 /// and an event named `position` follows each batch.
