@@ -27,6 +27,9 @@ for unit in roost.service roost-addresses.service roost-agent.service roost-back
 done
 place 0644 node/package/roost.rules.yml $share/roost/prometheus/roost.rules.yml
 place 0644 node/package/roost.board.json $share/roost/grafana/roost.board.json
+for file in $(find node/package/ansible -name "*.yml" -o -name "*.py" | sort); do
+  place 0644 "$file" "$share/roost/${file#node/package/}"
+done
 place 0644 LICENSE $share/doc/roost/copyright
 for page in README.md CHANGELOG.md SECURITY.md $(find docs -name "*.md" -o -name "*.svg" -o -name "*.png" | sort); do
   place 0644 "$page" "$share/doc/roost/$page"

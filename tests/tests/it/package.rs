@@ -110,6 +110,7 @@ fn a_package_has_all_that_a_server_needs() {
         "/usr/share/doc/roost/docs/operations/install.md",
         "/usr/share/doc/roost/examples/node.toml",
         "/usr/share/man/man1/roost-device-create.1.gz",
+        "/usr/share/roost/ansible/roles/roost/tasks/main.yml",
         "/usr/share/roost/grafana/roost.board.json",
         "/usr/share/roost/prometheus/roost.rules.yml",
     ] {

@@ -1,0 +1,9 @@
+---
+# Ansible skips a play that matches no host, and reports success.
+- name: Refuse an inventory without nodes
+  hosts: "{{ 'localhost' if groups.get('roost', []) | length == 0 else '!all' }}"
+  gather_facts: false
+  tasks:
+    - name: Report the missing group
+      ansible.builtin.fail:
+        msg: The inventory has no host in the group roost. Name the inventory with -i.

@@ -1,0 +1,11 @@
+---
+_roost_nodes: "{{ groups.get('roost', []) }}"
+_roost_hosts: "{{ (_roost_nodes + groups.get('roost_backup', [])) | unique }}"
+_roost_specification: "{{ lookup('ansible.builtin.file', role_path ~ '/meta/argument_specs.yml') | from_yaml }}"
+# This host's part of the plan.
+_roost_host: "{{ _roost_plan.hosts[inventory_hostname] }}"
+_roost_wait: [--wait, "{{ roost_timeout }}s"]
+# For tasks that try every two seconds.
+_roost_retries: "{{ roost_timeout | int // 2 + 1 }}"
+# Exists from before a running node's files change until its restart, so that the next run resumes an interrupted one.
+_roost_restart_marker: /run/roost-restart-pending
