@@ -1,4 +1,4 @@
-"""Runs all checks and tests, cheapest first. A failure is printed at once and does not stop the other steps."""
+"""Runs all checks and tests. A failure is printed at once and does not stop the other steps."""
 
 import argparse
 import fcntl
@@ -10,13 +10,12 @@ import time
 
 import programs
 import scratch
-from job import LOCK, LOGS, ROOT, TEST_DATA, Job, run_all
+from job import LOCK, LOGS, ROOT, TEST_DATA, Job
 from report import summarize
+from schedule import Queue, run_all
 
 CARGO = "scripts/dev-cargo.sh"
 CORES = len(os.sched_getaffinity(0))
-# A cluster under load occupies two cores. More at once save no time, because their load runs for as long as they do.
-CLUSTERS_AT_ONCE = max(1, min(CORES // 2, 4))
 
 
 class Run:
@@ -26,35 +25,46 @@ class Run:
         self.finished: list[Job] = []
         self.environment = {"ROOST_BINARY": str(ROOT / "roost")}
 
-    def phase(self, title: str, *queues: list[Job], at_once: int = 1) -> None:
-        selected = [[job for job in queue if job.name not in self.excluded] for queue in queues]
-        self.finished += run_all(title, selected, at_once)
+    def selected(self, jobs: list[Job]) -> list[Job]:
+        return [job for job in jobs if job.name not in self.excluded]
 
-    def check_sources(self) -> None:
-        formatting = Job("format", ["cargo", "fmt", "--all", "--", "--check"])
-        # The house rules do not link RocksDB, so they need not wait for its build.
-        house = Job("house", [CARGO, "test", "--test", "house"], environment={"ROOST_WITHOUT_ROCKSDB": "1"})
+    def phase(self, title: str, queues: list[Queue]) -> None:
+        print(f"\n== {title}", flush=True)
+        self.finished += run_all(queues)
+
+    def check_and_build(self) -> Job:
+        """Runs the checks and installations beside the compiler, and returns the build."""
         own_tests = [sys.executable, "-B", "-m", "unittest", "discover", "tests"]
-        runner = Job("runner", own_tests, ROOT / "scripts/test_runner")
-        self.phase("format and house rules", [formatting, runner], [house])
-
-    def check_scripts(self) -> None:
+        checks = [
+            Job("format", ["cargo", "fmt", "--all", "--", "--check"]),
+            Job("runner", own_tests, ROOT / "scripts/test_runner"),
+        ]
         sdks = {
             "ROOST_PYTHON": Job("Python SDKs", ["scripts/python-env.sh"]),
             "ROOST_NODE_PATH": Job("npm SDKs", ["scripts/node-env.sh"]),
         }
-        lints = [Job("scripts", ["scripts/lint-scripts.sh"]), Job("dashboard", ["scripts/dashboard.sh", "--check"])]
-        # One at a time, because they install into the same folders.
-        self.phase("Python and JavaScript", [*sdks.values(), *lints])
-        self.environment |= {name: job.output.splitlines()[-1] for name, job in sdks.items() if job.passed}
-
-    def build_and_test(self) -> None:
-        clippy = Job("clippy", ["scripts/clippy.sh"])
+        if self.scope == "all":
+            checks += [
+                *sdks.values(),
+                Job("scripts", ["scripts/lint-scripts.sh"]),
+                Job("dashboard", ["scripts/dashboard.sh", "--check"]),
+            ]
         options = ["--dev", "--tests", "--keep-going", "--message-format=json-render-diagnostics"]
         build = Job("build", ["scripts/build.sh", *options])
-        docs = [] if self.scope == "quick" else [Job("rustdoc", ["scripts/doc.sh"])]
-        self.phase("clippy and build", [Job("RocksDB", ["scripts/build-rocksdb.sh"]), clippy, *docs, build])
+        builds = [
+            # The house rules do not link RocksDB, so they need not wait for its build.
+            Job("house", [CARGO, "test", "--test", "house"], environment={"ROOST_WITHOUT_ROCKSDB": "1"}),
+            Job("RocksDB", ["scripts/build-rocksdb.sh"]),
+            Job("clippy", ["scripts/clippy.sh"]),
+            *([] if self.scope == "quick" else [Job("rustdoc", ["scripts/doc.sh"])]),
+            build,
+        ]
+        # One of each at a time: the checks install into the same folders, and each build takes all cores.
+        self.phase("checks and build", [Queue(self.selected(checks)), Queue(self.selected(builds))])
+        self.environment |= {name: job.output.splitlines()[-1] for name, job in sdks.items() if job.passed}
+        return build
 
+    def test(self, build: Job) -> None:
         if self.scope == "all":
             self.excluded |= programs.unavailable()
         jobs = [job for job in programs.from_build(build, self.environment, [*self.excluded]) if job.name != "house"]
@@ -67,9 +77,7 @@ class Run:
                 reason = "starts a hub" if build.passed else "the build failed"
                 self.excluded |= {job.name: reason for job in jobs if not programs.is_self_contained(job)}
             jobs += [Job("doc", [CARGO, "test", "--doc", "--no-fail-fast"]), Job("fuzz", ["scripts/fuzz.sh"])]
-        with_hub = [job for job in jobs if not programs.is_self_contained(job) and job.name not in self.excluded]
-        others = [job for job in jobs if programs.is_self_contained(job)]
-        self.phase("tests", with_hub, others, at_once=CLUSTERS_AT_ONCE if with_hub else CORES)
+        self.phase("tests", programs.queues(self.selected(jobs), CORES))
 
 
 def main() -> None:
@@ -93,10 +101,7 @@ def main() -> None:
 
     started = time.monotonic()
     run = Run(arguments.scope, arguments.skip)
-    run.check_sources()
-    if arguments.scope == "all":
-        run.check_scripts()
-    run.build_and_test()
+    run.test(run.check_and_build())
     summarize(run.finished, run.excluded, time.monotonic() - started)
     if not all(job.passed for job in run.finished):
         sys.exit(1)

@@ -1,4 +1,4 @@
-"""Runs commands side by side, each with its own log, and measures them."""
+"""Runs a command with its own log, and measures it."""
 
 import contextlib
 import os
@@ -8,7 +8,6 @@ import subprocess
 import threading
 import time
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -33,6 +32,8 @@ class Job:
     environment: dict[str, str] = field(default_factory=dict)
     # Seconds after which the job counts as hung.
     timeout: float = threading.TIMEOUT_MAX
+    # Its share of the capacity of its queue.
+    weight: float = 1
     process: subprocess.Popen[bytes] | None = None
     wall: float = 0
     cpu: float = 0
@@ -102,20 +103,3 @@ def follow(log: Path, ended: threading.Event) -> Iterator[str]:
             is_last = ended.wait(LOG_INTERVAL)
             *lines, rest = (rest + file.read()).split("\n")
             yield from lines
-
-
-def run_all(title: str, queues: list[list[Job]], at_once: int) -> list[Job]:
-    """Runs the queues side by side, `at_once` jobs of each, and returns the finished jobs. An interrupt stops them."""
-    print(f"\n== {title}", flush=True)
-    jobs = [job for queue in queues for job in queue]
-    pools = [ThreadPoolExecutor(at_once) for _ in queues]
-    try:
-        futures = [pool.submit(job.run) for pool, queue in zip(pools, queues, strict=True) for job in queue]
-        for future in futures:
-            future.result()
-    finally:
-        for pool in pools:
-            pool.shutdown(wait=False, cancel_futures=True)
-        for job in jobs:
-            job.stop()
-    return jobs

@@ -1,16 +1,27 @@
-"""Turns the test programs that cargo has built into jobs."""
+"""Turns the test programs that cargo has built into jobs, and decides which of them run side by side."""
 
 import json
+import math
 import os
 import platform
 import tomllib
 from pathlib import Path
 
 from job import ROOT, Job
+from schedule import Queue
 
 PROGRAM_TIMEOUT = 45 * 60
-# These start last: they need the most CPU time, and by then the self-contained programs have finished.
-START_LAST = ["neighbours", "mixed", "it", "nemesis"]
+# Programs that mostly wait for timeouts, longest first. Two of them share two cores, so each needs addresses, folders
+# and network namespaces of its own.
+LIGHT = ["recovery", "moves", "membership", "operation", "fleet", "routes", "soak"]
+# Any other program that starts a hub has this many cores to itself.
+HEAVY_CORES = 2
+# More clusters at once save no time, because their load runs for as long as they do.
+MAX_CORES_FOR_HUBS = 8
+# These start last: they need the most CPU time, and by then the unit tests have finished.
+START_LAST = ["it", "mixed", "nemesis"]
+# These only compute, and have no deadline in real time. Beside hubs, they get the CPU time that those leave.
+BACKGROUND = ["seeded_bugs", "unit chaos lib", "sim", "fuzz", "doc"]
 # Programs other than unit tests that bind no port and need no server.
 SELF_CONTAINED = ["sim", "seeded_bugs", "surface", "doc", "fuzz"]
 # These create network namespaces or mount file systems.
@@ -54,5 +65,25 @@ def from_build(build: Job, environment: dict[str, str], skipped: list[str]) -> l
     filters = set(skipped) - {job.name for job in jobs} - set(STEPS)
     for job in jobs:
         job.command += [f"--skip={name}" for name in filters]
-    rank = {name: index for index, name in enumerate(START_LAST)}
-    return sorted(jobs, key=lambda job: (rank.get(job.name, -1), job.name))
+    return jobs
+
+
+def in_order(jobs: list[Job], first: list[str], last: list[str]) -> list[Job]:
+    rank = {name: index - len(first) for index, name in enumerate([*first, "", *last])}
+    return sorted(jobs, key=lambda job: (rank.get(job.name, 0), job.name))
+
+
+def queues(jobs: list[Job], cores: int) -> list[Queue]:
+    """Returns one queue for the programs that start hubs, and one for the others."""
+    with_hub = in_order([job for job in jobs if not is_self_contained(job)], LIGHT, START_LAST)
+    others = in_order([job for job in jobs if is_self_contained(job)], [], BACKGROUND)
+    for job in with_hub:
+        job.weight = 1 if job.name in LIGHT else HEAVY_CORES
+    for job in others:
+        if with_hub and job.name in BACKGROUND:
+            job.command = ["nice", "-n", "19", *job.command]
+        # Both this and `fuzz` run cargo, which takes all cores.
+        if job.name == "doc":
+            job.weight = math.inf
+    hub_cores = min(cores, MAX_CORES_FOR_HUBS)
+    return [Queue(with_hub, hub_cores), Queue(others, hub_cores // HEAVY_CORES if with_hub else cores)]
