@@ -50,14 +50,15 @@ need_servers() {
 }
 
 check_toolchain() {
+  local minimum minor
+  minimum=$(scripts/workspace-field.sh rust-version)
   if ! command -v cargo >/dev/null; then
-    echo "error: there is no cargo; install a Rust toolchain (1.95 or newer) with rustup, then open a new shell" >&2
+    echo "error: there is no cargo; install a Rust toolchain ($minimum or newer) with rustup, then open a new shell" >&2
     exit 1
   fi
-  local minor
   minor=$(rustc --version | sed -n 's/^rustc 1\.\([0-9]*\).*/\1/p')
-  if [ -z "$minor" ] || [ "$minor" -lt 95 ]; then
-    echo "error: $(rustc --version) is too old; Rust 1.95 or newer is needed (rustup update stable)" >&2
+  if [ -z "$minor" ] || [ "$minor" -lt "${minimum#1.}" ]; then
+    echo "error: $(rustc --version) is too old; Rust $minimum or newer is needed (rustup update stable)" >&2
     exit 1
   fi
 }

@@ -11,6 +11,7 @@ mod locks;
 mod member;
 mod names;
 mod pages;
+mod toolchain;
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

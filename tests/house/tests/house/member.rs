@@ -70,7 +70,7 @@ impl Member {
     }
 }
 
-fn manifest(folder: &Path) -> Table {
+pub(super) fn manifest(folder: &Path) -> Table {
     let path = tree::root().join(folder).join("Cargo.toml");
     let text = std::fs::read_to_string(&path)
         .unwrap_or_else(|error| panic!("cannot read {}: {error}", path.display()));
