@@ -21,7 +21,7 @@ build() { # name, rustc's flags as TOML, Cargo's arguments…
 
 train() {
   local profdata built=$dist/instrumented/$target/dist
-  profdata=$(scripts/llvm-profdata.sh) || { echo "PROFILE=none builds without it" >&2; exit 1; }
+  profdata=$(scripts/tool.sh llvm-profdata) || { echo "PROFILE=none builds without it" >&2; exit 1; }
   # The binary's level applies at link time, after the counters are placed, and this one runs only once.
   build instrumented '"-Cprofile-generate"' --config profile.dist.package.roost-node.opt-level=0
   [ "$built/roost" -nt "$PROFILE" ] || return 0

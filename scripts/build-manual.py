@@ -163,7 +163,7 @@ def build(mdbook: str, book: Path) -> Path:
     sources.copy_all()
     exit_on(sources.problems)
     if subprocess.run([mdbook, "build", book], env={"MDBOOK_LOG": "warn", **os.environ}).returncode:
-        sys.exit(f"error: {mdbook} could not build the manual; scripts/mdbook.sh names the version that is tested")
+        sys.exit(f"error: {mdbook} could not build the manual; scripts/tool.sh names the version that is tested")
     site = book / "book"
     unlink_folders(site)
     exit_on(broken_links(site, sources.pages()))
@@ -176,7 +176,7 @@ def main() -> None:
     folder = parser.parse_args().folder
     if folder and folder.exists():
         parser.error(f"{folder} exists; name a new folder")
-    mdbook = subprocess.run([ROOT / "scripts/mdbook.sh"], stdout=subprocess.PIPE, text=True)
+    mdbook = subprocess.run([ROOT / "scripts/tool.sh", "mdbook"], stdout=subprocess.PIPE, text=True)
     if mdbook.returncode:
         sys.exit(mdbook.returncode)
     with tempfile.TemporaryDirectory() as work:
