@@ -23,7 +23,7 @@ TEST := python3 -B scripts/test_runner
 CLUSTER = $(if $(NODES),--nodes $(NODES)) $(if $(ADDRESS),--first-address $(ADDRESS)) --data "$(patsubst ~/%,$(HOME)/%,$(DATA))"
 
 .DEFAULT_GOAL := help
-.PHONY: help setup build dev check unit it test test-unprivileged test-clients test-endpoints chaos package test-install fuzz bench fmt lint doc docs clean-data
+.PHONY: help setup build dev check unit it test test-unprivileged test-clients test-endpoints chaos package test-install fuzz advisories bench fmt lint doc docs clean-data
 
 help: ## list the commands
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -78,13 +78,13 @@ chaos: ## break a cluster for MINUTES=10 (FAULTS=kill,pause,…; as root: networ
 	@scripts/build.sh
 	@scripts/chaos.sh --minutes $(MINUTES) $(if $(FAULTS),--faults $(FAULTS))
 
-package: ## build a Debian package and an archive with checksums into dist/, and test their binary (PROFILE=FILE or none; SITE=none)
+package: ## build a Debian package, an archive, their SBOM, licences and checksums into dist/, and test their binary (PROFILE=FILE or none; SITE=none)
 	@$(SETUP) build nodes
 	@[ "$(SITE)" = none ] || scripts/build-manual.py >/dev/null || { echo "SITE=none packs the manual without its site" >&2; exit 1; }
 	@$(PREFLIGHT) dist
 	@built=$$(scripts/build-dist.sh) && install -s "$$built/roost" roost.new && mv -f roost.new roost
 	@"$$(scripts/python-env.sh)" scripts/smoke.py ./roost
-	@scripts/package.sh
+	@SITE=$(if $(filter none,$(SITE)),none,target/manual) scripts/package.sh
 
 test-install: ## as root: install, upgrade (from OLD=BINARY), rescue and restore in Debian containers
 	@$(SETUP) build
@@ -95,6 +95,9 @@ fuzz: ## property tests with a random seed, and a random search in the AMQP deco
 	@$(SETUP) build
 	PROPTEST_RNG_SEED=$(shell od -An -N4 -tu4 /dev/urandom | tr -d ' ') $(CARGO) test --lib --no-fail-fast
 	@scripts/fuzz.sh $(SECONDS_EACH)
+
+advisories: ## fetch the RustSec database, and check the dependencies against it (needs cargo-deny or micromamba)
+	@scripts/check-dependencies.sh advisories
 
 bench: ## measure the packaged binary, also beside other brokers (needs a JDK and Maven); the results go to benches/README.md
 	@$(SETUP) build nodes tests servers

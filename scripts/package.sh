@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Packs ./roost: a Debian package, and an archive for other systems, with their checksums, in dist/.
-# The same sources and mdBook give the same files. Only the first installation of mdBook needs the network.
-# Without mdBook, or with SITE=none, the manual is packed only as Markdown.
+# Packs ./roost: a Debian package, and an archive for other systems, with their SBOM, third-party licences and
+# checksums, in dist/. The same binary, sources and tools give the same files. Only installing the tools needs the network.
+# SITE=FOLDER packs a site that is already built. Without mdBook, or with SITE=none, the manual is packed only as Markdown.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -34,13 +34,20 @@ place 0644 LICENSE $share/doc/roost/copyright
 for page in README.md CHANGELOG.md SECURITY.md $(find docs -name "*.md" -o -name "*.svg" -o -name "*.png" | sort); do
   place 0644 "$page" "$share/doc/roost/$page"
 done
-if [ "${SITE:-}" != none ]; then
-  if scripts/mdbook.sh >/dev/null; then
-    scripts/build-manual.py "$root/$share/doc/roost/html" >/dev/null
-  else
-    echo "no mdBook here: the manual is packed only as Markdown" >&2
-  fi
-fi
+doc=$root/$share/doc/roost
+case ${SITE:-} in
+  none) ;;
+  '')
+    if scripts/tool.sh mdbook >/dev/null; then
+      scripts/build-manual.py "$doc/html" >/dev/null
+    else
+      echo "no mdBook here: the manual is packed only as Markdown" >&2
+    fi
+    ;;
+  *) cp -r "$SITE" "$doc/html" ;;
+esac
+python3 -B scripts/third_party "$root/usr/bin/roost" "$doc"
+scripts/validate-sbom.sh "$doc/sbom.cdx.json"
 "$binary" config example >"$work/node.toml"
 place 0644 "$work/node.toml" $share/doc/roost/examples/node.toml
 "$binary" manual "$root/$share/man/man1" >/dev/null
@@ -56,10 +63,13 @@ chmod -R u=rwX,go=rX "$root"
 find "$root" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +
 
 mkdir -p "$to"
-archive=roost-$version-linux-$architecture.tar.gz
+name=roost-$version-linux-$architecture
+archive=$name.tar.gz
 tar --sort=name --owner=0 --group=0 --numeric-owner --transform "s,^\.,roost-$version," -cf - -C "$root" . |
   gzip -9n >"$to/$archive"
-made=("$archive")
+cp "$doc/sbom.cdx.json" "$to/$name.cdx.json"
+cp "$doc/third-party-licenses.txt" "$to/$name.licenses.txt"
+made=("$archive" "$name.cdx.json" "$name.licenses.txt")
 
 if command -v dpkg-deb >/dev/null; then
   debian=$(dpkg --print-architecture)

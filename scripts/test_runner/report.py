@@ -7,6 +7,8 @@ from job import LOGS, Job
 SLOWEST_SHOWN = 20
 TIMED_TEST = re.compile(r"^test (\S+).* \.\.\. \w+ <([\d.]+)s>", re.MULTILINE)
 FAILED_TEST = re.compile(r"^test (\S+).* \.\.\. FAILED", re.MULTILINE)
+# A step reports in this way what it had to leave out.
+LEFT_OUT = re.compile(r"^NOT RUN  .*", re.MULTILINE)
 PASSED_COUNT = re.compile(r"^test result: \w+\. (\d+) passed", re.MULTILINE)
 
 
@@ -19,6 +21,9 @@ def summarize(jobs: list[Job], excluded: dict[str, str], wall: float) -> None:
     print(f"\n== {wall / 60:.1f} min, {sum(job.cpu for job in jobs) / 60:.1f} min CPU; the logs are in {LOGS}")
     for name, reason in excluded.items():
         print(f"NOT RUN  {name}: {reason}")
+    for job in jobs:
+        for line in LEFT_OUT.findall(job.output):
+            print(line)
     failures = [
         f"{job.name}: {test}"
         for job in jobs

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
 use roost_chaos::harness::roost_binary;
@@ -109,6 +110,8 @@ fn a_package_has_all_that_a_server_needs() {
         "/usr/share/bash-completion/completions/roost",
         "/usr/share/doc/roost/docs/operations/install.md",
         "/usr/share/doc/roost/examples/node.toml",
+        "/usr/share/doc/roost/sbom.cdx.json",
+        "/usr/share/doc/roost/third-party-licenses.txt",
         "/usr/share/man/man1/roost-device-create.1.gz",
         "/usr/share/roost/ansible/roles/roost/tasks/main.yml",
         "/usr/share/roost/grafana/roost.board.json",
@@ -119,6 +122,57 @@ fn a_package_has_all_that_a_server_needs() {
             "no {file} in:\n{listed}"
         );
     }
+
+    let mdbook = Command::new(tree::root().join("scripts/tool.sh"))
+        .arg("mdbook")
+        .output();
+    let has_mdbook = mdbook.unwrap().status.success();
+    for page in ["index.html", "operations/install.html"] {
+        let page = format!("/usr/share/doc/roost/html/{page}\n");
+        assert_eq!(listed.contains(&page), has_mdbook, "{page}");
+    }
+    assert_third_parties_are_described(&to, &sums, has_mdbook);
+}
+
+/// The script has already validated the SBOM against its schema.
+fn assert_third_parties_are_described(folder: &Path, sums: &str, has_site: bool) {
+    let published = |ending: &str| {
+        let name = sums.lines().find(|line| line.ends_with(ending)).unwrap();
+        let (_, name) = name.split_once("  ").unwrap();
+        fs::read_to_string(folder.join(name)).unwrap()
+    };
+    let (sbom, licenses) = (published(".cdx.json"), published(".licenses.txt"));
+    for text in [&sbom, &licenses] {
+        assert!(!text.contains("/registry/src/"), "a path of this machine");
+    }
+    let sbom: Value = serde_json::from_str(&sbom).unwrap();
+    let components = sbom["components"].as_array().unwrap().iter();
+    let names: BTreeSet<&str> = components
+        .map(|component| component["name"].as_str().unwrap())
+        .collect();
+    let linked = ["tokio", "Rust standard library", "preact", "tzdata"];
+    let vendored = ["rocksdb", "lz4", "jemalloc", "BoringSSL"];
+    for name in linked.into_iter().chain(vendored) {
+        assert!(names.contains(name), "the SBOM lacks {name}");
+    }
+    for name in ["mdBook theme", "highlight.js", "Open Sans"] {
+        assert_eq!(names.contains(name), has_site, "{name}");
+    }
+    // These are used by tests, by the build, and on other systems.
+    for name in [
+        "proptest",
+        "serde_derive",
+        "bindgen",
+        "esbuild",
+        "windows-sys",
+    ] {
+        assert!(!names.contains(name), "{name} is not shipped");
+    }
+    for name in names {
+        let is_listed = licenses.contains(&format!("\n\n{name}"));
+        assert!(is_listed, "the licences lack {name}");
+    }
+    assert!(licenses.contains("The LevelDB Authors"));
 }
 
 fn read(file: &str) -> String {
