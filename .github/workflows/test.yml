@@ -1,0 +1,49 @@
+name: Test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_call:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: test-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  test:
+    runs-on: ${{ vars.RUNNER || 'ubuntu-24.04' }}
+    timeout-minutes: 180
+    container:
+      image: rust:1-bookworm
+      # The fault tests create network namespaces and mount file systems.
+      options: --init --privileged --shm-size=1g
+    env:
+      ROOST_CACHE: /var/cache/roost
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/prepare
+      - uses: actions/cache@v4
+        with:
+          path: /var/cache/roost/rocksdb
+          key: rocksdb-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'scripts/*-rocksdb.*') }}
+          restore-keys: rocksdb-${{ runner.arch }}-
+      # The repository has no binaries of earlier releases, so this leaves out the upgrade tests, and says so.
+      - run: .ci/run 2>&1 | tee "$RUNNER_TEMP/output"
+      - name: List what was not run
+        if: ${{ !cancelled() }}
+        run: sed -n 's/^NOT RUN  /- NOT RUN /p' "$RUNNER_TEMP/output" | sort -u >>"$GITHUB_STEP_SUMMARY"
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: test-logs
+          path: /var/cache/roost/test-logs
