@@ -48,6 +48,8 @@ class Run:
                 *sdks.values(),
                 Job("scripts", ["scripts/lint-scripts.sh"]),
                 Job("dashboard", ["scripts/dashboard.sh", "--check"]),
+                Job("dependencies", ["scripts/check-dependencies.sh"]),
+                Job("workflows", ["scripts/lint-workflows.sh"]),
             ]
         options = ["--dev", "--tests", "--keep-going", "--message-format=json-render-diagnostics"]
         build = Job("build", ["scripts/build.sh", *options])

@@ -27,7 +27,10 @@ SELF_CONTAINED = ["sim", "seeded_bugs", "surface", "doc", "fuzz"]
 # These create network namespaces or mount file systems.
 NEED_ROOT = ["moves", "nemesis"]
 # The names that `--skip` takes for steps, and therefore not for parts of test names.
-STEPS = ["format", "runner", "scripts", "dashboard", "clippy", "rustdoc", "build", "doc", "fuzz"]
+STEPS = [
+    *["format", "runner", "scripts", "dashboard", "dependencies", "workflows"],
+    *["clippy", "rustdoc", "build", "doc", "fuzz"],
+]
 RELEASED = Path(os.environ.get("ROOST_RELEASED", ROOT / "../shared/released")).resolve()
 
 

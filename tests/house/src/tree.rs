@@ -43,6 +43,8 @@ pub fn text_files() -> Vec<PathBuf> {
 /// Every file, relative to the root.
 pub fn all_files() -> Vec<PathBuf> {
     let root = root();
+    // What `make package` writes includes the licences of other projects.
+    let packages = root.join("dist");
     let mut files = Vec::new();
     let mut folders = vec![root.clone()];
     while let Some(folder) = folders.pop() {
@@ -54,7 +56,8 @@ pub fn all_files() -> Vec<PathBuf> {
             let Ok(kind) = entry.file_type() else {
                 continue;
             };
-            if kind.is_dir() && !SKIPPED.iter().any(|skipped| name == *skipped) {
+            let is_skipped = SKIPPED.iter().any(|skipped| name == *skipped) || path == packages;
+            if kind.is_dir() && !is_skipped {
                 folders.push(path);
             } else if kind.is_file()
                 && let Ok(relative) = path.strip_prefix(&root)
