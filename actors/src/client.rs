@@ -42,6 +42,7 @@ mod twin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use roost_cluster::SpawnBoxed as _;
 use roost_model::{Identity, Limits, PartitionId, TrustStore};
 use tokio::task::JoinHandle;
 
@@ -176,7 +177,7 @@ impl HubClient {
         &self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<T> {
-        self.context.runtime.spawn(task)
+        self.context.runtime.spawn_boxed(task)
     }
 
     fn try_partition_of(&self, identity: &Identity) -> Result<PartitionId, HubError> {

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use parking_lot::RwLock;
-use roost_cluster::Cluster;
+use roost_cluster::{Cluster, spawn_boxed};
 use roost_model::{ErrorCode, HubId};
 use tokio::runtime::Handle;
 
@@ -59,7 +59,7 @@ impl Hubs {
         files: Option<FileStorage>,
     ) -> Hubs {
         if let Some(files) = &files {
-            tokio::spawn(erase_deleted_hubs(cluster.clone(), files.clone()));
+            spawn_boxed(erase_deleted_hubs(cluster.clone(), files.clone()));
         }
         let node = Arc::new(NodeResources::new(connector, files));
         let first = ActorSystem::for_hub(cluster.first_hub(), timings.clone(), Arc::clone(&node));
@@ -75,10 +75,10 @@ impl Hubs {
             cluster.monitor_store(Box::new(file_health::FileHealth { hubs, storage }));
         }
         let hubs = Hubs { inner };
-        tokio::spawn(hubs.clone().close_sessions_when_disk_hangs());
-        tokio::spawn(hubs.clone().close_sessions_when_withheld());
-        tokio::spawn(hubs.clone().start_new_hubs());
-        tokio::spawn(hubs.clone().run_housekeeping());
+        spawn_boxed(hubs.clone().close_sessions_when_disk_hangs());
+        spawn_boxed(hubs.clone().close_sessions_when_withheld());
+        spawn_boxed(hubs.clone().start_new_hubs());
+        spawn_boxed(hubs.clone().run_housekeeping());
         hubs
     }
 
@@ -102,7 +102,7 @@ impl Hubs {
         let mut additional = inner.additional.write();
         let system = additional.entry(id).or_insert_with(|| {
             let system = ActorSystem::for_hub(hub, inner.timings.clone(), Arc::clone(&inner.node));
-            tokio::spawn(self.clone().remove_when_deleted(system.clone()));
+            spawn_boxed(self.clone().remove_when_deleted(system.clone()));
             system
         });
         Some(system.clone())

@@ -24,6 +24,7 @@ use crate::hub::Hub;
 use crate::net::message_kinds;
 use crate::net::rpc::{Lane, Stream};
 use crate::slot::SlotError;
+use crate::spawn::spawn_boxed;
 
 const VERSION: u8 = 1;
 /// The request version for the base of a continuous backup: it asks for the rows with their indexes. Since level 7.
@@ -210,7 +211,7 @@ impl Hub {
         let mut stream = stream.await.ok()?;
         let mut chunk = stream.recv().await.ok()??;
         let (send, chunks) = mpsc::channel(READ_AHEAD);
-        tokio::spawn(async move {
+        spawn_boxed(async move {
             while send.send(chunk).await.is_ok() {
                 let Ok(Some(next)) = stream.recv().await else {
                     return;

@@ -1,5 +1,6 @@
 //! Runs blocking work off the async worker threads.
 
+use std::any::Any;
 use std::cell::Cell;
 use std::io;
 use std::marker::PhantomData;
@@ -7,6 +8,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
+use tokio::task::JoinHandle;
 
 /// At this niceness a thread gets a tenth of a normal thread's share of a busy core (`sched(7)`), and all of an idle
 /// one.
@@ -29,6 +31,10 @@ thread_local! {
     static IN_PLACE: Cell<Option<Duration>> = const { Cell::new(None) };
 }
 
+/// Work and its result without their types, so that tokio's task code is compiled once for all callers.
+type Work = Box<dyn FnOnce() -> Output + Send>;
+type Output = Box<dyn Any + Send>;
+
 /// A guard that makes blocking work run inline on this thread, which keeps the simulation deterministic.
 #[derive(Debug)]
 pub struct InPlace {
@@ -49,9 +55,8 @@ pub async fn run<T: Send + 'static>(
         }
         return Ok(work());
     }
-    tokio::task::spawn_blocking(work)
-        .await
-        .map_err(io::Error::other)
+    let task = spawn(&Handle::current(), erase(work));
+    downcast(task.await.map_err(io::Error::other)?)
 }
 
 /// Like [`run`], but at a low priority, so that bulk copies do not delay acknowledgements to devices.
@@ -61,9 +66,24 @@ pub(crate) async fn run_in_background<T: Send + 'static>(
     if IN_PLACE.get().is_none()
         && let Ok(background) = &*BACKGROUND
     {
-        return Ok(background.spawn_blocking(work).await?);
+        return downcast(spawn(background.handle(), erase(work)).await?);
     }
     run(work).await
+}
+
+fn spawn(runtime: &Handle, work: Work) -> JoinHandle<Output> {
+    runtime.spawn_blocking(work)
+}
+
+fn erase<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Work {
+    Box::new(move || -> Output { Box::new(work()) })
+}
+
+fn downcast<T: 'static>(output: Output) -> Result<T, io::Error> {
+    match output.downcast::<T>() {
+        Ok(output) => Ok(*output),
+        Err(_) => Err(io::Error::other("blocking work returned another type")),
+    }
 }
 
 /// Simulates disk latency by delaying each later [`run`] by `delay`. Has no effect without an [`InPlace`] guard.

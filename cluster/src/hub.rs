@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
+use futures::future::BoxFuture;
 use roost_model::{HubId, HubName, NodeId, PartitionId};
 use tokio::sync::watch;
 
@@ -178,6 +179,8 @@ impl Hub {
 
     /// Runs a task until it ends or the hub is deleted.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        // Boxed, so that tokio's task code is compiled once for all callers.
+        let task: BoxFuture<'static, ()> = Box::pin(task);
         tokio::spawn(
             self.local
                 .deleted

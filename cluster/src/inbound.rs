@@ -26,6 +26,7 @@ use crate::recovery::hub_rescue;
 use crate::replica::confirm;
 use crate::shared::{Cluster, Shared};
 use crate::slot;
+use crate::spawn::spawn_boxed;
 
 /// Holds the cluster weakly, because the network that it serves belongs to the cluster.
 pub(crate) struct Inbound {
@@ -102,7 +103,7 @@ impl Acceptor for Inbound {
                 return self.pass_to_hub(from, kind, payload, Channel::Call(reply));
             }
             _ => {
-                tokio::spawn(async move {
+                spawn_boxed(async move {
                     reply.send(handle_slow_call(&shared, from, kind, payload).await)
                 });
                 return;
@@ -126,10 +127,10 @@ impl Acceptor for Inbound {
             }
             message_kinds::SNAPSHOT => {
                 let rate_of = rate_of(&shared);
-                tokio::spawn(async move { server.snapshot(header, stream, rate_of).await });
+                spawn_boxed(async move { server.snapshot(header, stream, rate_of).await });
             }
             message_kinds::CONNECTIONS => {
-                tokio::spawn(addresses::receive_connections(shared, header, stream));
+                spawn_boxed(addresses::receive_connections(shared, header, stream));
             }
             _ => self.pass_to_hub(from, kind, header, Channel::Stream(stream)),
         }
@@ -237,9 +238,7 @@ fn on_hub_call(cluster: &Cluster, from: NodeId, kind: u8, payload: Bytes, reply:
             None => reply.send(Err(refused(NOT_READY, "the node is starting"))),
         },
         Ok((hub, message_kinds::CHECKSUM, payload)) => {
-            tokio::spawn(
-                async move { reply.send(comparing::handle_checksum(&hub, payload).await) },
-            );
+            spawn_boxed(async move { reply.send(comparing::handle_checksum(&hub, payload).await) });
         }
         Ok(_) => reply.send(Err(refused(MALFORMED, "unknown kind of call"))),
         Err(refusal) => reply.send(Err(refusal)),
@@ -257,8 +256,8 @@ fn on_hub_stream(cluster: &Cluster, from: NodeId, kind: u8, header: Bytes, strea
                 service.stream(from, header, stream);
             }
         }
-        message_kinds::LOG_PAGE => drop(tokio::spawn(slot::log::serve_peer(hub, header, stream))),
-        message_kinds::BACKUP => drop(tokio::spawn(backup::serve_peer(hub, header, stream))),
+        message_kinds::LOG_PAGE => drop(spawn_boxed(slot::log::serve_peer(hub, header, stream))),
+        message_kinds::BACKUP => drop(spawn_boxed(backup::serve_peer(hub, header, stream))),
         kind => tracing::warn!(%from, kind, "a stream of an unknown kind is reset"),
     }
 }

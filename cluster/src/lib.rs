@@ -48,6 +48,7 @@ mod replica;
 mod runtime;
 mod shared;
 mod slot;
+mod spawn;
 mod storage_error;
 mod store;
 mod time;
@@ -100,6 +101,8 @@ pub use runtime::ConsensusRuntime;
 pub use shared::Cluster;
 pub use slot::SlotError;
 pub use slot::status::SlotStatus;
+#[doc(hidden)]
+pub use spawn::{SpawnBoxed, spawn_boxed};
 pub use storage_error::StorageError;
 pub use store::{Check, Defect, Store};
 pub use time::{Clocks, TimeSource};

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use parking_lot::{Mutex, RwLock};
 use roost_engine::GroupId;
@@ -293,6 +294,11 @@ impl Shared {
         runtime: &Handle,
         task: impl Future<Output = ()> + Send + 'static,
     ) {
+        self.supervise(runtime, Box::pin(task));
+    }
+
+    /// Takes a boxed future, so that it is compiled once for all tasks.
+    fn supervise(self: &Arc<Shared>, runtime: &Handle, task: BoxFuture<'static, ()>) {
         let shared = self.clone();
         let task = AssertUnwindSafe(task).catch_unwind();
         runtime.spawn(async move {

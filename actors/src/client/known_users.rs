@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use roost_cluster::SpawnBoxed as _;
 use roost_model::oidc::{KnownUser, KnownUsers};
 use roost_model::{ErrorCode, Level, Precondition};
 use tokio::task::JoinHandle;
@@ -67,7 +68,7 @@ impl HubClient {
             return None;
         }
         let hub = self.clone();
-        Some(self.context.runtime.spawn(async move {
+        Some(self.context.runtime.spawn_boxed(async move {
             let update = hub.update_document::<KnownUsers>("", Precondition::None, |before| {
                 // An error keeps the unchanged list from being proposed.
                 let unchanged = |reason: &str| HubError::new(ErrorCode::GenericConflict, reason);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use roost_cluster::SpawnBoxed as _;
 use roost_model::NodeId;
 
 use crate::ask;
@@ -35,7 +36,7 @@ impl ServeAtNode for DeliverMethod {
             return reply.send(EdgeResponse::Full);
         }
         let context = Arc::clone(context);
-        context.runtime.clone().spawn(async move {
+        context.runtime.clone().spawn_boxed(async move {
             let limit = Duration::from_millis(u64::from(response_ms));
             let result = match tokio::time::timeout(limit, response).await {
                 Ok(Ok(answered)) => answered,

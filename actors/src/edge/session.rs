@@ -6,6 +6,7 @@ mod prove;
 use std::sync::Arc;
 use std::time::Duration;
 
+use roost_cluster::SpawnBoxed as _;
 use roost_model::document::AccessSettings;
 use roost_model::network::peer_address;
 use roost_model::{Channel, Channels, Event, Identity};
@@ -280,7 +281,7 @@ impl ServeAtNode for CloseSessions {
 impl ServeAtNode for PromptConfirmation {
     fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
         let link = LinkHandle::of(context, self.partition);
-        context.runtime.spawn(async move {
+        context.runtime.spawn_boxed(async move {
             link.confirm().await;
             reply.send(());
         });

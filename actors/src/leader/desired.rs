@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use roost_cluster::SpawnBoxed as _;
 use roost_model::twin::DesiredNotice;
 use roost_model::{Channel, Channels, ErrorCode, Identity};
 use roost_partition::{DesiredChange, SessionState};
@@ -33,7 +34,7 @@ pub(crate) fn notify_desired(leadership: &Leadership, identity: Identity, change
         |session: &SessionState| session.channels.contains(Channel::DesiredProperties);
     if let Some(session) = session.filter(is_subscribed) {
         let task = deliver_desired(leadership.clone(), identity, session, change);
-        leadership.context.runtime.spawn(task);
+        leadership.context.runtime.spawn_boxed(task);
     }
 }
 

@@ -291,7 +291,8 @@ impl Device {
         reply: ReplyPort<A>,
         task: impl Future<Output = Result<A, Refused>> + Send + 'static,
     ) {
-        self.spawn(reply.send_output(task));
+        // Boxed, so that tokio's task code is compiled once for all requests.
+        self.spawn(reply.send_output(task).boxed());
     }
 
     /// Spawns a task, and keeps the actor running until it ends.

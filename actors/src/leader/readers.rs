@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use roost_cluster::rpc::LinkEvent;
+use roost_cluster::spawn_boxed;
 use roost_model::NodeId;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::Instant;
@@ -126,7 +127,7 @@ pub(super) fn collect_leases(leadership: Leadership) -> impl Future<Output = ()>
 fn prompt_renewal(leadership: &Leadership, node: NodeId) {
     let context = Arc::clone(&leadership.context);
     let partition = leadership.partition();
-    tokio::spawn(async move {
+    spawn_boxed(async move {
         let _ = ask::node(
             &context,
             node,
@@ -149,7 +150,7 @@ fn evict(leadership: &Leadership, evicted: Vec<Evicted>) {
         by_node.entry(node).or_default().push((number, reason));
     }
     for (node, readers) in by_node {
-        tokio::spawn(send_evictions(leadership.clone(), node, readers));
+        spawn_boxed(send_evictions(leadership.clone(), node, readers));
     }
 }
 

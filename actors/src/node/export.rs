@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roost_cluster::rpc::{Stream, StreamReceiver, StreamSender};
-use roost_cluster::{PartitionHandle, blocking};
+use roost_cluster::{PartitionHandle, SpawnBoxed as _, blocking};
 use roost_model::{Identity, PartitionId};
 use roost_partition::RegistryView;
 use tokio::sync::mpsc;
@@ -42,7 +42,7 @@ pub(crate) async fn open_export(
         let (replica, _) = context.leader_replica(partition)?;
         let (send, pages) = mpsc::channel(CHANNEL_CAPACITY);
         let work = send_pages(replica, after.cloned(), Sink::Local(send));
-        context.runtime.spawn(work);
+        context.runtime.spawn_boxed(work);
         return Some(ExportPages::Local(pages));
     }
     let purpose = StreamPurpose::Export {

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_cluster::Fitness;
+use roost_cluster::{Fitness, SpawnBoxed as _};
 use roost_partition::{PartitionError, Reader};
 use tokio::time::{Instant, timeout};
 
@@ -23,7 +23,7 @@ impl ServeAtNode for ScanEvents {
     fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
         context
             .runtime
-            .spawn(respond(Arc::clone(context), self, reply));
+            .spawn_boxed(respond(Arc::clone(context), self, reply));
     }
 }
 

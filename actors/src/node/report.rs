@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use roost_cluster::{PartitionHandle, PartitionStatus, Role, blocking};
+use roost_cluster::{PartitionHandle, PartitionStatus, Role, SpawnBoxed as _, blocking};
 use roost_model::{NodeId, PartitionId, SequenceNumber, Timestamp};
 
 use super::{Context, ServeAtNode};
@@ -82,7 +82,7 @@ impl ReaderPositions {
 impl ServeAtNode for ReadNodeReport {
     fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
         let context = Arc::clone(context);
-        context.runtime.clone().spawn(async move {
+        context.runtime.clone().spawn_boxed(async move {
             // Use a blocking thread, because checkpoints are read from disk.
             match blocking::run(move || node_report(&context)).await {
                 Ok(report) => reply.send(report),

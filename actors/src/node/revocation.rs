@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use roost_cluster::SpawnBoxed as _;
+
 use super::device_stream::close_revoked_streams;
 use super::{Context, ServeAtNode};
 use crate::wire::error::Refused;
@@ -28,7 +30,7 @@ pub(crate) async fn await_revision(context: &Context, revision: u64) -> bool {
 impl ServeAtNode for AwaitRevision {
     fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
         let context = Arc::clone(context);
-        context.runtime.clone().spawn(async move {
+        context.runtime.clone().spawn_boxed(async move {
             let is_applied = await_revision(&context, self.revision).await;
             close_revoked_streams(&context);
             context.enforce_networks();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use roost_cluster::rpc::Stream;
-use roost_cluster::{Reply, Service};
+use roost_cluster::{Reply, Service, SpawnBoxed as _};
 use roost_model::{NodeId, PartitionId};
 
 use crate::leader::device::ForDevice;
@@ -195,7 +195,7 @@ impl Router<'_> {
         }
         let context = Arc::clone(self.context);
         let led = Arc::clone(self.led);
-        self.context.runtime.spawn(async move {
+        self.context.runtime.spawn_boxed(async move {
             let result = tokio::time::timeout(TERM_START_WAIT, led.wait_for(partition)).await;
             callback(result.map_err(|_| not_leader(&context, partition)));
         });

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use roost_edge::{ClientKind, Edge, Refusal};
 use roost_model::network::peer_address;
@@ -22,6 +23,25 @@ pub struct Broker {
     hubs: Arc<Mutex<BTreeMap<HubId, Arc<Hub>>>>,
     budget: Budget,
     shutdown: CancellationToken,
+}
+
+/// Boxes [`Connection::open`], so that the MQTT crate does not compile it.
+fn open(
+    hub: Arc<Hub>,
+    device: DeviceId,
+    request: ConnectRequest,
+    will_expiry: Option<Duration>,
+) -> BoxFuture<'static, Result<Box<Connection>, Refusal>> {
+    Box::pin(Connection::open(hub, device, request, will_expiry))
+}
+
+/// Like [`open`], for [`Connection::check_login`].
+fn check_login(
+    hub: Arc<Hub>,
+    device: DeviceId,
+    request: ConnectRequest,
+) -> BoxFuture<'static, Result<(), Refusal>> {
+    Box::pin(Connection::check_login(hub, device, request))
 }
 
 impl Broker {
@@ -57,8 +77,8 @@ impl Broker {
         request: ConnectRequest,
         will_expiry: Option<Duration>,
     ) -> Result<Box<Connection>, Refusal> {
-        let open = move |hub, device, request| Connection::open(hub, device, request, will_expiry);
-        self.try_hubs(request, open).await
+        let attempt = move |hub, device, request| open(hub, device, request, will_expiry);
+        self.try_hubs(request, attempt).await
     }
 
     /// Makes the checks of [`Self::connect`] that precede the attach, and opens no session.
@@ -67,7 +87,7 @@ impl Broker {
     /// As [`Self::connect`].
     #[doc(hidden)]
     pub async fn check_login(&self, request: ConnectRequest) -> Result<(), Refusal> {
-        self.try_hubs(request, Connection::check_login).await
+        self.try_hubs(request, check_login).await
     }
 
     /// Runs `attempt` at each hub that the request may be meant for, until one knows the client's secret.
@@ -105,7 +125,7 @@ impl Broker {
             .inspect_err(|refusal| edge.note_claim(&Identity::device(device.clone()), refusal))?;
         let hub = self.hub(edge);
         let client = hub.edge.client().clone();
-        task::run(&client, Box::pin(attempt(hub, device, request))).await
+        task::run(&client, attempt(hub, device, request)).await
     }
 
     fn hub(&self, edge: Edge) -> Arc<Hub> {

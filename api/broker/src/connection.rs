@@ -29,6 +29,7 @@ use roost_edge::{Departure, Refusal, Session};
 use roost_model::plain::{will_delay, will_to_publish_at};
 use roost_model::{Channels, Event, Identity, Timestamp};
 use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -218,9 +219,13 @@ impl Connection {
     }
 
     /// Ends the connection. [`Departure::Lost`] publishes the will, after its delay.
-    pub async fn close(mut self: Box<Self>, departure: Departure) {
+    pub async fn close(self: Box<Self>, departure: Departure) {
+        let _ = self.spawn_close(departure).await;
+    }
+
+    fn spawn_close(mut self: Box<Self>, departure: Departure) -> JoinHandle<()> {
         let client = self.hub.edge.client().clone();
-        let closing = client.spawn(async move {
+        client.spawn(async move {
             self.flush_commands().await;
             let expiry = self.session_expiry();
             let early_will = self
@@ -255,8 +260,7 @@ impl Connection {
             if !is_delayed {
                 let _ = detached.await;
             }
-        });
-        let _ = closing.await;
+        })
     }
 
     /// Saves the session and leaves the shared subscriptions.

@@ -82,7 +82,7 @@ impl Membership {
             readers: BTreeMap::new(),
         };
         let (leave, leave_rx) = oneshot::channel();
-        let task = tokio::spawn(member_task.run(leave_rx));
+        let task = member_task.spawn(leave_rx);
         Ok(Self { leave, task })
     }
 
@@ -94,6 +94,11 @@ impl Membership {
 }
 
 impl MemberTask {
+    /// Not part of [`Membership::join`], which is compiled in each crate that awaits it.
+    fn spawn(self, leave_rx: oneshot::Receiver<Duration>) -> JoinHandle<()> {
+        tokio::spawn(self.run(leave_rx))
+    }
+
     async fn run(mut self, mut leave_rx: oneshot::Receiver<Duration>) {
         let mut renewed_at = Instant::now();
         let expiry = loop {

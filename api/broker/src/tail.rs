@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::future::{BoxFuture, try_join_all};
 use parking_lot::Mutex;
 use roost_actors::{EventFollower, EventPage, HubClient, HubError, ReadFrom};
 use roost_edge::Refusal;
@@ -92,20 +92,23 @@ impl Tails {
         .await
     }
 
-    async fn start_tails(self: &Arc<Self>) -> Result<Cursors, Refusal> {
-        let partitions = self.client.partitions();
-        let ends: Vec<_> = partitions
-            .map(|partition| end_offset(&self.client, partition))
-            .collect();
-        let ends = try_join_all(ends).await?;
-        let mut state = self.state.lock();
-        for (partition, &end) in self.client.partitions().zip(&ends) {
-            if let Entry::Vacant(position) = state.positions.entry(partition) {
-                position.insert(end);
-                self.client.spawn(Arc::clone(self).follow(partition, end));
+    /// Boxed, so that the crates that await a barrier do not compile the tails.
+    fn start_tails(self: &Arc<Self>) -> BoxFuture<'_, Result<Cursors, Refusal>> {
+        Box::pin(async move {
+            let partitions = self.client.partitions();
+            let ends: Vec<_> = partitions
+                .map(|partition| end_offset(&self.client, partition))
+                .collect();
+            let ends = try_join_all(ends).await?;
+            let mut state = self.state.lock();
+            for (partition, &end) in self.client.partitions().zip(&ends) {
+                if let Entry::Vacant(position) = state.positions.entry(partition) {
+                    position.insert(end);
+                    self.client.spawn(Arc::clone(self).follow(partition, end));
+                }
             }
-        }
-        Ok(ends.into())
+            Ok(ends.into())
+        })
     }
 
     /// Reads a partition for as long as there are subscribers.

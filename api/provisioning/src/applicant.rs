@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use roost_admin::provisioning::RegistrationState;
 use roost_edge::client_exceptions::provisioning::{needs_object_payload, unquote_object};
 use roost_edge::{ClientKind, Credential, Edge};
@@ -165,7 +166,7 @@ impl Applicant {
                     // The enrollment may have changed meanwhile.
                     caller = claim.attest(token_time).await?;
                 }
-                claim.register(caller, payload.as_ref()).await
+                claim.register_boxed(caller, payload.as_ref()).await
             }
         });
         Ok(Reply::new(number.await?, self.0.minimal_state("assigning")))
@@ -251,6 +252,15 @@ impl Applicant {
 }
 
 impl Claim {
+    /// Boxes [`Claim::register`], so that the protocol crates do not compile it.
+    fn register_boxed<'a>(
+        &'a self,
+        caller: AuthenticatedDevice,
+        payload: Option<&'a Value>,
+    ) -> BoxFuture<'a, Result<u64, Error>> {
+        Box::pin(self.register(caller, payload))
+    }
+
     async fn attest(&self, token_time: Timestamp) -> Result<AuthenticatedDevice, Error> {
         self.edge
             .check_peer(ClientKind::Device)

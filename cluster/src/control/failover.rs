@@ -25,6 +25,7 @@ use crate::replica::group::Group;
 use crate::replica::raft::encoding::Malformed;
 use crate::replica::raft::types::{TypeConfig, Vote};
 use crate::shared::Shared;
+use crate::spawn::spawn_boxed;
 
 /// Maximum rounds of asking the other voters whether they lost the link too.
 const QUERY_ROUNDS: usize = 15;
@@ -60,14 +61,14 @@ pub(crate) async fn watch_links(shared: Arc<Shared>) {
     loop {
         match events.recv().await {
             Ok(LinkEvent::Down(node)) => {
-                tokio::spawn(on_link_down(shared.clone(), node));
+                spawn_boxed(on_link_down(shared.clone(), node));
             }
             Ok(LinkEvent::Up(_)) => {}
             // Any link may have broken in the events that were missed.
             Err(tokio::sync::broadcast::error::RecvError::Lagged(_)) => {
                 let meta = shared.meta_state();
                 for node in meta.nodes.keys().filter(|node| !shared.reaches(**node)) {
-                    tokio::spawn(on_link_down(shared.clone(), *node));
+                    spawn_boxed(on_link_down(shared.clone(), *node));
                 }
             }
             Err(tokio::sync::broadcast::error::RecvError::Closed) => return,
@@ -108,7 +109,7 @@ async fn on_link_down(shared: Arc<Shared>, lost: NodeId) {
             let agreed = majority_lost(group, shared.me, &confirmed);
             if agreed {
                 let candidacies = candidacies_of(group.id, &confirmed);
-                tokio::spawn(campaign(shared.clone(), group.clone(), lost, candidacies));
+                spawn_boxed(campaign(shared.clone(), group.clone(), lost, candidacies));
             }
             !agreed
         });

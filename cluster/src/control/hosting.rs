@@ -40,6 +40,7 @@ use crate::replica::raft::log_store::LogStore;
 use crate::replica::raft::machine::Machine;
 use crate::replica::raft::types::TypeConfig;
 use crate::shared::Shared;
+use crate::spawn::spawn_boxed;
 
 /// How often to check whether an unassigned replica can be removed.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -198,7 +199,7 @@ async fn open(
         shared.budget.clone(),
         shared.network.lateness().clone(),
     );
-    tokio::spawn(initialize(shared.me, hosted.id, group.clone(), initial));
+    spawn_boxed(initialize(shared.me, hosted.id, group.clone(), initial));
     let replica = PartitionReplica {
         hub: hosted.id,
         id,

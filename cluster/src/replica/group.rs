@@ -28,6 +28,7 @@ use crate::replica::raft::network::PeerFactory;
 use crate::replica::raft::state_machine::{Flushed, StateMachine};
 use crate::replica::raft::types::{LogId, TypeConfig};
 use crate::replica::storage::Storage;
+use crate::spawn::spawn_boxed;
 
 const ROLE_RECHECK_DELAY: Duration = Duration::from_millis(20);
 
@@ -161,11 +162,11 @@ impl Group {
         .await
         .map_err(io::Error::other)?;
         if !is_complete {
-            tokio::spawn(enable_elections_when_complete(raft.clone(), prior_log_end));
+            spawn_boxed(enable_elections_when_complete(raft.clone(), prior_log_end));
         }
         let stop = CancellationToken::new();
         let (publish, role) = watch::channel(Role::Follower { leader: None });
-        tokio::spawn(watch_role(raft.clone(), publish, stop.clone()));
+        spawn_boxed(watch_role(raft.clone(), publish, stop.clone()));
         Ok(Group {
             id,
             raft,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use roost_cluster::SpawnBoxed as _;
 use roost_model::{Identity, Level, PartitionId};
 use roost_partition::{DetachReason, EntryCommand};
 
@@ -95,7 +96,7 @@ impl DeviceClient {
                 let context = Arc::clone(&self.context);
                 self.context
                     .runtime
-                    .spawn(async move { retry_detach(&context, partition, request).await });
+                    .spawn_boxed(async move { retry_detach(&context, partition, request).await });
             }
             Err(error) => tracing::info!(%identity, %error, "cannot detach a session"),
         }

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use roost_cluster::SpawnBoxed as _;
 use roost_model::PartitionId;
 
 use crate::ask;
@@ -54,7 +55,7 @@ pub(crate) fn deliver_ready(context: &Arc<Context>, session: &Arc<EdgeSession>) 
     if feed.is_behind() && !feed.is_catching_up {
         feed.is_catching_up = true;
         let task = catch_up(Arc::clone(context), Arc::clone(session));
-        context.runtime.spawn(task);
+        context.runtime.spawn_boxed(task);
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ractor::ActorRef;
+use roost_cluster::SpawnBoxed as _;
 
 use super::DeviceMessage;
 use crate::leader::Leadership;
@@ -57,7 +58,7 @@ impl Envelope {
     pub(in crate::leader) fn serve_without_actor(self, leadership: &Leadership) {
         if let Some(DeviceMessage::Session(request)) = self.open() {
             let task = request.serve(leadership.clone());
-            leadership.context.runtime.spawn(task);
+            leadership.context.runtime.spawn_boxed(task);
         }
     }
 

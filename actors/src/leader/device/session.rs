@@ -1,5 +1,6 @@
 //! A device's session: attaching, subscribing, renewing the credential and detaching.
 
+use roost_cluster::spawn_boxed;
 use roost_model::document::MqttLimits;
 use roost_model::{Channels, ErrorCode, Generation, Grant, Identity, IdentityRecord};
 use roost_partition::{
@@ -188,7 +189,7 @@ fn close_replaced(leadership: &Leadership, replaced: SessionAddress) {
             .troubles
             .record_takeover(&replaced.identity, leadership.now());
         let leadership = leadership.clone();
-        tokio::spawn(async move {
+        spawn_boxed(async move {
             leadership
                 .close_session(replaced, CloseReason::Superseded)
                 .await

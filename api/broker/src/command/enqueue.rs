@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use roost_actors::MessageDraft;
 use roost_edge::{Edge, Refusal};
 use roost_model::plain::Publish;
@@ -26,11 +27,21 @@ pub(crate) struct Enqueued {
     pub(crate) refusals: Vec<Refusal>,
 }
 
-/// Adds a publish to the queue of each device with a matching command template.
+/// Adds a publish to the queue of each device with a matching command template. Boxed, so that the MQTT crate does
+/// not compile it.
 ///
 /// # Errors
 /// 503001 without a leader.
-pub(crate) async fn enqueue_commands(
+pub(crate) fn enqueue_commands(
+    edge: Edge,
+    settings: Arc<Settings>,
+    sender: Identity,
+    publish: Publish,
+) -> BoxFuture<'static, Result<Enqueued, Refusal>> {
+    Box::pin(enqueue_for_all(edge, settings, sender, publish))
+}
+
+async fn enqueue_for_all(
     edge: Edge,
     settings: Arc<Settings>,
     sender: Identity,

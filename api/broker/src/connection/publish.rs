@@ -130,12 +130,8 @@ impl Connection {
             let edge = &self.hub.edge;
             Box::pin(admit_command(edge.client(), sender, &publish, settings)).await?;
             let from = sender.identity().clone();
-            let enqueued = Box::pin(enqueue_commands(
-                edge.clone(),
-                Arc::clone(settings),
-                from,
-                publish.clone(),
-            ));
+            let enqueued =
+                enqueue_commands(edge.clone(), Arc::clone(settings), from, publish.clone());
             let enqueued = task::run(edge.client(), enqueued).await?;
             for refusal in &enqueued.refusals {
                 self.note_refused_message(refusal);
