@@ -23,6 +23,7 @@ mod log;
 mod months;
 mod mqtt;
 mod problem;
+mod toml_format;
 mod variables;
 mod workers;
 

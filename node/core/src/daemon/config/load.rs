@@ -5,11 +5,12 @@ use std::path::Path;
 
 use figment::Figment;
 use figment::error::Kind;
-use figment::providers::{Env, Format, Serialized, Toml};
+use figment::providers::{Env, Format, Serialized};
 use figment::value::Value;
 use roost_model::text;
 
 use super::problem::Problem;
+use super::toml_format::Toml;
 use super::{ConfigError, LogFormat, NodeConfig, months, variables, workers};
 use crate::toml_errors;
 

@@ -26,9 +26,10 @@ fn default_workers(sources: &Figment, section: &str, cores: usize) -> Option<usi
 
 #[cfg(test)]
 mod tests {
-    use figment::providers::{Format, Toml};
+    use figment::providers::Format as _;
 
     use super::*;
+    use crate::daemon::config::toml_format::Toml;
 
     #[test]
     fn there_is_a_worker_for_every_two_cores() {

@@ -1,0 +1,16 @@
+//! TOML as a source of figment, whose own `toml` feature would compile a second TOML parser.
+
+use figment::providers::Format;
+use serde::de::DeserializeOwned;
+
+pub(super) struct Toml;
+
+impl Format for Toml {
+    type Error = toml::de::Error;
+
+    const NAME: &'static str = "TOML";
+
+    fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, Self::Error> {
+        toml::from_str(text)
+    }
+}
