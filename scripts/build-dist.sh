@@ -9,6 +9,8 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 export ROOST_CACHE=${ROOST_CACHE:-$HOME/.cache/roost}
+# With -Cprofile-generate the linker keeps unused functions, and so needs all of RocksDB.
+export ROOST_COMPLETE_ROCKSDB=1
 dist=${CARGO_TARGET_DIR:-$ROOST_CACHE/target}/dist-build
 # With an explicit target, the flags do not apply to build scripts and macros.
 target=$(rustc -vV | sed -n 's/^host: //p')

@@ -7,6 +7,10 @@
 # because most of the work is reading the same headers. RocksDB's own Makefile compiles all of them as
 # one (unity.a), so its names do not clash.
 #
+# The sources in scripts/rocksdb-unused.txt are left out. The C API still refers to them, so a program links only if the
+# linker drops unused functions, as rustc has it do. A program that needs one fails to link, with an undefined symbol.
+# ROOST_COMPLETE_ROCKSDB=1 builds all sources, into another directory.
+#
 # Files with known faults are corrected first (scripts/correct-rocksdb.py). storage/engine/build.rs knows a corrected
 # library by the sources in "corrected" beside it.
 set -euo pipefail
@@ -37,7 +41,16 @@ case $(uname -m) in
   aarch64) flags="$flags -march=armv8-a+crc+crypto" ;;
 esac
 
-key=$(printf '%s' "$flags" "$(c++ --version | head -n 1)" "$(cat scripts/correct-rocksdb.py)" | sha256sum | cut -c1-12)
+unused=''
+files_per_unit=20
+if [ -z "${ROOST_COMPLETE_ROCKSDB:-}" ]; then
+  unused=$(grep -v -e '^#' -e '^$' scripts/rocksdb-unused.txt)
+  files_per_unit=42
+  flags="$flags -ffunction-sections -fdata-sections"
+fi
+
+key=$(printf '%s' "$flags" "$(c++ --version | head -n 1)" "$(cat scripts/correct-rocksdb.py)" "$unused" |
+  sha256sum | cut -c1-12)
 out="$cache/rocksdb/$(basename "$source")-$key"
 if [ -f "$out/librocksdb.a" ]; then
   echo "$out"
@@ -53,8 +66,9 @@ if [ -f "$out/librocksdb.a" ]; then
   echo "$out"
   exit 0
 fi
-grep -v 'util/build_version.cc' "$source/rocksdb_lib_sources.txt" | sed 's/[[:space:]]*$//; /^$/d; s/.*/#include "&"/' |
-  split --lines=20 --numeric-suffixes --additional-suffix=.cc - "$objects/rocksdb-"
+grep -v -F "util/build_version.cc${unused:+$'\n'$unused}" "$source/rocksdb_lib_sources.txt" |
+  sed 's/[[:space:]]*$//; /^$/d; s/.*/#include "&"/' |
+  split --lines="$files_per_unit" --numeric-suffixes --additional-suffix=.cc - "$objects/rocksdb-"
 cp "$source/build_version.cc" "$objects"
 python3 scripts/correct-rocksdb.py "$source/rocksdb" "$out/corrected"
 echo "building RocksDB once into $out" >&2
@@ -65,7 +79,8 @@ compile() { # source file; an interrupted build goes on where it stopped
 }
 export -f compile
 export FLAGS=$(tr '\n' ' ' <<<"$flags") CORRECTED=$out/corrected SOURCE=$source LZ4=$lz4
-find "$objects" -name '*.cc' -print0 | xargs -0 -n 1 -P "$(nproc)" bash -c 'compile "$1"' _
+# In the order of their names, the largest units start early and the smallest last.
+printf '%s\0' "$objects"/*.cc | xargs -0 -n 1 -P "$(nproc)" bash -c 'compile "$1"' _
 
 rm -f "$out/librocksdb.a.part"
 find "$objects" -name '*.o' -print0 | xargs -0 ar rcs "$out/librocksdb.a.part"
