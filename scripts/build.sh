@@ -8,7 +8,7 @@ export ROOST_CACHE=${ROOST_CACHE:-$HOME/.cache/roost}
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$ROOST_CACHE/target}
 if [ "${1:-}" = --dev ]; then
   shift
-  echo "this is the development build; use 'make build' or 'make package' for servers and measurements"
+  echo "this is the development build; use 'make package' for servers and measurements"
   built=$CARGO_TARGET_DIR/debug/roost
   build=(scripts/dev-cargo.sh build)
 else
