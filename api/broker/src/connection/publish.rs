@@ -8,8 +8,8 @@ use std::task::{Context, Poll, ready};
 use futures::FutureExt as _;
 use roost_actors::HubClient;
 use roost_edge::{Refusal, Session};
-use roost_model::ErrorCode;
-use roost_model::plain::{Publish, PublishDigest};
+use roost_model::plain::{NOTICE_PROPERTY, Publish, PublishDigest};
+use roost_model::{ErrorCode, Level};
 use tokio::task::JoinHandle;
 
 use super::Connection;
@@ -145,6 +145,11 @@ impl Connection {
                 .any(|reported| reported.topic.capture(&publish.topic).is_some());
         let mapped = is_mapped.then(|| publish.clone());
         let mut event = publish.into_event();
+        // Nodes of earlier releases would pass the property on to subscribers.
+        if is_notice && self.hub.edge.client().level() >= Level::V0_5 {
+            let mark = (NOTICE_PROPERTY.to_owned(), Some("true".to_owned()));
+            event.properties.push(mark);
+        }
         if let Some(attempt) = attempt {
             self.track_unreleased(attempt, sender.identity(), &mut event);
         }

@@ -10,6 +10,7 @@ use crate::event::{
 };
 use crate::id::{ConnectionEpoch, Identity};
 use crate::level::Level;
+use crate::plain::{NOTICE_PROPERTY, Publish};
 use crate::routing::Condition;
 
 fn spec(raise_when: &str, clear_when: &str) -> AlarmRuleSpec {
@@ -60,7 +61,7 @@ fn record(body: &str) -> Record {
 
 /// Returns whether a message raises an alarm, clears one, or does neither.
 fn effect(conditions: &ValueConditions, record: &Record) -> &'static str {
-    let twin = json!({"tags": {"Max": 8, "other": 1}});
+    let twin = json!({"tags": {"Max": 8, "text": "8", "other": 1}});
     let twin = ValueConditions::prune_twin([conditions].into_iter(), &twin);
     let mut reader = ValueConditions::message_reader([conditions].into_iter());
     // The reader must not remember an earlier message.
@@ -98,6 +99,15 @@ fn a_message_raises_or_clears_only_if_it_has_the_field() {
         ("field('fridge.t') > 8", r#"{"t":1}"#, "neither"),
         ("$body.t > $twin.tags.max", r#"{"t":9}"#, "raises"),
         ("$body.t > $twin.tags.min", r#"{"t":9}"#, "neither"),
+        ("$body.t > $twin.tags.text", r#"{"t":"21.5"}"#, "raises"),
+        ("$body.t > $twin.tags.text", r#"{"t":"-9"}"#, "clears"),
+        ("$body.t > $twin.tags.text", r#"{"t":"nan"}"#, "neither"),
+        ("$body.t > '10'", r#"{"t":"9"}"#, "clears"),
+        (
+            "$body.day > '2026-01-31'",
+            r#"{"day":"2026-02-01"}"#,
+            "raises",
+        ),
         ("level = 'high' AND $body.t > 8", r#"{"t":9}"#, "clears"),
         ("level = 'high' AND $body.t > 8", "{}", "neither"),
         ("$dt-subject = 'oven' AND $body > 8", "1", "clears"),
@@ -107,6 +117,42 @@ fn a_message_raises_or_clears_only_if_it_has_the_field() {
     ] {
         let found = effect(&conditions(raise_when, ""), &record(body));
         assert_eq!(found, expected, "{raise_when} for {body}");
+    }
+}
+
+#[test]
+fn a_gateways_notice_counts_only_for_a_condition_that_asks_for_it() {
+    let publish = Publish {
+        topic: "z/d/availability".to_owned(),
+        payload: r#"{"state":"offline"}"#.into(),
+        ..Publish::default()
+    };
+    let message = publish.into_event();
+    let mut notice = message.clone();
+    let mark = (NOTICE_PROPERTY.to_owned(), Some("true".to_owned()));
+    notice.properties.push(mark);
+    for (raise_when, of_message, of_notice) in [
+        ("$body.state = 'ON'", "clears", "neither"),
+        ("$body.state != 'ON'", "raises", "neither"),
+        (
+            "field('z/d/availability.state') = 'offline'",
+            "raises",
+            "raises",
+        ),
+        (
+            "ends_with(mqtt-topic, '/availability') AND $body.state = 'online'",
+            "clears",
+            "clears",
+        ),
+        (
+            "is_defined(mqtt-notice) AND $body.state = 'offline'",
+            "clears",
+            "raises",
+        ),
+    ] {
+        let conditions = conditions(raise_when, "");
+        let effects = [&message, &notice].map(|event| effect(&conditions, &record_of(event)));
+        assert_eq!(effects, [of_message, of_notice], "{raise_when}");
     }
 }
 
@@ -175,7 +221,7 @@ fn a_bad_rule_on_values_is_refused_with_its_cause() {
 fn a_condition_that_cannot_match_gets_a_warning() {
     for (raise_when, clear_when, warning) in [
         ("$body.t > 8 AND $body.t < -5", "", "raiseWhen is never"),
-        ("$body.t > '8'", "", "remove the quotes"),
+        ("field('all[*].t') > 8", "", "only the last item"),
         ("1 > 2", "", "constant"),
         ("$body.t > 8", "$body.t > 8", "the same as"),
         ("$body.t > 8", "$body.t < 9", "overlaps"),

@@ -15,6 +15,9 @@ use crate::time::Timestamp;
 
 /// The application property with the topic.
 pub const TOPIC_PROPERTY: &str = "mqtt-topic";
+/// The application property that marks a gateway's notice about a child. Subscribers do not get it.
+#[doc(hidden)]
+pub const NOTICE_PROPERTY: &str = "mqtt-notice";
 pub(super) const QOS: &str = "mqtt-qos";
 const RETAIN: &str = "mqtt-retain";
 const RESPONSE_TOPIC: &str = "mqtt-response-topic";
@@ -163,7 +166,8 @@ impl Publish {
                 CORRELATION_DATA => {
                     publish.correlation_data = Some(STANDARD.decode(value).ok()?.into())
                 }
-                other if other == RETAIN || is_will_option(other) => {}
+                RETAIN | NOTICE_PROPERTY => {}
+                other if is_will_option(other) => {}
                 _ => publish.user_properties.push((name, value)),
             }
         }
@@ -199,6 +203,14 @@ mod tests {
             .user_properties
             .push((TOPIC_PROPERTY.into(), "cmnd/other".into()));
         assert_eq!(Publish::of_event(publish.into_event()), Some(original));
+    }
+
+    #[test]
+    fn subscribers_do_not_see_the_mark_of_a_notice() {
+        let mut event = Publish::default().into_event();
+        let mark = (NOTICE_PROPERTY.to_owned(), Some("true".to_owned()));
+        event.properties.push(mark);
+        assert_eq!(Publish::of_event(event), Some(Publish::default()));
     }
 
     #[test]

@@ -57,6 +57,28 @@ def a_gateways_notices_and_relayed_messages_count_for_the_gateway_only(hub):
     hub.run("alarm", "rule", "delete", "mute")
 
 
+def a_notice_neither_clears_nor_raises_an_alarm_on_values_unless_the_rule_names_its_topic(hub):
+    zigbee = hub.client(hub.device("lit-z", "zigbee2mqtt"))
+    hub.run("device", "create", "lit-lamp", "--parent", "lit-z")
+    rules = {
+        "lit-on": "$body.state = 'ON'",
+        "lit-off": "$body.state != 'ON'",
+        "lit-away": "ends_with(mqtt-topic, '/availability') AND $body.state = 'offline'",
+    }
+    for name, condition in rules.items():
+        hub.run("alarm", "rule", "create", name, "--when", condition, "--where", "deviceId = 'lit-lamp'")
+
+    def raised():
+        return {alarm["rule"] for alarm in hub.rest("GET", "/alarms?device=lit-lamp")["alarms"]} & set(rules)
+
+    zigbee.publish("lit-z/lit-lamp", '{"state":"ON"}')
+    zigbee.publish("lit-z/lit-lamp/availability", '{"state":"offline"}')
+    until("the notice's alarm", lambda: "lit-away" in raised())
+    equal(raised(), {"lit-on", "lit-away"})
+    for name in rules:
+        hub.run("alarm", "rule", "delete", name)
+
+
 def history_reads_named_items_text_and_long_numbers(hub):
     device = hub.client(hub.device("real", "device"))
     large = 1597865833630083121
@@ -100,6 +122,7 @@ def csv_keeps_what_the_device_sent(hub):
 
 STORIES = [
     a_gateways_notices_and_relayed_messages_count_for_the_gateway_only,
+    a_notice_neither_clears_nor_raises_an_alarm_on_values_unless_the_rule_names_its_topic,
     history_reads_named_items_text_and_long_numbers,
     csv_keeps_what_the_device_sent,
 ]

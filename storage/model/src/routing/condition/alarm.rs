@@ -10,7 +10,7 @@ use super::inputs::Input;
 use super::value::Value;
 use super::{Condition, InvalidCondition, Subject, Truth};
 use crate::limits::MAX_CONDITION_WORK_BYTES;
-use crate::plain::TOPIC_PROPERTY;
+use crate::plain::{NOTICE_PROPERTY, TOPIC_PROPERTY};
 
 /// The properties that tell a device's series of values apart.
 const SERIES_PROPERTIES: [&str; 3] = [TOPIC_PROPERTY, "dt-subject", "connectionModuleId"];
@@ -22,6 +22,8 @@ pub(crate) struct AlarmCondition {
     pub(crate) inputs: Vec<Input>,
     /// The terms of the top-level `AND` that only select a series, such as `mqtt-topic = 'hall'`.
     selectors: Vec<Expression>,
+    /// Whether the condition asks for a gateway's notices, by naming a topic or their property.
+    reads_notices: bool,
 }
 
 impl AlarmCondition {
@@ -31,18 +33,24 @@ impl AlarmCondition {
         let mut selectors = conjuncts(&condition.expression);
         let reads_body = inputs.iter().any(Input::is_in_body);
         selectors.retain(|term| reads_body && is_selector(term));
+        let reads_notices = inputs.iter().any(|input| {
+            matches!(input.expression, Expression::Field(_))
+                || is_property(input, &[TOPIC_PROPERTY, NOTICE_PROPERTY])
+        });
         Ok(Self {
             condition,
             inputs,
             selectors,
+            reads_notices,
         })
     }
 
     pub(crate) fn is_true(&self, subject: &impl Subject, twin: &Json) -> bool {
-        self.condition.evaluate(subject, twin) == Truth::True
+        self.condition.evaluate(subject, twin) == Truth::True && !self.ignores(subject)
     }
 
-    /// Like [`Condition::evaluate`], but a message that lacks a field or belongs to another series is never false.
+    /// Like [`Condition::evaluate`], but a message that lacks a field or belongs to another series is never false,
+    /// and a notice that the condition does not ask for is undefined.
     pub(crate) fn evaluate(&self, subject: &impl Subject, twin: &Json) -> Truth {
         let has_field = |input: &Input| input.value(subject, twin).is_some();
         let is_selected = |term: &Expression| {
@@ -55,8 +63,14 @@ impl AlarmCondition {
             {
                 Truth::Undefined
             }
+            Truth::True | Truth::False if self.ignores(subject) => Truth::Undefined,
             truth => truth,
         }
+    }
+
+    /// Decodes the message's properties, which is slow, so callers ask last.
+    fn ignores(&self, subject: &impl Subject) -> bool {
+        !self.reads_notices && subject.application_property(NOTICE_PROPERTY).is_some()
     }
 
     /// Returns whether the condition reads the twin, unless the message has none of its fields.
@@ -75,17 +89,15 @@ impl AlarmCondition {
         let comparisons = Vec::from_iter(terms.iter().filter_map(comparison));
         let mut warnings = Vec::new();
         for Input { name, .. } in &self.inputs {
-            let mut bounds = Vec::new();
-            for (_, operator, constant) in comparisons.iter().filter(|found| found.0 == *name) {
-                match constant {
-                    Value::Number(number) => bounds.push((*operator, *number)),
-                    Value::Text(text) if operator.orders() && text.parse::<f64>().is_ok() => {
-                        warnings.push(format!(
-                            "compares {name} with the text '{text:.64}', and text is ordered alphabetically: remove the quotes to compare numbers"
-                        ));
-                    }
-                    _ => {}
-                }
+            let own = comparisons.iter().filter(|found| found.0 == *name);
+            let bounds = Vec::from_iter(own.filter_map(|(_, operator, constant)| match constant {
+                Value::Number(number) => Some((*operator, *number)),
+                _ => None,
+            }));
+            if name.contains("[*]") {
+                warnings.push(format!(
+                    "reads only the last item of {name}, and misses a peak in an earlier one"
+                ));
             }
             if !is_satisfiable(&bounds) {
                 warnings.push(format!(
@@ -136,12 +148,13 @@ fn conjuncts(expression: &Expression) -> Vec<Expression> {
 
 fn is_selector(term: &Expression) -> bool {
     let inputs = Input::all_of(term);
-    let names_series = |input: &Input| {
-        let name = input.name.trim_matches(['{', '$', '}']);
-        let mut known = SERIES_PROPERTIES.iter();
-        known.any(|property| property.eq_ignore_ascii_case(name))
-    };
+    let names_series = |input: &Input| is_property(input, &SERIES_PROPERTIES);
     !inputs.is_empty() && inputs.iter().all(names_series)
+}
+
+fn is_property(input: &Input, names: &[&str]) -> bool {
+    let name = input.name.trim_matches(['{', '$', '}']);
+    names.iter().any(|known| known.eq_ignore_ascii_case(name))
 }
 
 /// Returns the parts of a term that compares an input with a constant.

@@ -111,13 +111,15 @@ impl Operator {
         }
     }
 
-    /// Returns whether an operand is text, although this is arithmetic or a comparison with a number.
+    /// Returns whether an operand is text, although this is arithmetic, an ordering or a comparison with a number.
     fn needs_numbers(self, left: &Value<'_>, right: &Value<'_>) -> bool {
         match (left, right) {
             (Value::Text(_), Value::Number(_)) | (Value::Number(_), Value::Text(_)) => {
                 self != Self::Concatenate
             }
-            (Value::Text(_), Value::Text(_)) => self.operand_type() == Some(Type::Number),
+            (Value::Text(_), Value::Text(_)) => {
+                self.orders() || self.operand_type() == Some(Type::Number)
+            }
             _ => false,
         }
     }
