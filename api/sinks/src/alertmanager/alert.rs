@@ -101,7 +101,10 @@ fn labels(
         while labels.contains_key(&name) {
             name.push('_');
         }
-        labels.insert(name, value.clone());
+        // An enrichment that names a missing part of the twin has its own text as its value.
+        if !value.starts_with("$twin.") {
+            labels.insert(name, value.clone());
+        }
     }
     labels
 }
@@ -144,6 +147,8 @@ mod tests {
         let mut event = message("room-7", &[("opType", operation)], "");
         let keys = ["1st.floor-plan", "severity"];
         event.enrichments = keys.map(|key| (key.to_owned(), "x".to_owned())).into();
+        let missing = ("site".to_owned(), "$twin.tags.site".to_owned());
+        event.enrichments.push(missing);
         json!(Alert::of_alarm(&hub(), &event, body, now))
     }
 
