@@ -177,11 +177,14 @@ impl Refusal {
         self.code.as_deref() == Some(code.name())
     }
 
-    /// Adds upgrade advice to a 404 for an admin or stream path, which means that the node is older than this program.
+    /// Adds upgrade advice to a 404 for an admin, alarm or stream path, which means that the node is older than this
+    /// program.
     pub(super) fn with_path(mut self, path: &str) -> Self {
         if self.status == StatusCode::NOT_FOUND
             && self.reason == Some(ReasonCode::UnknownPath)
-            && (path.starts_with("/admin/") || path.contains("/streams/"))
+            && (path.starts_with("/admin/")
+                || path.starts_with("/alarms/")
+                || path.contains("/streams/"))
         {
             let release = match path {
                 "/admin/cluster/upgrade" => "release 0.1",
