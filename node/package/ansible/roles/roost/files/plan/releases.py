@@ -24,7 +24,7 @@ def order(version: str) -> tuple[int, ...]:
     """Returns a key that sorts versions. It starts with the major and minor number, which determine the level."""
     release, tilde, _ = version.partition("~")
     numbers = [int(number) for number in re.findall(r"\d+", release)]
-    return (*numbers[:3], 0 if tilde else 1, *numbers[3:])
+    return (*numbers[:3], 0 if tilde else 1, *numbers[3:]) if numbers else ()
 
 
 def control_fields(path: Path) -> dict[str, str]:
