@@ -10,6 +10,7 @@ use roost_model::query::{QueryText, Source};
 use super::tables;
 use crate::cli::confirm::Confirm;
 use crate::cli::input;
+use crate::cli::job::print_fields;
 use crate::service::{Received, ServiceClient, TargetArgs};
 use crate::style;
 
@@ -111,6 +112,10 @@ impl RuleCommand {
                 let client = ServiceClient::new(&target.resolve()?)?;
                 let response = client.get(&["alarms", "rules", &name], &[]).await?;
                 let rule: Received<AlarmRule> = response.json().await?;
+                if style::is_terminal() && !json {
+                    print_fields(tables::rule_fields(&rule));
+                    return Ok(());
+                }
                 let mut fields = serde_json::to_value(&rule)?;
                 // The hub sends the empty field because earlier clients require it.
                 if let Some(fields) = fields.as_object_mut()
@@ -119,7 +124,7 @@ impl RuleCommand {
                 {
                     fields.retain(|name, _| name != "silentFor");
                 }
-                outln!("{}", style::document(&fields, json)?);
+                outln!("{}", pretty_json(&fields)?);
                 Ok(())
             }
             Self::Delete {

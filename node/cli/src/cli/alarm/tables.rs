@@ -1,7 +1,7 @@
 //! The tables of `roost alarm`. Scripts read the columns for silence by position, so further columns come last, and
 //! only if a row needs them.
 
-use roost::output::Table;
+use roost::output::{Table, one_line};
 use roost_admin::alarm::{Alarm, AlarmRule, AlarmSeverity};
 
 use crate::style;
@@ -41,6 +41,27 @@ pub(super) fn rules(rules: &[AlarmRule]) -> Table {
         ]
     });
     first_columns(if is_extended { header.len() } else { 5 }, header, rows)
+}
+
+/// Returns the labels and values of a rule for a terminal. A field that the rule lacks is empty.
+pub(super) fn rule_fields(rule: &AlarmRule) -> [(&'static str, String); 10] {
+    let text = |value: Option<&str>| one_line(value.unwrap_or_default()).into_owned();
+    let watched = match rule.target_condition.trim() {
+        "" => "all devices",
+        condition => condition,
+    };
+    [
+        ("rule", text(Some(rule.name.as_str()))),
+        ("silent for", text(Some(rule.silent_for.as_str()))),
+        ("raised when", text(rule.raise_when.as_deref())),
+        ("for", text(rule.hold_for.as_deref())),
+        ("clear when", text(rule.clear_when.as_deref())),
+        ("watches", text(Some(watched))),
+        ("severity", rule.severity.name().to_owned()),
+        ("devices", rule.matched_devices.to_string()),
+        ("open alarms", rule.open_alarms.to_string()),
+        ("created", style::time(&rule.created_time)),
+    ]
 }
 
 pub(super) fn open_alarms(alarms: &[Alarm]) -> Table {
@@ -137,6 +158,20 @@ fn or_nothing(text: Option<&String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_fields_of_a_rule_have_labels_in_words() {
+        let mut rule = AlarmRule::default();
+        rule.raise_when = Some("$body.t > 8".to_owned());
+        let fields = rule_fields(&rule);
+        for (label, value) in [
+            ("raised when", "$body.t > 8"),
+            ("watches", "all devices"),
+            ("silent for", ""),
+        ] {
+            assert!(fields.contains(&(label, value.to_owned())), "{fields:?}");
+        }
+    }
 
     #[test]
     fn alarms_on_silence_alone_keep_their_four_columns() {
