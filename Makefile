@@ -23,7 +23,7 @@ TEST := python3 -B scripts/test_runner
 CLUSTER = $(if $(NODES),--nodes $(NODES)) $(if $(ADDRESS),--first-address $(ADDRESS)) --data "$(patsubst ~/%,$(HOME)/%,$(DATA))"
 
 .DEFAULT_GOAL := help
-.PHONY: help setup build dev check unit it test test-unprivileged test-clients test-endpoints chaos package test-install fuzz advisories bench fmt lint doc docs clean-data
+.PHONY: help setup build dev check unit it test test-unprivileged test-clients test-endpoints chaos package test-install test-containers fuzz advisories bench fmt lint doc docs clean-data
 
 help: ## list the commands
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -90,6 +90,11 @@ test-install: ## as root: install, upgrade (from OLD=BINARY), rescue and restore
 	@$(SETUP) build
 	@scripts/build.sh
 	@scripts/test-install.sh roost $(OLD)
+
+test-containers: ## as root: build the images, and run and upgrade (from OLD=BINARY) the Compose cluster with Podman
+	@$(SETUP) build
+	@scripts/build.sh
+	@scripts/test-containers.sh roost $(OLD)
 
 fuzz: ## property tests with a random seed, and a random search in the AMQP decoders and engine (SECONDS_EACH=300)
 	@$(SETUP) build

@@ -11,6 +11,9 @@ installed=$(type -P "$name" || true)
 case $name in
   actionlint) package=actionlint=1.7.12 alternative="put actionlint on the PATH" ;;
   cargo-deny) package=cargo-deny=0.19.0 alternative="run 'cargo install --locked cargo-deny@${package#*=}'" ;;
+  docker-compose) # The one on the PATH may be Debian's Compose 1, which lacks `up --wait`.
+    package=docker-compose=5.5.1 installed=${COMPOSE:-} alternative="set COMPOSE to the path of Compose 2 or newer"
+    ;;
   mdbook) package=mdbook=0.5.2 alternative="run 'cargo install --locked mdbook@${package#*=}'" ;;
   llvm-profdata) # It must read the profiles of this rustc, so the one on the PATH will not do.
     major=$(rustc -vV | sed -n 's/^LLVM version: \([0-9]*\).*/\1/p')
@@ -18,7 +21,7 @@ case $name in
     installed=$(rustc --print target-libdir)/../bin/llvm-profdata
     ;;
   *)
-    echo "usage: scripts/tool.sh actionlint|cargo-deny|llvm-profdata|mdbook" >&2
+    echo "usage: scripts/tool.sh actionlint|cargo-deny|docker-compose|llvm-profdata|mdbook" >&2
     exit 2
     ;;
 esac
