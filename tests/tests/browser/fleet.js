@@ -8,6 +8,7 @@ const path = require("node:path");
 const { after, before, test } = require("node:test");
 const { promisify } = require("node:util");
 const { audit, launch, openTab } = require("./browser");
+const { submit } = require("./dialog");
 const { Hub, KEY, TIMEOUT_MS, until } = require("./hub");
 
 const [binary, folder, python] = process.argv.slice(2);
@@ -212,6 +213,44 @@ story("a spreadsheet with tag columns imports in the dashboard as it does in the
   assert.ok((await hub.roost("import", inFolder("devices.txt"), "--dry-run")).includes(unchanged));
 });
 
+story("numbers that are imported as text are pointed out, found, and sorted by value", async () => {
+  const floors = ["1", "10", "2", "2.5", "-3"];
+  const rows = floors.map((floor, n) => `flat-${n};${floor};00${n}`);
+  await dryRun(Buffer.from(["id;tags.level;tags.serial", ...rows].join("\n")));
+  await tab.sees("The numbers in tags.level will be stored as text");
+  await confirmImport("5 lines imported, 0 failed");
+  assert.deepEqual((await hub.call("GET", "/twins/flat-2")).tags, { level: "2", serial: "002" });
+  const lists = (...numbers) =>
+    until(`the flats ${numbers}`, async () => `${await listedIds()}` === `${numbers.map((n) => `flat-${n}`)}`);
+  await tab.getByRole("searchbox").fill("tags.level > 1");
+  await tab.sees("tags.level:json");
+  await audit(tab, "numbers as text");
+  await tab.getByRole("link", { name: "Search for the matching texts" }).click();
+  await lists(1, 2, 3);
+  await tab.push("Columns");
+  await submit(tab, "Apply", { "Twin paths, one a line": "tags.level" });
+  await tab.go("devices?q=flat-&sort=tags.level");
+  await lists(4, 0, 2, 3, 1);
+});
+
+story("a filtered list is ordered by id across its pages, or says that it is not", async () => {
+  const place = `devices?q=${encodeURIComponent("tags.room.door = '007'")}`;
+  const isOrdered = async (page) =>
+    (await page.getByRole("region", { name: "Devices" }).locator("tbody a").allTextContents())[49] === "pump-049";
+  await tab.go(place);
+  await until("the first 50 ids", () => isOrdered(tab));
+  // This policy cannot read the size of the hub.
+  const service = await openTab(browser);
+  await service.goto(`${hub.url}/#/${place}`);
+  await service.getByLabel("Connection string").fill(hub.connectionString("service"));
+  await service.push("Sign in");
+  await service.sees("This list is unordered");
+  await service.getByRole("link", { name: "Order by id" }).click();
+  await until("the first 50 ids", () => isOrdered(service));
+  assert.deepEqual(service.faults, []);
+  await service.context().close();
+});
+
 story("an error in a condition is located in what was typed", async () => {
   await tab.go("devices?filter=disabled");
   await tab.getByRole("searchbox").fill("site = 'hamburg'");
@@ -238,6 +277,24 @@ story("matches are counted, sorted across pages, and selected together", async (
 
   await tab.push(`Select all ${FLEET / 2} matches`);
   await tab.sees(`${FLEET / 2} devices selected`);
+  let [requests, release] = [0, undefined];
+  const released = new Promise((resolve) => {
+    release = resolve;
+  });
+  await tab.route("**/ui/api/devices/pump-*", async (request) => {
+    requests++;
+    await released;
+    await request.continue();
+  });
+  await tab.push("Disable");
+  await tab.push("Disable", tab.getByRole("dialog"));
+  await until("the first requests", () => requests === 4);
+  await tab.keyboard.press("Escape");
+  await tab.sees(`Still running: Disable ${FLEET / 2} devices`);
+  release();
+  await tab.sees(`Stopped. Done for 4 of ${FLEET / 2} devices`);
+  assert.equal((await hub.call("GET", "/devices/pump-119")).status, "enabled");
+
   await tab.push("Disable");
   await tab.push("Disable", tab.getByRole("dialog"));
   await tab.sees(`Disabled ${FLEET / 2} devices`);

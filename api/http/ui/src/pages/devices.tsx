@@ -17,7 +17,8 @@ import { Device } from "./device";
 import { newDeviceEditor } from "./device/identity";
 import { exportDevices } from "./devices/export";
 import { importEditor } from "./devices/import";
-import { checkPaths, countMatches, loadPage, type Row, sortKey } from "./devices/query";
+import { NumericTextHint } from "./devices/numeric-text";
+import { checkPaths, countMatches, isOrdered, loadPage, type Row, sortKey } from "./devices/query";
 import { SelectionBar } from "./devices/selection";
 
 /** A count or a sorted page may read every twin. */
@@ -64,6 +65,7 @@ function nothingFound({ q, filter, anywhere }: Place["params"]): Content {
   const canWiden = q && !anywhere && !isCondition(q);
   return (
     <Empty title="No device matches">
+      {q && isCondition(q) && <NumericTextHint condition={q} />}
       {canWiden && <a href={linkWith({ anywhere: 1 })}>Look for “{q}” anywhere in the id</a>}
       {canWiden && [
         ", or ",
@@ -128,9 +130,10 @@ function List(place: Place): VNode {
     isDescending: Boolean(params.desc),
     link: (sort, isDescending) => linkWith({ sort, desc: Number(isDescending) }),
   };
+  const isWholeOrdered = isOrdered(params, paths, vitals.use().data?.devices);
   const rows = usePages(
-    JSON.stringify([params, paths]),
-    (cursor) => loadPage(params, paths, cursor),
+    JSON.stringify([params, paths, isWholeOrdered]),
+    (cursor) => loadPage(params, paths, isWholeOrdered, cursor),
     order.key ? SCAN_REFRESH_MS : undefined,
   );
   const matches = useMatchCount(params, rows);
@@ -161,6 +164,12 @@ function List(place: Place): VNode {
           </div>
         )}
         {canSelect && <SelectionBar ids={selected} shown={shown} matches={all} onChange={setSelected} />}
+        {!isWholeOrdered && (rows.forward || rows.back) && (
+          <div class="bar">
+            {soft("This list is unordered: a device may be on any page.")}
+            <a href={order.link("deviceId", false)}>Order by id</a>
+          </div>
+        )}
         <Table
           label="Devices"
           rows={rows}

@@ -8,7 +8,7 @@ import { isKept, keptForms, type Typed, useRecovery } from "../core/recovery";
 import { Button, type Fields } from "./controls";
 import { type Input, InputField } from "./input";
 import { type Content, ErrorNotice, Notice } from "./layout";
-import { closeDialog, copyButton, dialog, dismissDialog, notify, notifyFailure } from "./overlay";
+import { closeDialog, copyButton, dialog, dismissDialog, keepVisible, notify, notifyFailure } from "./overlay";
 import { showWarnings } from "./warnings";
 
 export type Inputs = (Input | false)[];
@@ -175,7 +175,7 @@ export function Editor(props: EditorProps & { title?: string; onClose?: () => vo
     try {
       validate(inputs, values);
       if (isDryRun) return setProgress({ checked: { typed, report: await dryRun?.(values, files) } });
-      showWarnings(await run?.(values, files));
+      showWarnings(await keepVisible(async () => run?.(values, files)));
       markSaved();
       setProgress({});
       if (done) notify(done);

@@ -17,6 +17,9 @@ const REOPEN_MS = 3000;
 export const dialog = createStore<{ title: string; content: Content } | undefined>(undefined);
 const toast = createStore<{ tone: Tone; title: string } | undefined>(undefined);
 
+/** The dialogs whose requests have not ended. */
+const running = createStore<NonNullable<typeof dialog.value>[]>([]);
+
 export const closeDialog = (): void => dialog.set(undefined);
 addEventListener("hashchange", closeDialog);
 
@@ -30,6 +33,17 @@ export function notify(title: string, tone: Tone = "good"): void {
 }
 
 export const notifyFailure = (error: Error): void => notify(error.message, "bad");
+
+/** Runs the open dialog's action. If the dialog is closed meanwhile, a toast stays until the action has ended. */
+export async function keepVisible<T>(run: () => Promise<T>): Promise<T> {
+  const opened = dialog.value;
+  if (opened) running.set([...running.value, opened]);
+  try {
+    return await run();
+  } finally {
+    running.set(running.value.filter((other) => other !== opened));
+  }
+}
 
 export function show(title: string, content: Content): void {
   dialog.set({
@@ -54,7 +68,10 @@ export function ask(
   look?: string,
 ): void {
   const onSubmit = async (fields: Fields): Promise<void> => {
-    await run(fields);
+    await keepVisible(() => run(fields)).catch((failure: Error) => {
+      if (dialog.value !== asked) notifyFailure(failure);
+      throw failure;
+    });
     if (dialog.value === asked) closeDialog();
   };
   const content = (
@@ -111,6 +128,7 @@ export function resumeDialog(): void {
 
 export function Overlays(): VNode {
   const [open, message] = [dialog.use(), toast.use()];
+  const closed = running.use().filter((other) => other !== open);
   const element = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => {
     element.current?.close();
@@ -129,6 +147,9 @@ export function Overlays(): VNode {
         {open?.content}
       </dialog>
       <div class="toast" role="status">
+        {closed.map(({ title }, index) => (
+          <Notice key={index} tone="info" title={`Still running: ${title.replace(/\?$/, "")}`} />
+        ))}
         {message && <Notice {...message} />}
       </div>
     </>

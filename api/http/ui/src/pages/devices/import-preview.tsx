@@ -1,11 +1,12 @@
 // The result of an import's dry run.
 import type { VNode } from "preact";
 import { saveFile } from "../../core/download";
-import { count, plural } from "../../core/format";
+import { count, leaves, plural } from "../../core/format";
 import { Button } from "../../parts/controls";
 import { Notice } from "../../parts/layout";
 import { Table } from "../../parts/table";
 import type { ImportFieldChange, ImportReport } from "../../schemas";
+import { isNumberText } from "./numeric-text";
 
 const SHOWN_LINES = 50;
 /** The order of the table, so that a long list of creations hides nothing. */
@@ -27,6 +28,17 @@ function details(report: LineReport): string[] {
   return [...report.fields.map(describe), ...more];
 }
 
+/** Returns the tags that get only numbers, but as text. The tags of a new device may be reported as one object. */
+function numericTextTags(reports: LineReport[]): string[] {
+  const values = reports
+    .flatMap((report) => (report.type === "change" ? report.fields : []))
+    .flatMap((change) => leaves(change.new, change.field))
+    .filter(([path, value]) => path.startsWith("tags.") && value != null);
+  return [...Map.groupBy(values, ([path]) => path)]
+    .filter(([, group]) => group.every(([, value]) => isNumberText(value)))
+    .map(([path]) => path);
+}
+
 /** Shows the totals and the first changes. `succeeded` also counts the lines that would change nothing. */
 export function preview(succeeded: number, reports: LineReport[]): VNode {
   const groups = Map.groupBy(reports, actionOf);
@@ -34,6 +46,7 @@ export function preview(succeeded: number, reports: LineReport[]): VNode {
   const changes = (["create", "update", "delete"] as const).map((action) => `${count(total(action))} to ${action}`);
   const unchanged = succeeded - (reports.length - total("fail"));
   const shown = ACTIONS.flatMap((action) => groups.get(action)?.slice(0, SHOWN_LINES) ?? []);
+  const numeric = numericTextTags(reports);
   const download = (): void =>
     void saveFile(
       "import-changes.jsonl",
@@ -47,6 +60,11 @@ export function preview(succeeded: number, reports: LineReport[]): VNode {
       >
         Nothing has been changed yet.
       </Notice>
+      {numeric.length > 0 && (
+        <Notice tone="info" title={`The numbers in ${numeric.join(", ")} will be stored as text`}>
+          To compare them as numbers, add :json to the name of a CSV column, as in {numeric[0]}:json.
+        </Notice>
+      )}
       <Table
         label="Changes"
         rows={{ data: shown }}

@@ -5,6 +5,7 @@ import type { Place } from "../../core/location";
 import { may } from "../../core/session";
 import { ID_CHARACTERS, isCondition } from "../../parts/search";
 import type { Device } from "../../schemas";
+import { sortTexts } from "./numeric-text";
 
 type Params = Place["params"];
 
@@ -30,6 +31,10 @@ const FILTERS = new Map([
 
 const POSITION = /^line (\d+), column (\d+): /i;
 const LARGEST_PAGE = 1000;
+/** Ordering reads every twin for every page, so a larger hub's matches are ordered only on request. */
+const MOST_ORDERED_DEVICES = 10_000;
+/** Begins the cursor of a list that is sorted in the browser. The number of the page's first row follows. */
+const OFFSET = "@";
 /** All matches are held in memory, so reading them ends after the page that reaches this size. */
 const MOST_CHARACTERS = 64_000_000;
 
@@ -88,9 +93,32 @@ export const byId = (a: { deviceId: string }, b: { deviceId: string }): number =
 export const sortKey = ({ sort }: Params, paths: string[]): string | undefined =>
   [...FIELDS, ...paths].find((path) => path === sort);
 
-/** ORDER BY reads every twin for every page. Unless the user asks for an order, pages are sorted one by one. */
-export async function loadPage(params: Params, paths: string[], cursor: string): Promise<Page<Row>> {
-  const { q = "", filter = "", anywhere, desc } = params;
+const isByPrefix = ({ q = "", filter, anywhere }: Params): boolean =>
+  may("read-devices") && !filter && !anywhere && !isCondition(q) && ID_CHARACTERS.test(q);
+
+/** Returns whether the list is in one order across its pages. `devices` is the size of the hub, if that is known. */
+export const isOrdered = (params: Params, paths: string[], devices?: number | null): boolean =>
+  Boolean(sortKey(params, paths)) || isByPrefix(params) || (devices ?? Infinity) <= MOST_ORDERED_DEVICES;
+
+/** The hub orders text character by character. Matches that fit in one response are sorted again, with 2 before 10. */
+async function naturalPage(query: string, column: string, isDescending: boolean, cursor: string): Promise<Page<Row>> {
+  if (cursor && !cursor.startsWith(OFFSET)) return queryPage(query, cursor);
+  const { rows, next, plan } = await queryPage<Row>(query, "", LARGEST_PAGE);
+  if (next && !cursor) return queryPage(query, cursor);
+  const start = Number(cursor.slice(OFFSET.length));
+  const end = start + PAGE_SIZE;
+  const sorted = sortTexts(rows, column, isDescending);
+  return { rows: sorted.slice(start, end), next: end < rows.length ? OFFSET + end : undefined, plan };
+}
+
+/** Without a column to sort by, the order is by id: of the whole list if `isWholeOrdered`, and else of each page. */
+export async function loadPage(
+  params: Params,
+  paths: string[],
+  isWholeOrdered: boolean,
+  cursor: string,
+): Promise<Page<Row>> {
+  const { q = "", desc } = params;
   const query = matching([...FIELDS, ...aliased(paths)], params);
   const key = sortKey(params, paths);
   if (key) {
@@ -98,10 +126,14 @@ export async function loadPage(params: Params, paths: string[], cursor: string):
     const keys = key === "connectionState" ? ["status", key] : [key];
     const order = keys.map((path) => (desc ? `${path} DESC` : path));
     const ties = key === "deviceId" ? [] : ["deviceId"];
-    return queryPage<Row>(`${query} ORDER BY ${[...order, ...ties].join(", ")}`, cursor).catch(relocate);
+    const ordered = `${query} ORDER BY ${[...order, ...ties].join(", ")}`;
+    if (!paths.includes(key)) return queryPage<Row>(ordered, cursor).catch(relocate);
+    return naturalPage(ordered, `c${paths.indexOf(key)}`, Boolean(desc), cursor).catch(relocate);
   }
-  const isByPrefix = may("read-devices") && !filter && !anywhere && !isCondition(q) && ID_CHARACTERS.test(q);
-  const found = await (isByPrefix ? registryPage(q, paths, cursor) : queryPage<Row>(query, cursor)).catch(relocate);
+  const reading = isByPrefix(params)
+    ? registryPage(q, paths, cursor)
+    : queryPage<Row>(isWholeOrdered ? `${query} ORDER BY deviceId` : query, cursor);
+  const found = await reading.catch(relocate);
   found.rows.sort(byId);
   return found;
 }

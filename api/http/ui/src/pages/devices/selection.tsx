@@ -12,7 +12,7 @@ import { Affected } from "../../parts/affected";
 import { Button } from "../../parts/controls";
 import { confirmButton, type EditorProps, editorButton } from "../../parts/editor";
 import type { Content } from "../../parts/layout";
-import { notifyFailure, remove } from "../../parts/overlay";
+import { dialog, notifyFailure, remove } from "../../parts/overlay";
 import type { Device } from "../../schemas";
 import { REASON, updateDevice } from "../device/identity";
 import { readMatches } from "./query";
@@ -29,7 +29,8 @@ const progress = createStore<{ done: number; total: number } | undefined>(undefi
 
 function Progress(): Content {
   const running = progress.use();
-  return running && running.total > NAMED_DEVICES && <p>{`${count(running.done)} of ${count(running.total)} done`}</p>;
+  if (!running || running.total <= NAMED_DEVICES) return undefined;
+  return <p>{`${count(running.done)} of ${count(running.total)} done. Closing this dialog stops the rest.`}</p>;
 }
 
 const commandFor = (ids: string[], command: () => string): string =>
@@ -48,19 +49,29 @@ const consequence = (text: string, ids: string[]): VNode => (
   </>
 );
 
-/** Calls `run` with each encoded id. A failure does not stop the others, and is reported at the end. */
+/**
+ * Calls `run` with each encoded id, until the dialog is closed. A failure does not stop the others, and is reported at
+ * the end.
+ */
 async function forEachDevice(ids: string[], run: (path: string) => Promise<unknown>): Promise<void> {
+  const opened = dialog.value;
   const pending = ids.values();
   const failures = new Map<string, Failure>();
   let done = 0;
   const work = async (): Promise<void> => {
     for (const id of pending) {
+      if (dialog.value !== opened) return;
       await run(encode(id)).catch((failure) => failures.set(id, failure));
       progress.set({ done: ++done, total: ids.length });
     }
   };
   await Promise.all(Array.from({ length: CONCURRENT_REQUESTS }, work));
   progress.set(undefined);
+  if (done < ids.length) {
+    changes.set(changes.value + 1);
+    const failed = failures.size ? `, and failed for ${listed([...failures.keys()])}` : "";
+    throw new Failure(`Stopped. Done for ${count(done - failures.size)} of ${subject(ids)}${failed}`);
+  }
   const [first] = failures.values();
   if (!first) return;
   if (failures.size === ids.length) throw first;
