@@ -49,12 +49,36 @@ async function retryFailedRollout({ hub, tab }) {
   await tab.getByRole("heading", { name: "fw-3.0-retry" }).waitFor();
   await tab.row(LONGEST_ID).getByText("Completed").waitFor();
   assert.equal(await tab.getByRole("button", { name: "Retry" }).count(), 0);
+  await tab.getByRole("link", { name: "fw-3.0", exact: true }).click();
+  await tab.sees("Retried as");
+  await tab.getByRole("link", { name: "fw-3.0-retry", exact: true }).waitFor();
   const [original, retry] = await Promise.all(
     ["fw-3.0", "fw-3.0-retry"].map((id) => hub.call("POST", `/jobs/v2/${id}/cancel`)),
   );
   assert.deepEqual([retry.retryOf, retry.deviceJobStatistics.deviceCount], ["fw-3.0", 1]);
   for (const name of ["updateTwin", "rollout"]) assert.deepEqual(retry[name], original[name]);
-  for (const id of IDS) await hub.call("DELETE", `/devices/${id}`, undefined, { "if-match": "*" });
+
+  // A rollout halts only if a device is left for it to spare.
+  const all = [...IDS, "retried-2"];
+  await hub.register("retried-2");
+  devices.push(await hub.connect("retried-2"));
+  for (const device of devices) device.apply = () => ({ fw: { state: "broken", error: "full. disk: sda" } });
+  await hub.call("PUT", "/jobs/v2/fw-3.1", {
+    type: "scheduleUpdateTwin",
+    deviceIds: all,
+    updateTwin: { properties: { desired: { fw: { version: "3.1" } } } },
+    rollout: {
+      waves: ["2", "100%"],
+      succeedWhen: "properties.reported.fw.state = 'done'",
+      failWhen: "properties.reported.fw.state = 'broken'",
+      abort: { failedPercent: 60, minDevices: 2, action: "pause" },
+    },
+  });
+  await tab.go("jobs/fw-3.1");
+  // Devices with the same error share a line.
+  await tab.sees(/^retried-\w+, retried-\w+: reported .*"full\. disk: sda"/);
+  await hub.call("POST", "/jobs/v2/fw-3.1/cancel");
+  for (const id of all) await hub.call("DELETE", `/devices/${id}`, undefined, { "if-match": "*" });
 }
 
 module.exports = (story, world) => {

@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { cell, count, pretty, secondsSince } from "../core/format";
 import { api, page, queryPage, quote } from "../core/http";
-import { useApi, usePages } from "../core/load";
+import { useApi, useLoad, usePages } from "../core/load";
 import { encode, linkWith, type Place } from "../core/location";
 import { may } from "../core/session";
 import { roost } from "../core/shell";
@@ -13,7 +13,7 @@ import { Table } from "../parts/table";
 import { ago, badge, code, device, meter, soft, toneOf } from "../parts/values";
 import { newJob } from "./jobs/create";
 import type { Job } from "./jobs/job";
-import { retryJob } from "./jobs/retry";
+import { findRetries, retryJob } from "./jobs/retry";
 import { exactDuration, Rules } from "./jobs/rules";
 import { uploadFirmware } from "./jobs/upload";
 
@@ -28,6 +28,9 @@ interface Outcome {
 }
 
 const REFRESH_MS = 1000;
+const RETRIES_REFRESH_MS = 30_000;
+/** A device and its error in the reason of a halt. What the device reported is in quotes, and may hold anything. */
+const NAMED_FAILURE = /(\S+): ((?:"(?:\\.|[^"\\])*"|.)*?)(?:\. (?=\S+: )|$)/gsy;
 
 const isActive = (job: Job): boolean => ["scheduled", "queued", "running"].includes(job.status);
 
@@ -96,7 +99,7 @@ function Outcomes({ id, status }: { id: string; status: string }): VNode {
   );
 }
 
-function Progress({ job }: { job: Job }): VNode {
+function Progress({ job, retries }: { job: Job; retries: string[] }): VNode {
   const { deviceJobStatistics: counts, rollout, rolloutStatus } = job;
   const wave = (size: string | number, index: number): VNode => {
     const ahead = index + 1 - rolloutStatus.wave;
@@ -128,6 +131,7 @@ function Progress({ job }: { job: Job }): VNode {
           ) : (
             code(job.queryCondition ?? "a list of ids")
           ),
+          "Retried as": retries.length > 0 && retries.map((id) => <div key={id}>{jobLink(id)}</div>),
           [task(job)]: code(cell(job.cloudToDeviceMethod ? job.cloudToDeviceMethod.payload : job.updateTwin)),
           Start: ago(job.startTime),
           "Soak time left": rolloutStatus.soakEndTime && soakLeft(rolloutStatus.soakEndTime),
@@ -144,17 +148,28 @@ function Progress({ job }: { job: Job }): VNode {
 const defaultFilter = ({ rolloutStatus, deviceJobStatistics }: Job): string =>
   deviceJobStatistics.failedCount && ["paused", "aborted"].includes(rolloutStatus.state) ? "failed" : "all";
 
+/** Gives each error a line, with all the devices that had it. */
+function failureLines(text: string): Content {
+  const byError = Map.groupBy(text.matchAll(NAMED_FAILURE), ([, , error]) => error);
+  if (!byError.size) return text;
+  return [...byError].map(([error, named]) => (
+    <div key={error}>{`${named.map(([, id]) => id).join(", ")}: ${error}`}</div>
+  ));
+}
+
 function Detail({ id, status }: { id: string; status?: string }): Content {
   const route = `/jobs/v2/${encode(id)}`;
   const { data, error } = useApi<Job>(route, REFRESH_MS);
   // An import or export job has no counts.
   const job = data?.deviceJobStatistics && data;
+  const hasFailures = Boolean(job?.deviceJobStatistics.failedCount);
+  const retries = useLoad(hasFailures && id, () => findRetries(id), RETRIES_REFRESH_MS).data ?? [];
   const cancel = (): Promise<unknown> => api(`${route}/cancel`, { method: "POST" });
   const isWritable = job && may("write-jobs");
   const retry =
     isWritable &&
-    job.deviceJobStatistics.failedCount > 0 &&
-    editorButton("Retry", "Retry the failed devices", () => retryJob(job), "primary");
+    hasFailures &&
+    editorButton("Retry", "Retry the failed devices", () => retryJob(job, retries), "primary");
   const controls = isWritable &&
     isActive(job) && [
       job.rolloutStatus.state === "paused"
@@ -184,14 +199,14 @@ function Detail({ id, status }: { id: string; status?: string }): Content {
       <ErrorNotice error={error} />
       {reason && (
         <Notice tone="warn" title={failures ? `${reason}. ` : reason}>
-          {failures}
+          {failures && failureLines(failures)}
         </Notice>
       )}
       {job?.warnings?.map((warning) => (
         <Notice key={warning} tone="warn" title={warning} />
       ))}
       {job && [
-        <Progress key="progress" job={job} />,
+        <Progress key="progress" job={job} retries={retries} />,
         job.rollout && <Rules key="rules" rollout={job.rollout} />,
         <Outcomes key="outcomes" id={id} status={status ?? defaultFilter(job)} />,
       ]}

@@ -1,5 +1,5 @@
-// The form that repeats a job for its failed devices.
-import { api, apiExact } from "../../core/http";
+// The form that repeats a job for its failed devices, and the jobs that it has made.
+import { api, apiExact, page } from "../../core/http";
 import { encode } from "../../core/location";
 import { roost } from "../../core/shell";
 import { Affected } from "../../parts/affected";
@@ -7,6 +7,21 @@ import type { EditorProps } from "../../parts/editor";
 import type { Job } from "./job";
 
 const MAX_ID_LENGTH = 128;
+const JOBS_PER_PAGE = 100;
+const MOST_SEARCHED_PAGES = 5;
+
+/** Returns the ids of a job's retries, the oldest first. They precede it in the list of jobs. */
+export async function findRetries(id: string): Promise<string[]> {
+  const newer: Job[] = [];
+  let cursor = "";
+  for (let pages = 0; pages < MOST_SEARCHED_PAGES; pages++) {
+    const { rows, next } = await page<Job>("/jobs/v2/query", cursor, undefined, JOBS_PER_PAGE);
+    newer.push(...rows);
+    if (!next || rows.some((job) => job.jobId === id)) break;
+    cursor = next;
+  }
+  return newer.flatMap((job) => (job.retryOf === id ? job.jobId : [])).reverse();
+}
 
 /** `fw-retry` for `fw`, and `fw-retry-2` for `fw-retry`. */
 function nextId(id: string): string {
@@ -24,7 +39,7 @@ async function retry(id: string, newId: string): Promise<void> {
   location.hash = `#/jobs/${encode(newId)}`;
 }
 
-export const retryJob = ({ jobId, deviceJobStatistics, rolloutStatus }: Job): EditorProps => ({
+export const retryJob = ({ jobId, deviceJobStatistics, rolloutStatus }: Job, retries: string[]): EditorProps => ({
   submit: "Retry",
   intro: (
     <>
@@ -33,7 +48,7 @@ export const retryJob = ({ jobId, deviceJobStatistics, rolloutStatus }: Job): Ed
       {rolloutStatus.state === "paused" && " This job stays paused: resume it to continue with the other devices."}
     </>
   ),
-  initial: { newId: nextId(jobId) },
+  initial: { newId: nextId(retries.at(-1) ?? jobId) },
   inputs: [{ name: "newId", label: "Id of the new job", required: true, refusal: /exists|job id/ }],
   command: ({ newId }) => roost("job retry", [jobId, newId]),
   run: ({ newId = "" }) => retry(jobId, newId),
