@@ -11,6 +11,8 @@ const MARKUP = "<img src=x onerror=alert(1)>";
 
 const table = (tab, name) => tab.getByRole("region", { name, exact: true });
 
+const lineCount = (text) => text.evaluate((element) => element.getClientRects().length);
+
 let room;
 
 const STORIES = {
@@ -33,6 +35,14 @@ const STORIES = {
     await room.send({ temperature: 9.5 });
     await tab.go(`devices/${ROOM}`);
     await tab.sees("Critical alarm warm");
+    await tab.go(`devices/${ROOM}/telemetry`);
+    await tab.getByRole("heading", { name: "Latest values" }).waitFor();
+    await tab.locator(".stat").getByText("Alarm open").waitFor();
+    await tab.locator(".stat").getByText("above 8").waitFor();
+    await tab.setViewportSize({ width: 1280, height: 900 });
+    assert.equal(await lineCount(table(tab, "Latest values").getByText("temperature")), 1);
+    await tab.setViewportSize({ width: 1440, height: 900 });
+    await audit(tab, "a chart with a threshold");
     await tab.go("alarms");
     const alarm = table(tab, "Open alarms").getByRole("row").filter({ hasText: ROOM });
     await alarm.getByText("temperature = 9.5").waitFor();
@@ -53,6 +63,26 @@ const STORIES = {
       await audit(tab, place);
     }
     await hub.call("DELETE", "/alarms/rules/warm");
+  },
+
+  async "a field gets two thresholds, and the header counts their alarms"({ hub, tab }) {
+    await hub.call("PUT", "/alarms/rules/other", { raiseWhen: "$body.temperature > 1", targetCondition: "tags.a = 1" });
+    await tab.go(`devices/${ROOM}/telemetry`);
+    await tab.push("Set threshold");
+    await submit(tab, "Create", { Threshold: "2" });
+    await tab.push("Add threshold");
+    await submit(tab, "Create", { "Raise an alarm when it is": "below", Threshold: "20" });
+    await tab.sees("below 20");
+    assert.equal(await tab.locator(".plot .threshold").count(), 2);
+    await room.send({ temperature: 6 });
+    await tab
+      .getByRole("banner")
+      .getByText(/\+\d+ more/)
+      .waitFor();
+    await audit(tab, "two thresholds");
+    for (const { name } of await hub.call("GET", "/alarms/rules")) {
+      if (/^(other|temperature-room)/.test(name)) await hub.call("DELETE", `/alarms/rules/${name}`);
+    }
   },
 
   async "a rule on values is refused at its field, warned of, and edited without losing a field"({ hub, tab }) {

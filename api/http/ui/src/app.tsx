@@ -44,17 +44,18 @@ function Menu({ offered, current }: { offered: Entry[]; current?: Entry }): VNod
   );
 }
 
-/** The worst problem, on every page but the overview, which lists all. */
+/** The worst problem and the number of others, on every page but the overview, which lists all. */
 function Health({ hub, isShown }: { hub: string; isShown: boolean }): Content {
   const { data, error } = health.use();
   useHealthPolling(hub);
   const worst = isShown && !error && data?.problems[0];
+  if (!worst) return undefined;
+  const more = data.problems.length > 1 ? ` +${data.problems.length - 1} more` : "";
   return (
-    worst && (
-      <a class={`badge ${problemTone(worst)}`} href="#/overview" aria-label={worst.title}>
-        <span>{worst.title}</span>
-      </a>
-    )
+    <a class={`badge ${problemTone(worst)}`} href="#/overview" aria-label={worst.title + more}>
+      <span>{worst.title}</span>
+      {more && <b>{more}</b>}
+    </a>
   );
 }
 

@@ -12,7 +12,7 @@ import { confirmButton, editorButton } from "../parts/editor";
 import { Card, type Content, Empty, Heading, Tabs } from "../parts/layout";
 import { copyButton, remove } from "../parts/overlay";
 import { Table } from "../parts/table";
-import { code, soft } from "../parts/values";
+import { code, soft, wholeWords } from "../parts/values";
 import type { AlarmRule } from "../schemas";
 import { OpenAlarms, PastAlarms, severityBadge } from "./alarms/list";
 import { ruleEditor, ruleRoute } from "./alarms/rule";
@@ -34,13 +34,16 @@ const buttons = (rule: AlarmRule): Content => [
 const trigger = (rule: AlarmRule): Content =>
   rule.raiseWhen ? (
     <>
-      {code(rule.raiseWhen)}
+      {code(wholeWords(rule.raiseWhen))}
       {rule.for && ` for ${rule.for}`}
-      {rule.clearWhen && <div class="soft">until {code(rule.clearWhen)}</div>}
+      {rule.clearWhen && <div class="soft">until {code(wholeWords(rule.clearWhen))}</div>}
     </>
   ) : (
     `silent for ${rule.silentFor}`
   );
+
+const watched = ({ targetCondition }: AlarmRule): Content =>
+  targetCondition ? code(wholeWords(targetCondition)) : soft("all devices");
 
 const Rules = ({ rules }: { rules: Loaded<AlarmRule[]> }): VNode => (
   <Card title="Rules">
@@ -55,9 +58,9 @@ const Rules = ({ rules }: { rules: Loaded<AlarmRule[]> }): VNode => (
         </Empty>
       }
       columns={[
-        ["Rule", (rule) => <a href={linkWith({ rule: rule.name })}>{rule.name}</a>, "wrap"],
+        ["Rule", (rule) => <a href={linkWith({ rule: rule.name })}>{wholeWords(rule.name)}</a>, "wrap"],
         ["Raised when", trigger, "wrap"],
-        ["Watches", (rule) => (rule.targetCondition ? code(rule.targetCondition) : soft("all devices")), "capped"],
+        ["Watches", watched, "wrap"],
         ["Severity", severityBadge],
         ["Devices", (rule) => count(rule.matchedDevices), "number"],
         ["Open", (rule) => <b class={rule.openAlarms ? "bad" : ""}>{count(rule.openAlarms)}</b>, "number"],

@@ -23,8 +23,12 @@ interface Props {
   /** The line is interrupted between points that are further apart than this. */
   longestGap: number;
   isFromZero?: boolean;
+  /** Values that are marked with a line. The value axis includes them. */
+  thresholds?: number[];
   onZoom: (range: Range) => void;
   actions?: Content;
+  /** Stands below the chart. */
+  children?: Content;
 }
 
 /** A drag across fewer percent of the width is a click. */
@@ -64,11 +68,12 @@ interface Scales {
   y: (value: number) => number;
 }
 
-function scalesOf({ points, range, isFromZero }: Props): Scales {
+function scalesOf({ points, range, isFromZero, thresholds = [] }: Props): Scales {
   const low = points.length ? Math.min(...points.map(lowOf)) : 0;
   const high = points.length ? Math.max(...points.map(highOf)) : 0;
   const isWhole = points.every((point) => Number.isInteger(lowOf(point)) && Number.isInteger(highOf(point)));
-  const ticks = valueTicks(isFromZero ? 0 : low, high, isWhole ? 1 : 0);
+  const shown = points.length || !thresholds.length ? [low, high, ...thresholds] : thresholds;
+  const ticks = valueTicks(isFromZero ? 0 : Math.min(...shown), Math.max(...shown), isWhole ? 1 : 0);
   const bottom = ticks[0] ?? 0;
   const top = ticks.at(-1) ?? 1;
   return {
@@ -80,7 +85,7 @@ function scalesOf({ points, range, isFromZero }: Props): Scales {
   };
 }
 
-function lines({ title, points, longestGap, isFromZero, format = exact }: Props, scales: Scales): VNode {
+function lines({ title, points, longestGap, isFromZero, thresholds, format = exact }: Props, scales: Scales): VNode {
   const { low, high, ticks, x, y } = scales;
   const runs = splitAtGaps(points, longestGap);
   const trace = (run: Point[], pick = (point: Point): number => point.value): string =>
@@ -92,6 +97,9 @@ function lines({ title, points, longestGap, isFromZero, format = exact }: Props,
   return (
     <svg viewBox="0 0 100 100" preserveAspectRatio="none" role="img" aria-label={`${title}: ${summary}`}>
       <path class="rules" d={ticks.map((tick) => `M0 ${y(tick)}H100`).join("")} />
+      {thresholds?.map((value, index) => (
+        <path key={index} class="threshold bad" d={`M0 ${y(value)}H100`} />
+      ))}
       <path class="area" d={runs.map(area).join("")} />
       <path class="line" d={runs.map((run) => `M${trace(run)}`).join("")} />
       <path class="line dots" d={dots.map((point) => `M${trace([point])}h.001`).join("")} />
@@ -169,6 +177,7 @@ export function Chart(props: Props): VNode {
           ))}
         </div>
       </div>
+      {props.children}
     </Stat>
   );
 }

@@ -6,6 +6,8 @@ import { deviceLink } from "../core/location";
 import type { Tone } from "../core/vitals";
 import type { Content } from "./layout";
 
+const LONGEST_WORD = 24;
+
 const TONES: [Tone, RegExp][] = [
   ["good", /^(connected|enabled|healthy|completed|assigned|done|up|verified|in sync|held)$/],
   ["info", /^(running|soaking|assigning|enforced)$/],
@@ -23,6 +25,18 @@ export const badge = (state: string, tone: Tone = toneOf(state)): VNode => (
 
 export const soft = (content: Content): VNode => <span class="soft">{content}</span>;
 export const code = (content: Content): VNode => <code>{content}</code>;
+
+/** Keeps a table from narrowing its column below the text's words. Only a very long word may still be broken. */
+export const wholeWords = (text: string): Content =>
+  text.split(/(\s+)/).map((word, index) =>
+    word.trim() && word.length <= LONGEST_WORD ? (
+      <span key={index} class="word">
+        {word}
+      </span>
+    ) : (
+      word
+    ),
+  );
 
 /** How long ago, or how soon. The hub writes the year 1 for never. */
 export function ago(time?: string | null): VNode {

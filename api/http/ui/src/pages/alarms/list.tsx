@@ -8,7 +8,7 @@ import { may } from "../../core/session";
 import { type Content, Empty } from "../../parts/layout";
 import { action } from "../../parts/overlay";
 import { Table } from "../../parts/table";
-import { ago, at, badge, code, device, soft } from "../../parts/values";
+import { ago, at, badge, code, device, soft, wholeWords } from "../../parts/values";
 import type { Alarm, AlarmPage } from "../../schemas";
 
 const REASONS = new Map([
@@ -31,7 +31,7 @@ export function cause({ raiseWhen, values, lastMessageTime }: Alarm): Content {
   const pairs = Object.entries(values ?? {}).map(
     ([name, value]) => `${name.replace(/^\$body\./, "")} = ${cell(value)}`,
   );
-  return <span title={raiseWhen}>{code(pairs.join(", ") || raiseWhen)}</span>;
+  return <span title={raiseWhen}>{code(wholeWords(pairs.join(", ") || raiseWhen))}</span>;
 }
 
 /** Says who has acknowledged an alarm. An open one that nobody has gets a button. */
@@ -56,7 +56,7 @@ interface Props {
 }
 
 const keyOf = ({ deviceId, rule, since }: Alarm): string => `${deviceId} ${rule} ${since}`;
-const ruleLink = ({ rule }: Alarm): VNode => <a href={withParams("#/alarms", { rule })}>{rule}</a>;
+const ruleLink = ({ rule }: Alarm): VNode => <a href={withParams("#/alarms", { rule })}>{wholeWords(rule)}</a>;
 
 export const OpenAlarms = ({ filter, hasDevice = false, empty }: Props): VNode => (
   <Table
@@ -89,7 +89,7 @@ export function PastAlarms({ filter, hasDevice = false, empty }: Props): VNode {
       empty={rows.forward ? <Empty title="No alarms found so far">The next page searches further back.</Empty> : empty}
       columns={[
         hasDevice && ["Device", (alarm) => device(alarm.deviceId), "capped narrow"],
-        ["Rule", (alarm) => alarm.rule, "wrap"],
+        ["Rule", (alarm) => wholeWords(alarm.rule), "wrap"],
         ["Severity", severityBadge],
         ["Raised", (alarm) => at(alarm.since)],
         ["Lasted", lasted, "number"],

@@ -1,8 +1,8 @@
 // The form that creates an alarm rule from a device's chart.
-import { quote } from "../../core/http";
+import { api, quote } from "../../core/http";
 import type { Fields } from "../../parts/controls";
 import { type EditorProps, FieldError } from "../../parts/editor";
-import type { Event } from "../../schemas";
+import type { AlarmRule, Event } from "../../schemas";
 import type { Subject } from "../device/subject";
 import { DEVICES, HOLD_FOR, NAME, ruleActions, SEVERITY } from "./rule";
 
@@ -19,7 +19,7 @@ export interface ChartField {
 }
 
 /** Returns the left side of a comparison of the field, after any term that selects its messages. */
-function operand({ name, events }: ChartField): string {
+export function operand({ name, events }: ChartField): string {
   for (const { properties, systemProperties } of events) {
     const prefixes = { "mqtt-topic": properties["mqtt-topic"], "$dt-subject": systemProperties["dt-subject"] };
     for (const [property, prefix] of Object.entries(prefixes)) {
@@ -32,10 +32,23 @@ function operand({ name, events }: ChartField): string {
   return PATH.test(path) ? `$body${path}` : `field(${quote(name)})`;
 }
 
+/** Returns the term that restricts a condition to a module, if there is one. */
+export const moduleTerm = ({ module }: Subject): string =>
+  module ? `$connectionModuleId = ${quote(module)} AND ` : "";
+
+/** Returns a name of the field and the device that no rule has yet. */
+function freeName({ id }: Subject, field: ChartField, rules: AlarmRule[]): string {
+  const words = `${field.name}-${id}`.toLowerCase().replace(/[^a-z\d]+/g, "-");
+  for (let number = 1; ; number++) {
+    const suffix = number > 1 ? `-${number}` : "";
+    const name = words.slice(0, LONGEST_NAME - suffix.length).replace(/^-|-$/g, "") + suffix;
+    if (!rules.some((rule) => rule.name === name)) return name;
+  }
+}
+
 /** Returns the conditions that raise and clear the alarm. */
-function conditions({ module }: Subject, field: ChartField, { side, threshold = "", reset = "" }: Fields): Fields {
-  const comparison = (rest: string): string =>
-    `${module ? `$connectionModuleId = ${quote(module)} AND ` : ""}${operand(field)} ${rest.trim()}`;
+function conditions(subject: Subject, field: ChartField, { side, threshold = "", reset = "" }: Fields): Fields {
+  const comparison = (rest: string): string => `${moduleTerm(subject)}${operand(field)} ${rest.trim()}`;
   if (side === "true" || side === "false") return { raiseWhen: comparison(`= ${side}`) };
   const isAbove = side === "above";
   const raiseWhen = comparison(`${isAbove ? ">" : "<"} ${threshold.trim()}`);
@@ -46,16 +59,14 @@ function conditions({ module }: Subject, field: ChartField, { side, threshold = 
   return { raiseWhen, clearWhen: comparison(`${isAbove ? "<" : ">"} ${reset.trim()}`) };
 }
 
-export function thresholdEditor(subject: Subject, field: ChartField): EditorProps {
+export async function thresholdEditor(subject: Subject, field: ChartField): Promise<EditorProps> {
+  // Creating a rule needs no right to read the others.
+  const rules = await api<AlarmRule[]>("/alarms/rules").catch(() => []);
   const isBoolean = typeof field.latest === "boolean";
   return {
     ...ruleActions((values) => ({ ...values, ...conditions(subject, field, values) })),
     initial: {
-      name: `${field.name}-${subject.id}`
-        .toLowerCase()
-        .replace(/[^a-z\d]+/g, "-")
-        .slice(0, LONGEST_NAME)
-        .replace(/^-|-$/g, ""),
+      name: freeName(subject, field, rules),
       targetCondition: `deviceId = ${quote(subject.id)}`,
     },
     inputs: ({ side = "above" }) => [

@@ -10,8 +10,9 @@ import { Chart, type Point } from "../../parts/chart";
 import { editorButton } from "../../parts/editor";
 import { Card, Empty, ErrorNotice } from "../../parts/layout";
 import { Table } from "../../parts/table";
-import { ago, code } from "../../parts/values";
+import { ago, code, wholeWords } from "../../parts/values";
 import type { Event, LatestTelemetry, TelemetryPage, TelemetrySeries } from "../../schemas";
+import { ruleLegend, useChartRules } from "../alarms/chart-rules";
 import { thresholdEditor } from "../alarms/threshold";
 import { fieldsOf, numberIn, withoutPositions } from "./fields";
 import type { Subject } from "./subject";
@@ -123,6 +124,8 @@ export function Charts({ id, module, path, latest = [], period, field }: ChartsP
   const refresh = range && (range.to < now() ? 0 : Math.min(5 * MINUTE, seriesStep(range) + SECOND));
   const key = names.length > 0 && JSON.stringify([path, period, names]);
   const { data, error } = useLoad(key, () => loadSeries(path, period, names), refresh);
+  const subject = { id, module, path };
+  const rulesOf = useChartRules(subject);
   const zoom = ({ from, to }: Range): void =>
     location.assign(withParams(deviceLink(id, "telemetry"), { module, field, from: iso(from), to: iso(to) }));
   return (
@@ -134,6 +137,9 @@ export function Charts({ id, module, path, latest = [], period, field }: ChartsP
           {names.map((name) => {
             const points = pointsOf(data, name);
             const reading = latest.find((one) => one.name === name);
+            const charted = { name, events: data.events, latest: reading?.value };
+            const rules = rulesOf(charted);
+            const label = rules.some((rule) => rule.limit) ? "Add threshold" : "Set threshold";
             return (
               <Chart
                 key={name}
@@ -145,14 +151,15 @@ export function Charts({ id, module, path, latest = [], period, field }: ChartsP
                   .filter(Boolean)
                   .join(" · ")}
                 longestGap={GAP_FACTOR * Math.max(seriesStep(data.range), medianInterval(points))}
+                thresholds={rules.flatMap((rule) => rule.threshold ?? [])}
                 onZoom={zoom}
                 actions={
                   may("write-configurations") &&
-                  editorButton("Set threshold", `Set a threshold for ${name}`, () =>
-                    thresholdEditor({ id, module, path }, { name, events: data.events, latest: reading?.value }),
-                  )
+                  editorButton(label, `Set a threshold for ${name}`, () => thresholdEditor(subject, charted))
                 }
-              />
+              >
+                {rules.map(ruleLegend)}
+              </Chart>
             );
           })}
         </div>
@@ -170,10 +177,11 @@ export const LatestValues = ({ latest }: { latest: Loaded<Reading[]> }): VNode =
       columns={[
         [
           "Field",
-          (row) => (isNumeric(row) ? <a href={linkWith({ field: row.name })}>{row.name}</a> : row.name),
+          (row) =>
+            isNumeric(row) ? <a href={linkWith({ field: row.name })}>{wholeWords(row.name)}</a> : wholeWords(row.name),
           "wrap",
         ],
-        ["Value", (row) => code(cell(row.value)), "wrap"],
+        ["Value", (row) => code(wholeWords(cell(row.value))), "wrap"],
         ["Sent", (row) => ago(row.time)],
       ]}
     />

@@ -1,0 +1,69 @@
+// The alarm rules that a device's chart shows.
+import type { VNode } from "preact";
+import { api, queryPage, quote } from "../../core/http";
+import { useLoad } from "../../core/load";
+import { withParams } from "../../core/location";
+import { may } from "../../core/session";
+import { badge, soft } from "../../parts/values";
+import type { Alarm, AlarmRule } from "../../schemas";
+import type { Subject } from "../device/subject";
+import { severityTone, useAlarms } from "./list";
+import { type ChartField, moduleTerm, operand } from "./threshold";
+
+const RULES_REFRESH_MS = 60_000;
+/** A condition that ends in a comparison with a number or a boolean. */
+const COMPARISON = /^(.*?)\s*(?:([<>]=?)\s*(-?\d+(?:\.\d+)?)|=\s*(true|false))$/s;
+const SIDES: Record<string, string> = { ">": "above", ">=": "at least", "<": "below", "<=": "at most" };
+
+/** A rule on a chart's field. */
+export interface ChartRule {
+  name: string;
+  /** Such as `above 8`. Only a rule that compares the field with a constant has it. */
+  limit?: string;
+  threshold?: number;
+  alarm?: Alarm;
+}
+
+async function watches({ targetCondition }: AlarmRule, id: string): Promise<boolean> {
+  const [condition, own] = [targetCondition.trim(), `deviceId = ${quote(id)}`];
+  if (["", "*", own].includes(condition)) return true;
+  if (/^deviceId = '[^'\\]*'$/.test(condition)) return false;
+  const { rows } = await queryPage(`SELECT deviceId FROM devices WHERE ${own} AND (\n${condition}\n)`, "");
+  return rows.length > 0;
+}
+
+/** Returns the device's rules that may be thresholds. One whose devices cannot be queried is left out. */
+async function loadRules(id: string): Promise<AlarmRule[]> {
+  const rules = (await api<AlarmRule[]>("/alarms/rules")).filter((rule) => COMPARISON.test(rule.raiseWhen ?? ""));
+  const isWatching = await Promise.all(rules.map((rule) => watches(rule, id).catch(() => false)));
+  return rules.filter((_, index) => isWatching[index]);
+}
+
+/** Returns a function that lists a field's thresholds, and the other rules on it whose alarms are open. */
+export function useChartRules(subject: Subject): (field: ChartField) => ChartRule[] {
+  const mayRead = may("read-twins");
+  const rules = useLoad(mayRead && subject.id, () => loadRules(subject.id), RULES_REFRESH_MS).data ?? [];
+  const alarms = useAlarms(mayRead && "/alarms", { device: subject.id }).data ?? [];
+  return (field) => {
+    const spellings = [operand(field), `field(${quote(field.name)})`];
+    const thresholds = rules.flatMap(({ name, raiseWhen }): ChartRule[] => {
+      const [, left = "", operator = "", number, truth] = COMPARISON.exec(raiseWhen ?? "") ?? [];
+      if (!spellings.includes(left.replace(moduleTerm(subject), ""))) return [];
+      const alarm = alarms.find(({ rule }) => rule === name);
+      if (truth) return [{ name, alarm, limit: `is ${truth}` }];
+      return [{ name, alarm, limit: `${SIDES[operator]} ${number}`, threshold: Number(number) }];
+    });
+    const others = alarms
+      .filter(({ rule }) => !thresholds.some(({ name }) => name === rule))
+      .filter(({ values }) => spellings.some((spelling) => spelling in (values ?? {})));
+    return [...thresholds, ...others.map((alarm) => ({ name: alarm.rule, alarm }))];
+  };
+}
+
+export const ruleLegend = ({ name, limit, alarm }: ChartRule): VNode => (
+  <div key={name} class="row">
+    <a href={withParams("#/alarms", { rule: name })}>{name}</a>
+    {limit && soft(limit)}
+    {alarm && badge("alarm open", severityTone(alarm.severity))}
+  </div>
+);
