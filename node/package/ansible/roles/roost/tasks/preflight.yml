@@ -8,6 +8,10 @@
     quiet: true
   run_once: true # noqa: run-once[task]
 
+# A connection that an earlier run has left open would hang for many minutes if its host has died since.
+- name: Close earlier connections
+  ansible.builtin.meta: reset_connection
+
 # The first connection is slow, and would blur the reading of the clock.
 - name: Connect
   ansible.builtin.ping:
