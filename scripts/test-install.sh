@@ -3,7 +3,15 @@
 # Debian machines, from installing the package to purging it.
 # The commands are those of the documentation: change both together.
 #
-#   scripts/test-install.sh BINARY [OLD_BINARY]      as root, on Debian
+#   [PARTS="PART…"] scripts/test-install.sh BINARY [OLD_BINARY]      as root, on Debian
+#
+# Each part has its own machines, and all run by default:
+#
+#   manual      the commands of the pages, by hand
+#   lint        ansible-lint on the packaged playbooks
+#   playbooks   install.yml, add-node.yml and replace-node.yml, and the input that they refuse
+#   upgrade     upgrade.yml on a cluster that was installed by hand, which install.yml then takes over
+#   recovery    install.yml after an interruption, after certificates have expired, and around a restore
 #
 # The cluster is formed with OLD_BINARY, an earlier release, and upgraded to BINARY. Without one, both packages hold
 # BINARY. Release 0.1 had no package, and is set up by hand as its manual said.
@@ -11,40 +19,17 @@
 set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin
 scripts=$(dirname "$(realpath "$0")")
+. "$scripts/test-install/assertions.sh"
 . "$scripts/test-install/machines.sh"
+. "$scripts/test-install/ansible.sh"
+. "$scripts/test-install/playbooks.sh"
+. "$scripts/test-install/playbook-upgrade.sh"
+. "$scripts/test-install/playbook-recovery.sh"
 
 operator=9 # the machine that has pki/, the backups and the simulated devices
 acknowledged=0
 
 # === assertions ===
-
-fail() {
-  echo "FAILED: $*" >&2
-  exit 1
-}
-
-eventually() { # command...
-  local deadline=$((SECONDS + 90)) output
-  until output=$("$@" 2>&1 3>&1); do
-    [ "$SECONDS" -lt "$deadline" ] || fail "timed out: $output"
-    sleep 1
-  done
-  echo "$output"
-}
-
-prints() { # pattern, command...
-  local output
-  output=$("${@:2}" 2>&1) || fail "$output"
-  echo "$output"
-  grep -Eq "$1" <<<"$output" || fail "expected: $1"
-}
-
-refuses() { # pattern, command...
-  local output
-  output=$("${@:2}" 2>&1) && fail "not refused: $output"
-  echo "$output"
-  grep -Eq "$1" <<<"$output" || fail "expected: $1"
-}
 
 await_ready() { # machine...
   local machine
@@ -172,15 +157,35 @@ send_events() { # prefix of the devices
   count_acknowledged
 }
 
+start_load() {
+  operate 'echo $$ >load.pid; exec roost simulate --rate 2 --duration forever --json >load.json' &
+  load=$!
+  eventually operate 'timeout 5 roost monitor-events --device sim-0001 --count 1'
+}
+
+stop_load() {
+  operate 'kill -INT $(cat load.pid)'
+  wait "$load"
+  count_acknowledged
+  assert_nothing_lost
+}
+
+create_lamp() {
+  operate "roost device create lamp-1 >/dev/null
+    roost device connection-string lamp-1 >lamp-1.txt
+    roost twin update lamp-1 --desired '{\"room\":\"greenhouse\"}'"
+}
+
 # === steps ===
 
 build_packages() {
   DPKG_DEB_COMPRESSOR_LEVEL=0 "$scripts/package.sh" "$binary" "$work/new"
   dpkg-deb --raw-extract "$work"/new/roost_*.deb "$work/unpacked"
   install "$old_binary" "$work/unpacked/usr/bin/roost"
-  sed -i 's/^Version: .*/&~old/' "$work/unpacked/DEBIAN/control"
+  sed -i "s/^Version: .*/Version: $("$old_binary" --version | cut -d ' ' -f 2)~old/" "$work/unpacked/DEBIAN/control"
   mkdir "$work/old"
   dpkg-deb -Znone --build "$work/unpacked" "$work/old"
+  rm -r "$work/unpacked"
 }
 
 make_certificates() {
@@ -201,16 +206,12 @@ start_three_nodes() {
     on "$machine" 'systemctl enable --now roost'
   done
   await_ready 1 2 3
-  operate "roost cluster status --wait
-    roost device create lamp-1 >/dev/null
-    roost device connection-string lamp-1 >lamp-1.txt
-    roost twin update lamp-1 --desired '{\"room\":\"greenhouse\"}'"
+  operate 'roost cluster status --wait'
+  create_lamp
 }
 
 upgrade_under_load() {
-  operate 'echo $$ >load.pid; exec roost simulate --rate 2 --duration forever --json >load.json' &
-  local load=$!
-  eventually operate 'timeout 5 roost monitor-events --device sim-0001 --count 1'
+  start_load
   for machine in 1 2 3; do
     replace_package "$machine" new
   done
@@ -226,10 +227,7 @@ upgrade_under_load() {
     on "$machine" "test /proc/$(node_pid "$machine")/exe -ef /usr/bin/roost"
   done
   prints 'the upgrade is finished' operate 'roost cluster upgrade'
-  operate 'kill -INT $(cat load.pid)'
-  wait "$load"
-  count_acknowledged
-  assert_nothing_lost
+  stop_load
   operate 'roost cluster verify'
 }
 
@@ -398,6 +396,33 @@ clean_up() {
   [ "$status" -eq 0 ] || fail "${step//_/ }"
 }
 
+steps_of() { # part
+  case $1 in
+    manual)
+      echo bootstrap_debian make_certificates start_three_nodes upgrade_under_load check_hardening \
+        give_the_hub_an_address cut_power_of_the_holder take_backup \
+        lose_two_machines_and_rescue add_two_nodes recover_owner_key \
+        lose_all_machines restore_onto_full_disk restore_hub restore_one_device remove_and_purge \
+        follow_backup_guides
+      ;;
+    lint) echo prepare_ansible create_control_machine lint_playbooks ;;
+    playbooks) echo prepare_ansible "${playbook_steps[@]}" assert_no_secret_was_logged ;;
+    upgrade) echo prepare_ansible "${upgrade_steps[@]}" assert_no_secret_was_logged ;;
+    recovery) echo prepare_ansible "${recovery_steps[@]}" assert_no_secret_was_logged ;;
+    *) fail "there is no part $1; the parts are: $all_parts" ;;
+  esac
+}
+
+end_part() {
+  destroy_machines
+  acknowledged=0
+}
+
+all_parts="manual lint playbooks upgrade recovery"
+steps="install_tools build_packages create_network"
+for part in ${PARTS:-$all_parts}; do
+  steps+=" $(steps_of "$part") end_part"
+done
 [ $# -eq 1 ] || [ $# -eq 2 ] || fail "usage: scripts/test-install.sh BINARY [OLD_BINARY]"
 [ "$(id -u)" -eq 0 ] || fail "containers need root"
 binary=$(realpath -e "$1")
@@ -407,12 +432,7 @@ exec 3>&1
 trap clean_up EXIT
 trap 'exit 130' INT TERM
 
-for step in install_tools bootstrap_debian build_packages create_network \
-  make_certificates start_three_nodes upgrade_under_load check_hardening \
-  give_the_hub_an_address cut_power_of_the_holder take_backup \
-  lose_two_machines_and_rescue add_two_nodes recover_owner_key \
-  lose_all_machines restore_onto_full_disk restore_hub restore_one_device remove_and_purge \
-  follow_backup_guides; do
+for step in $steps; do
   printf '\n=== %s (at %d s)\n' "${step//_/ }" "$SECONDS"
   "$step"
 done

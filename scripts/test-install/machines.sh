@@ -4,6 +4,7 @@
 
 suite=bookworm
 base=${ROOST_CACHE:-$HOME/.cache/roost}/debian-$suite
+image=$base # the files of a new machine
 network=roost-install-$$
 declare -A supervisor=() # machine → pid of its systemd-nspawn
 
@@ -19,14 +20,20 @@ install_tools() {
 }
 
 bootstrap_debian() {
-  [ ! -d "$base" ] || return 0
+  bootstrap "$base" systemd,systemd-sysv,dbus,curl
+  image=$base
+}
+
+bootstrap() { # folder, packages
+  [ ! -d "$1" ] || return 0
   local mirror
   mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
   [ -n "$mirror" ] || fail "apt knows no mirror of Debian; has \`apt-get update\` run?"
-  rm -rf --one-file-system "$base.part"
-  mkdir -p "$base.part"
-  nice debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,curl "$suite" "$base.part" "$mirror"
-  mv "$base.part" "$base"
+  rm -rf --one-file-system "$1.part"
+  mkdir -p "$1.part"
+  nice debootstrap --variant=minbase --include="$2" "$suite" "$1.part" "$mirror"
+  rm -f "$1.part"/var/cache/apt/archives/*.deb
+  mv "$1.part" "$1"
 }
 
 create_network() {
@@ -47,7 +54,7 @@ control_groups() { # machine
 }
 
 create_machine() { # machine
-  cp -a --reflink=auto "$base" "$work/$1"
+  cp -a --reflink=auto "$image" "$work/$1"
   systemd-id128 new >"$work/$1/etc/machine-id"
   echo "machine-$1" >"$work/$1/etc/hostname"
   echo "127.0.0.1 localhost machine-$1" >"$work/$1/etc/hosts"
@@ -103,13 +110,20 @@ on() { # machine, commands
   echo "machine-$1# $2" >&3
   init=$(pgrep -x -P "${supervisor[$1]}" systemd) || return
   nsenter --target "$init" --all env -i -C /root HOME=/root DEBIAN_FRONTEND=noninteractive \
-    timeout 6m bash -l -e -o pipefail -c "$2" </dev/null 3>&-
+    timeout 15m bash -l -e -o pipefail -c "$2" </dev/null 3>&-
 }
 
 print_logs() {
   local machine
   for machine in "${!supervisor[@]}"; do
     on "$machine" 'journalctl --quiet --no-pager --unit roost --unit roost-addresses --lines 30' || tail "$work/$machine.console"
+  done
+}
+
+destroy_machines() {
+  local machine
+  for machine in "${!supervisor[@]}"; do
+    destroy_machine "$machine"
   done
 }
 
