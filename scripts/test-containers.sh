@@ -111,7 +111,8 @@ check_confinement() {
   done
   prints '^haproxy$' compose exec -T balancer whoami
   podman run --rm --network none --entrypoint bash localhost/roost-node:old -ec '
-    test -s /usr/share/doc/roost/copyright; test -s /etc/ssl/certs/ca-certificates.crt
+    test -s /usr/share/doc/roost/copyright; test -s /usr/share/doc/roost/third-party-licenses.txt
+    test -s /etc/ssl/certs/ca-certificates.crt
     test -z "$(find /etc/roost /var/lib/roost -type f)"'
   [[ $(compose logs) != *SharedAccessKey=* ]] || fail "a key is in the logs"
 }
@@ -169,7 +170,7 @@ stop_gracefully_until_the_quorum_is_lost() {
   prints '^0 30$' inspect node-2 '{{.State.ExitCode}} {{.Config.StopTimeout}}'
   prints 'run: stopped' compose logs --tail 1 node-2
   assert_device_sends
-  refuses 'node 2' may_stop 3 1s
+  refuses 'without node 3' may_stop 3 1s
   compose stop node-3
   eventually prints unhealthy inspect node-1 '{{.State.Health.Status}}'
   refuses '"ready":false' compose exec -T node-1 roost-ready
