@@ -122,7 +122,7 @@ impl DeviceClient {
     }
 
     /// Like [`DeviceClient::send`], for a gateway's notice about the session's device. From level 8, it does not count as
-    /// the device's last message.
+    /// the device's last message. `is_admitted` tells that [`DeviceClient::admit_event`] has counted it.
     ///
     /// # Errors
     /// As [`DeviceClient::send`].
@@ -131,9 +131,15 @@ impl DeviceClient {
         &self,
         session: &Arc<EdgeSession>,
         event: Event,
+        is_admitted: bool,
     ) -> Result<Receipt, SendFailure> {
         let is_notice = self.context.meta_state().level >= Level::V0_5;
-        self.queue_event(session, event, Throttling::Wait, is_notice)
+        let throttling = if is_admitted {
+            Throttling::Admitted
+        } else {
+            Throttling::Wait
+        };
+        self.queue_event(session, event, throttling, is_notice)
             .await
     }
 

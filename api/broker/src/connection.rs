@@ -246,7 +246,7 @@ impl Connection {
                 if let Some(will) = early_will
                     && !revoked.is_cancelled()
                     && let event = will_to_publish_at(&will, hub.edge.now())
-                    && let Ok(receipt) = session.send_notice(event).await
+                    && let Ok(receipt) = session.send_notice(event, false).await
                     && receipt.await.is_ok()
                 {
                     // A clean detach discards the partition's copy of the will.

@@ -153,10 +153,10 @@ impl Connection {
         if let Some(attempt) = attempt {
             self.track_unreleased(attempt, sender.identity(), &mut event);
         }
-        let stored = Some(if is_command {
+        let stored = Some(if is_notice {
+            sender.send_notice(event, is_command).await?
+        } else if is_command {
             sender.send_admitted(event).await?
-        } else if is_notice {
-            sender.send_notice(event).await?
         } else {
             sender.send(event).await?
         });

@@ -32,6 +32,8 @@ def table(hub, device, *options):
 def a_gateways_notices_and_relayed_messages_count_for_the_gateway_only(hub):
     zigbee = hub.client(hub.device("mute-z", "zigbee2mqtt"))
     lora = hub.client(hub.device("mute-l", "chirpstack"), node=1)
+    # With this profile in the hub, every publish above QoS 0 may be a command, and takes another path.
+    hub.queue_device("beside-notices")
     hub.run("device", "create", "mute-door", "--parent", "mute-z")
     hub.run("device", "create", "mute-meter", "--parent", "mute-l")
     hub.run("alarm", "rule", "create", "mute", "--silent-for", "10s", "--where", "STARTSWITH(deviceId, 'mute-')")
@@ -43,6 +45,7 @@ def a_gateways_notices_and_relayed_messages_count_for_the_gateway_only(hub):
 
     def send_notices():
         zigbee.publish("mute-z/mute-door/availability", '{"state":"offline"}', retain=True)
+        zigbee.publish("mute-z/mute-door/availability", '{"state":"offline"}', qos=0)
         lora.publish("application/1/device/mute-meter/event/ack", '{"acknowledged":false}', qos=2)
 
     until("the gateways' alarms to clear", lambda: send_notices() or silent() == {"mute-door", "mute-meter"})
