@@ -234,6 +234,8 @@ fn unknown_name_message(name: &str, known: &[&str], parent: &str) -> String {
         None if known == RECORD_FIELDS => {
             format!("{parent} has no {name}, only {}", known.join(", "))
         }
-        None => format!("{parent} has no {name} at the top level; a tag is written tags.{name}"),
+        None => format!(
+            "{parent} has no {name} at the top level; a tag is written tags.{name}, and text '{name}'"
+        ),
     }
 }

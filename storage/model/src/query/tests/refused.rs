@@ -175,11 +175,11 @@ fn an_unknown_field_is_refused_with_a_suggestion() {
         ),
         (
             "SELECT COUNT() FROM devices GROUP BY ^site",
-            "a twin has no site at the top level; a tag is written tags.site",
+            "a twin has no site at the top level; a tag is written tags.site, and text 'site'",
         ),
         (
             "SELECT tags.a AS n FROM devices ORDER BY ^m",
-            "a twin has no m at the top level; a tag is written tags.m",
+            "a twin has no m at the top level; a tag is written tags.m, and text 'm'",
         ),
         (
             "SELECT * FROM devices WHERE properties.^[[desird]].a = 1",
