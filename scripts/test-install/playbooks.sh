@@ -142,8 +142,8 @@ END
 
 assert_voters() { # the nodes that have replicas, as a JSON array
   operate 'roost cluster status --json' | jq -e --argjson nodes "$1" '
-    [.nodes[].id] == $nodes and ([.partitions[].voters[]] | unique) == $nodes
-    and all(.partitions[]; (.voters | sort) == (.replicas | sort))'
+    [.nodes[].id] == $nodes and ([.partitions[].replicas[]] | unique) == $nodes
+    and all(.partitions[]; .voters == [] or (.voters | sort) == (.replicas | sort))'
 }
 
 add_a_node_by_playbook() {

@@ -18,12 +18,16 @@
       delay: 2
       changed_when: true
 
+    # A node knows the voters only of its own partitions, so each is asked.
     - name: Wait until the replicas have moved
       ansible.builtin.command:
-        argv: "{{ [_roost_plan.command, 'cluster', 'status', '--json'] + _roost_plan.as_operator }}"
+        argv: "{{ [_roost_plan.command, 'cluster', 'status', '--json'] + item }}"
+      loop: "{{ _roost_plan.at_each_node }}"
+      loop_control:
+        label: "{{ item | last }}"
       register: _roost_moved
       vars:
-        _roost_partitions: "{{ (_roost_moved.stdout | from_json).partitions }}"
+        _roost_partitions: "{{ (_roost_moved.stdout | from_json).partitions | selectattr('voters') | list }}"
       until:
         - _roost_moved.rc == 0
         - >-
