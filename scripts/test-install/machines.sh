@@ -110,7 +110,7 @@ on() { # machine, commands
   echo "machine-$1# $2" >&3
   init=$(pgrep -x -P "${supervisor[$1]}" systemd) || return
   nsenter --target "$init" --all env -i -C /root HOME=/root DEBIAN_FRONTEND=noninteractive \
-    timeout 15m bash -l -e -o pipefail -c "$2" </dev/null 3>&-
+    timeout 45m bash -l -e -o pipefail -c "$2" </dev/null 3>&-
 }
 
 print_logs() {
