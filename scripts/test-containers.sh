@@ -172,9 +172,9 @@ stop_gracefully_until_the_quorum_is_lost() {
   assert_device_sends
   refuses 'without node 3' may_stop 3 1s
   compose stop node-3
-  eventually prints unhealthy inspect node-1 '{{.State.Health.Status}}'
-  refuses '"ready":false' compose exec -T node-1 roost-ready
-  eventually prints unhealthy inspect balancer '{{.State.Health.Status}}'
+  # Podman 4.3 ignores failed checks during the whole start period, so the engine's status may lag by minutes.
+  eventually refuses '"ready":false' compose exec -T node-1 roost-ready
+  eventually refuses '503' compose exec -T balancer roost-ready
 }
 
 come_back_at_other_addresses() {
