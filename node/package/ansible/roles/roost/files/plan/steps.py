@@ -97,8 +97,10 @@ def plan_host(
         if pki.reason_to_issue(f"node-{host.id}") or any(pki.differs(host, name) for name in certificate_files(host)):
             reasons.append("its certificates")
     restart = host.is_running and bool(reasons)
-    if restart and cluster.is_new:
-        # There is no quorum to keep yet.
+    # A node that fails at each start runs for a moment, but the quorum sees it as down.
+    is_down = cluster.status.get("metaLeader") and cluster.members.get(host.id, {}).get("reachable") is False
+    if restart and (cluster.is_new or is_down):
+        # No quorum depends on it.
         steps["start"], restart = True, False
     if restart:
         report.changes.append(f"{host.name}: restart node {host.id} for {', '.join(reasons)}")
