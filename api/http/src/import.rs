@@ -29,7 +29,6 @@ use crate::audit::Record;
 use crate::call::Call;
 use crate::error::ApiError;
 use crate::login_guard::LoginGuard;
-pub(crate) use feed::MAX_BUFFERED_IMPORTS;
 pub(crate) use logins::PendingLogins;
 use options::ImportParams;
 pub(crate) use options::Options;

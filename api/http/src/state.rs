@@ -10,8 +10,10 @@ use roost_monitor::Monitor;
 use tokio_util::sync::CancellationToken;
 
 use crate::body::BodyLimits;
-use crate::import::MAX_BUFFERED_IMPORTS;
 use crate::{Admin, HttpConfig, WebSocketTunnels};
+
+/// The number of buffered imports that a listener holds for one hub. All hubs together may have twice as many.
+const MAX_BUFFERED_IMPORTS: usize = 2;
 
 /// The services behind the routes.
 #[derive(Clone)]

@@ -13,8 +13,6 @@ use tokio_util::sync::CancellationToken;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The size limit of a body that is read before it is imported.
 const MAX_BUFFERED_BYTES: usize = 16 << 20;
-/// The number of such bodies that a listener holds for one hub. All hubs together may have twice as many.
-pub(crate) const MAX_BUFFERED_IMPORTS: usize = 2;
 /// Such a body is forwarded in chunks of this size.
 const CHUNK_BYTES: usize = 32 << 10;
 

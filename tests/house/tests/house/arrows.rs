@@ -38,6 +38,7 @@ const CLUSTER: Layers = &[
         "ids",
         "lateness",
         "runtime",
+        "spawn",
         "storage_error",
         "store",
         "zone",
