@@ -66,7 +66,10 @@ async function story(given, place, service, groupKey, Transport, number) {
   const refusals = [5, 'amqp:unauthorized-access', 'UnauthorizedError', 'NotConnectedError'];
   const isUnauthorized = (error) => [error.code, error.condition, error.name].some((one) => refusals.includes(one)) || assert.fail(inspect(error));
   await assert.rejects(register(place, Transport, single, derive(groupKey, single)), isUnauthorized);
-  await assert.rejects(register(place, Transport, stranger, x509(given, stranger)), isUnauthorized);
+  // The SDK takes a refused link for an open one, attaches another, and abandons that. If the second refusal then arrives
+  // before the session's end, as it can over WebSocket, the SDK closes its own socket and waits on it until its timeout.
+  const isLost = (error) => Transport === AmqpWs && error.name === 'TimeoutError';
+  await assert.rejects(register(place, Transport, stranger, x509(given, stranger)), (error) => isLost(error) || isUnauthorized(error));
 }
 
 async function all(query) {
