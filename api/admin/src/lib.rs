@@ -30,6 +30,7 @@ mod released_tests;
 mod routing;
 mod routing_health;
 pub mod slot;
+pub mod standby;
 mod status;
 mod stream;
 pub mod telemetry;

@@ -22,6 +22,7 @@ mod mqtt_limits;
 mod original_name;
 mod restore_grace;
 mod section;
+mod site;
 mod throttle;
 mod tunnels;
 mod user_directory;
@@ -52,6 +53,8 @@ pub use self::mqtt_limits::MqttLimits;
 pub use self::original_name::OriginalName;
 pub use self::restore_grace::RestoreGrace;
 pub use self::section::SettingsSection;
+#[doc(hidden)]
+pub use self::site::{PeerSite, SiteRecord, SiteRole};
 pub use self::throttle::{ThrottleMode, ThrottleSettings};
 pub use self::tunnels::TunnelSettings;
 use crate::codec::{self, CodecError, Version};
@@ -226,4 +229,5 @@ kinds! {
     HubLineage "lineage", since Level::V0_5;
     ContinuousBackup "continuous backup", since Level::V0_5;
     KnownUsers "known users", since Level::V0_5;
+    SiteRecord "role of the site", since Level::V0_5;
 }

@@ -1,0 +1,107 @@
+//! The documents of the routes for a standby site.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// What a site does with its copy of a hub.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub enum SiteRole {
+    /// Serves clients.
+    #[default]
+    Primary,
+    /// Follows the primary.
+    Standby,
+    /// Is about to serve clients.
+    Promoting,
+    /// Neither serves nor follows, and keeps its data.
+    Demoted,
+    /// Its data is being replaced by a new copy.
+    Replacing,
+    /// A role of a later release.
+    #[serde(other)]
+    Unknown,
+}
+
+/// One site's view of a hub that has two.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct StandbyStatus {
+    pub hub: String,
+    pub role: SiteRole,
+    /// Rises with every failover.
+    pub epoch: u64,
+    /// The standby has every write that was acknowledged before this time. Null unless one of the sites follows.
+    pub replicated_time: Option<String>,
+    /// The age of `replicatedTime`.
+    pub lag_milliseconds: Option<u64>,
+    /// Null if the hub has no other site.
+    pub peer: Option<PeerStatus>,
+    /// Why a planned failover to this site would be refused now.
+    pub obstacles: Vec<String>,
+    /// What would not work after a failover, such as a certificate or an endpoint.
+    pub warnings: Vec<String>,
+}
+
+/// The other site of a hub.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct PeerStatus {
+    /// The id of its cluster, in 32 hexadecimal digits.
+    pub cluster: String,
+    pub addresses: Vec<String>,
+    /// Null if it did not answer.
+    pub role: Option<SiteRole>,
+    /// Why it did not answer.
+    pub error: Option<String>,
+}
+
+/// How to reach the other site.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct PeerChange {
+    /// Its HTTPS listeners, each as `host:port`. Unchanged if absent.
+    pub addresses: Option<Vec<String>>,
+    /// The CAs of its server certificate, in PEM. Unchanged if absent; empty selects the system's.
+    pub ca_certificate: Option<String>,
+}
+
+/// Announces a standby to its primary.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct NewStandby {
+    /// The id of the standby's cluster, in 32 hexadecimal digits.
+    pub cluster: String,
+    /// Its HTTPS listeners, each as `host:port`.
+    pub addresses: Vec<String>,
+    /// The CAs of its server certificate in PEM, instead of the system's.
+    pub ca_certificate: Option<String>,
+}
+
+/// What a new standby needs to follow its primary.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct RegisteredStandby {
+    /// The id of the primary's cluster, in 32 hexadecimal digits.
+    pub cluster: String,
+    /// Identifies this copy, in 32 hexadecimal digits.
+    pub pair: String,
+    pub epoch: u64,
+    /// Whether the primary may dial and follow the standby. If not, its cluster's operator must allow that.
+    pub is_trusted: bool,
+}
+
+/// Makes a site the primary.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Promotion {
+    /// Proceeds without the other site, and loses the writes that this site has not received.
+    pub force: bool,
+}
