@@ -34,13 +34,13 @@ routes! {
         ["device" "category" "level" "text" "from" "last" "cursor" "rate" "max" "wait"]
         {extension, bounds(Empty, Exempt, Nothing)},
     GET "/admin/overview"         ReadDevices    => overview::get
-        {extension, bounds(Empty, Exempt, Nothing)},
+        {extension, at_standby, bounds(Empty, Exempt, Nothing)},
     GET "/admin/overview/history" ReadDevices    => samples::get
-        {extension, bounds(Empty, Exempt, Nothing)},
+        {extension, at_standby, bounds(Empty, Exempt, Nothing)},
     GET "/admin/outages"          ReadDevices    => outages::get
-        {extension, bounds(Empty, Exempt, Nothing)},
+        {extension, at_standby, bounds(Empty, Exempt, Nothing)},
     GET "/admin/problems"         ReadDevices    => problems::get
-        {extension, bounds(Empty, Exempt, Nothing)},
+        {extension, at_standby, bounds(Empty, Exempt, Nothing)},
     GET "/admin/limits"           ReadDevices    => limits::get
         {extension, bounds(Empty, Exempt, Nothing)},
     GET "/messages/events/merged" ReadEvents     => telemetry::get

@@ -15,7 +15,7 @@ routes! {
     DELETE "/admin/issuers/{name}" ManageHub => issuer::delete
         {extension, audit("delete issuer"), bounds(Empty, Exempt, Nothing)},
     POST   "/admin/token-test"     ManageHub => issuer::test_token {extension, bounds(Buffered, Exempt, Nothing)},
-    GET    "/admin/sign-in"        Public    => issuer::sign_in {extension, bounds(Empty, Exempt, Nothing)},
+    GET    "/admin/sign-in"        Public    => issuer::sign_in {extension, at_standby, bounds(Empty, Exempt, Nothing)},
     GET    "/admin/roles"          ManageHub => grant::list {extension, bounds(Empty, Exempt, Nothing)},
     POST   "/admin/roles"          ManageHub => grant::create
         {extension, audit("grant role"), bounds(Buffered, Exempt, Documents)},

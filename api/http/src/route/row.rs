@@ -38,6 +38,7 @@ pub(crate) struct Options {
     bounds: Option<Bounds>,
     has_provisioning_errors: bool,
     is_direct_method: bool,
+    is_served_at_standby: bool,
     other_right: Option<Permissions>,
 }
 
@@ -49,6 +50,7 @@ impl Options {
         bounds: None,
         has_provisioning_errors: false,
         is_direct_method: false,
+        is_served_at_standby: false,
         other_right: None,
     };
 
@@ -88,6 +90,12 @@ impl Options {
         self
     }
 
+    /// Serves the route also at a site that is not the hub's primary. Operator routes need no such mark.
+    pub(crate) const fn at_standby(mut self) -> Self {
+        self.is_served_at_standby = true;
+        self
+    }
+
     /// Also admits a policy that has this right but not the route's action, as IoT Hub does. No role has a right.
     pub(crate) const fn or_right(mut self, right: Permissions) -> Self {
         self.other_right = Some(right);
@@ -121,6 +129,11 @@ impl Route {
 
     pub(crate) fn is_direct_method(&self) -> bool {
         self.options.is_direct_method
+    }
+
+    /// Returns whether a site that is not the hub's primary serves the route, instead of responding 503.
+    pub(crate) fn is_served_at_standby(&self) -> bool {
+        self.options.is_served_at_standby || self.access == Access::Operator
     }
 
     /// Returns the right that admits a policy without the route's action, if there is one.

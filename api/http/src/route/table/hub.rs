@@ -9,7 +9,7 @@ use crate::route::{
 
 routes! {
     GET    "/admin/whoami"                             Authenticated  => whoami::get
-        {extension, bounds(Empty, Exempt, Nothing)},
+        {extension, at_standby, bounds(Empty, Exempt, Nothing)},
     GET    "/admin/connection-info"                    ReadDevices    => connection_info::get
         ["host"] {extension, bounds(Empty, Exempt, Nothing)},
     GET    "/admin/streams"                            ManageTunnels  => stream::list
@@ -32,31 +32,31 @@ routes! {
         ["firstLine" "keepGenerations" "dryRun" "buffer"]
         {extension, audit("import"), bounds(Streamed, PerItem, Identities)},
     GET    "/admin/backup/hub"                         ManageHub      => backup::hub
-        {extension, audit("back up settings"), bounds(Empty, Exempt, Nothing)},
+        {extension, at_standby, audit("back up settings"), bounds(Empty, Exempt, Nothing)},
     GET    "/admin/backup/record"                      ManageHub      => backup::record
-        ["lineage"] {extension, audit("back up settings"), bounds(Empty, Exempt, Nothing)},
+        ["lineage"] {extension, at_standby, audit("back up settings"), bounds(Empty, Exempt, Nothing)},
     POST   "/admin/backup/hold"                        ManageHub      => backup::hold
-        ["id" "seconds"] {extension, audit("hold files for a backup"), bounds(Buffered, Exempt, Nothing)},
+        ["id" "seconds"] {extension, at_standby, audit("hold files for a backup"), bounds(Buffered, Exempt, Nothing)},
     GET    "/admin/backup/partitions/{p}/files"        ManageHub      => backup::files
-        ["contents"] {extension, audit("back up files"), bounds(Empty, Exempt, Nothing)},
+        ["contents"] {extension, at_standby, audit("back up files"), bounds(Empty, Exempt, Nothing)},
     GET    "/admin/backup/partitions/{p}/rows"         ManageHub      => backup::rows
-        ["exact"] {extension, audit("back up partition"), bounds(Empty, Exempt, Nothing)},
+        ["exact"] {extension, at_standby, audit("back up partition"), bounds(Empty, Exempt, Nothing)},
     GET    "/admin/backup/partitions/{p}/log"          ManageHub      => slot::log
-        ["slot" "timeline" "from" "wait"] {extension, bounds(Empty, Exempt, Nothing)},
+        ["slot" "timeline" "from" "wait"] {extension, at_standby, bounds(Empty, Exempt, Nothing)},
     GET    "/admin/backup/slots"                       ManageHub      => slot::list
-        {extension, bounds(Empty, Exempt, Nothing)},
+        {extension, at_standby, bounds(Empty, Exempt, Nothing)},
     GET    "/admin/backup/slots/{name}"                ManageHub      => slot::get
-        {extension, bounds(Empty, Exempt, Nothing)},
+        {extension, at_standby, bounds(Empty, Exempt, Nothing)},
     PUT    "/admin/backup/slots/{name}"                ManageHub      => slot::put
-        {extension, audit("put backup slot"), bounds(Buffered, Exempt, Slots)},
+        {extension, at_standby, audit("put backup slot"), bounds(Buffered, Exempt, Slots)},
     DELETE "/admin/backup/slots/{name}"                ManageHub      => slot::delete
-        {extension, audit("delete backup slot"), bounds(Empty, Exempt, Nothing)},
+        {extension, at_standby, audit("delete backup slot"), bounds(Empty, Exempt, Nothing)},
     DELETE "/admin/backup/warning"                     ManageHub      => slot::dismiss
-        {extension, audit("dismiss missing backup slot"), bounds(Empty, Exempt, Nothing)},
+        {extension, at_standby, audit("dismiss missing backup slot"), bounds(Empty, Exempt, Nothing)},
     GET    "/admin/backup/partitions/{p}/events"       ManageHub      => backup::events
-        ["from" "to"] {extension, audit("back up events"), bounds(Empty, Exempt, Nothing)},
+        ["from" "to"] {extension, at_standby, audit("back up events"), bounds(Empty, Exempt, Nothing)},
     GET    "/admin/hub"                                ManageHub      => hub::get
-        {extension, bounds(Empty, Exempt, Nothing)},
+        {extension, at_standby, bounds(Empty, Exempt, Nothing)},
     PATCH  "/admin/hub"                                ManageHub      => hub::patch ["force"]
         {extension, audit("change settings"), bounds(Buffered, Exempt, Nothing)},
     GET    "/admin/hub/certificate"                    ManageHub      => hub_certificate::get
