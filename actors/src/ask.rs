@@ -1,6 +1,7 @@
 //! Sends a request to any node or to a partition's leader. A request to this node itself is not encoded.
 
 pub(crate) mod gateway;
+pub(crate) mod site;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -35,6 +35,7 @@ mod revocation;
 mod routing;
 mod routing_dead_letters;
 mod settings;
+mod standby;
 pub(crate) mod throttle;
 mod trouble;
 mod twin;

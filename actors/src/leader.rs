@@ -40,6 +40,7 @@ mod relays;
 mod revocation;
 mod routing;
 mod session;
+mod site;
 pub(crate) mod telemetry;
 pub(crate) mod term;
 mod twin_size;
@@ -50,7 +51,7 @@ use std::sync::{Arc, OnceLock};
 use ractor::ActorRef;
 use roost_cluster::{BackgroundBudget, PartitionHandle, blocking};
 use roost_model::document::RestoreGrace;
-use roost_model::{Identity, IdentityRecord, PartitionId, Timestamp};
+use roost_model::{ErrorCode, Identity, IdentityRecord, PartitionId, Timestamp};
 use roost_partition::{PartitionError, Reader, SessionState};
 
 use crate::node::Context;
@@ -71,6 +72,8 @@ pub(crate) struct Leadership {
     pub(crate) context: Arc<Context>,
     pub(crate) handle: PartitionHandle,
     pub(crate) term: u64,
+    /// False at a site that is not the primary. Such a leader has no actors, and runs no duties.
+    pub(crate) is_serving: bool,
     state: Arc<TermState>,
 }
 
@@ -99,6 +102,9 @@ struct TermState {
 
 /// Serves a request at the leader without going through an actor.
 pub(crate) trait ServeAtLeader: Request<Server = AtLeader, Address = PartitionId> {
+    /// Whether a site that is not the primary serves the request too, because its own upkeep needs it.
+    const IS_SERVED_AT_STANDBY: bool = false;
+
     fn serve(self, leadership: &Leadership) -> impl Future<Output = Answer<Self>> + Send;
 }
 
@@ -121,6 +127,7 @@ impl Leadership {
             revalidation: Default::default(),
         });
         Leadership {
+            is_serving: site::may_serve(&context, &handle),
             context,
             handle,
             term,
@@ -170,6 +177,18 @@ impl Leadership {
     pub(crate) async fn barrier(&self) -> Result<(), Refused> {
         let barrier = self.handle.read_barrier().await;
         barrier.map_err(|not_leading| Refused::NotLeader(not_leading.leader))
+    }
+
+    /// Refuses a request unless this leader serves clients.
+    pub(crate) fn check_serving(&self) -> Result<(), Refused> {
+        if self.is_serving {
+            return Ok(());
+        }
+        Err(match self.context.hub.site_role().refusal() {
+            Some(reason) => Refused::rejected(ErrorCode::ServiceUnavailable, reason),
+            // The site has just become the primary, and this leader is about to serve.
+            None => Refused::NotLeader(None),
+        })
     }
 
     /// Refuses a request during a leadership transfer: this term accepts no more writes, and sessions must be confirmed

@@ -31,6 +31,7 @@ pub(crate) mod session;
 pub(crate) mod settings;
 mod short_tasks;
 pub mod sink;
+pub(crate) mod site;
 pub(crate) mod throttle;
 pub(crate) mod timings;
 pub(crate) mod trouble;
@@ -99,6 +100,8 @@ pub(crate) struct Context {
     pub(crate) readers: ReaderTable,
     /// Round-robin counter that selects the first partition to poll for feedback, so that none is starved.
     pub(crate) feedback_cursor: AtomicU16,
+    /// Selects the address at which the other site is called.
+    pub(crate) peer_cursor: AtomicUsize,
 
     /// One permit for each query over devices' events that may run at once.
     history_permits: tokio::sync::Semaphore,
@@ -225,6 +228,7 @@ impl Context {
             streams: DeviceStreams::default(),
             readers: ReaderTable::new(first_number),
             feedback_cursor: AtomicU16::new(0),
+            peer_cursor: AtomicUsize::new(0),
             history_permits: tokio::sync::Semaphore::new(history::MAX_RUNNING_QUERIES),
             index_reports: IndexUseReports::default(),
             identity_counts: IdentityCounts::default(),

@@ -3,8 +3,10 @@
 mod dispatch;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use roost_cluster::{Cluster, Hub};
+use roost_model::document::SiteRole;
 use roost_model::{Identity, PartitionId};
 
 use crate::client::HubClient;
@@ -20,6 +22,8 @@ use crate::node::{Context, NodeResources};
 use crate::replica::maintain_files;
 use crate::wire::session::CloseReason;
 use dispatch::{Dispatcher, NodeService};
+
+const LATE_SESSION_INTERVAL: Duration = Duration::from_millis(500);
 
 /// One hub on one node. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -42,6 +46,7 @@ impl ActorSystem {
         context.spawn(renew_leases(Arc::clone(&context)));
         context.spawn(share_limits(Arc::clone(&context)));
         context.spawn(maintain_files(Arc::clone(&context)));
+        context.spawn(close_sessions_unless_primary(Arc::clone(&context)));
         ActorSystem { context, led }
     }
 
@@ -107,5 +112,16 @@ impl ActorSystem {
     /// Closes the hub's sessions on this node, so that their devices reconnect elsewhere.
     pub fn close_sessions(&self) {
         self.context.sessions.close_all(CloseReason::Shutdown);
+    }
+}
+
+/// Disconnects all devices while the site is not the primary, so that they reconnect to the other site.
+async fn close_sessions_unless_primary(context: Arc<Context>) {
+    loop {
+        let has_stepped_down = |role| role != SiteRole::Primary;
+        context.hub.wait_for_site_role(has_stepped_down).await;
+        context.sessions.close_all(CloseReason::Shutdown);
+        // A session that was being attached may still arrive.
+        tokio::time::sleep(LATE_SESSION_INTERVAL).await;
     }
 }

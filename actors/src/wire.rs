@@ -36,6 +36,7 @@ pub(crate) mod request;
 pub(crate) mod revocation;
 pub(crate) mod routing;
 pub(crate) mod session;
+pub(crate) mod site;
 pub(crate) mod stream;
 pub(crate) mod telemetry;
 pub(crate) mod throttle;

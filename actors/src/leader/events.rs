@@ -12,6 +12,8 @@ use crate::wire::events::{
 use crate::wire::request::Answer;
 
 impl ServeAtLeader for ReadPartitionInfo {
+    const IS_SERVED_AT_STANDBY: bool = true;
+
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
         Ok(leadership.reader().bounds().into())

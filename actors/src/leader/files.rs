@@ -132,6 +132,8 @@ impl ServeAtLeader for ListFiles {
 }
 
 impl ServeAtLeader for ListLostFiles {
+    const IS_SERVED_AT_STANDBY: bool = true;
+
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         let progress = leadership
             .context
@@ -153,6 +155,8 @@ impl ServeAtLeader for ListLostFiles {
 }
 
 impl ServeAtLeader for ReadAppliedIndex {
+    const IS_SERVED_AT_STANDBY: bool = true;
+
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
         Ok(leadership
@@ -163,6 +167,8 @@ impl ServeAtLeader for ReadAppliedIndex {
 }
 
 impl ServeAtLeader for ReadFileFootprint {
+    const IS_SERVED_AT_STANDBY: bool = true;
+
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         let usage = ReadFileUsage.serve(leadership).await?;
         let reader = leadership.reader();
@@ -175,6 +181,8 @@ impl ServeAtLeader for ReadFileFootprint {
 }
 
 impl ServeAtLeader for ReadFileUsage {
+    const IS_SERVED_AT_STANDBY: bool = true;
+
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
         Ok(FileUsage {

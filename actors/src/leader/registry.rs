@@ -65,6 +65,8 @@ impl ServeAtLeader for ListModules {
 }
 
 impl ServeAtLeader for ReadStatistics {
+    const IS_SERVED_AT_STANDBY: bool = true;
+
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
         let counts = leadership.reader().statistics();

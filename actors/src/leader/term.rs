@@ -4,15 +4,17 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use dashmap::DashMap;
-use ractor::{Actor, ActorRef};
+use futures::future::BoxFuture;
+use ractor::Actor;
 use roost_cluster::{PartitionHandle, Role};
 use roost_model::PartitionId;
+use roost_model::document::SiteRole;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
-use super::Leadership;
 use super::duties::prepare_duties;
-use super::partition::{PartitionActor, PartitionMessage};
+use super::partition::PartitionActor;
+use super::{Leadership, site};
 use crate::node::Context;
 
 /// The partitions of one hub that this node leads. ractor's global registry is never used, so many
@@ -24,11 +26,10 @@ pub(crate) struct LedPartitions {
     term_started: Notify,
 }
 
-/// A term that is being served. Dropping it stops its actors and background tasks.
+/// A term that receives requests. Dropping it stops its actors and background tasks.
 struct RunningTerm<'a> {
     led: &'a LedPartitions,
     leadership: Leadership,
-    actor: ActorRef<PartitionMessage>,
     _duties: JoinSet<()>,
 }
 
@@ -76,35 +77,63 @@ impl LedPartitions {
         let mut role = handle.role();
         loop {
             let current = *role.borrow_and_update();
-            let _running = if let Role::Leader { term } = current {
-                self.begin_term(Leadership::new(Arc::clone(&context), handle.clone(), term))
-                    .await
-            } else {
-                None
+            let lead = async {
+                if let Role::Leader { term } = current {
+                    self.lead(&context, &handle, term).await;
+                }
+                std::future::pending::<()>().await;
             };
-            if role.wait_for(|role| *role != current).await.is_err() {
-                return;
+            tokio::select! {
+                biased;
+                changed = role.wait_for(|role| *role != current) => if changed.is_err() { return },
+                () = lead => {}
             }
         }
     }
 
-    async fn begin_term(&self, leadership: Leadership) -> Option<RunningTerm<'_>> {
+    /// Serves while the site is the primary, and follows the site's role in between. Returns only if it cannot start.
+    async fn lead(&self, context: &Arc<Context>, handle: &PartitionHandle, term: u64) {
+        loop {
+            let leadership = Leadership::new(Arc::clone(context), handle.clone(), term);
+            if leadership.is_serving {
+                let Some(_running) = self.begin_serving(leadership).await else {
+                    return;
+                };
+                let has_stepped_down = |role| role != SiteRole::Primary;
+                context.hub.wait_for_site_role(has_stepped_down).await;
+            } else {
+                let coordinate = site::coordinator::coordinate_site(leadership.clone());
+                let _running = self.register(leadership.clone(), vec![Box::pin(coordinate)]);
+                Box::pin(site::reconcile(&leadership)).await;
+            }
+        }
+    }
+
+    async fn begin_serving(&self, leadership: Leadership) -> Option<RunningTerm<'_>> {
         let hub = leadership.context.hub.label();
         let partition = leadership.partition();
         let spawned = Actor::spawn(None, PartitionActor, leadership.clone()).await;
         let (actor, _) = spawned
             .inspect_err(|error| tracing::error!(%hub, %partition, %error, "cannot start leading"))
             .ok()?;
-        leadership.state.actor.get_or_init(|| actor.clone());
+        leadership.state.actor.get_or_init(|| actor);
         let duties = prepare_duties(&leadership);
-        self.by_id.insert(partition, leadership.clone());
+        Some(self.register(leadership, duties))
+    }
+
+    fn register(
+        &self,
+        leadership: Leadership,
+        duties: Vec<BoxFuture<'static, ()>>,
+    ) -> RunningTerm<'_> {
+        self.by_id
+            .insert(leadership.partition(), leadership.clone());
         self.term_started.notify_waiters();
-        Some(RunningTerm {
+        RunningTerm {
             led: self,
             leadership,
-            actor,
             _duties: duties.into_iter().collect(),
-        })
+        }
     }
 }
 
@@ -115,7 +144,9 @@ impl Drop for RunningTerm<'_> {
         self.led
             .by_id
             .remove_if(&partition, |_, entry| entry.term == term);
-        self.actor.stop_children(None);
-        self.actor.stop(None);
+        if let Some(actor) = self.leadership.state.actor.get() {
+            actor.stop_children(None);
+            actor.stop(None);
+        }
     }
 }

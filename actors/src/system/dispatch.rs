@@ -75,7 +75,8 @@ impl Service for NodeService {
         };
         match purpose {
             StreamPurpose::Append => {
-                context.spawn(serve_append_stream(self.led.get(partition), stream))
+                let serving = self.led.get(partition).filter(|led| led.is_serving);
+                context.spawn(serve_append_stream(serving, stream))
             }
             StreamPurpose::Tunnel { slot, peer } => accept_pipe(&context, slot, peer, stream),
             StreamPurpose::Export { after } => {
@@ -119,6 +120,11 @@ impl<R: ServeAtNode> Route<R, AtNode> for Router<'_> {
 impl<R: ServeAtLeader> Route<R, AtLeader> for Router<'_> {
     fn route(&self, partition: PartitionId, request: R, reply: ReplyPort<R::Answer>) {
         self.with_leadership(partition, reply, |leadership, reply| {
+            if !R::IS_SERVED_AT_STANDBY
+                && let Err(refused) = leadership.check_serving()
+            {
+                return reply.refuse(refused);
+            }
             let runtime = leadership.context.runtime.clone();
             let task: BoxFuture<'static, ()> =
                 Box::pin(async move { reply.send_result(request.serve(&leadership).await) });
@@ -149,7 +155,7 @@ impl Route<ConfirmSessions, AtPartitionActor> for Router<'_> {
 }
 
 impl Router<'_> {
-    /// Like [`Router::with_leadership`], but also refuses during a leadership transfer.
+    /// Like [`Router::with_leadership`], but also refuses during a leadership transfer, and at a standby.
     fn with_actors<A: 'static>(
         &self,
         partition: PartitionId,
@@ -157,7 +163,8 @@ impl Router<'_> {
         send: impl FnOnce(Leadership, ReplyPort<A>) + Send + 'static,
     ) {
         self.with_leadership(partition, reply, |leadership, reply| {
-            match leadership.check_not_transferring() {
+            let checked = leadership.check_serving();
+            match checked.and_then(|()| leadership.check_not_transferring()) {
                 Ok(()) => send(leadership, reply),
                 Err(refused) => reply.refuse(refused),
             }

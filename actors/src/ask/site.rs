@@ -1,0 +1,185 @@
+//! Calls the other site of a hub.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use roost_model::document::{PeerSite, SiteRecord};
+use roost_model::routing::Secret;
+use roost_model::{codec, sas};
+use tokio::time::timeout;
+
+use crate::node::Context;
+use crate::node::sink::{SiteBody, SiteCall};
+use crate::wire::site::{SiteOperation, SiteRequest, SiteResponse, SiteSummary, VERSION};
+
+/// How long a node of the other site may take to begin its response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long one chunk may take. The largest has about 15 MiB.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
+/// Long enough for any difference between the clocks of two working sites.
+const TOKEN_LIFETIME: Duration = Duration::from_secs(3600);
+
+/// Why a call to the other site failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum PeerError {
+    /// The call changed nothing.
+    #[error("{0}")]
+    Refused(String),
+    /// The call may or may not have taken effect.
+    #[error("{0}")]
+    Unanswered(String),
+}
+
+/// The other site, as one record of this site describes it.
+#[derive(Clone, Copy)]
+pub(crate) struct Peer<'a> {
+    context: &'a Context,
+    site: &'a SiteRecord,
+    peer: &'a PeerSite,
+}
+
+impl<'a> Peer<'a> {
+    /// Fails if the hub has no other site, or this cluster may not dial it.
+    pub(crate) fn of(context: &'a Context, site: &'a SiteRecord) -> Result<Self, PeerError> {
+        let refused = |reason: String| Err(PeerError::Refused(reason));
+        match &site.peer {
+            None => refused("the hub has no other site".to_owned()),
+            Some(peer) if !peer.is_trusted => refused(format!(
+                "the primary's cluster may not connect to the standby yet: its operator allows that with \
+                 `roost standby set {}`",
+                context.hub.label()
+            )),
+            Some(peer) => Ok(Self {
+                context,
+                site,
+                peer,
+            }),
+        }
+    }
+
+    /// Tells the other site about this one, and returns its summary.
+    pub(crate) async fn exchange(self) -> Result<SiteSummary, PeerError> {
+        match self.call_all(SiteOperation::Exchange).await? {
+            SiteResponse::Summary(summary) => Ok(summary),
+            _ => Err(PeerError::unexpected()),
+        }
+    }
+
+    /// Calls all addresses at once, and returns the first response. The operation must be idempotent.
+    pub(crate) async fn call_all(
+        self,
+        operation: SiteOperation,
+    ) -> Result<SiteResponse, PeerError> {
+        let mut calls = FuturesUnordered::new();
+        for address in &self.peer.addresses {
+            calls.push(self.call_address(address, operation.clone()));
+        }
+        let mut failures = Vec::new();
+        let mut refusal = None;
+        while let Some(result) = calls.next().await {
+            match result {
+                Ok((response, _)) => return Ok(response),
+                Err(PeerError::Unanswered(reason)) => failures.push(reason),
+                // One address may belong to another cluster by mistake, so wait for the others.
+                Err(refused) => refusal = Some(refused),
+            }
+        }
+        failures.sort();
+        Err(refusal.unwrap_or_else(|| PeerError::Unanswered(failures.join("; "))))
+    }
+
+    /// Calls the address that answered last. After a failure, the next call goes to the next address.
+    pub(crate) async fn call(
+        self,
+        operation: SiteOperation,
+    ) -> Result<(SiteResponse, SiteBody), PeerError> {
+        let cursor = &self.context.peer_cursor;
+        let tried = cursor.load(Ordering::Relaxed);
+        let addresses = &self.peer.addresses;
+        let Some(address) = addresses.get(tried % addresses.len().max(1)) else {
+            return Err(PeerError::Refused("the other site has no address".into()));
+        };
+        let result = self.call_address(address, operation).await;
+        if result.is_err() {
+            // Of several partitions that fail at the same address, only one advances the cursor.
+            let next = tried.wrapping_add(1);
+            let _ = cursor.compare_exchange(tried, next, Ordering::Relaxed, Ordering::Relaxed);
+        }
+        result
+    }
+
+    async fn call_address(
+        self,
+        address: &str,
+        operation: SiteOperation,
+    ) -> Result<(SiteResponse, SiteBody), PeerError> {
+        let request = SiteRequest {
+            from: self.context.site_summary(self.site),
+            to: self.peer.cluster,
+            operation,
+        };
+        let request = Bytes::from(codec::encode(VERSION, &request));
+        let unanswered = |reason: String| PeerError::Unanswered(format!("{address}: {reason}"));
+        let mut body = timeout(RESPONSE_TIMEOUT, self.send(address, request))
+            .await
+            .unwrap_or_else(|_| Err(format!("no response within {RESPONSE_TIMEOUT:?}")))
+            .map_err(unanswered)?;
+        let first = next_chunk(&mut body).await.map_err(unanswered)?;
+        let (_, response) = codec::decode(VERSION, &first.unwrap_or_default())
+            .map_err(|error| unanswered(format!("cannot read the response: {error}")))?;
+        if !matches!(response, SiteResponse::Record { .. } | SiteResponse::File) {
+            // Reading the end of the body frees the connection for the next call.
+            let _ = timeout(RESPONSE_TIMEOUT, body.next()).await;
+        }
+        match response {
+            SiteResponse::Refused(reason) => Err(PeerError::Refused(reason)),
+            response => Ok((response, body)),
+        }
+    }
+
+    /// Tries both keys of the policy: a standby learns of a replaced key only through a call with the other one.
+    async fn send(self, address: &str, body: Bytes) -> Result<SiteBody, String> {
+        let context = self.context;
+        let (Some(connector), Some(settings)) = (&context.node.connector, context.settings())
+        else {
+            return Err("this node cannot call other sites".to_owned());
+        };
+        let Some(policy) = settings.policies.get(SiteRecord::POLICY) else {
+            return Err(format!("the hub has no policy {}", SiteRecord::POLICY));
+        };
+        let hub = &settings.configuration.name;
+        let resource = sas::encode_resource(hub, &[]);
+        let expires_at = context.cluster.clock().now().saturating_add(TOKEN_LIFETIME);
+        let call_with = |key| SiteCall {
+            hub: hub.clone(),
+            address: address.to_owned(),
+            ca: self.peer.ca.clone(),
+            token: Secret::new(sas::sign(&resource, key, expires_at, Some(&policy.name))),
+            body: body.clone(),
+        };
+        let first = call_with(&policy.primary);
+        let second = call_with(&policy.secondary);
+        let result = match connector.call_site(&first).await {
+            Err(failure) if failure.is_unauthorized => connector.call_site(&second).await,
+            result => result,
+        };
+        result.map_err(|failure| failure.reason)
+    }
+}
+
+impl PeerError {
+    pub(crate) fn unexpected() -> Self {
+        Self::Unanswered("the other site sent an unexpected response".to_owned())
+    }
+}
+
+/// Returns the next chunk of a response, or `None` at its end.
+pub(crate) async fn next_chunk(body: &mut SiteBody) -> Result<Option<Bytes>, String> {
+    match timeout(CHUNK_TIMEOUT, body.next()).await {
+        Ok(chunk) => chunk.transpose().map_err(|error| error.to_string()),
+        Err(_) => Err(format!("the response stalled for {CHUNK_TIMEOUT:?}")),
+    }
+}

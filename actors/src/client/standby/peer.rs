@@ -1,0 +1,301 @@
+//! Serves the calls of the hub's other site.
+
+use std::io;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{StreamExt, stream};
+use roost_cluster::{SlotError, SlotRefusal};
+use roost_model::document::{SiteRecord, SiteRole};
+use roost_model::file::FileContent;
+use roost_model::{ErrorCode, PartitionId, codec};
+use roost_partition::SiteMode;
+use tokio::time::timeout;
+
+use crate::ask::site::Peer;
+use crate::client::{HubClient, HubError};
+use crate::node::sink::SiteBody;
+use crate::node::site::{conflict, replicated_time, site_error};
+use crate::wire::site::{
+    SiteOperation, SiteReport, SiteRequest, SiteResponse, SiteSummary, VERSION,
+};
+
+/// How long a read waits for a new entry. An idle standby's replicated time advances at this interval.
+const LOG_WAIT: Duration = Duration::from_millis(500);
+/// Shorter than the caller's own timeout.
+const CALLBACK_TIMEOUT: Duration = Duration::from_secs(3);
+
+impl HubClient {
+    /// Serves a call of the other site, which must have the owner's rights.
+    ///
+    /// # Errors
+    /// 400004 for an unreadable request, 503001 if another node may succeed. A refusal is a response.
+    #[doc(hidden)]
+    pub async fn serve_site(&self, request: Bytes) -> Result<SiteBody, HubError> {
+        let (_, request) = codec::decode(VERSION, &request).map_err(|error| {
+            let reason = format!("cannot read the call of the other site: {error}");
+            HubError::new(ErrorCode::ArgumentInvalid, reason)
+        })?;
+        match Box::pin(self.serve_site_request(request)).await {
+            Err(error) if error.code() == ErrorCode::GenericConflict => {
+                Ok(respond(&SiteResponse::Refused(error.to_string())))
+            }
+            result => result,
+        }
+    }
+
+    async fn serve_site_request(&self, request: SiteRequest) -> Result<SiteBody, HubError> {
+        let context = &self.context;
+        let from = &request.from;
+        if context.meta_state().cluster != Some(request.to) {
+            return Err(conflict(
+                "another cluster answers at the other site's address, or that site was restored or rescued",
+            ));
+        }
+        // The local record spares a standby's frequent reads a barrier. It is enough, because a log that the caller
+        // may not replay ends with a command that stops the replay.
+        let mut site = context.hub.site();
+        let is_read = matches!(request.operation, SiteOperation::ReadLog { .. });
+        if !is_read || check_follower(&site, from).is_err() {
+            site = context.hub.current_site().await.map_err(site_error)?;
+        }
+        if site.peer.as_ref().map(|peer| peer.cluster) != Some(from.cluster) {
+            return Err(conflict(
+                "the other site does not know this one: its standby was removed, or its hub was restored",
+            ));
+        }
+        let response = match request.operation {
+            SiteOperation::Exchange => {
+                context.observe_peer(from).await?;
+                SiteResponse::Summary(context.site_summary(&context.hub.site()))
+            }
+            SiteOperation::Inspect => SiteResponse::Report(self.inspect(&site, from).await?),
+            SiteOperation::HandOver => self.hand_over(&site, from).await?,
+            SiteOperation::ReadLog {
+                partition,
+                from: index,
+            } => {
+                check_follower(&site, from)?;
+                self.read_log(&site, from, partition, index).await?
+            }
+            SiteOperation::Advance {
+                positions,
+                replicated_at,
+            } => {
+                check_follower(&site, from)?;
+                let (slot, holder) = (SiteRecord::SLOT, SiteRecord::SLOT_HOLDER);
+                let hub = &context.hub;
+                let advance =
+                    hub.advance_slot(slot, holder, site.timeline, &positions, replicated_at);
+                Box::pin(advance).await.map_err(slot_error)?;
+                SiteResponse::Done
+            }
+            SiteOperation::ReadRecord => {
+                check_follower(&site, from)?;
+                return self.read_record().await;
+            }
+            SiteOperation::ReadFile { partition, content } => {
+                check_follower(&site, from)?;
+                return self.read_content(partition, content).await;
+            }
+        };
+        Ok(respond(&response))
+    }
+
+    async fn read_log(
+        &self,
+        site: &SiteRecord,
+        follower: &SiteSummary,
+        partition: PartitionId,
+        from: Option<u64>,
+    ) -> Result<SiteResponse, HubError> {
+        let hub = &self.context.hub;
+        if partition.get() >= self.partition_count() {
+            return Err(conflict(format!(
+                "the primary has no partition {partition}"
+            )));
+        }
+        let from = match from {
+            Some(from) => from,
+            None => self.promotion_index(partition, follower.epoch).await? + 1,
+        };
+        let read = hub.read_log(partition, SiteRecord::SLOT, site.timeline, from, LOG_WAIT);
+        let page = Box::pin(read).await.map_err(slot_error)?;
+        Ok(SiteResponse::Page { from, page })
+    }
+
+    /// Returns the index of the entry that promoted a partition. The former primary has everything up to it.
+    async fn promotion_index(&self, partition: PartitionId, epoch: u64) -> Result<u64, HubError> {
+        let modes = self.context.hub.site_modes().await.map_err(site_error)?;
+        let mode = modes.get(usize::from(partition.get()));
+        match mode.filter(|mode| mode.epoch() == epoch) {
+            Some(
+                SiteMode::Promoting { start, .. }
+                | SiteMode::Active {
+                    start: Some(start), ..
+                },
+            ) => Ok(*start),
+            Some(SiteMode::Active { start: None, .. }) => Err(cannot_follow(&format!(
+                "partition {partition} was rescued during the failover"
+            ))),
+            _ => Err(HubError::unavailable("the failover has not finished")),
+        }
+    }
+
+    async fn read_record(&self) -> Result<SiteBody, HubError> {
+        let read = self.context.hub.record_for_standby().await;
+        let (revision, record) = read.map_err(site_error)?;
+        let pieces = stream::iter(record.to_pieces()).map(Ok);
+        Ok(respond(&SiteResponse::Record { revision })
+            .chain(pieces)
+            .boxed())
+    }
+
+    async fn read_content(
+        &self,
+        partition: PartitionId,
+        content: FileContent,
+    ) -> Result<SiteBody, HubError> {
+        let mut export = self.export_file(partition, content)?;
+        match export.next().await {
+            Some(Err(error)) if error.kind() == io::ErrorKind::NotFound => {
+                Ok(respond(&SiteResponse::FileLost))
+            }
+            Some(Err(error)) => Err(HubError::unavailable(&error.to_string())),
+            first => {
+                let has_bytes = |chunk: &io::Result<Bytes>| {
+                    std::future::ready(!matches!(chunk, Ok(bytes) if bytes.is_empty()))
+                };
+                let chunks = stream::iter(first).chain(export).filter(has_bytes);
+                Ok(respond(&SiteResponse::File).chain(chunks).boxed())
+            }
+        }
+    }
+
+    /// Makes this primary the standby. From then on it refuses clients, and its leaders seal their logs.
+    async fn hand_over(
+        &self,
+        site: &SiteRecord,
+        standby: &SiteSummary,
+    ) -> Result<SiteResponse, HubError> {
+        if site.role == SiteRole::Primary
+            && let Some(obstacle) = self.handover_obstacle(site, standby).await?
+        {
+            return Err(conflict(obstacle));
+        }
+        let step_down = |site: &SiteRecord| {
+            check_follower(site, standby)?;
+            match site.role {
+                SiteRole::Primary => Ok(Some(site.in_epoch(site.epoch + 1, SiteRole::Standby))),
+                SiteRole::Standby => Ok(None),
+                _ => Err(conflict("the previous failover has not finished")),
+            }
+        };
+        self.context.update_site(step_down).await?;
+        Ok(SiteResponse::Done)
+    }
+
+    /// Returns why this primary would not hand over to `standby`.
+    async fn handover_obstacle(
+        &self,
+        site: &SiteRecord,
+        standby: &SiteSummary,
+    ) -> Result<Option<String>, HubError> {
+        let context = &self.context;
+        if let Err(refusal) = check_follower(site, standby) {
+            return Ok(Some(refusal.to_string()));
+        }
+        if let Err(untrusted) = Peer::of(context, site) {
+            return Ok(Some(untrusted.to_string()));
+        }
+        if standby.level < context.meta_state().level {
+            let reason = "the primary's cluster has a higher level: upgrade the standby's nodes, and run \
+                          `roost cluster upgrade` there";
+            return Ok(Some(reason.to_owned()));
+        }
+        self.slot_obstacle(site).await
+    }
+
+    /// Returns why this primary no longer retains its logs for the standby.
+    pub(super) async fn slot_obstacle(
+        &self,
+        site: &SiteRecord,
+    ) -> Result<Option<String>, HubError> {
+        let refusal = match Box::pin(self.context.hub.slot(SiteRecord::SLOT)).await {
+            Ok(slot) if slot.timeline != site.timeline => Some(SlotRefusal::OtherTimeline),
+            Ok(slot) => slot.lost.map(SlotRefusal::Lost),
+            Err(SlotError::Refused(refusal)) => Some(refusal),
+            Err(error) => return Err(site_error(error)),
+        };
+        Ok(refusal.map(|refusal| slot_error(refusal.into()).to_string()))
+    }
+
+    async fn inspect(
+        &self,
+        site: &SiteRecord,
+        caller: &SiteSummary,
+    ) -> Result<SiteReport, HubError> {
+        let context = &self.context;
+        let mut report = SiteReport {
+            summary: context.site_summary(site),
+            obstacle: None,
+            replicated_at: None,
+            callback_error: None,
+        };
+        match site.role {
+            SiteRole::Primary => report.obstacle = self.handover_obstacle(site, caller).await?,
+            SiteRole::Standby => {
+                let modes = context.hub.site_modes().await.map_err(site_error)?;
+                report.replicated_at = replicated_time(&modes);
+            }
+            _ => {}
+        }
+        if let Ok(peer) = Peer::of(context, site) {
+            report.callback_error = match timeout(CALLBACK_TIMEOUT, peer.exchange()).await {
+                Ok(result) => result.err().map(|error| error.to_string()),
+                Err(_) => Some(format!("no response within {CALLBACK_TIMEOUT:?}")),
+            };
+        }
+        Ok(report)
+    }
+}
+
+/// Checks that `follower` has a copy on which this site's logs can be replayed.
+fn check_follower(site: &SiteRecord, follower: &SiteSummary) -> Result<(), HubError> {
+    if site.peer.as_ref().map(|peer| peer.pair) != Some(follower.pair) {
+        return Err(cannot_follow("a later `roost standby create` was begun"));
+    }
+    match site.role {
+        SiteRole::Primary | SiteRole::Promoting { .. } if site.epoch == follower.epoch => Ok(()),
+        // This site has handed over, and the follower has yet to reach the seals.
+        SiteRole::Standby if site.epoch == follower.epoch.wrapping_add(1) => Ok(()),
+        SiteRole::Primary | SiteRole::Promoting { .. } if site.epoch > follower.epoch => {
+            Err(cannot_follow("the other site was promoted by force"))
+        }
+        role => Err(conflict(format!(
+            "the other site is not the primary: its role is {}",
+            role.name()
+        ))),
+    }
+}
+
+fn respond(response: &SiteResponse) -> SiteBody {
+    stream::iter([Ok(codec::encode(VERSION, response).into())]).boxed()
+}
+
+fn slot_error(error: SlotError) -> HubError {
+    match error {
+        SlotError::Refused(SlotRefusal::NotFound) => cannot_follow("its slot was deleted"),
+        SlotError::Refused(SlotRefusal::Lost(cause)) => {
+            cannot_follow(&format!("its slot is lost ({cause})"))
+        }
+        SlotError::Refused(refusal) => cannot_follow(&refusal.to_string()),
+        error => site_error(error),
+    }
+}
+
+fn cannot_follow(cause: &str) -> HubError {
+    conflict(format!(
+        "the standby can no longer follow, because {cause}: copy the hub again with `roost standby create --discard`"
+    ))
+}

@@ -1,0 +1,223 @@
+//! The leader of a partition that does not serve clients: it brings the partition in line with the site's role.
+//!
+//! ```text
+//!  role of the site   mode of the partition        the leader
+//!  Standby            Active, of an earlier epoch  proposes Seal
+//!                     Following                    replays the primary's log, up to its Seal
+//!  Promoting          of an earlier epoch          proposes Promote
+//!                     Promoting                    detaches all sessions, and proposes FinishPromotion
+//!                     Forking                      proposes Fork
+//!  Demoted            any but Stopped              proposes Stop
+//! ```
+//!
+//! Every step follows from replicated state, so a new leader continues where the last one stopped. The
+//! [`coordinator`] changes the role once all partitions are ready.
+
+pub(super) mod coordinator;
+mod replay;
+
+use std::time::Duration;
+
+use roost_cluster::PartitionHandle;
+use roost_model::DetachReason;
+use roost_model::document::{SiteRecord, SiteRole};
+use roost_partition::{EntryCommand, SiteCommand, SiteMode};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::Leadership;
+use super::ending::BATCH;
+use crate::node::Context;
+use crate::wire::error::{HubError, Refused};
+
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// A failure is logged once it has lasted this long, because short ones are part of every failover and election.
+const QUIET_PERIOD: Duration = Duration::from_secs(5);
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
+/// The longest wait for a change of the meta state.
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// What a leader does next.
+#[derive(Debug, PartialEq, Eq)]
+enum Step {
+    Serve,
+    Wait,
+    Propose(SiteCommand),
+    /// Replays the entries after this one.
+    Replay(Option<u64>),
+    /// Ends the sessions of the former primary, and then the promotion of this epoch.
+    EndSessions(u64),
+}
+
+/// Returns whether a leader may serve clients and run its duties.
+pub(super) fn may_serve(context: &Context, handle: &PartitionHandle) -> bool {
+    context.hub.site_role() == SiteRole::Primary
+        && matches!(handle.reader().site_mode(), Ok(SiteMode::Active { .. }))
+}
+
+/// Runs until the leader [may serve](may_serve).
+pub(super) async fn reconcile(leadership: &Leadership) {
+    let context = &leadership.context;
+    let mut meta = context.meta.clone();
+    let mut log_at = None;
+    loop {
+        meta.mark_unchanged();
+        // Read the role first: the coordinator derives it from the modes, so the mode is then at least as new.
+        let site = context.hub.site();
+        let mode = leadership.reader().site_mode();
+        let result = match mode.map(|mode| next_step(&site, &mode)) {
+            Ok(Step::Serve) => return,
+            Ok(Step::Wait) => {
+                if let Ok(Err(_)) = timeout(IDLE_INTERVAL, meta.changed()).await {
+                    // The node is stopping.
+                    sleep(IDLE_INTERVAL).await;
+                }
+                Ok(())
+            }
+            Ok(Step::Propose(command)) => propose(leadership, command).await,
+            Ok(Step::Replay(applied)) => {
+                Box::pin(replay::replay_page(leadership, &site, applied)).await
+            }
+            Ok(Step::EndSessions(epoch)) => end_sessions(leadership, epoch).await,
+            Err(error) => Err(error.to_string()),
+        };
+        let Err(reason) = result else {
+            log_at = None;
+            continue;
+        };
+        let now = Instant::now();
+        if now >= *log_at.get_or_insert(now + QUIET_PERIOD) {
+            log_at = Some(now + LOG_INTERVAL);
+            let hub = context.hub.label();
+            let partition = leadership.partition();
+            let role = site.role.name();
+            tracing::warn!(hub, %partition, role, reason, "a partition cannot follow the primary or change its role; retrying");
+        }
+        sleep(RETRY_DELAY).await;
+    }
+}
+
+fn next_step(site: &SiteRecord, mode: &SiteMode) -> Step {
+    let SiteRecord {
+        epoch, timeline, ..
+    } = *site;
+    match (site.role, mode) {
+        (SiteRole::Primary, SiteMode::Active { .. }) => Step::Serve,
+        // This node's meta state lags.
+        _ if mode.epoch() > epoch => Step::Wait,
+        (SiteRole::Primary | SiteRole::Promoting { .. }, _) if mode.epoch() < epoch => {
+            // A partition that was rescued during a planned failover has not reached its seal, and needs a fork too.
+            let is_planned = site.role == SiteRole::Promoting { is_forced: false }
+                && matches!(
+                    mode,
+                    SiteMode::Following {
+                        is_sealed: true,
+                        ..
+                    }
+                );
+            Step::Propose(SiteCommand::Promote {
+                epoch,
+                timeline,
+                is_forced: !is_planned,
+            })
+        }
+        (role, SiteMode::Promoting { .. }) if role.claims_primary() => Step::EndSessions(epoch),
+        (role, SiteMode::Forking { .. }) if role.claims_primary() => {
+            Step::Propose(SiteCommand::Fork { epoch })
+        }
+        (SiteRole::Standby, SiteMode::Active { .. } | SiteMode::Promoting { .. })
+            if mode.epoch() < epoch =>
+        {
+            Step::Propose(SiteCommand::Seal { epoch, timeline })
+        }
+        (
+            SiteRole::Standby,
+            SiteMode::Following {
+                applied,
+                is_sealed: false,
+                ..
+            },
+        ) if mode.epoch() == epoch => Step::Replay(*applied),
+        (SiteRole::Demoted, mode) if !matches!(mode, SiteMode::Stopped { .. }) => {
+            Step::Propose(SiteCommand::Stop { epoch })
+        }
+        _ => Step::Wait,
+    }
+}
+
+async fn propose(leadership: &Leadership, command: SiteCommand) -> Result<(), String> {
+    let command = EntryCommand::Site(Box::new(command));
+    leadership
+        .propose(command)
+        .await
+        .map(drop)
+        .map_err(describe)
+}
+
+/// Detaches without wills: the devices have not failed, and are about to reconnect.
+async fn end_sessions(leadership: &Leadership, epoch: u64) -> Result<(), String> {
+    let sessions = leadership.read(|reader| reader.session_names_where(|_| true));
+    for batch in sessions.await.map_err(describe)?.chunks(BATCH) {
+        let detached = leadership.detach_all(batch, DetachReason::Clean);
+        detached.await.map_err(describe)?;
+    }
+    propose(leadership, SiteCommand::FinishPromotion { epoch }).await
+}
+
+fn describe(refused: Refused) -> String {
+    HubError::from(refused).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_model::Timestamp;
+
+    use super::*;
+
+    fn following(epoch: u64, is_sealed: bool) -> SiteMode {
+        SiteMode::Following {
+            epoch,
+            applied: Some(9),
+            replicated_at: Timestamp(1),
+            is_sealed,
+        }
+    }
+
+    fn step(role: SiteRole, mode: &SiteMode) -> Step {
+        next_step(&SiteRecord::default().in_epoch(4, role), mode)
+    }
+
+    fn promote(is_forced: bool) -> Step {
+        Step::Propose(SiteCommand::Promote {
+            epoch: 4,
+            timeline: 0,
+            is_forced,
+        })
+    }
+
+    #[test]
+    fn a_standby_seals_its_log_and_then_replays_up_to_the_next_seal() {
+        let seal = SiteCommand::Seal {
+            epoch: 4,
+            timeline: 0,
+        };
+        let standby = |mode| step(SiteRole::Standby, &mode);
+        assert_eq!(standby(SiteMode::default()), Step::Propose(seal));
+        assert_eq!(standby(following(4, false)), Step::Replay(Some(9)));
+        assert_eq!(standby(following(4, true)), Step::Wait);
+    }
+
+    #[test]
+    fn only_a_partition_that_has_reached_the_seal_is_promoted_without_a_fork() {
+        let planned = SiteRole::Promoting { is_forced: false };
+        let forced = SiteRole::Promoting { is_forced: true };
+        assert_eq!(step(planned, &following(3, true)), promote(false));
+        assert_eq!(step(planned, &following(3, false)), promote(true));
+        assert_eq!(step(forced, &following(2, true)), promote(true));
+    }
+
+    #[test]
+    fn a_leader_whose_meta_state_lags_does_not_serve_a_sealed_partition() {
+        assert_eq!(step(SiteRole::Primary, &following(5, false)), Step::Wait);
+        assert_eq!(step(SiteRole::Primary, &SiteMode::default()), Step::Serve);
+    }
+}

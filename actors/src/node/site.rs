@@ -1,0 +1,160 @@
+//! The rules by which a site compares itself with the other site of its hub.
+
+use roost_cluster::SiteError;
+use roost_model::document::{SiteRecord, SiteRole};
+use roost_model::feed::{Category, Operation, Severity};
+use roost_model::{ErrorCode, Timestamp};
+use roost_partition::SiteMode;
+
+use super::Context;
+use crate::wire::error::HubError;
+use crate::wire::site::SiteSummary;
+
+impl Context {
+    /// Returns what this site says about itself.
+    pub(crate) fn site_summary(&self, site: &SiteRecord) -> SiteSummary {
+        let meta = self.meta_state();
+        SiteSummary {
+            cluster: meta.cluster.unwrap_or_default(),
+            pair: site.peer.as_ref().map_or(0, |peer| peer.pair),
+            epoch: site.epoch,
+            role: site.role,
+            level: meta.level,
+            now: self.cluster.clock().now(),
+        }
+    }
+
+    /// Replaces the site's record with the result of `change`, unless that is `None`. Calls `change` again after a
+    /// concurrent write. Returns the record that is in force.
+    pub(crate) async fn update_site(
+        &self,
+        change: impl Fn(&SiteRecord) -> Result<Option<SiteRecord>, HubError>,
+    ) -> Result<SiteRecord, HubError> {
+        loop {
+            let site = Box::pin(self.hub.current_site()).await;
+            let site = site.map_err(site_error)?;
+            let Some(next) = change(&site)?.filter(|next| *next != site) else {
+                return Ok(site);
+            };
+            let replaced = Box::pin(self.hub.replace_site(&site, next.clone())).await;
+            if replaced.map_err(site_error)? {
+                if next.role != site.role {
+                    self.log_role(&next);
+                }
+                return Ok(next);
+            }
+        }
+    }
+
+    /// Demotes this site if the other has become the primary without it.
+    pub(crate) async fn observe_peer(&self, peer: &SiteSummary) -> Result<(), HubError> {
+        // The local record is at most older than the current one, so this check misses nothing.
+        if demotion(&self.hub.site(), peer).is_some() {
+            self.update_site(|site| Ok(demotion(site, peer))).await?;
+        }
+        Ok(())
+    }
+
+    fn log_role(&self, site: &SiteRecord) {
+        let hub = self.hub.label();
+        let role = site.role.name();
+        let operation = Operation::new(Category::Administrative, "siteRoleChanged")
+            .with("role", role)
+            .with("epoch", site.epoch);
+        if site.role == SiteRole::Demoted {
+            let reason = "this site no longer serves the hub, and keeps its data until `roost standby create --discard`";
+            tracing::warn!(hub, epoch = site.epoch, "{reason}");
+            self.record(operation.because(Severity::Warning, reason));
+        } else {
+            tracing::info!(hub, role, epoch = site.epoch, "the site has a new role");
+            self.record(operation);
+        }
+    }
+}
+
+/// Returns the record of a site that `peer` has superseded.
+///
+/// In a planned failover the old primary enters the new epoch first. So only a forced one puts a primary ahead.
+fn demotion(site: &SiteRecord, peer: &SiteSummary) -> Option<SiteRecord> {
+    let is_superseded = peer.role.claims_primary() && peer.epoch > site.epoch;
+    (is_superseded && site.role != SiteRole::Replacing)
+        .then(|| site.in_epoch(peer.epoch, SiteRole::Demoted))
+}
+
+/// Returns the time before which the partitions have all of the primary's writes, if all of them have followed it.
+pub(crate) fn replicated_time(modes: &[SiteMode]) -> Option<Timestamp> {
+    let times = modes.iter().map(|mode| match mode {
+        SiteMode::Following { replicated_at, .. } => Some(*replicated_at),
+        SiteMode::Stopped { replicated_at, .. } => *replicated_at,
+        _ => None,
+    });
+    times.min().flatten()
+}
+
+/// Converts to 503001 if a retry may succeed, and to 409000 otherwise.
+pub(crate) fn site_error(error: impl Into<SiteError>) -> HubError {
+    let error = error.into();
+    if error.is_transient() {
+        HubError::unavailable(&error.to_string())
+    } else {
+        conflict(error.to_string())
+    }
+}
+
+pub(crate) fn conflict(reason: impl Into<String>) -> HubError {
+    HubError::new(ErrorCode::GenericConflict, reason)
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_model::Level;
+
+    use super::*;
+
+    #[test]
+    fn only_a_primary_of_a_later_epoch_demotes_a_site() {
+        use SiteRole::{Demoted, Primary, Promoting, Replacing, Standby};
+        let forced = Promoting { is_forced: true };
+        for (role, peer_role, peer_epoch, is_demoted) in [
+            (Primary, Primary, 6, true),
+            (Primary, forced, 6, true),
+            (Standby, Primary, 5, true),
+            (Demoted, Primary, 6, true),
+            (Primary, Primary, 3, false),
+            (Primary, Demoted, 6, false),
+            (Standby, Primary, 4, false),
+            (Standby, Standby, 5, false),
+            (Replacing, Primary, 6, false),
+        ] {
+            let site = SiteRecord::default().in_epoch(4, role);
+            let peer = SiteSummary {
+                cluster: 1,
+                pair: 1,
+                epoch: peer_epoch,
+                role: peer_role,
+                level: Level::V0_5,
+                now: Timestamp(0),
+            };
+            assert_eq!(
+                demotion(&site, &peer),
+                is_demoted.then(|| site.in_epoch(peer_epoch, Demoted)),
+                "{role:?} meets {peer_role:?} of epoch {peer_epoch}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_replicated_time_is_that_of_the_slowest_partition() {
+        let following = |at| SiteMode::Following {
+            epoch: 0,
+            applied: Some(1),
+            replicated_at: Timestamp(at),
+            is_sealed: false,
+        };
+        assert_eq!(
+            replicated_time(&[following(7), following(5)]),
+            Some(Timestamp(5))
+        );
+        assert_eq!(replicated_time(&[following(7), SiteMode::default()]), None);
+    }
+}

@@ -1,0 +1,90 @@
+//! The calls between the two sites of a hub. They travel over HTTPS, not over the links between nodes.
+//!
+//! A response is a stream of chunks. The first is a [`SiteResponse`]; a record or a file follows it. Variants and
+//! fields are encoded by position: append only.
+
+use bincode::{Decode, Encode};
+use roost_model::document::SiteRole;
+use roost_model::file::FileContent;
+use roost_model::{Level, PartitionId, Timestamp};
+use roost_partition::LogPage;
+
+pub(crate) const VERSION: u8 = 1;
+
+/// What a site says about itself in every call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct SiteSummary {
+    pub(crate) cluster: u128,
+    pub(crate) pair: u128,
+    pub(crate) epoch: u64,
+    pub(crate) role: SiteRole,
+    pub(crate) level: Level,
+    pub(crate) now: Timestamp,
+}
+
+#[derive(Debug, Encode, Decode)]
+pub(crate) struct SiteRequest {
+    pub(crate) from: SiteSummary,
+    /// The id of the cluster that is meant. Both sites have one name, so the name does not identify it.
+    pub(crate) to: u128,
+    pub(crate) operation: SiteOperation,
+}
+
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) enum SiteOperation {
+    /// Asks for the site's summary.
+    Exchange,
+    /// Asks for a [`SiteReport`].
+    Inspect,
+    /// Asks the primary to become the standby. This commits a planned failover.
+    HandOver,
+    /// Without `from`, reads from the entry after the partition's promotion.
+    ReadLog {
+        partition: PartitionId,
+        from: Option<u64>,
+    },
+    /// Advances the standby's slot.
+    Advance {
+        positions: Vec<u64>,
+        replicated_at: Option<Timestamp>,
+    },
+    ReadRecord,
+    ReadFile {
+        partition: PartitionId,
+        content: FileContent,
+    },
+}
+
+#[derive(Debug, Encode, Decode)]
+pub(crate) enum SiteResponse {
+    /// Nothing was changed, and repeating the call at another node would not help.
+    Refused(String),
+    Summary(SiteSummary),
+    Report(SiteReport),
+    Done,
+    /// The page's first entry has the index `from`.
+    Page {
+        from: u64,
+        page: LogPage,
+    },
+    /// The pieces of the hub's record follow.
+    Record {
+        revision: u64,
+    },
+    /// The file's export follows.
+    File,
+    /// No replica has the file's content.
+    FileLost,
+}
+
+/// What a site has checked for the other site's status.
+#[derive(Debug, Encode, Decode)]
+pub(crate) struct SiteReport {
+    pub(crate) summary: SiteSummary,
+    /// Why this site would not hand over, if it is the primary.
+    pub(crate) obstacle: Option<String>,
+    /// This site's replicated time, if it follows.
+    pub(crate) replicated_at: Option<Timestamp>,
+    /// Why this site cannot call the caller.
+    pub(crate) callback_error: Option<String>,
+}
