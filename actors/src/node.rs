@@ -44,7 +44,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use dashmap::DashMap;
 use roost_cluster::{Cluster, Handoff, Hub, MetaState, PartitionHandle, Role};
-use roost_model::document::{Ceilings, Document, DocumentKey, SettingsSection};
+use roost_model::document::{Ceilings, Document, DocumentKey, SettingsSection, SiteRole};
 use roost_model::pool::SharedPool;
 use roost_model::routing::HubRouting;
 use roost_model::{
@@ -269,13 +269,13 @@ impl Context {
         node == self.cluster.me() || self.cluster.network().is_up(node)
     }
 
-    /// Returns this node's replica of a partition and its term, if it is the leader.
+    /// Returns this node's replica of a partition and its term, if it is the leader and the site is the primary.
     pub(crate) fn leader_replica(&self, partition: PartitionId) -> Option<(PartitionHandle, u64)> {
         let replica = self.hub.partition(partition)?;
         let Role::Leader { term } = *replica.role().borrow() else {
             return None;
         };
-        Some((replica, term))
+        (self.hub.site_role() == SiteRole::Primary).then_some((replica, term))
     }
 
     /// Looks up an open session on this node.

@@ -74,9 +74,12 @@ pub(super) async fn reconcile(leadership: &Leadership) {
                 Ok(())
             }
             Ok(Step::Propose(command)) => propose(leadership, command).await,
-            Ok(Step::Replay(applied)) => {
-                Box::pin(replay::replay_page(leadership, &site, applied)).await
-            }
+            Ok(Step::Replay(applied)) => tokio::select! {
+                biased;
+                // A forced promotion must not wait for a primary that hangs.
+                _ = context.hub.wait_for_site_role(|role| role != SiteRole::Standby) => Ok(()),
+                result = Box::pin(replay::replay_page(leadership, &site, applied)) => result,
+            },
             Ok(Step::EndSessions(epoch)) => end_sessions(leadership, epoch).await,
             Err(error) => Err(error.to_string()),
         };

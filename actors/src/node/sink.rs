@@ -80,6 +80,53 @@ pub trait Connector: Debug + Send + Sync {
             Err("OpenID Connect providers are not available on this node".to_owned())
         })
     }
+
+    /// Calls one node of a hub's other site. The caller applies the timeouts.
+    #[doc(hidden)]
+    fn call_site<'a>(
+        &'a self,
+        _call: &'a SiteCall,
+    ) -> BoxFuture<'a, Result<SiteBody, SiteFailure>> {
+        let reason = "other sites cannot be called from this node".to_owned();
+        Box::pin(async { Err(reason.into()) })
+    }
+}
+
+/// A call to a hub's other site, which passes `body` to [`HubClient::serve_site`](crate::HubClient::serve_site).
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct SiteCall {
+    /// The name for which the server's certificate must be valid.
+    pub hub: HubName,
+    /// One node's listener, as `host:port`.
+    pub address: String,
+    /// The trusted CAs in PEM, instead of the system's.
+    pub ca: Option<String>,
+    /// The value of the `Authorization` header.
+    pub token: Secret,
+    pub body: Bytes,
+}
+
+/// The chunks of a site's response. None is empty, and a response that was cut short ends with an error.
+#[doc(hidden)]
+pub type SiteBody = BoxStream<'static, io::Result<Bytes>>;
+
+/// Why a [`SiteCall`] has no response.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SiteFailure {
+    /// Whether the other site refused the token.
+    pub is_unauthorized: bool,
+    pub reason: String,
+}
+
+impl From<String> for SiteFailure {
+    fn from(reason: String) -> Self {
+        Self {
+            is_unauthorized: false,
+            reason,
+        }
+    }
 }
 
 /// An HTTPS request to an OpenID Connect provider.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost_cluster::SpawnBoxed as _;
+use roost_model::document::SiteRole;
 use roost_model::{Identity, Level, PartitionId};
 use roost_partition::{DetachReason, EntryCommand};
 
@@ -113,9 +114,9 @@ async fn send_detach(
 }
 
 /// Retries until a leader answers, because only this node knows how the session ended. The request
-/// is idempotent.
+/// is idempotent. After a failover, the other site has ended the session.
 async fn retry_detach(context: &Arc<Context>, partition: PartitionId, request: DetachSession) {
-    loop {
+    while context.hub.site_role() == SiteRole::Primary {
         tokio::time::sleep(RETRY_BACKOFF).await;
         match send_detach(context, partition, request.clone()).await {
             Err(error) if error.is_transient() => {}
