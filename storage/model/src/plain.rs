@@ -16,8 +16,7 @@ use bincode::{Decode, Encode};
 #[doc(hidden)]
 pub use self::digest::PublishDigest;
 pub use self::password::{InvalidPasswordHash, PasswordHash};
-#[doc(hidden)]
-pub use self::publish::NOTICE_PROPERTY;
+pub(crate) use self::publish::is_notice_delivery;
 pub use self::publish::{Publish, TOPIC_PROPERTY};
 pub use self::receipt::ReceiptRequest;
 pub use self::released::{request_receipt, split_receipt};

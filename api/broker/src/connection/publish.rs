@@ -8,7 +8,7 @@ use std::task::{Context, Poll, ready};
 use futures::FutureExt as _;
 use roost_actors::HubClient;
 use roost_edge::{Refusal, Session};
-use roost_model::plain::{NOTICE_PROPERTY, Publish, PublishDigest};
+use roost_model::plain::{Publish, PublishDigest};
 use roost_model::{ErrorCode, Level};
 use tokio::task::JoinHandle;
 
@@ -144,12 +144,12 @@ impl Connection {
                 .iter()
                 .any(|reported| reported.topic.capture(&publish.topic).is_some());
         let mapped = is_mapped.then(|| publish.clone());
-        let mut event = publish.into_event();
-        // Nodes of earlier releases would pass the property on to subscribers.
-        if is_notice && self.hub.edge.client().level() >= Level::V0_5 {
-            let mark = (NOTICE_PROPERTY.to_owned(), Some("true".to_owned()));
-            event.properties.push(mark);
-        }
+        // Nodes of earlier releases would not retain a marked notice.
+        let mut event = if is_notice && self.hub.edge.client().level() >= Level::V0_5 {
+            publish.into_notice()
+        } else {
+            publish.into_event()
+        };
         if let Some(attempt) = attempt {
             self.track_unreleased(attempt, sender.identity(), &mut event);
         }

@@ -10,7 +10,7 @@ use crate::event::{
 };
 use crate::id::{ConnectionEpoch, Identity};
 use crate::level::Level;
-use crate::plain::{NOTICE_PROPERTY, Publish};
+use crate::plain::Publish;
 use crate::routing::Condition;
 
 fn spec(raise_when: &str, clear_when: &str) -> AlarmRuleSpec {
@@ -125,12 +125,15 @@ fn a_gateways_notice_counts_only_for_a_condition_that_asks_for_it() {
     let publish = Publish {
         topic: "z/d/availability".to_owned(),
         payload: r#"{"state":"offline"}"#.into(),
+        // A client cannot pass its message off as a notice.
+        user_properties: vec![
+            ("mqtt-notice".to_owned(), "true".to_owned()),
+            ("mqtt-delivery".to_owned(), "live-notice".to_owned()),
+        ],
         ..Publish::default()
     };
-    let message = publish.into_event();
-    let mut notice = message.clone();
-    let mark = (NOTICE_PROPERTY.to_owned(), Some("true".to_owned()));
-    notice.properties.push(mark);
+    let message = publish.clone().into_event();
+    let notice = publish.into_notice();
     for (raise_when, of_message, of_notice) in [
         ("$body.state = 'ON'", "clears", "neither"),
         ("$body.state != 'ON'", "raises", "neither"),
@@ -145,7 +148,7 @@ fn a_gateways_notice_counts_only_for_a_condition_that_asks_for_it() {
             "clears",
         ),
         (
-            "is_defined(mqtt-notice) AND $body.state = 'offline'",
+            "ends_with($mqtt-delivery, '-notice') AND $body.state = 'offline'",
             "clears",
             "raises",
         ),

@@ -15,9 +15,6 @@ use crate::time::Timestamp;
 
 /// The application property with the topic.
 pub const TOPIC_PROPERTY: &str = "mqtt-topic";
-/// The application property that marks a gateway's notice about a child. Subscribers do not get it.
-#[doc(hidden)]
-pub const NOTICE_PROPERTY: &str = "mqtt-notice";
 pub(super) const QOS: &str = "mqtt-qos";
 const RETAIN: &str = "mqtt-retain";
 const RESPONSE_TOPIC: &str = "mqtt-response-topic";
@@ -32,8 +29,12 @@ const RESERVED_PROPERTIES: [&str; 5] = [
     CORRELATION_DATA,
 ];
 
+// The values of `SystemProperty::MqttDelivery`.
 const RETAINED: &str = "retained";
 const LIVE: &str = "live";
+const RETAINED_NOTICE: &str = "retained-notice";
+const LIVE_NOTICE: &str = "live-notice";
+
 const UTF_8: &str = "utf-8";
 
 /// An application message of MQTT 3.1.1 or 5.
@@ -56,6 +57,21 @@ pub struct Publish {
 impl Publish {
     pub fn into_event(self) -> Event {
         let delivery = if self.retain { RETAINED } else { LIVE };
+        self.into_event_with(delivery)
+    }
+
+    /// Returns the event of a gateway's notice about a child. Requires [`Level::V0_5`](crate::Level::V0_5).
+    #[doc(hidden)]
+    pub fn into_notice(self) -> Event {
+        let delivery = if self.retain {
+            RETAINED_NOTICE
+        } else {
+            LIVE_NOTICE
+        };
+        self.into_event_with(delivery)
+    }
+
+    fn into_event_with(self, delivery: &str) -> Event {
         let system = [
             (SystemProperty::MqttDelivery, Some(delivery.to_owned())),
             (SystemProperty::ContentType, self.content_type),
@@ -150,7 +166,7 @@ impl Publish {
     pub fn of_event(event: Event) -> Option<Self> {
         let system = |property| event.system_property(property);
         let mut publish = Self {
-            retain: system(SystemProperty::MqttDelivery)? == RETAINED,
+            retain: is_retained_delivery(system(SystemProperty::MqttDelivery)?.as_bytes()),
             is_utf8: system(SystemProperty::ContentEncoding).is_some(),
             content_type: system(SystemProperty::ContentType).map(str::to_owned),
             expires_at: system(SystemProperty::AbsoluteExpiryTime).and_then(|at| at.parse().ok()),
@@ -166,7 +182,7 @@ impl Publish {
                 CORRELATION_DATA => {
                     publish.correlation_data = Some(STANDARD.decode(value).ok()?.into())
                 }
-                RETAIN | NOTICE_PROPERTY => {}
+                RETAIN => {}
                 other if is_will_option(other) => {}
                 _ => publish.user_properties.push((name, value)),
             }
@@ -176,13 +192,28 @@ impl Publish {
 
     /// Returns whether a record is a publish with the retain flag, without decoding it.
     pub fn is_retained(record: &Record) -> bool {
-        record.first_system_property(SystemProperty::MqttDelivery) == Some(RETAINED.as_bytes())
+        record
+            .first_system_property(SystemProperty::MqttDelivery)
+            .is_some_and(is_retained_delivery)
     }
+}
+
+fn is_retained_delivery(delivery: &[u8]) -> bool {
+    delivery == RETAINED.as_bytes() || delivery == RETAINED_NOTICE.as_bytes()
+}
+
+/// Returns whether a value of [`SystemProperty::MqttDelivery`] marks a gateway's notice.
+pub(crate) fn is_notice_delivery(delivery: &str) -> bool {
+    matches!(delivery, LIVE_NOTICE | RETAINED_NOTICE)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn is_notice(event: &Event) -> bool {
+        is_notice_delivery(event.system_property(SystemProperty::MqttDelivery).unwrap())
+    }
 
     #[test]
     fn a_publish_round_trips_and_user_properties_cannot_override_its_topic() {
@@ -207,10 +238,29 @@ mod tests {
 
     #[test]
     fn subscribers_do_not_see_the_mark_of_a_notice() {
-        let mut event = Publish::default().into_event();
-        let mark = (NOTICE_PROPERTY.to_owned(), Some("true".to_owned()));
-        event.properties.push(mark);
-        assert_eq!(Publish::of_event(event), Some(Publish::default()));
+        for retain in [false, true] {
+            let publish = Publish {
+                retain,
+                ..Publish::default()
+            };
+            let event = publish.clone().into_notice();
+            assert!(is_notice(&event));
+            assert_eq!(Publish::of_event(event), Some(publish));
+        }
+    }
+
+    #[test]
+    fn a_user_property_is_delivered_and_marks_no_notice() {
+        let publish = Publish {
+            user_properties: vec![
+                ("mqtt-notice".into(), "true".into()),
+                ("mqtt-delivery".into(), LIVE_NOTICE.into()),
+            ],
+            ..Publish::default()
+        };
+        let event = publish.clone().into_event();
+        assert!(!is_notice(&event));
+        assert_eq!(Publish::of_event(event), Some(publish));
     }
 
     #[test]

@@ -9,8 +9,12 @@ use super::expression::{Expression, Operator};
 use super::inputs::Input;
 use super::value::Value;
 use super::{Condition, InvalidCondition, Subject, Truth};
+use crate::event::SystemProperty;
 use crate::limits::MAX_CONDITION_WORK_BYTES;
-use crate::plain::{NOTICE_PROPERTY, TOPIC_PROPERTY};
+use crate::plain::{TOPIC_PROPERTY, is_notice_delivery};
+
+/// The system property that marks a gateway's notice.
+const DELIVERY_PROPERTY: &str = SystemProperty::MqttDelivery.name();
 
 /// The properties that tell a device's series of values apart.
 const SERIES_PROPERTIES: [&str; 3] = [TOPIC_PROPERTY, "dt-subject", "connectionModuleId"];
@@ -35,7 +39,7 @@ impl AlarmCondition {
         selectors.retain(|term| reads_body && is_selector(term));
         let reads_notices = inputs.iter().any(|input| {
             matches!(input.expression, Expression::Field(_))
-                || is_property(input, &[TOPIC_PROPERTY, NOTICE_PROPERTY])
+                || is_property(input, &[TOPIC_PROPERTY, DELIVERY_PROPERTY])
         });
         Ok(Self {
             condition,
@@ -70,7 +74,10 @@ impl AlarmCondition {
 
     /// Decodes the message's properties, which is slow, so callers ask last.
     fn ignores(&self, subject: &impl Subject) -> bool {
-        !self.reads_notices && subject.application_property(NOTICE_PROPERTY).is_some()
+        !self.reads_notices
+            && subject
+                .system_property(DELIVERY_PROPERTY)
+                .is_some_and(|delivery| is_notice_delivery(&delivery))
     }
 
     /// Returns whether the condition reads the twin, unless the message has none of its fields.
