@@ -33,6 +33,8 @@ pub use log::{Completion, GroupId, GroupLog, LogDrive, LogStore, Step as LogStep
 pub use metrics::describe;
 pub use options::{LogOptions, StateOptions, max_open_files};
 pub use seeded::SeededBug;
+#[doc(hidden)]
+pub use seeded::SeededSiteBug;
 pub use state::{BulkWriter, Cursor, Row, Scan, StateStore, View};
 pub use sync_times::recent_sync_micros;
 pub use table::{Shard, TableId, TableSpec};

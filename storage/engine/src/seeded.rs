@@ -5,7 +5,8 @@
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// The discriminant of the enabled bug plus one, or 0 if no bug is enabled.
+/// The discriminant of the enabled bug plus one, or 0 if no bug is enabled. The numbers of [`SeededSiteBug`] follow those
+/// of [`SeededBug`].
 static PLANTED: AtomicU8 = AtomicU8::new(0);
 
 /// A deliberate violation of a guarantee.
@@ -27,6 +28,14 @@ pub enum SeededBug {
     DoubleDelivery,
     /// The hub's time is the leader's own clock.
     OwnClock,
+}
+
+/// A deliberate violation of a guarantee of failovers. It is a separate type because [`SeededBug`] is exhaustive.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SeededSiteBug {
+    /// A partition accepts writes after its log is sealed.
+    UnsealedFailover,
 }
 
 impl SeededBug {
@@ -65,5 +74,32 @@ impl SeededBug {
     #[inline]
     pub fn is_in(self) -> bool {
         !cfg!(feature = "no-seeded-bugs") && PLANTED.load(Ordering::Relaxed) == self as u8 + 1
+    }
+}
+
+impl SeededSiteBug {
+    /// All seeded bugs of failovers.
+    pub const ALL: [Self; 1] = [Self::UnsealedFailover];
+
+    /// Same as [`SeededBug::name`].
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::UnsealedFailover => "unsealed-failover",
+        }
+    }
+
+    /// Same as [`SeededBug::plant`].
+    pub fn plant(self) {
+        PLANTED.store(self.number(), Ordering::Relaxed);
+    }
+
+    /// Same as [`SeededBug::is_in`].
+    #[inline]
+    pub fn is_in(self) -> bool {
+        !cfg!(feature = "no-seeded-bugs") && PLANTED.load(Ordering::Relaxed) == self.number()
+    }
+
+    fn number(self) -> u8 {
+        SeededBug::ALL.len() as u8 + self as u8 + 1
     }
 }

@@ -139,6 +139,7 @@ impl DocumentKind {
             | Self::OriginalName
             | Self::ProvisioningSettings
             | Self::RestoreGrace
+            | Self::SiteRecord
             | Self::ThrottleSettings
             | Self::TunnelSettings
             | Self::UserDirectory => (None, Quota::Reserved),

@@ -3,6 +3,7 @@
 mod dispatch;
 
 use bytes::Bytes;
+use roost_model::file::FileContent;
 use roost_model::{CodecError, Level, Timestamp, codec};
 
 use crate::hub_events::HubEvents;
@@ -10,7 +11,8 @@ use crate::op::{
     self, AnnounceStream, AppendEvents, Attach, BuildIndex, Connect, CreateIdentity,
     DeleteCheckpoint, DeleteIdentity, DeleteLane, Detach, EntryCommand, FileCommand, JobCommand,
     PutIdentity, QueueCommand, RegenerateKeys, Renew, ReportTwin, SaveLane, SaveLaneDeadLetters,
-    SetCheckpoint, SetLogin, Subscribe, TrimEvents, UpdateIdentity, UpdateTwin,
+    SetCheckpoint, SetLogin, SiteCommand, SlotChange, Subscribe, TrimEvents, UpdateIdentity,
+    UpdateTwin,
 };
 
 /// One entry's commands, and the moment at which the leader proposed them.
@@ -118,6 +120,19 @@ impl Envelope {
         Self::decode_telemetry(newest, bytes).map_or_else(|| Self::decode_up_to(newest, bytes), Ok)
     }
 
+    /// Returns the file contents that the commands commit, including those of refused commits.
+    pub(crate) fn committed_files(&self) -> impl Iterator<Item = FileContent> {
+        self.commands.iter().filter_map(|command| {
+            if let Command::FileCommand(op) = command
+                && let FileCommand::Commit(commit) = &**op
+            {
+                Some(commit.content)
+            } else {
+                None
+            }
+        })
+    }
+
     fn decode_telemetry(newest: Level, bytes: &Bytes) -> Option<Self> {
         /// The position of [`Command::AppendEvents`] among the variants.
         const APPEND_EVENTS: u32 = 5;
@@ -203,6 +218,27 @@ impl Command {
                 _ => 0,
             }
     }
+
+    pub(crate) fn as_site_command(&self) -> Option<&SiteCommand> {
+        match self.as_entry_command()? {
+            EntryCommand::Site(command) => Some(command),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn as_slot_change(&self) -> Option<&SlotChange> {
+        match self.as_entry_command()? {
+            EntryCommand::ChangeSlot { change, .. } => Some(change),
+            _ => None,
+        }
+    }
+
+    fn as_entry_command(&self) -> Option<&EntryCommand> {
+        match self {
+            Self::EntryCommand(op) => Some(op),
+            _ => None,
+        }
+    }
 }
 
 macro_rules! from_operation {
@@ -252,6 +288,12 @@ impl From<op::RestoreIdentity> for Command {
 impl From<op::MergeIdentity> for Command {
     fn from(operation: op::MergeIdentity) -> Self {
         EntryCommand::MergeIdentity(Box::new(operation)).into()
+    }
+}
+
+impl From<SiteCommand> for Command {
+    fn from(operation: SiteCommand) -> Self {
+        EntryCommand::Site(Box::new(operation)).into()
     }
 }
 

@@ -12,6 +12,7 @@ mod jobs;
 mod last_message;
 pub(crate) mod queue;
 mod retained;
+mod site;
 mod twins;
 mod wills;
 
@@ -33,6 +34,7 @@ use crate::settings::Cadence;
 use crate::table::mark::Mark;
 use crate::table::partition_row::PartitionRow;
 use crate::table::rows::Rows;
+use crate::table::site::SiteMode;
 use crate::table::window::OpenWindow;
 use crate::transaction::Transaction;
 
@@ -46,6 +48,7 @@ pub(crate) struct Context<'a> {
     /// The current log entry's settings for the events that the hub itself emits.
     pub(crate) hub: Option<HubEvents>,
     pub(crate) row: PartitionRow,
+    pub(crate) site: SiteMode,
     pub(crate) tx: Transaction<'a>,
     pub(crate) sessions: &'a RwLock<Sessions>,
     open_window: &'a RwLock<OpenWindow>,
@@ -77,6 +80,7 @@ pub(crate) enum Stop {
 impl<'a> Context<'a> {
     pub(crate) fn new(
         row: PartitionRow,
+        site: SiteMode,
         rows: &'a Rows,
         sessions: &'a RwLock<Sessions>,
         open_window: &'a RwLock<OpenWindow>,
@@ -88,6 +92,7 @@ impl<'a> Context<'a> {
             level: Level::FIRST,
             hub: None,
             row,
+            site,
             tx: Transaction::new(rows),
             sessions,
             open_window,

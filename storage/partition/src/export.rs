@@ -11,8 +11,8 @@ use crate::error::PartitionError;
 use crate::position::Applied;
 use crate::read_view::ReadView;
 use crate::shared::{ExportGuard, Shared};
+use crate::table::is_site_row;
 use crate::table::rows::Rows;
-use crate::table::{PARTITION, slot};
 
 /// A chunk is closed once it has this many bytes.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -23,7 +23,7 @@ const CHUNK_BYTES: usize = 256 << 10;
 pub struct Export {
     view: ReadView,
     tables: &'static [TableId],
-    includes_slots: bool,
+    includes_site_rows: bool,
     sequence: Sequence,
     rows: u64,
     cursor: Cursor,
@@ -57,7 +57,7 @@ impl Export {
         Ok(Self {
             view,
             tables,
-            includes_slots: true,
+            includes_site_rows: true,
             sequence: Sequence::default(),
             rows: 0,
             cursor,
@@ -65,9 +65,9 @@ impl Export {
         })
     }
 
-    /// Omits the continuous backup slots, because their log positions are valid only in this cluster.
-    pub(crate) fn without_slots(mut self) -> Self {
-        self.includes_slots = false;
+    /// Omits the rows that are valid only in this cluster.
+    pub(crate) fn without_site_rows(mut self) -> Self {
+        self.includes_site_rows = false;
         self
     }
 
@@ -101,7 +101,7 @@ impl Export {
                     next = suffix.to_vec();
                     return false;
                 }
-                if !self.includes_slots && *table == PARTITION && *suffix == slot::KEY_SUFFIX {
+                if !self.includes_site_rows && is_site_row(*table, suffix) {
                     return true;
                 }
                 chunk::put_row(&mut content, table.0, suffix, value);

@@ -1,4 +1,4 @@
-//! Forks a partition's history, so that it can continue in a new cluster after a restore or rescue.
+//! Forks a partition's history, so that it can continue in a new cluster after a restore, a rescue or a forced failover.
 //!
 //! The old cluster may have advanced past this copy, and clients remember its responses. Every counter that they
 //! compare therefore jumps ahead:
@@ -13,32 +13,29 @@
 //!
 //! The restored data has no record of later forks, such as a rescue after the backup. Only time orders them, so each
 //! counter jumps at least to a time-based floor that grows faster than normal use.
+//!
+//! A restore or rescue runs all [steps](ForkStep) on a closed group. A forced failover runs one for each log entry.
+
+mod step;
+mod stream;
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use roost_engine::{Batch, GroupId, StateStore};
-use roost_model::job::{Job, JobShare, ShareMode, TransferJob, TransferStatus};
 use roost_model::kv::{Key, Keyspace};
-use roost_model::plain::is_plain;
-use roost_model::{
-    BatchHeader, DetachReason, ETag, Generation, Level, PartitionId, SequenceNumber, Timestamp,
-    Twin,
-};
+use roost_model::{Generation, Level, PartitionId, SequenceNumber, Timestamp, Twin};
 
+pub(crate) use self::step::ForkStep;
+use self::stream::skip_event_numbers;
 use crate::error::PartitionError;
 use crate::position::Position;
 use crate::sessions::Sessions;
-use crate::table::alarm::{self, AlarmCursor};
-use crate::table::mark::{self, Mark};
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::pending_will::{self, PendingWill};
-use crate::table::route_worker::{self, StoredLane};
 use crate::table::rows::Rows;
-use crate::table::window::{OpenWindow, Window};
-use crate::table::{
-    self, EVENT, IDENTITY, INDEX, PARTITION, SESSION, TWIN, entry, event, job, membership,
-};
+use crate::table::site::{self, ForkProgress, SiteMode};
+use crate::table::{self, IDENTITY, PARTITION, SESSION, entry, event, membership, slot};
 
 /// When all floors were zero: 2025-01-01.
 const ORIGIN: Timestamp = Timestamp::from_secs(1_735_689_600);
@@ -81,7 +78,7 @@ fn raise_twin_version(version: u64, at: Timestamp) -> u64 {
 }
 
 /// Starts a new history from a closed group's stored data: raises its counters, ends its sessions without wills and
-/// sets its membership to `members`. Returns the new log position.
+/// sets its membership to `members`. Returns the new log position. A partition that followed another site is stopped.
 ///
 /// Not atomic: discard the store if this fails.
 ///
@@ -110,39 +107,76 @@ pub fn fork_in_term(
     min_term: u64,
 ) -> Result<Position, PartitionError> {
     let rows = Rows::current(store, group)?;
-    let clients = end_sessions(&rows, at)?;
-    raise_twin_versions(&rows, at)?;
     let mut row = PartitionRow::read(&rows, id)?;
-    row.modules = row.modules.saturating_sub(clients);
     let mut batch = Batch::default();
-    let next = SequenceNumber(raise(row.next.get(), at));
-    advance_route_workers(&rows, &row, next, at, &mut batch)?;
-    advance_alarm_cursor(&rows, &row, next, &mut batch)?;
-    pause_jobs(&rows, at, &mut batch)?;
-    close_window(&rows, &row, next, &mut batch)?;
-    skip_event_numbers(&rows, &mut row, next, &mut batch);
-    for counter in [&mut row.last_etag.0, &mut row.last_epoch.0] {
-        *counter = raise(*counter, at);
+    let mut progress = ForkProgress::default();
+    while let Some(next) = ForkStep::new(&rows, &mut row, &mut batch, at).run(&progress)? {
+        progress = next;
+        store.write(std::mem::take(&mut batch))?;
     }
-    row.last_generation = raise_generation(row.last_generation, at);
+    let mode = match SiteMode::read(&rows)? {
+        SiteMode::Promoting { epoch, start } => SiteMode::Active {
+            epoch,
+            start: Some(start),
+        },
+        // The other site's log no longer fits these rows.
+        mode @ SiteMode::Following { .. } => mode.stopped(mode.epoch()),
+        mode => mode,
+    };
+    begin_log(&rows, row, members, min_term, &mode, batch)
+}
+
+/// Makes a closed group that holds an [exact base](crate::PartitionBackup::is_exact) follow the log of the base's source.
+/// Sets its membership to `members`, and returns the new log position, whose term is at least `min_term`. Sessions,
+/// indexes and counters stay as they are.
+///
+/// # Errors
+/// Fails on a database error or corrupt rows.
+#[doc(hidden)]
+pub fn begin_following(
+    store: &StateStore,
+    group: GroupId,
+    id: PartitionId,
+    members: Bytes,
+    min_term: u64,
+    epoch: u64,
+    replicated_at: Timestamp,
+) -> Result<Position, PartitionError> {
+    let rows = Rows::current(store, group)?;
+    let row = PartitionRow::read(&rows, id)?;
+    let mode = SiteMode::Following {
+        epoch,
+        applied: Some(row.position.map_or(0, |last| last.index)),
+        replicated_at,
+        is_sealed: false,
+    };
+    begin_log(&rows, row, members, min_term, &mode, Batch::default())
+}
+
+/// Writes `batch` together with the rows from which a new log starts. Returns that log's first position.
+fn begin_log(
+    rows: &Rows,
+    mut row: PartitionRow,
+    members: Bytes,
+    min_term: u64,
+    mode: &SiteMode,
+    mut batch: Batch,
+) -> Result<Position, PartitionError> {
     let position = Position {
         index: row.position.map_or(0, |last| last.index) + 1,
         term: min_term.max(row.position.map_or(0, |last| last.term) + 1),
     };
     row.position = Some(position);
-    let prefix = rows.prefix;
-    // Continuous backups must not mistake the new history for a continuation of the old one.
-    batch.delete(PARTITION, &prefix.key(&table::slot::KEY_SUFFIX));
-    // Queries rebuild indexes on demand.
-    batch.delete_range(INDEX, &prefix.start(), &prefix.end());
+    let key = |suffix: &[u8]| rows.prefix.key(suffix);
+    // Subscribers must not mistake the new log for a continuation of the old one.
+    batch.delete(PARTITION, &key(&slot::KEY_SUFFIX));
+    if *mode != SiteMode::default() {
+        batch.put(PARTITION, &key(&site::KEY_SUFFIX), &mode.to_row());
+    }
     let members = membership::encode(&(row.position, members));
-    batch.put(PARTITION, &prefix.key(&membership::KEY_SUFFIX), &members);
-    batch.put(
-        PARTITION,
-        &prefix.key(&partition_row::KEY_SUFFIX),
-        &row.encode(),
-    );
-    store.write(batch)?;
+    batch.put(PARTITION, &key(&membership::KEY_SUFFIX), &members);
+    batch.put(PARTITION, &key(&partition_row::KEY_SUFFIX), &row.encode());
+    rows.store.write(batch)?;
     Ok(position)
 }
 
@@ -267,185 +301,6 @@ pub fn save_last_messages(
         }
     }
     Ok(())
-}
-
-/// Ends all sessions. Returns the number of plain MQTT client modules deleted with them.
-fn end_sessions(rows: &Rows, at: Timestamp) -> Result<u64, PartitionError> {
-    let mut clients = 0;
-    for session in rows.scan_from(SESSION, &[]) {
-        let (suffix, state) = session?;
-        let key = rows.prefix.key(&suffix);
-        let mut batch = Batch::default();
-        if let Some(record) = rows.get(IDENTITY, &suffix)? {
-            let mut record = table::identity::decode(&record)?;
-            let state = table::session::decode(&state)?;
-            state.record_end(&mut record, at, DetachReason::NodeLost);
-            if record.identity.is_module() && is_plain(state.protocol) {
-                [IDENTITY, TWIN]
-                    .into_iter()
-                    .for_each(|table| batch.delete(table, &key));
-                clients += 1;
-            } else {
-                batch.put(IDENTITY, &key, &table::identity::encode(&record));
-            }
-        }
-        batch.delete(SESSION, &key);
-        rows.store.write(batch)?;
-    }
-    Ok(clients)
-}
-
-/// Raises the versions of all twins, including those without a row, which the old cluster may have written.
-fn raise_twin_versions(rows: &Rows, at: Timestamp) -> Result<(), PartitionError> {
-    for identity in rows.scan_from(IDENTITY, &[]) {
-        let (suffix, _) = identity?;
-        let twin = rows.get(TWIN, &suffix)?.map(table::twin::decode);
-        let raised = fork_twin(&twin.transpose()?.unwrap_or_default(), at);
-        let mut batch = Batch::default();
-        batch.put(TWIN, &rows.prefix.key(&suffix), &raised);
-        rows.store.write(batch)?;
-    }
-    Ok(())
-}
-
-/// Pauses all jobs, because the old cluster may have advanced them and the restore may be only a test. Fails import and
-/// export jobs, and resets the partition's share of each job to accept a directive of any revision.
-fn pause_jobs(rows: &Rows, at: Timestamp, batch: &mut Batch) -> Result<(), PartitionError> {
-    // Forget the settings revision, because the restored hub settings may be older than this partition's data.
-    batch.delete(
-        PARTITION,
-        &rows.prefix.key(&job::Kind::Revision.suffix(&[])),
-    );
-    let scan = |kind: job::Kind| rows.scan(PARTITION, &kind.all().start, &kind.all().end);
-    let mut put =
-        |suffix: &[u8], value: Vec<u8>| batch.put(PARTITION, &rows.prefix.key(suffix), &value);
-    for row in scan(job::Kind::Job) {
-        let (suffix, value) = row?;
-        let mut stored: Job = job::decode(&value)?;
-        // Fails only for a job that is already ending or has ended.
-        let _ = stored.pause("the hub was restored or rescued");
-        stored.revision = raise(stored.revision, at);
-        put(&suffix, job::encode(&stored));
-    }
-    for row in scan(job::Kind::Share) {
-        let (suffix, value) = row?;
-        let mut share: JobShare = job::decode(&value)?;
-        share.directive.revision = 0;
-        if share.directive.mode == ShareMode::Run {
-            share.directive.mode = ShareMode::Hold;
-        }
-        put(&suffix, job::encode(&share));
-    }
-    for row in scan(job::Kind::Transfer) {
-        let (suffix, value) = row?;
-        let mut stored: TransferJob = job::decode(&value)?;
-        if !stored.has_ended() {
-            stored.end(TransferStatus::Failed, at);
-            stored.failure_reason =
-                Some("the hub was restored or rescued before the job had ended".to_owned());
-            put(&suffix, job::encode(&stored));
-        }
-    }
-    Ok(())
-}
-
-/// Advances caught-up route workers to `next`, so that skipped numbers count as neither pending nor lost.
-fn advance_route_workers(
-    rows: &Rows,
-    row: &PartitionRow,
-    next: SequenceNumber,
-    at: Timestamp,
-    batch: &mut Batch,
-) -> Result<(), PartitionError> {
-    for mut worker in StoredLane::all(rows)? {
-        // Forget the routing version, because the restored routing may be older than this partition's data.
-        worker.routing = ETag::default();
-        worker.record.skip_to(row.begin, at);
-        if worker.record.next >= row.next {
-            worker.record.next = next;
-        }
-        batch.put(
-            PARTITION,
-            &rows.prefix.key(&route_worker::suffix(worker.id)),
-            &worker.encode(),
-        );
-    }
-    Ok(())
-}
-
-/// Does the same for the cursor of the alarm rules.
-fn advance_alarm_cursor(
-    rows: &Rows,
-    row: &PartitionRow,
-    next: SequenceNumber,
-    batch: &mut Batch,
-) -> Result<(), PartitionError> {
-    let suffix = entry::suffix(&alarm::cursor_key());
-    if let Some(stored) = rows.get(PARTITION, &suffix)? {
-        let cursor: AlarmCursor = entry::decode_internal(&stored)?;
-        if cursor.next >= row.next {
-            let advanced = entry::encode_internal(&AlarmCursor { next, ..cursor });
-            batch.put(PARTITION, &rows.prefix.key(&suffix), &advanced);
-        }
-    }
-    Ok(())
-}
-
-/// Stores the event index's open window (the range of events that is not indexed on disk yet), extended over the
-/// sequence numbers that are skipped up to `next`.
-///
-/// Does nothing in a partition without stored windows, whose cluster may be below [`Level::V0_4`].
-fn close_window(
-    rows: &Rows,
-    row: &PartitionRow,
-    next: SequenceNumber,
-    batch: &mut Batch,
-) -> Result<(), PartitionError> {
-    if Window::up_to(rows, row.next).next().transpose()?.is_none() {
-        return Ok(());
-    }
-    let first = row.sessions_written_at.max(row.begin).min(row.next);
-    let mut window = OpenWindow::new(first);
-    for stored in event::scan(rows, first, row.next) {
-        let stored = stored?;
-        window.add(&stored.header, &stored.records);
-    }
-    window.range.end = next;
-    // The cluster's level is unknown here, so the window gets no topic postings.
-    for (suffix, value) in window.into_rows(Level::V0_4) {
-        batch.put(PARTITION, &rows.prefix.key(&suffix), &value);
-    }
-    Ok(())
-}
-
-/// Fills the stream up to `next` with gap batches, which use up sequence numbers but hold no events. They carry the
-/// last event's time, so that retention drops them with it.
-fn skip_event_numbers(
-    rows: &Rows,
-    row: &mut PartitionRow,
-    next: SequenceNumber,
-    batch: &mut Batch,
-) {
-    let end = Mark {
-        sequence: next,
-        bytes: row.appended_bytes,
-    };
-    if row.begin == row.next {
-        row.begin = next;
-        row.next = next;
-    } else {
-        let key = |suffix: &[u8]| rows.prefix.key(suffix);
-        while row.next < next {
-            let count = u32::try_from(next.get() - row.next.get()).unwrap_or(u32::MAX);
-            let gap = BatchHeader::new(row.next, row.last_enqueued_at, count);
-            let value = event::encode_header(&gap);
-            batch.put(EVENT, &key(&event::suffix(row.next)), &value);
-            row.next = gap.next_sequence();
-        }
-        batch.put(PARTITION, &key(&mark::suffix(next)), &end.encode());
-    }
-    row.sessions_written_at = end.sequence;
-    row.sessions_written_bytes = end.bytes;
 }
 
 #[cfg(test)]

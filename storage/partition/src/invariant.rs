@@ -6,6 +6,7 @@ mod feedback;
 mod indexes;
 mod queues;
 mod sessions;
+mod site;
 mod twins;
 
 use crate::error::PartitionError;
@@ -34,6 +35,7 @@ pub fn check(reader: &Reader) -> Result<Vec<Violation>, PartitionError> {
     queues::check(reader, &mut findings)?;
     feedback::check(reader, &mut findings)?;
     indexes::check(reader, &mut findings)?;
+    site::check(reader, &mut findings)?;
     Ok(findings.violations)
 }
 

@@ -14,6 +14,7 @@
 //!  query       execution of twin queries; index: which paths have an index
 //!  export ─► chunks ─► import     snapshot transfer between replicas
 //!  backup      export to and restore from a file; fork: continuing in a new cluster
+//!  site        following another site's log, and failing over to or from that site
 //!  repartition a backup's rows, divided among more partitions
 //!  scrub       checksums of slices of the rows, to compare replicas while they serve
 //!  table/*     one kind of row each; the registry of keys
@@ -46,6 +47,7 @@ mod import;
 mod index;
 mod index_waiters;
 pub mod invariant;
+mod log_entry;
 mod log_page;
 pub mod metrics;
 mod op;
@@ -66,6 +68,7 @@ mod session_summary;
 mod sessions;
 mod settings;
 mod shared;
+mod site;
 mod table;
 mod transaction;
 mod value_monitor;
@@ -82,6 +85,8 @@ pub use desired_change::DesiredChange;
 pub use error::{PartitionError, SnapshotError};
 pub use export::Export;
 pub use flusher::Flusher;
+#[doc(hidden)]
+pub use fork::begin_following;
 pub use fork::{
     begin_stream_at, first_event_at, fork, fork_in_term, fork_twin, save_last_messages,
     schedule_wills,
@@ -90,9 +95,10 @@ pub use hub::{destroy_unit, stored_units};
 pub use hub_events::HubEvents;
 pub use import::Import;
 pub use index::IndexPath;
-pub use log_page::{LogEntry, LogPage};
+pub use log_entry::LogEntry;
+pub use log_page::LogPage;
 #[doc(hidden)]
-pub use op::{AcknowledgeAlarm, AlarmEvaluation};
+pub use op::{AcknowledgeAlarm, AlarmEvaluation, SiteCommand};
 pub use op::{
     AddTargets, AlarmChange, AnnounceStream, AppendEvents, Appended, Attach, Attached, BuildIndex,
     CatalogCommand, CommitFile, Connect, CreateIdentity, DeleteCheckpoint, DeleteDeadLetters,
@@ -131,6 +137,8 @@ pub use session_summary::{BucketDigests, EpochBlock, EpochSet, SessionBucket, Se
 pub use settings::{AppendHook, Cadence, HubLabel, PartitionSettings};
 pub use table::checkpoint::Checkpoint;
 pub use table::route_worker::StoredLane;
+#[doc(hidden)]
+pub use table::site::{ForkProgress, SiteMode};
 pub use table::slot::{Slot, Slots};
 pub use table::{META_TABLE, tables};
 #[doc(hidden)]

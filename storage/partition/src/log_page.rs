@@ -1,15 +1,12 @@
 //! Committed log entries in the form in which continuous backups receive and store them.
 
-use bincode::de::Decoder;
-use bincode::enc::Encoder;
-use bincode::error::{DecodeError, EncodeError};
 use bytes::Bytes;
 use roost_model::file::FileContent;
 use roost_model::{CodecError, Timestamp, codec};
 
 use crate::command::{Command, Envelope};
-use crate::op::{EntryCommand, FileCommand};
-use crate::position::{Payload, Position};
+use crate::log_entry::LogEntry;
+use crate::position::Position;
 
 const VERSION: u8 = 1;
 
@@ -26,17 +23,6 @@ pub struct LogPage {
     pub revision: u64,
 }
 
-/// A committed entry.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct LogEntry {
-    pub position: Position,
-    /// When the leader proposed the entry, if it has commands.
-    pub at: Option<Timestamp>,
-    /// An encoded [`Envelope`]. Empty for an entry that begins a term or changes the membership.
-    pub command: Bytes,
-}
-
 impl LogPage {
     /// Appends an entry, and lists the files that it commits.
     ///
@@ -47,13 +33,7 @@ impl LogPage {
         if !command.is_empty() {
             let envelope = Envelope::decode(&command)?;
             at = Some(envelope.at);
-            for operation in &envelope.commands {
-                if let Command::FileCommand(file) = operation
-                    && let FileCommand::Commit(commit) = &**file
-                {
-                    self.files.push(commit.content);
-                }
-            }
+            self.files.extend(envelope.committed_files());
         }
         self.entries.push(LogEntry::new(position, at, command));
         Ok(())
@@ -71,47 +51,11 @@ impl LogPage {
 }
 
 impl LogEntry {
-    pub fn new(position: Position, at: Option<Timestamp>, command: Bytes) -> Self {
-        Self {
-            position,
-            at,
-            command,
-        }
-    }
-
     /// Returns whether the entry changes nothing but the slots that track continuous backups.
     pub fn is_bookkeeping(&self) -> bool {
-        let is_slot_change = |command: &Command| match command {
-            Command::EntryCommand(op) => matches!(**op, EntryCommand::ChangeSlot { .. }),
-            _ => false,
-        };
+        let is_slot_change = |command: &Command| command.as_slot_change().is_some();
         self.command.is_empty()
             || Envelope::decode(&self.command)
                 .is_ok_and(|envelope| envelope.commands.iter().all(is_slot_change))
     }
-
-    /// Converts the entry for [`Partition::apply`](crate::Partition::apply).
-    pub fn into_payload(self) -> (Position, Payload) {
-        if self.command.is_empty() {
-            (self.position, Payload::Blank)
-        } else {
-            (self.position, Payload::Command(self.command))
-        }
-    }
 }
-
-impl bincode::Encode for LogEntry {
-    fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
-        bincode::Encode::encode(&(self.position, self.at, &self.command[..]), encoder)
-    }
-}
-
-impl<C> bincode::Decode<C> for LogEntry {
-    fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
-        let (position, at, command): (Position, Option<Timestamp>, Vec<u8>) =
-            bincode::Decode::decode(decoder)?;
-        Ok(Self::new(position, at, command.into()))
-    }
-}
-
-bincode::impl_borrow_decode!(LogEntry);

@@ -46,6 +46,6 @@ pub enum Outcome {
     EntriesWritten(ETag),
     /// The command was refused and changed nothing.
     Rejected(Rejection),
-    /// The entry had been applied before.
+    /// The entry had been applied before, or the partition accepts no writes because its site is not the primary.
     Skipped,
 }

@@ -32,6 +32,7 @@ use crate::table::partition_row::PartitionRow;
 use crate::table::pointer;
 use crate::table::prefix::Prefix;
 use crate::table::rows::Rows;
+use crate::table::site::SiteMode;
 
 /// A replica's state machine. Its owner applies the log; other threads read through [`Partition::reader`].
 #[derive(Debug)]
@@ -42,6 +43,7 @@ pub struct Partition {
     rows: Rows,
     copy: u32,
     row: PartitionRow,
+    site: SiteMode,
     applied: Applied,
     catalog: Arc<Catalog>,
     shared: Arc<Shared>,
@@ -84,6 +86,7 @@ impl Partition {
             rows,
             copy,
             row: loaded.row,
+            site: loaded.site,
             applied: loaded.applied,
             catalog: loaded.catalog,
             shared: Shared::new(published, loaded.sessions, loaded.open_window),

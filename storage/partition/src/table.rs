@@ -14,6 +14,7 @@
 //!                 7, see [`entry`]              key-value entries
 //!                 8, see [`window`]             the index from devices and topics to their events
 //!                 9                             Slots
+//!                 10                            SiteMode, unless it is the default
 //!  0  partition   (no copy, no suffix)          pointer: the current copy
 //!  1  identity    identity key                  IdentityRecord
 //!  2  session     identity key                  SessionState
@@ -52,6 +53,7 @@ pub(crate) mod queue_expiry;
 pub(crate) mod route_worker;
 pub(crate) mod rows;
 pub(crate) mod session;
+pub(crate) mod site;
 pub(crate) mod slot;
 pub(crate) mod target_record;
 pub(crate) mod topic_postings;
@@ -122,6 +124,11 @@ pub(crate) const BASE_TABLES: [TableId; 9] = [
     FEEDBACK,
     INDEX,
 ];
+
+/// Returns whether a row holds the slots or the site's mode. Both refer to one cluster's log, so backups omit them.
+pub(crate) fn is_site_row(table: TableId, suffix: &[u8]) -> bool {
+    table == PARTITION && matches!(suffix, [slot::TAG | site::TAG])
+}
 
 /// Returns the tables to open a node's state store with.
 pub fn tables() -> Vec<TableSpec> {

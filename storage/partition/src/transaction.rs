@@ -39,6 +39,11 @@ impl<'a> Transaction<'a> {
         self.rows
     }
 
+    /// Returns the batch, for writes that this transaction's reads will not see.
+    pub(crate) fn batch_mut(&mut self) -> &mut Batch {
+        &mut self.batch
+    }
+
     pub(crate) fn into_batch(self) -> Batch {
         self.batch
     }

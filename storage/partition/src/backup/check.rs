@@ -10,7 +10,7 @@ use crate::table::queue::{self, QueueHeader, RowKind};
 use crate::table::route_worker::{self, StoredLane};
 use crate::table::{
     CHECKPOINT, EVENT, FEEDBACK, PARTITION, QUEUE, QUEUE_EXPIRY, SESSION, checkpoint, entry, event,
-    feedback, file, job, membership, queue_expiry, session, window,
+    feedback, file, is_site_row, job, membership, queue_expiry, session, window,
 };
 
 /// The highest accepted counter value. It is far above any real one, and low enough that counters cannot overflow.
@@ -19,6 +19,10 @@ const MAX_COUNTER: u64 = 1 << 62;
 /// Checks that a row decodes. Skips identity and twin rows. `suffix` is the row's key without the replica's prefix.
 pub(super) fn row(table: TableId, suffix: &Bytes, value: &Bytes) -> Result<(), PartitionError> {
     match table {
+        _ if is_site_row(table, suffix) => Err(PartitionError::row(
+            "partition",
+            "a backup must not hold slots or the mode of a site",
+        )),
         // `PartitionBackup::read_rows` has already decoded this row.
         PARTITION if suffix[..] == partition_row::KEY_SUFFIX => Ok(()),
         PARTITION if suffix[..] == membership::KEY_SUFFIX => membership::decode(value).map(drop),

@@ -11,6 +11,7 @@ use super::alarm_evaluation::AlarmEvaluation;
 use super::merge_identity::MergeIdentity;
 use super::put_identity::IdentityPut;
 use super::restore_identity::RestoreIdentity;
+use super::site::SiteCommand;
 use super::slot::SlotChange;
 use crate::context::{Context, Stop};
 use crate::error::PartitionError;
@@ -72,6 +73,9 @@ pub enum EntryCommand {
     /// Advances the last message time of the gateways with these scopes, which have relayed messages. Since level 8.
     #[doc(hidden)]
     RecordRelays(Vec<(String, Timestamp)>),
+    /// Since level 8.
+    #[doc(hidden)]
+    Site(Box<SiteCommand>),
 }
 
 /// The result of an [`EntryCommand`].
@@ -100,7 +104,8 @@ impl EntryCommand {
             | Self::MergeIdentity(_)
             | Self::RecordRelays(_)
             | Self::EvaluateAlarms { .. }
-            | Self::AcknowledgeAlarm(_) => Level::V0_5,
+            | Self::AcknowledgeAlarm(_)
+            | Self::Site(_) => Level::V0_5,
         }
     }
 
@@ -115,6 +120,7 @@ impl EntryCommand {
             Self::ChangeAlarms { changes, .. } => changes.len() * AlarmChange::MAX_BYTES,
             Self::EvaluateAlarms { evaluation, .. } => evaluation.size_hint(),
             Self::AcknowledgeAlarm(acknowledge) => acknowledge.by.len(),
+            Self::Site(command) => command.size_hint(),
             Self::RemoveRetained(topics) => topics.iter().map(|(topic, _)| topic.len()).sum(),
             Self::SetRetainedLimits(_) | Self::IndexChildren | Self::PublishDueWills => 0,
         }
@@ -148,6 +154,8 @@ impl EntryCommand {
                 }
             }
             Self::ChangeSlot { name, change } => change.apply(&name, context)?,
+            // The module `site` applies those of this site's own log, so this one is replayed from the other site's.
+            Self::Site(_) => return Err(Rejection::PreconditionFailed.into()),
             Self::PublishDueWills => context.publish_due_wills()?,
             Self::RecordCloseCause {
                 identity,

@@ -6,8 +6,7 @@ use roost_model::Timestamp;
 
 use crate::context::{Context, Stop};
 use crate::rejection::Rejection;
-use crate::table::PARTITION;
-use crate::table::slot::{KEY_SUFFIX, Slot, Slots};
+use crate::table::slot::{Slot, Slots};
 
 /// An idempotent change to one slot. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -59,14 +58,12 @@ pub enum SlotRefusal {
 
 impl SlotChange {
     pub(crate) fn apply(self, name: &str, context: &mut Context<'_>) -> Result<(), Stop> {
-        let slots = Slots::from_row(context.tx.get(PARTITION, &KEY_SUFFIX)?.as_deref())?;
+        let slots = context.slots()?;
         let applied = context.row.position.map_or(0, |last| last.index);
         let Ok(slots) = slots.changed(name, self, applied, context.at) else {
             return Err(Rejection::PreconditionFailed.into());
         };
-        if slots.timeline.is_some() {
-            context.tx.put(PARTITION, &KEY_SUFFIX, slots.to_row());
-        }
+        context.put_slots(&slots);
         Ok(())
     }
 }

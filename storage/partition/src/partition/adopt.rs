@@ -48,6 +48,7 @@ impl Partition {
         self.rows = rows;
         self.copy = staged.copy;
         self.row = loaded.row;
+        self.site = loaded.site;
         self.applied = loaded.applied;
         self.catalog = loaded.catalog;
         self.stopped = false;

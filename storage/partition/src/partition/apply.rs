@@ -1,6 +1,7 @@
 //! Applies committed entries.
 
 use std::sync::Arc;
+use std::vec::IntoIter;
 
 use roost_engine::Batch;
 
@@ -14,14 +15,17 @@ use crate::index::Catalog;
 use crate::outcome::{Answer, Outcome};
 use crate::position::{Payload, Position};
 use crate::read_view::ReadView;
+use crate::site;
 use crate::table::PARTITION;
 use crate::table::membership::{self, Membership};
 use crate::table::partition_row::{self, PartitionRow};
+use crate::table::site::SiteMode;
 use roost_model::{Identity, Level, codec};
 
 /// The result of applying entries, before it is written.
 struct Prepared {
     row: PartitionRow,
+    site: SiteMode,
     membership: Option<Membership>,
     catalog: Arc<Catalog>,
     batch: Batch,
@@ -31,8 +35,8 @@ struct Prepared {
 }
 
 impl Partition {
-    /// Applies entries in order, in one write, or in a few when a waiter needs a view as of one of them.
-    /// Entries at or below the applied position are skipped.
+    /// Applies entries in order, in one write, or in a few when a waiter needs a view as of one of them or the
+    /// partition is being forked. Entries at or below the applied position are skipped.
     ///
     /// Refusals are outcomes. How entries are grouped into calls does not affect the stored data.
     ///
@@ -62,16 +66,32 @@ impl Partition {
         }
         let _span =
             tracing::debug_span!("apply", group = self.group.0, entries = entries.len()).entered();
-        let result = self
-            .prepare(entries)
-            .and_then(|prepared| self.commit(prepared));
+        let result = self.write_all(entries.into_iter());
         self.stopped = result.is_err();
         result
     }
 
-    fn prepare(&mut self, entries: Vec<(Position, Payload)>) -> Result<Prepared, PartitionError> {
+    fn write_all(
+        &mut self,
+        mut entries: IntoIter<(Position, Payload)>,
+    ) -> Result<Vec<Answer>, PartitionError> {
+        let prepared = self.prepare(&mut entries)?;
+        let mut results = self.commit(prepared)?;
+        while !entries.as_slice().is_empty() {
+            let prepared = self.prepare(&mut entries)?;
+            results.extend(self.commit(prepared)?);
+        }
+        Ok(results)
+    }
+
+    /// Takes as many entries as can share one write.
+    fn prepare(
+        &mut self,
+        entries: &mut IntoIter<(Position, Payload)>,
+    ) -> Result<Prepared, PartitionError> {
         let mut context = Context::new(
             self.row,
+            self.site.clone(),
             &self.rows,
             &self.shared.sessions,
             &self.shared.open_window,
@@ -95,10 +115,14 @@ impl Partition {
                     let envelope = Envelope::decode_shared(self.settings.newest_level, &bytes)
                         .map_err(|error| PartitionError::Command { position, error })?;
                     context.level = codec::version(&bytes).map_or(Level::FIRST, Level);
-                    apply_envelope(envelope, &mut context)?
+                    site::apply_envelope(envelope, position.index, &mut context)?
                 }
             });
             context.row.position = Some(position);
+            // A step of a fork reads only stored rows, and later commands do not see its pending writes.
+            if self.site.is_forking() || context.site.is_forking() {
+                break;
+            }
         }
         if let Some(membership) = &last_membership {
             let value = membership::encode(membership);
@@ -122,6 +146,7 @@ impl Partition {
         let batch = context.tx.into_batch();
         Ok(Prepared {
             row,
+            site: context.site,
             catalog: context.catalog,
             desired_changes: context.desired_changes,
             changes: context.changes,
@@ -161,6 +186,7 @@ impl Partition {
         self.rows.store.write(prepared.batch)?;
         let appended = prepared.row.next != self.row.next;
         self.row = prepared.row;
+        self.site = prepared.site;
         self.catalog = prepared.catalog;
         self.applied.position = self.row.position;
         if prepared.membership.is_some() {
@@ -179,16 +205,4 @@ impl Partition {
         }
         Ok(prepared.results)
     }
-}
-
-fn apply_envelope(envelope: Envelope, context: &mut Context<'_>) -> Result<Answer, PartitionError> {
-    context.at = envelope.at;
-    context.hub = envelope.hub;
-    let outcomes = envelope
-        .commands
-        .into_iter()
-        .map(|command| command.apply(context))
-        .collect::<Result<_, _>>()?;
-    context.store_announcements()?;
-    Ok(outcomes)
 }

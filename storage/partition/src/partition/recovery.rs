@@ -12,6 +12,7 @@ use crate::sessions::Sessions;
 use crate::table::partition_row::PartitionRow;
 use crate::table::prefix::{self, Prefix};
 use crate::table::rows::Rows;
+use crate::table::site::SiteMode;
 use crate::table::window::OpenWindow;
 use crate::table::{self, PARTITION_TABLES, SESSION};
 
@@ -23,6 +24,7 @@ const UNKNOWN_DESIRED_VERSION: u64 = 0;
 /// A replica's in-memory state, as loaded from its rows.
 pub(super) struct Loaded {
     pub(super) row: PartitionRow,
+    pub(super) site: SiteMode,
     pub(super) applied: Applied,
     pub(super) sessions: Sessions,
     pub(super) open_window: OpenWindow,
@@ -54,6 +56,7 @@ pub(super) fn load(rows: &Rows, id: PartitionId) -> Result<Loaded, PartitionErro
     }
     Ok(Loaded {
         row,
+        site: SiteMode::read(rows)?,
         applied: Applied {
             position: row.position,
             membership,

@@ -10,6 +10,7 @@ use crate::chunk;
 use crate::error::PartitionError;
 use crate::export::Export;
 use crate::read_view::ReadView;
+use crate::table::site::SiteMode;
 use crate::table::slot::{self, Slots};
 use crate::table::{BACKUP_TABLES, BASE_TABLES, EVENT, PARTITION, event};
 
@@ -20,7 +21,7 @@ impl Reader {
     /// Fails on a database error or corrupt rows.
     pub fn backup_rows(&self) -> Result<Export, PartitionError> {
         self.read(|rows, _| Export::new(rows, self.id, &self.shared, &BACKUP_TABLES))
-            .map(Export::without_slots)
+            .map(Export::without_site_rows)
     }
 
     /// Like [`Reader::backup_rows`], with the indexes, so that the log can be replayed on the rows.
@@ -29,7 +30,7 @@ impl Reader {
     /// Fails on a database error or corrupt rows.
     pub fn base_rows(&self) -> Result<Export, PartitionError> {
         self.read(|rows, _| Export::new(rows, self.id, &self.shared, &BASE_TABLES))
-            .map(Export::without_slots)
+            .map(Export::without_site_rows)
     }
 
     /// Returns the slots, which record how far each continuous backup has read the log.
@@ -38,6 +39,15 @@ impl Reader {
     /// Fails on a database error or a corrupt row.
     pub fn slots(&self) -> Result<Slots, PartitionError> {
         self.read(|rows, _| Slots::from_row(rows.get(PARTITION, &slot::KEY_SUFFIX)?.as_deref()))
+    }
+
+    /// Returns whether the partition accepts writes, or follows another site.
+    ///
+    /// # Errors
+    /// Fails on a database error or a corrupt row.
+    #[doc(hidden)]
+    pub fn site_mode(&self) -> Result<SiteMode, PartitionError> {
+        self.read(|rows, _| SiteMode::read(rows))
     }
 
     /// Reads about `bytes` of batches from `range`, which must start at a batch boundary, bypassing the cache. Returns

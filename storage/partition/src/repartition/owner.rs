@@ -9,7 +9,7 @@ use crate::error::PartitionError;
 use crate::table::pending_will::{self, PendingWill};
 use crate::table::{
     BACKUP_TABLES, CHECKPOINT, FEEDBACK, IDENTITY, PARTITION, QUEUE, QUEUE_EXPIRY, SESSION, TWIN,
-    alarm, entry, file, identity, job, queue, queue_expiry, route_worker, slot, window,
+    alarm, entry, file, identity, job, queue, queue_expiry, route_worker, site, slot, window,
 };
 
 const _: () = assert!(BACKUP_TABLES.len() == 8, "a new table needs an owner");
@@ -44,7 +44,7 @@ pub(super) fn owner(
         (QUEUE_EXPIRY, _) => of_identity(&queue_expiry::parse(suffix)?.0, count),
         (CHECKPOINT | FEEDBACK, _) => Owner::Source,
         (PARTITION, [0]) => Owner::Rebuilt,
-        (PARTITION, [slot::TAG, ..]) => Owner::Dropped,
+        (PARTITION, [slot::TAG | site::TAG, ..]) => Owner::Dropped,
         // The membership, marks, routes and the history index.
         (
             PARTITION,

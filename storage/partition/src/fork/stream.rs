@@ -1,0 +1,127 @@
+//! Moves the end of the event stream ahead, with everything that points to it.
+
+use roost_engine::Batch;
+use roost_model::{BatchHeader, ETag, Level, SequenceNumber, Timestamp};
+
+use crate::error::PartitionError;
+use crate::table::alarm::{self, AlarmCursor};
+use crate::table::mark::{self, Mark};
+use crate::table::partition_row::PartitionRow;
+use crate::table::route_worker::{self, StoredLane};
+use crate::table::rows::Rows;
+use crate::table::window::{OpenWindow, Window};
+use crate::table::{EVENT, PARTITION, entry, event};
+
+/// Makes `next` the sequence number of the next event.
+pub(super) fn jump_to(
+    rows: &Rows,
+    row: &mut PartitionRow,
+    next: SequenceNumber,
+    at: Timestamp,
+    batch: &mut Batch,
+) -> Result<(), PartitionError> {
+    advance_route_workers(rows, row, next, at, batch)?;
+    advance_alarm_cursor(rows, row, next, batch)?;
+    close_window(rows, row, next, batch)?;
+    skip_event_numbers(rows, row, next, batch);
+    Ok(())
+}
+
+/// Advances caught-up route workers to `next`, so that skipped numbers count as neither pending nor lost.
+fn advance_route_workers(
+    rows: &Rows,
+    row: &PartitionRow,
+    next: SequenceNumber,
+    at: Timestamp,
+    batch: &mut Batch,
+) -> Result<(), PartitionError> {
+    for mut worker in StoredLane::all(rows)? {
+        // Forget the routing version, because the restored routing may be older than this partition's data.
+        worker.routing = ETag::default();
+        worker.record.skip_to(row.begin, at);
+        if worker.record.next >= row.next {
+            worker.record.next = next;
+        }
+        batch.put(
+            PARTITION,
+            &rows.prefix.key(&route_worker::suffix(worker.id)),
+            &worker.encode(),
+        );
+    }
+    Ok(())
+}
+
+/// Does the same for the cursor of the alarm rules.
+fn advance_alarm_cursor(
+    rows: &Rows,
+    row: &PartitionRow,
+    next: SequenceNumber,
+    batch: &mut Batch,
+) -> Result<(), PartitionError> {
+    let suffix = entry::suffix(&alarm::cursor_key());
+    if let Some(stored) = rows.get(PARTITION, &suffix)? {
+        let cursor: AlarmCursor = entry::decode_internal(&stored)?;
+        if cursor.next >= row.next {
+            let advanced = entry::encode_internal(&AlarmCursor { next, ..cursor });
+            batch.put(PARTITION, &rows.prefix.key(&suffix), &advanced);
+        }
+    }
+    Ok(())
+}
+
+/// Stores the event index's open window (the range of events that is not indexed on disk yet), extended over the
+/// sequence numbers that are skipped up to `next`.
+///
+/// Does nothing in a partition without stored windows, whose cluster may be below [`Level::V0_4`].
+fn close_window(
+    rows: &Rows,
+    row: &PartitionRow,
+    next: SequenceNumber,
+    batch: &mut Batch,
+) -> Result<(), PartitionError> {
+    if Window::up_to(rows, row.next).next().transpose()?.is_none() {
+        return Ok(());
+    }
+    let first = row.sessions_written_at.max(row.begin).min(row.next);
+    let mut window = OpenWindow::new(first);
+    for stored in event::scan(rows, first, row.next) {
+        let stored = stored?;
+        window.add(&stored.header, &stored.records);
+    }
+    window.range.end = next;
+    // The cluster's level is unknown here, so the window gets no topic postings.
+    for (suffix, value) in window.into_rows(Level::V0_4) {
+        batch.put(PARTITION, &rows.prefix.key(&suffix), &value);
+    }
+    Ok(())
+}
+
+/// Fills the stream up to `next` with gap batches, which use up sequence numbers but hold no events. They carry the
+/// last event's time, so that retention drops them with it.
+pub(super) fn skip_event_numbers(
+    rows: &Rows,
+    row: &mut PartitionRow,
+    next: SequenceNumber,
+    batch: &mut Batch,
+) {
+    let end = Mark {
+        sequence: next,
+        bytes: row.appended_bytes,
+    };
+    if row.begin == row.next {
+        row.begin = next;
+        row.next = next;
+    } else {
+        let key = |suffix: &[u8]| rows.prefix.key(suffix);
+        while row.next < next {
+            let count = u32::try_from(next.get() - row.next.get()).unwrap_or(u32::MAX);
+            let gap = BatchHeader::new(row.next, row.last_enqueued_at, count);
+            let value = event::encode_header(&gap);
+            batch.put(EVENT, &key(&event::suffix(row.next)), &value);
+            row.next = gap.next_sequence();
+        }
+        batch.put(PARTITION, &key(&mark::suffix(next)), &end.encode());
+    }
+    row.sessions_written_at = end.sequence;
+    row.sessions_written_bytes = end.bytes;
+}

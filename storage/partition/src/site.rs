@@ -1,0 +1,241 @@
+//! Decides which commands a partition applies at its site, and changes its [`SiteMode`].
+//!
+//! ```text
+//!  planned   Active ── Seal ─► Following ── Promote ─► Promoting ── FinishPromotion ─► Active
+//!  forced    any mode ── Promote ─► Forking ── Fork, Fork, … ─► Active
+//!  demoted   any mode ── Stop ─► Stopped
+//! ```
+//!
+//! The mode at the start of an entry decides for all of its commands. So both sites apply the whole entry that holds a
+//! seal, and neither applies the one that holds a promotion: the former primary replays from the entry after it. The
+//! sites then have the same rows, apart from the log position, the membership, the slots and the mode.
+
+mod replay;
+
+use roost_engine::SeededSiteBug;
+use roost_model::ETag;
+use roost_model::document::SiteRecord;
+
+use crate::command::{Command, Envelope};
+use crate::context::Context;
+use crate::error::PartitionError;
+use crate::op::{SiteCommand, SlotChange};
+use crate::outcome::{Answer, Outcome};
+use crate::rejection::Rejection;
+use crate::table::site::{ForkProgress, SiteMode};
+use crate::table::slot::{Slot, Slots};
+
+/// The entry of this site's log that is being applied.
+struct CurrentEntry {
+    index: u64,
+    /// The mode before the entry's first command.
+    mode: SiteMode,
+}
+
+/// Applies the entry `index` of this site's log. A command that the mode does not admit is skipped.
+pub(crate) fn apply_envelope(
+    envelope: Envelope,
+    index: u64,
+    context: &mut Context<'_>,
+) -> Result<Answer, PartitionError> {
+    let entry = CurrentEntry {
+        index,
+        mode: context.site.clone(),
+    };
+    apply_each(envelope, context, |command, context| {
+        if let Some(command) = command.as_site_command() {
+            return Ok(if entry.apply(command, context)? {
+                Outcome::EntriesWritten(ETag::default())
+            } else {
+                Outcome::Rejected(Rejection::PreconditionFailed)
+            });
+        }
+        if entry.admits(&command, &context.site) {
+            command.apply(context)
+        } else {
+            Ok(Outcome::Skipped)
+        }
+    })
+}
+
+/// Calls `apply` for each command at the envelope's time, and stores the hub's own events.
+fn apply_each(
+    envelope: Envelope,
+    context: &mut Context<'_>,
+    apply: impl Fn(Command, &mut Context<'_>) -> Result<Outcome, PartitionError>,
+) -> Result<Answer, PartitionError> {
+    context.at = envelope.at;
+    context.hub = envelope.hub;
+    let outcomes = envelope
+        .commands
+        .into_iter()
+        .map(|command| apply(command, context))
+        .collect::<Result<_, _>>()?;
+    context.store_announcements()?;
+    Ok(outcomes)
+}
+
+impl CurrentEntry {
+    fn admits(&self, command: &Command, current: &SiteMode) -> bool {
+        match command.as_slot_change() {
+            Some(SlotChange::Acquire { .. }) => {
+                self.mode.accepts_writes() && current.accepts_writes()
+            }
+            Some(_) => true,
+            None => {
+                let has_just_sealed =
+                    matches!(self.mode, SiteMode::Following { applied: None, .. });
+                self.mode.accepts_writes()
+                    || (has_just_sealed && SeededSiteBug::UnsealedFailover.is_in())
+            }
+        }
+    }
+
+    /// Returns whether the command has succeeded, now or before.
+    fn apply(
+        &self,
+        command: &SiteCommand,
+        context: &mut Context<'_>,
+    ) -> Result<bool, PartitionError> {
+        match *command {
+            SiteCommand::Seal { epoch, timeline } => self.seal(epoch, timeline, context),
+            SiteCommand::Stop { epoch } => stop(epoch, context),
+            // The other site's entries must not get between this entry's own writes.
+            SiteCommand::Replay { .. } if self.mode.accepts_writes() => Ok(false),
+            SiteCommand::Replay {
+                epoch,
+                first_index,
+                ref entries,
+                replicated_at,
+            } => replay::apply(epoch, first_index, entries, replicated_at, context),
+            SiteCommand::Promote {
+                epoch,
+                timeline,
+                is_forced: false,
+            } => Ok(self.promote(epoch, timeline, context)),
+            SiteCommand::Promote { epoch, .. } => Ok(begin_fork(epoch, context)),
+            SiteCommand::FinishPromotion { epoch } => Ok(finish_promotion(epoch, context)),
+            SiteCommand::Fork { epoch } => self.fork(epoch, context),
+        }
+    }
+
+    fn seal(
+        &self,
+        epoch: u64,
+        timeline: u128,
+        context: &mut Context<'_>,
+    ) -> Result<bool, PartitionError> {
+        if matches!(
+            context.site,
+            SiteMode::Following { .. } | SiteMode::Stopped { .. }
+        ) {
+            return Ok(context.site.epoch() == epoch);
+        }
+        // The other site would not see a seal in the entry of a promotion.
+        if !self.mode.accepts_writes() || context.site.is_forking() || context.site.epoch() >= epoch
+        {
+            return Ok(false);
+        }
+        let mut slots = context.slots()?;
+        if slots.timeline != Some(timeline) {
+            return stop(epoch, context);
+        }
+        slots.by_name.retain(|name, _| name == SiteRecord::SLOT);
+        context.put_slots(&slots);
+        context.set_site_mode(SiteMode::Following {
+            epoch,
+            applied: None,
+            replicated_at: context.at,
+            is_sealed: false,
+        });
+        Ok(true)
+    }
+
+    fn promote(&self, epoch: u64, timeline: u128, context: &mut Context<'_>) -> bool {
+        if !matches!(
+            context.site,
+            SiteMode::Following {
+                is_sealed: true,
+                ..
+            }
+        ) {
+            return context.site.accepts_writes() && context.site.epoch() == epoch;
+        }
+        if context.site.epoch().checked_add(1) != Some(epoch) {
+            return false;
+        }
+        let slot = Slot {
+            index: self.index,
+            holder: SiteRecord::SLOT_HOLDER.to_owned(),
+            created_at: context.at,
+            renewed_at: context.at,
+            replicated_at: None,
+            lost: None,
+        };
+        context.put_slots(&Slots {
+            timeline: Some(timeline),
+            by_name: [(SiteRecord::SLOT.to_owned(), slot)].into(),
+        });
+        context.set_site_mode(SiteMode::Promoting {
+            epoch,
+            start: self.index,
+        });
+        true
+    }
+
+    fn fork(&self, epoch: u64, context: &mut Context<'_>) -> Result<bool, PartitionError> {
+        if context.site.epoch() != epoch {
+            return Ok(false);
+        }
+        match &self.mode {
+            // After any change of the mode, this entry may have pending writes, which a step would not see.
+            SiteMode::Forking { progress, .. } if self.mode == context.site => {
+                let mode = match context.run_fork_step(progress)? {
+                    Some(progress) => SiteMode::Forking { epoch, progress },
+                    None => SiteMode::Active { epoch, start: None },
+                };
+                context.set_site_mode(mode);
+                Ok(true)
+            }
+            _ => Ok(is_forking_or_active(&context.site)),
+        }
+    }
+}
+
+fn stop(epoch: u64, context: &mut Context<'_>) -> Result<bool, PartitionError> {
+    if context.site.epoch() > epoch {
+        return Ok(false);
+    }
+    context.delete_slots()?;
+    context.set_site_mode(context.site.stopped(epoch));
+    Ok(true)
+}
+
+fn finish_promotion(epoch: u64, context: &mut Context<'_>) -> bool {
+    if context.site.epoch() != epoch {
+        return false;
+    }
+    if let SiteMode::Promoting { start, .. } = context.site {
+        context.set_site_mode(SiteMode::Active {
+            epoch,
+            start: Some(start),
+        });
+    }
+    context.site.accepts_writes()
+}
+
+fn begin_fork(epoch: u64, context: &mut Context<'_>) -> bool {
+    if context.site.epoch() < epoch {
+        // Subscribers must not mistake the new history for a continuation of the old one.
+        context.put_slots(&Slots::default());
+        context.set_site_mode(SiteMode::Forking {
+            epoch,
+            progress: ForkProgress::default(),
+        });
+    }
+    context.site.epoch() == epoch && is_forking_or_active(&context.site)
+}
+
+fn is_forking_or_active(mode: &SiteMode) -> bool {
+    matches!(mode, SiteMode::Forking { .. } | SiteMode::Active { .. })
+}

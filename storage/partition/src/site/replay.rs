@@ -1,0 +1,194 @@
+//! Applies entries of the other site's log.
+
+use roost_model::file::FileContent;
+use roost_model::{Level, Record, Timestamp, codec};
+
+use super::apply_each;
+use crate::command::{Command, Envelope};
+use crate::context::Context;
+use crate::error::PartitionError;
+use crate::log_entry::LogEntry;
+use crate::op::{AppendEvents, SiteCommand};
+use crate::outcome::Outcome;
+use crate::table::site::SiteMode;
+
+/// The entries that a replay applies. All are decoded before the first is applied, so that a refusal changes nothing.
+struct Plan {
+    envelopes: Vec<(Level, Envelope)>,
+    /// The index of the last entry, which may have no envelope.
+    last_index: u64,
+    end: Option<LogEnd>,
+}
+
+/// How an entry ends the part of the other site's log that can be replayed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum LogEnd {
+    /// The entry is the last one before a planned failover to this site.
+    Sealed,
+    /// The other site has stopped or forked its partition, or sealed it for another epoch. The entry is not replayed.
+    Diverged,
+}
+
+/// Applies a [`SiteCommand::Replay`], and returns whether it has succeeded.
+pub(super) fn apply(
+    epoch: u64,
+    first_index: u64,
+    entries: &[LogEntry],
+    page_time: Option<Timestamp>,
+    context: &mut Context<'_>,
+) -> Result<bool, PartitionError> {
+    let SiteMode::Following {
+        applied,
+        replicated_at,
+        is_sealed: false,
+        ..
+    } = context.site
+    else {
+        return Ok(false);
+    };
+    let preceding = first_index.saturating_sub(1);
+    let last_index = applied.unwrap_or(preceding);
+    let is_consecutive = (0..)
+        .zip(entries)
+        .all(|(offset, entry)| first_index.checked_add(offset) == Some(entry.position.index));
+    if context.site.epoch() != epoch || preceding > last_index || !is_consecutive {
+        return Ok(false);
+    }
+    let Some(plan) = Plan::new(entries, last_index, epoch, context.level) else {
+        return Ok(false);
+    };
+    if applied.is_none() {
+        // The other site has been promoted, so it has read this site's log up to the seal.
+        context.delete_slots()?;
+    }
+    apply_envelopes(plan.envelopes, context)?;
+    let page_time = page_time.filter(|_| plan.end != Some(LogEnd::Diverged));
+    context.set_site_mode(SiteMode::Following {
+        epoch,
+        applied: Some(plan.last_index),
+        replicated_at: page_time.map_or(replicated_at, |time| time.max(replicated_at)),
+        is_sealed: plan.end == Some(LogEnd::Sealed),
+    });
+    Ok(true)
+}
+
+/// Applies each envelope as the other site did, apart from the commands that change that site's own rows.
+fn apply_envelopes(
+    envelopes: Vec<(Level, Envelope)>,
+    context: &mut Context<'_>,
+) -> Result<(), PartitionError> {
+    let outer = (context.at, context.level, context.hub.take());
+    for (level, envelope) in envelopes {
+        context.level = level;
+        apply_each(envelope, context, |command, context| {
+            if command.as_slot_change().is_some() {
+                Ok(Outcome::Skipped)
+            } else {
+                command.apply(context)
+            }
+        })?;
+    }
+    (context.at, context.level, context.hub) = outer;
+    Ok(())
+}
+
+// === impl Plan ===
+
+impl Plan {
+    /// Plans the entries after `applied`. Returns `None` if one is not replayable, or the first has diverged.
+    fn new(entries: &[LogEntry], applied: u64, epoch: u64, level: Level) -> Option<Self> {
+        let mut plan = Self {
+            envelopes: Vec::new(),
+            last_index: applied,
+            end: None,
+        };
+        for entry in entries {
+            if entry.position.index <= applied {
+                continue;
+            }
+            if let Some((entry_level, envelope)) = entry.decode_for_replay(level).ok()? {
+                let ends = envelope.commands.iter();
+                plan.end = ends.filter_map(|command| LogEnd::of(command, epoch)).max();
+                if plan.end == Some(LogEnd::Diverged) {
+                    return (plan.last_index > applied).then_some(plan);
+                }
+                plan.envelopes.push((entry_level, envelope));
+            }
+            plan.last_index = entry.position.index;
+            if plan.end.is_some() {
+                break;
+            }
+        }
+        Some(plan)
+    }
+}
+
+// === impl LogEnd ===
+
+impl LogEnd {
+    /// Classifies a command of a site that accepts writes in the epoch `current`. That site ignores the commands of
+    /// earlier epochs, and so does a replay.
+    fn of(command: &Command, current: u64) -> Option<Self> {
+        match *command.as_site_command()? {
+            SiteCommand::Seal { epoch, .. } if current.checked_add(1) == Some(epoch) => {
+                Some(Self::Sealed)
+            }
+            SiteCommand::Seal { epoch, .. }
+            | SiteCommand::Promote {
+                epoch,
+                is_forced: true,
+                ..
+            } if epoch > current => Some(Self::Diverged),
+            SiteCommand::Stop { epoch } if epoch >= current => Some(Self::Diverged),
+            _ => None,
+        }
+    }
+}
+
+// === impl LogEntry ===
+
+impl LogEntry {
+    /// Checks that a cluster at `level` can replay the entry, and returns the file contents that it commits.
+    ///
+    /// # Errors
+    /// Returns the reason if the entry needs a higher level or is malformed.
+    #[doc(hidden)]
+    pub fn check_replayable(&self, level: Level) -> Result<Vec<FileContent>, String> {
+        let decoded = self.decode_for_replay(level)?;
+        Ok(decoded.map_or_else(Vec::new, |(_, envelope)| {
+            envelope.committed_files().collect()
+        }))
+    }
+
+    /// Returns the entry's level and envelope, if it has one. The result is the same in every release that supports
+    /// `level`, and nothing in the envelope can stop a replica.
+    fn decode_for_replay(&self, level: Level) -> Result<Option<(Level, Envelope)>, String> {
+        let Some(entry_level) = codec::version(&self.command).map(Level) else {
+            return Ok(None);
+        };
+        let index = self.position.index;
+        let require = |needed: Level| {
+            if needed <= level {
+                return Ok(());
+            }
+            Err(format!(
+                "entry {index} needs level {needed}, but this cluster has level {level}: upgrade the standby's cluster"
+            ))
+        };
+        require(entry_level)?;
+        let envelope = Envelope::decode_shared(level, &self.command)
+            .map_err(|error| format!("entry {index} cannot be read: {error}"))?;
+        for command in &envelope.commands {
+            require(command.level())?;
+            if matches!(command, Command::AppendEvents(append) if !is_well_formed(append)) {
+                return Err(format!("entry {index} holds malformed events"));
+            }
+        }
+        Ok(Some((entry_level, envelope)))
+    }
+}
+
+fn is_well_formed(append: &AppendEvents) -> bool {
+    let mut rest = append.records.clone();
+    (0..append.count).all(|_| matches!(Record::split(&mut rest), Ok(Some(_)))) && rest.is_empty()
+}

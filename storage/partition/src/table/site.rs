@@ -1,0 +1,123 @@
+//! The row with a partition's mode in a pair of sites.
+
+use bincode::{Decode, Encode};
+use roost_model::{Timestamp, codec};
+
+use super::PARTITION;
+use super::rows::Rows;
+use crate::error::PartitionError;
+
+const VERSION: u8 = 1;
+pub(crate) const TAG: u8 = 10;
+pub(crate) const KEY_SUFFIX: [u8; 1] = [TAG];
+
+/// Which commands a partition accepts at this site. `epoch` is the site's epoch in which the mode began.
+///
+/// The default has no row. Variants are encoded by position: append only.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum SiteMode {
+    /// Accepts all commands.
+    Active {
+        epoch: u64,
+        /// The index of this epoch's planned promotion in this site's log. The other site replays the entries after it.
+        start: Option<u64>,
+    },
+    /// Accepts all commands, while the leader ends the former primary's sessions after a planned promotion at `start`.
+    Promoting { epoch: u64, start: u64 },
+    /// Accepts only the steps of a fork, after a forced promotion.
+    Forking { epoch: u64, progress: ForkProgress },
+    /// Accepts only entries of the other site's log.
+    Following {
+        epoch: u64,
+        /// The index of the last replayed entry in that log. `None` from this site's own seal until the first replay.
+        applied: Option<u64>,
+        /// The partition has every write that was acknowledged before this time.
+        replicated_at: Timestamp,
+        /// Whether the other site's seal was replayed, after which that site accepted no write.
+        is_sealed: bool,
+    },
+    /// Accepts only a forced promotion.
+    Stopped {
+        epoch: u64,
+        /// Set if the partition was following.
+        replicated_at: Option<Timestamp>,
+    },
+}
+
+/// Where the next step of a fork begins; by default at the start.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct ForkProgress {
+    pub(crate) stage: ForkStage,
+    /// The key suffix of the stage's next row.
+    pub(crate) from: Vec<u8>,
+}
+
+/// The rows that a fork changes, in this order. Variants are encoded by position: append only.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) enum ForkStage {
+    #[default]
+    Indexes,
+    Sessions,
+    Twins,
+    Jobs,
+    Shares,
+    Transfers,
+    Counters,
+}
+
+impl SiteMode {
+    pub fn epoch(&self) -> u64 {
+        match self {
+            Self::Active { epoch, .. }
+            | Self::Promoting { epoch, .. }
+            | Self::Forking { epoch, .. }
+            | Self::Following { epoch, .. }
+            | Self::Stopped { epoch, .. } => *epoch,
+        }
+    }
+
+    pub(crate) fn accepts_writes(&self) -> bool {
+        matches!(self, Self::Active { .. } | Self::Promoting { .. })
+    }
+
+    pub(crate) fn is_forking(&self) -> bool {
+        matches!(self, Self::Forking { .. })
+    }
+
+    /// Returns the mode after the partition is stopped in `epoch`.
+    pub(crate) fn stopped(&self, epoch: u64) -> Self {
+        let replicated_at = match self {
+            Self::Following { replicated_at, .. } => Some(*replicated_at),
+            Self::Stopped { replicated_at, .. } => *replicated_at,
+            Self::Active { .. } | Self::Promoting { .. } | Self::Forking { .. } => None,
+        };
+        Self::Stopped {
+            epoch,
+            replicated_at,
+        }
+    }
+
+    pub(crate) fn to_row(&self) -> Vec<u8> {
+        codec::encode(VERSION, self)
+    }
+
+    pub(crate) fn read(rows: &Rows) -> Result<Self, PartitionError> {
+        let Some(bytes) = rows.get(PARTITION, &KEY_SUFFIX)? else {
+            return Ok(Self::default());
+        };
+        codec::decode(VERSION, &bytes)
+            .map(|(_, mode)| mode)
+            .map_err(|error| PartitionError::row("partition", error))
+    }
+}
+
+impl Default for SiteMode {
+    fn default() -> Self {
+        Self::Active {
+            epoch: 0,
+            start: None,
+        }
+    }
+}
