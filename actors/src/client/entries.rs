@@ -32,7 +32,8 @@ impl HubClient {
         })
     }
 
-    /// Returns whether this node leads a partition. The result may be stale.
+    /// Returns whether this node leads a partition at the hub's primary site, and so does its background work. The
+    /// result may be stale.
     pub fn leads(&self, partition: PartitionId) -> bool {
         self.context.leader_replica(partition).is_some()
     }

@@ -16,7 +16,7 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl HubClient {
     /// Stores the user of a sign-in, and waits for a few seconds until all nodes have it. The user stays unknown if the
-    /// cluster is below level 8, has no quorum, or receives too many new users.
+    /// cluster is below level 8, is not the hub's primary site, has no quorum, or receives too many new users.
     #[doc(hidden)]
     pub async fn remember_sign_in(&self, mut user: KnownUser) {
         let directory = self.user_directory();
@@ -64,7 +64,10 @@ impl HubClient {
     }
 
     fn spawn_store(&self, user: KnownUser, may_replace: bool) -> Option<JoinHandle<()>> {
-        if self.level() < Level::V0_5 || !self.context.oidc.admit_user_write(Instant::now()) {
+        if self.level() < Level::V0_5
+            || !self.context.hub.site_role().is_primary()
+            || !self.context.oidc.admit_user_write(Instant::now())
+        {
             return None;
         }
         let hub = self.clone();

@@ -126,6 +126,10 @@ impl HubClient {
     }
 
     async fn request_signing_key(&self, request: FindSigningKey) -> Result<(), HubError> {
+        // Only the primary site fetches keys. A standby copies them.
+        if let Some(reason) = self.context.hub.site_role().refusal() {
+            return Err(HubError::unavailable(reason));
+        }
         let timeout = REQUEST_TIMEOUT + PROVIDER_TIMEOUT;
         let revision = ask::leader(&self.context, KEY_SET_PARTITION, request, timeout).await?;
         if await_revision(&self.context, revision).await {

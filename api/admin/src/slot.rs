@@ -4,6 +4,13 @@ use roost_model::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+/// The request header with which a continuous backup asks to be served only by the hub's primary site. Its value is the
+/// epoch in which the site must be the primary, or [`ANY_EPOCH`].
+#[doc(hidden)]
+pub const PRIMARY_EPOCH_HEADER: &str = "roost-primary-epoch";
+#[doc(hidden)]
+pub const ANY_EPOCH: &str = "*";
+
 /// The position of a subscriber in a hub's logs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]

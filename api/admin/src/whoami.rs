@@ -38,4 +38,8 @@ pub struct WhoAmI {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Object>)]
     pub lineage: Option<HubLineage>,
+    /// Increases with each failover between the hub's sites.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub site_epoch: Option<u64>,
 }

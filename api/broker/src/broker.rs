@@ -121,6 +121,7 @@ impl Broker {
         F: Future<Output = Result<T, Refusal>> + Send + 'static,
     {
         let Candidate { edge, device } = candidate;
+        edge.check_primary()?;
         edge.check_address(ClientKind::Device, peer_address(&request.peer))
             .inspect_err(|refusal| edge.note_claim(&Identity::device(device.clone()), refusal))?;
         let hub = self.hub(edge);

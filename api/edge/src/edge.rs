@@ -13,6 +13,7 @@ mod reauthorize;
 mod receive;
 mod select;
 mod sign_in;
+mod site;
 
 use std::any::Any;
 use std::net::IpAddr;
@@ -300,6 +301,7 @@ impl Edge {
         credential: Credential,
     ) -> Result<Timestamp, Refusal> {
         let edge = self.resolve_hub(host)?;
+        edge.check_primary()?;
         edge.check_peer(ClientKind::Device)?;
         edge.check_credential(host, &credential)?;
         let devices = edge.scope.devices.clone();

@@ -109,6 +109,10 @@ impl Refusal {
         Refusal::new(ErrorCode::ServiceUnavailable, "the hub is starting")
     }
 
+    pub(crate) fn not_primary(reason: &str) -> Refusal {
+        Refusal::new(ErrorCode::ServiceUnavailable, reason).with_reason_code(ReasonCode::NotPrimary)
+    }
+
     /// Returns whether the client addressed the wrong hub, used the wrong kind of key, or lacks an action. Unlike other
     /// authentication failures, the reason does not help an attacker, so it may be shown to the client.
     pub fn is_misdirected(&self) -> bool {

@@ -73,6 +73,11 @@ impl Caller {
         self.edge.hub_label()
     }
 
+    /// Returns whether this site is still the primary of the caller's hub.
+    pub(crate) fn is_at_primary(&self) -> bool {
+        self.edge.is_primary()
+    }
+
     /// Checks that the caller is still authorized.
     ///
     /// Errors: the same as for a new request, if the policy has since lost the key or the permission.
@@ -86,6 +91,7 @@ impl Caller {
     /// Awaits `work` for as long as the caller's token is valid.
     ///
     /// Errors: IotHubUnauthorized when the token expires first, or the policy has lost the key or the right.
+    /// ServiceUnavailable when the site stops being the hub's primary.
     pub(crate) async fn while_authorized<T>(
         &self,
         work: impl Future<Output = T>,
@@ -112,6 +118,7 @@ impl Caller {
         let mut work = std::pin::pin!(work);
         let mut meta = self.edge.unit().cluster().meta();
         loop {
+            self.edge.check_primary()?;
             // Wait in short steps, because the clock may be adjusted in the meantime.
             let remaining = if ends_with_token {
                 self.edge.token_left(principal).min(REVALIDATION_INTERVAL)

@@ -2,6 +2,7 @@
 
 mod expiry;
 mod guard;
+mod site;
 
 use actix_web::http::{Method, header};
 use actix_web::{HttpMessage, HttpRequest, web};
@@ -93,7 +94,9 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Han
     }
     let edge = select_hub(&request, found.route.access, &shared.state.edge)?;
     let edge = edge.for_peer(filter::address(&request));
-    if let Some(kind) = client_kind(&request, found.route.access, has_own_token) {
+    let kind = client_kind(&request, found.route.access, has_own_token);
+    if let Some(kind) = kind {
+        site::check(&request, found.route, &edge)?;
         filter::check(&request, &edge, kind)?;
     }
     let token = PresentedToken::new(hub_token(&request, found.route.access), &edge);
@@ -139,7 +142,10 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Han
     call.device_check = device_check;
     call.unknown_fields = found.route.unknown_fields();
     call.size = found.route.bounds().map(|bounds| bounds.size);
-    let outcome = handler(call).await.map_err(|error| {
+    let outcome = handler(call).await.map_err(|mut error| {
+        if kind.is_some() {
+            error = site::excuse_failover(error, found.route, &edge);
+        }
         if is_long_poll {
             token.explain(error, &edge)
         } else {
@@ -154,8 +160,8 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Han
     outcome
 }
 
-/// Returns the client kind for the IP filter, or `None` if the route selects its hub later and applies the IP filter
-/// then.
+/// Returns the client kind for the IP filter, or `None` if the route selects its hub later, and then applies the IP
+/// filter and checks the site's role.
 fn client_kind(request: &HttpRequest, access: Access, has_own_token: bool) -> Option<ClientKind> {
     match access {
         Access::Operator | Access::Tunnel | Access::Registration => None,

@@ -48,11 +48,14 @@ pub(crate) async fn observe<B: MessageBody + 'static>(
     let started = Instant::now();
     connection::requested();
     let mut response = next.call(request).await?;
-    if connection::is_spare() {
+    let status = response.status();
+    // A client of a standby must look the hub's name up again, which it does only for a new connection.
+    if connection::is_spare()
+        || (status == StatusCode::SERVICE_UNAVAILABLE && is_at_standby(response.request()))
+    {
         let head = response.response_mut().head_mut();
         head.set_connection_type(ConnectionType::Close);
     }
-    let status = response.status();
     if status == StatusCode::RANGE_NOT_SATISFIABLE
         && let Some(range) = unsatisfied_range(response.request())
     {
@@ -94,6 +97,14 @@ pub(crate) async fn observe<B: MessageBody + 'static>(
     Ok(response
         .into_response(error.error_response())
         .map_into_right_body())
+}
+
+/// Returns whether this site is not the primary of the request's hub.
+fn is_at_standby(request: &HttpRequest) -> bool {
+    let extensions = request.extensions();
+    extensions
+        .get::<Edge>()
+        .is_some_and(|edge| !edge.is_primary())
 }
 
 fn unsatisfied_range(request: &HttpRequest) -> Option<HeaderValue> {

@@ -1,8 +1,8 @@
 //! Events as a stream of server-sent events.
 //!
 //! The next page is read only after the previous one is written, so a slow reader holds at most one page. While no
-//! replica responds, the stream stays open and retries. It ends at shutdown, on unreadable data, or when the caller's
-//! token is no longer valid.
+//! replica responds, the stream stays open and retries. It ends at shutdown, at a failover, on unreadable data, or
+//! when the caller's token is no longer valid.
 
 use std::convert::Infallible;
 use std::fmt::Write as _;
@@ -99,6 +99,10 @@ impl EventSource {
         match self.caller.while_authorized(read).await {
             Ok(Ok(page)) => self.page(page).await,
             Ok(Err(error)) => self.failed(error),
+            Err(refusal) if !self.caller.is_at_primary() => {
+                self.state = State::Ended;
+                comment(&refusal.to_string())
+            }
             Err(_) if self.caller.ends_silently_on_expiry => {
                 self.state = State::Ended;
                 comment("the token has expired")

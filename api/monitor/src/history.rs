@@ -65,14 +65,16 @@ pub fn with_cluster_history(edge: Edge) -> Edge {
     edge.with_extension(Arc::new(Recorder::default()))
 }
 
-/// Returns a hub's history. Without a quorum, returns this node's last copy and its own observations.
+/// Returns a hub's history. Without a quorum, or at a standby site, returns this node's last copy and its own
+/// observations.
 pub async fn cluster_history(edge: &Edge) -> ClusterHistory {
     let Some(recorder) = edge.extension::<Recorder>() else {
         return ClusterHistory::default();
     };
     let hub = edge.client();
     let id = hub.unit().id();
-    if let Some(limit) = recorder.begin_refresh(id)
+    if edge.is_primary()
+        && let Some(limit) = recorder.begin_refresh(id)
         && let Ok(Ok((stored, _))) = timeout(limit, Box::pin(read(hub))).await
     {
         recorder.copies.lock().entry(id).or_default().history = Some(stored);
@@ -161,7 +163,7 @@ impl Recorder {
             if meta.level < Level::V0_5 {
                 continue;
             }
-            for hub in edge.all_hubs() {
+            for hub in edge.all_hubs().into_iter().filter(Edge::is_primary) {
                 let stored = timeout(STORE_TIMEOUT, Box::pin(self.store(hub.client()))).await;
                 if let Ok(Err(error)) = stored {
                     tracing::debug!(hub = hub.hub_label(), %error, "cannot store outages and elections; will retry");

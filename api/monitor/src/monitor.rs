@@ -126,7 +126,10 @@ impl Monitor {
     /// Like [`Monitor::record_change`]. The audit log also stores how long ago the request `started`.
     #[doc(hidden)]
     pub fn record_change_since(&self, edge: &Edge, change: Change, started: Option<Instant>) {
-        if let Some((kind, mut operation)) = change.record(edge) {
+        // A standby's audit log is a copy of the primary's, so its own changes are only in the feed and the node's log.
+        if let Some((kind, mut operation)) = change.record(edge)
+            && edge.unit().site_role().claims_primary()
+        {
             // Measured after the record's time and rounded up, so that subtracting it never gives a time within the
             // request. `roost restore --before-change` relies on that.
             operation.duration_ms = started.map(|started| started.elapsed().as_millis() as u64 + 1);

@@ -45,21 +45,31 @@ impl OverviewCache {
         {
             return Arc::clone(overview);
         }
-        let deadline = Instant::now() + OVERVIEW_TIMEOUT;
-        let (survey, refusals) = tokio::join!(
-            survey_with_gaps(hub, OVERVIEW_TIMEOUT),
-            state.refusals.count(hub, deadline)
-        );
-        let deadline = Instant::now() + EVENT_TIMES_TIMEOUT;
-        let consumer_groups =
-            consumer_lag(hub, &survey, |_| true, &mut state.times, deadline).await;
-        let overview = Arc::new(Overview {
-            consumer_groups,
-            refusals,
-            ..overview(hub, &survey)
+        let overview = Arc::new(if hub.unit().site_role().is_primary() {
+            state.overview_with_clients(hub).await
+        } else {
+            // A standby has no readers, and is meant to refuse every device.
+            overview(hub, &Survey::of(hub, OVERVIEW_TIMEOUT).await)
         });
         state.latest = Some((Instant::now(), Arc::clone(&overview)));
         overview
+    }
+}
+
+impl State {
+    async fn overview_with_clients(&mut self, hub: &HubClient) -> Overview {
+        let deadline = Instant::now() + OVERVIEW_TIMEOUT;
+        let (survey, refusals) = tokio::join!(
+            survey_with_gaps(hub, OVERVIEW_TIMEOUT),
+            self.refusals.count(hub, deadline)
+        );
+        let deadline = Instant::now() + EVENT_TIMES_TIMEOUT;
+        let consumer_groups = consumer_lag(hub, &survey, |_| true, &mut self.times, deadline).await;
+        Overview {
+            consumer_groups,
+            refusals,
+            ..overview(hub, &survey)
+        }
     }
 }
 

@@ -98,7 +98,12 @@ impl Registrant {
     async fn serve_packet(&mut self) -> Result<(), Closed> {
         self.flush().await?;
         let packet = self.packets.io.recv(&self.packets.codec);
-        let Ok(Ok(Some(packet))) = timeout(Millis::from(SILENCE_TIMEOUT), packet).await else {
+        let received = tokio::select! {
+            biased;
+            _ = self.applicant.edge().left_primary() => return Err(Closed),
+            received = timeout(Millis::from(SILENCE_TIMEOUT), packet) => received,
+        };
+        let Ok(Ok(Some(packet))) = received else {
             return Err(Closed);
         };
         match packet {

@@ -67,24 +67,15 @@ impl Applicant {
     /// Selects the hub by the id scope.
     ///
     /// # Errors
-    /// 400004 for a malformed registration id, 401002 for an unknown scope, 503001 while the node is starting.
+    /// 400004 for a malformed registration id, 401002 for an unknown scope, 503001 if a hub here may yet get it.
     pub fn new(
         node: &Edge,
         address: DeviceAddress<'_>,
         credential: Credential,
     ) -> Result<Applicant, Error> {
         let claim = Id::parse("registrationId", address.registration_id).and_then(|id| {
-            if node.all_hubs().is_empty() {
-                return Err(Error::unavailable("the node is starting"));
-            }
-            let unknown = || {
-                Error::unauthorized(format!(
-                    "no hub has the id scope {:?}",
-                    excerpt(address.scope)
-                ))
-            };
             Ok(Claim {
-                edge: catalog::hub_of_scope(node, address.scope).ok_or_else(unknown)?,
+                edge: catalog::select_hub(node, address.scope)?,
                 scope: address.scope.to_owned(),
                 id,
                 credential,
@@ -232,12 +223,18 @@ impl Applicant {
         let task = self.0.edge.runtime().spawn(async move {
             let deadline = started + LEADER_TIMEOUT;
             loop {
-                let attempt = Box::pin(request(Arc::clone(&claim), token_time));
-                let error = match attempt.await {
+                let checked = claim.edge.check_primary();
+                let attempt = checked.map(|()| Box::pin(request(Arc::clone(&claim), token_time)));
+                let outcome = match attempt {
+                    Ok(attempt) => attempt.await,
+                    Err(refusal) => Err(refusal.into()),
+                };
+                let error = match outcome {
                     Err(error) if error.is_conflict() || error.code().http_status() == 503 => error,
                     result => return result,
                 };
-                if Instant::now() >= deadline {
+                // A promotion is worth the wait, but a standby stays one.
+                if Instant::now() >= deadline || !claim.edge.unit().site_role().claims_primary() {
                     return Err(Error::unavailable(&error.to_string()));
                 }
                 tokio::time::sleep(RETRY_BACKOFF).await;

@@ -10,6 +10,7 @@ use roost_model::{ErrorCode, HubId, TrustStore};
 
 use crate::enrollment::{Attestation, Certificate, Enrollment};
 use crate::error::Error;
+use crate::id::excerpt;
 use crate::settings::{GroupOptions, Settings};
 
 #[derive(Debug)]
@@ -102,6 +103,21 @@ impl Catalog {
             .iter()
             .chain(named.iter().filter_map(|name| self.authorities.get(name)))
     }
+}
+
+/// Returns the hub of a device that has sent this id scope.
+pub(crate) fn select_hub(node: &Edge, scope: &str) -> Result<Edge, Error> {
+    if let Some(edge) = hub_of_scope(node, scope) {
+        return Ok(edge);
+    }
+    let hubs = node.all_hubs();
+    if hubs.is_empty() {
+        return Err(Error::unavailable("the node is starting"));
+    }
+    // A standby may not have copied the scope yet.
+    hubs.iter().try_for_each(Edge::check_primary)?;
+    let cause = format!("no hub has the id scope {:?}", excerpt(scope));
+    Err(Error::unauthorized(cause))
 }
 
 /// Returns the hub with this id scope. If several have it, returns the one that set it first.

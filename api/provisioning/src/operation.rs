@@ -63,7 +63,7 @@ pub(crate) fn resume_if_stalled(edge: &Edge, registration: &Registration) {
 
 async fn run(edge: &Edge, id: &Id, number: u64) {
     let deadline = Instant::now() + RUN_TIMEOUT;
-    while Instant::now() < deadline {
+    while Instant::now() < deadline && edge.is_primary() {
         match run_step(edge, id, number).await {
             Ok(true) => {}
             Ok(false) => return,

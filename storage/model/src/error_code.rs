@@ -14,11 +14,18 @@ pub enum ReasonCode {
     ClusterKey,
     /// The node has no such route.
     UnknownPath,
+    /// The site is not the hub's primary, and has not carried the request out.
+    NotPrimary,
 }
 
 impl ReasonCode {
     pub const HEADER: &str = "roost-reason";
-    pub const ALL: [Self; 3] = [Self::AccessList, Self::ClusterKey, Self::UnknownPath];
+    pub const ALL: [Self; 4] = [
+        Self::AccessList,
+        Self::ClusterKey,
+        Self::UnknownPath,
+        Self::NotPrimary,
+    ];
 
     /// Returns the value of the header.
     pub const fn name(self) -> &'static str {
@@ -26,6 +33,7 @@ impl ReasonCode {
             Self::AccessList => "AccessList",
             Self::ClusterKey => "ClusterKey",
             Self::UnknownPath => "UnknownPath",
+            Self::NotPrimary => "NotPrimary",
         }
     }
 }

@@ -111,7 +111,7 @@ impl HubClient {
         Ok(all)
     }
 
-    /// Returns the current term if this node is the coordinator.
+    /// Returns the current term if this node is the coordinator. Only the hub's primary site has one.
     pub fn coordinator_term(&self) -> Option<u64> {
         self.context.leader_replica(CATALOG).map(|(_, term)| term)
     }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost_cluster::SpawnBoxed as _;
-use roost_model::document::SiteRole;
 use roost_model::{Identity, Level, PartitionId};
 use roost_partition::{DetachReason, EntryCommand};
 
@@ -31,6 +30,7 @@ impl DeviceClient {
     /// no leader, or if hundreds of sessions close in a second.
     pub fn record_close_cause(&self, session: &EdgeSession, owner: Identity, cause: &str) {
         if self.context.meta_state().level < Level::V0_4
+            || !self.context.hub.site_role().is_primary()
             || !self.context.admission.admit_close_cause()
         {
             return;
@@ -83,6 +83,10 @@ impl DeviceClient {
             None => DetachReason::Clean,
         };
         session.close(CloseReason::Shutdown);
+        if !self.context.hub.site_role().is_primary() {
+            // The next primary ends all sessions, and publishes no wills.
+            return;
+        }
         let request = DetachSession {
             identity: session.identity.clone(),
             epoch: session.epoch,
@@ -116,7 +120,7 @@ async fn send_detach(
 /// Retries until a leader answers, because only this node knows how the session ended. The request
 /// is idempotent. After a failover, the other site has ended the session.
 async fn retry_detach(context: &Arc<Context>, partition: PartitionId, request: DetachSession) {
-    while context.hub.site_role() == SiteRole::Primary {
+    while context.hub.site_role().is_primary() {
         tokio::time::sleep(RETRY_BACKOFF).await;
         match send_detach(context, partition, request.clone()).await {
             Err(error) if error.is_transient() => {}

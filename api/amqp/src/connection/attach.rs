@@ -203,6 +203,9 @@ impl Connection {
     }
 
     pub(super) fn refuse(&mut self, attaching: &Attaching, refusal: &Refusal) {
+        if self.drops_unless_primary() {
+            return;
+        }
         let peer = &self.peer;
         let full_address = address_of(attaching).unwrap_or_default();
         let address: String = full_address.chars().take(260).collect();

@@ -110,6 +110,8 @@ pub(crate) enum Done {
     SigningKey(Box<DelayedRequest>, Result<(), Refusal>),
     /// The connection's hub was deleted.
     HubDeleted(Refusal),
+    /// This site is not the primary of the connection's hub.
+    NotPrimary(Refusal),
     /// The operation needs no follow-up.
     Nothing,
 }
@@ -226,6 +228,7 @@ impl Connection {
             Done::RegistrantChecked(result) => self.on_registrant_checked(result),
             Done::RegistrationServed(served) => self.on_registration_served(*served),
             Done::HubDeleted(refusal) => self.close(error::error(&refusal)),
+            Done::NotPrimary(refusal) => self.give_up_waiting(&refusal),
             Done::SigningKey(request, result) => self.on_signing_key(*request, result),
             Done::Nothing => {}
         }

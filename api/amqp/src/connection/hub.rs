@@ -41,9 +41,10 @@ impl Connection {
     ///
     /// # Errors
     /// 401001 if there is no such hub, 401003 if the connection is for another one, 401002 if the hub's IP filter
-    /// excludes the client.
+    /// excludes the client, 503001 if this site is not the hub's primary.
     pub(super) fn bind_by_token(&mut self, token: &str) -> Result<(), Refusal> {
         if self.is_bound {
+            self.edge.check_primary()?;
             self.edge.check_peer_of_any_kind()?;
             return self.edge.check_token_hub(self.edge.hub_label(), token);
         }
@@ -53,6 +54,7 @@ impl Connection {
             Err(_) if self.edge.all_hubs().is_empty() => self.bind(self.edge.clone()),
             Err(refusal) => return Err(refusal),
         }
+        self.edge.check_primary()?;
         self.edge.check_peer_of_any_kind()
     }
 
@@ -104,6 +106,7 @@ impl Connection {
         self.edge = edge.clone();
         self.is_bound = true;
         self.share.bind(edge.unit().id());
+        self.drop_at_failover(edge.clone());
         self.start_work(async move { Done::HubDeleted(edge.deleted().await) });
     }
 }

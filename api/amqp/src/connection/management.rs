@@ -63,6 +63,9 @@ impl Connection {
                 });
             }
             Err(refusal) => {
+                if self.drops_unless_primary() {
+                    return;
+                }
                 let peer = &self.peer;
                 tracing::info!(hub = self.hub_label(), %peer, code = %refusal.code(), "management request refused: {refusal}");
                 let response = error_response(&to, &refusal);

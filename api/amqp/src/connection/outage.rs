@@ -4,16 +4,19 @@
 //! is dropped: TCP ends with neither an AMQP `close` nor TLS's `close_notify`, as if the node had crashed. That is the
 //! only ending after which every SDK reconnects with its subscriptions. A connection that several devices share is not
 //! dropped while their leader is merely busy.
+//!
+//! A site that is not the hub's primary drops every connection without a wait, so that the client looks the hub's name
+//! up again.
 
 use std::collections::HashMap;
 use std::fmt::Display;
 use std::pin::pin;
 use std::time::Duration;
 
-use roost_edge::Refusal;
+use roost_edge::{Edge, Refusal};
 use roost_model::{ErrorCode, Identity, SasToken, Timestamp};
 
-use super::Connection;
+use super::{Connection, Done};
 use crate::link::device::Device;
 use crate::metrics;
 
@@ -93,13 +96,28 @@ impl Connection {
         self.drop_connection(refusal);
     }
 
+    /// Drops the connection as soon as this site is not the primary of the hub of `edge`.
+    pub(super) fn drop_at_failover(&self, edge: Edge) {
+        self.start_work(async move { Done::NotPrimary(edge.left_primary().await) });
+    }
+
+    /// Drops the connection and returns `true` if this site is not the hub's primary. The client must get no other
+    /// answer, because that could look final.
+    pub(super) fn drops_unless_primary(&mut self) -> bool {
+        let Err(refusal) = self.edge.check_primary() else {
+            return false;
+        };
+        self.give_up_waiting(&refusal);
+        true
+    }
+
     /// Drops the connection and returns `true` if the client would not recover from links that end with `refusal`.
     pub(super) fn drops_instead_of_detaching(&mut self, refusal: &Refusal) -> bool {
         let drops = refusal.cause().is_transient() && self.client.needs_drop_instead_of_detach();
         if drops {
             self.give_up_waiting(refusal);
         }
-        drops
+        drops || self.drops_unless_primary()
     }
 
     /// Returns a check of whether `identity` waits for a busy leader on a connection that others share. Dropping that

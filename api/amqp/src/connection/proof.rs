@@ -71,6 +71,7 @@ impl Connection {
                 key.and_then(|key| {
                     self.bind_by_key(policy, &key);
                     let edge = &self.edge;
+                    edge.check_primary()?;
                     edge.check_peer_of_any_kind()?;
                     let resource = encode_resource(&edge.hub(), &[]);
                     let expires_at = edge.now().saturating_add(KEY_LIFETIME);

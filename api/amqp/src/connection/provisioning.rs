@@ -58,6 +58,7 @@ impl Connection {
         };
         match result {
             Ok(applicant) => {
+                self.drop_at_failover(applicant.edge().clone());
                 self.registrant = Some(Box::new(Registrant::Accepted(applicant)));
                 self.restart_proof_timeout();
                 // A no-op if the SASL exchange is over.

@@ -39,6 +39,9 @@ impl Connection {
             payload,
         } = request;
         if let Err(refusal) = result {
+            if self.drops_unless_primary() {
+                return;
+            }
             let response = error_response(&to, &refusal);
             return self.reply(service, to, response);
         }

@@ -30,13 +30,17 @@ pub(crate) async fn select_hub(
     }
     let address = peer_address(&request.peer);
     let mut found = Vec::new();
-    for candidate in std::iter::once(named.clone()).chain(fallbacks) {
+    // A standby refuses every client, so it comes last. Otherwise it would hide the hubs after it.
+    let (primaries, standbys): (Vec<_>, Vec<_>) = std::iter::once(named.clone())
+        .chain(fallbacks)
+        .partition(|candidate| candidate.edge.is_primary());
+    for candidate in primaries {
         let is_allowed = candidate.edge.access().device_networks.allows(address);
         if is_allowed && candidate.may_have_login().await {
             found.push(candidate);
         }
     }
-    let mut found = found.into_iter();
+    let mut found = found.into_iter().chain(standbys);
     Ok((found.next().unwrap_or(named), found.collect()))
 }
 

@@ -51,6 +51,7 @@ impl Edge {
         let edge = self
             .for_device(&request.host, protocol)
             .inspect_err(|refusal| self.note_unknown_host(&request, refusal))?;
+        edge.count_refusal(protocol, edge.check_primary())?;
         let checked = edge.check_connect(&request);
         edge.count_refusal(
             protocol,
@@ -217,6 +218,8 @@ impl Edge {
         let protocol = pending.protocol;
         let operation = connect_operation(&options.identity, options.protocol, &pending.peer);
         let opened = self.attach(pending).await;
+        // If the role has changed meanwhile, the hub may have closed its sessions before this one was among them.
+        let opened = self.check_primary().and(opened);
         self.client().record(match &opened {
             Ok(_) => operation,
             Err(refusal) => operation.failed(refusal.code(), &refusal.to_string()),

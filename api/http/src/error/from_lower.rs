@@ -48,7 +48,9 @@ impl From<Refusal> for ApiError {
             StatusCode::UNAUTHORIZED if !refusal.is_misdirected() => {
                 "the credentials were not accepted"
             }
-            status if status.is_server_error() => "the hub could not complete the request",
+            status if status.is_server_error() && refusal.reason_code().is_none() => {
+                "the hub could not complete the request"
+            }
             _ => {
                 let error = ApiError::new(code, refusal.to_string()).retry_after(wait);
                 return error.with_reason_code(refusal.reason_code());

@@ -25,7 +25,7 @@ use crate::transport::{Takeover, connection};
         (status = 101),
         (status = 401, description = "The token is wrong, used or expired"),
         (status = 404), (status = 503))))]
-pub(crate) async fn open(call: Call) -> HandlerResult {
+pub(crate) async fn open(mut call: Call) -> HandlerResult {
     let head = handshake_response(&call)?;
     let unknown = || ApiError::new(Code::NOT_FOUND, "this is not the URL of a device stream");
     let segments = ["hub", "node", "stream", "side"].map(|name| call.params.get(name));
@@ -33,6 +33,8 @@ pub(crate) async fn open(call: Call) -> HandlerResult {
     let mut hubs = call.edge().all_hubs().into_iter();
     let edge = hubs.find(|edge| edge.unit().id() == path.hub);
     let edge = edge.ok_or_else(unknown)?;
+    call.set_edge(edge.clone());
+    edge.check_primary()?;
     let kind = match path.side {
         Side::Service => ClientKind::Service,
         Side::Device => ClientKind::Device,
@@ -46,10 +48,11 @@ pub(crate) async fn open(call: Call) -> HandlerResult {
     let socket = Takeover::take(&call.request);
     let mut socket = socket.ok_or_else(|| ApiError::internal("the connection has no TLS"))?;
     let shutdown = call.shutdown().clone();
-    let draining = hub.clone();
     let stop = async move {
-        shutdown.cancelled().await;
-        draining.sessions_drained().await;
+        tokio::select! {
+            () = shutdown.cancelled() => edge.client().sessions_drained().await,
+            _ = edge.left_primary() => {}
+        }
     };
     connection::continue_with(Box::pin(async move {
         // The relay detects a broken connection itself, and notifies the other end.

@@ -16,6 +16,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     let mut caller = WhoAmI::default();
     caller.hub = call.edge().hub().to_string();
     caller.lineage = call.edge().unit().lineage();
+    caller.site_epoch = Some(call.edge().unit().site().epoch);
     caller.rights = permissions.to_string();
     caller.roles = permissions.roles().names();
     caller.actions = permissions

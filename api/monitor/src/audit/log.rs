@@ -62,6 +62,11 @@ impl AuditLog {
         self.kind
     }
 
+    /// Returns whether the log is a copy of another site's, and will stay one.
+    pub(crate) fn is_read_only(&self) -> bool {
+        !self.hub.unit().site_role().claims_primary()
+    }
+
     pub(crate) fn partition(&self) -> PartitionId {
         self.hub.partition_of_name("audit")
     }

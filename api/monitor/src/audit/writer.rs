@@ -84,7 +84,7 @@ async fn append(log: &AuditLog, values: &[Vec<u8>]) -> Result<(), MonitorError> 
             return Ok(());
         };
         match error.code() {
-            _ if Instant::now() > deadline => return Err(error),
+            _ if Instant::now() > deadline || log.is_read_only() => return Err(error),
             ErrorCode::PreconditionFailed => {}
             code if code.is_transient() => sleep(RETRY_INTERVAL).await,
             _ => return Err(error),

@@ -76,6 +76,11 @@ impl SiteRecord {
 }
 
 impl SiteRole {
+    /// Returns whether the site serves clients.
+    pub const fn is_primary(self) -> bool {
+        matches!(self, Self::Primary)
+    }
+
     /// Returns whether the site serves clients, or is about to.
     pub const fn claims_primary(self) -> bool {
         matches!(self, Self::Primary | Self::Promoting { .. })

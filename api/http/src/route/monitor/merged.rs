@@ -78,6 +78,8 @@ fn event_stream<R: Records>(call: &Call, mut reader: R) -> HttpResponse {
         let (mut reader, caller, open) = state?;
         Some(match Box::pin(next_events(&mut reader, &caller)).await {
             Ok(text) => (text, Some((reader, caller, open))),
+            // As at shutdown, the client reconnects.
+            Err(_) if !caller.is_at_primary() => return None,
             Err(error) => (error_event(&caller, &error), None),
         })
     });

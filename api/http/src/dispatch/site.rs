@@ -1,0 +1,92 @@
+//! Refuses requests at a site that is not its hub's primary.
+
+use actix_web::HttpRequest;
+use actix_web::http::header::HeaderValue;
+use roost_admin::slot::{ANY_EPOCH, PRIMARY_EPOCH_HEADER};
+use roost_edge::Edge;
+use roost_model::ErrorCode;
+
+use crate::error::ApiError;
+use crate::route::Route;
+
+/// Fails with 503001 if only the primary may serve the request and this site is not it. Fails with 412001 if the request
+/// is for the primary of another epoch.
+pub(super) fn check(request: &HttpRequest, route: &Route, edge: &Edge) -> Result<(), ApiError> {
+    let epoch = request.headers().get(PRIMARY_EPOCH_HEADER);
+    if epoch.is_some() || !route.is_served_at_standby() {
+        edge.check_primary()?;
+    }
+    match epoch {
+        Some(asked) => check_epoch(asked, edge.unit().site().epoch),
+        None => Ok(()),
+    }
+}
+
+fn check_epoch(asked: &HeaderValue, own: u64) -> Result<(), ApiError> {
+    let asked = asked.to_str().unwrap_or_default();
+    if asked == ANY_EPOCH {
+        return Ok(());
+    }
+    match asked.parse::<u64>() {
+        Ok(asked) if asked == own => Ok(()),
+        Ok(asked) => Err(ApiError::new(
+            ErrorCode::PreconditionFailed,
+            format!(
+                "the hub has failed over: this site is the primary of epoch {own}, not {asked}"
+            ),
+        )),
+        Err(_) => Err(ApiError::invalid(format!(
+            "{PRIMARY_EPOCH_HEADER} must be a whole number or {ANY_EPOCH}, not {asked:.64}"
+        ))),
+    }
+}
+
+/// Turns an error into 503 if the site has stopped being the primary since [`check`]. The failover may have caused the
+/// error, for example by disconnecting a device. There is no reason code, because the request may have had an effect.
+pub(super) fn excuse_failover(error: ApiError, route: &Route, edge: &Edge) -> ApiError {
+    match edge.unit().site_role().refusal() {
+        Some(text) if !route.is_served_at_standby() => {
+            let reason = format!("{text} ({error})");
+            ApiError::new(ErrorCode::ServiceUnavailable, text).because(reason)
+        }
+        _ => error,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::route::{self, Access};
+
+    #[test]
+    fn a_request_for_another_epoch_is_refused() {
+        for (asked, code) in [
+            ("*", None),
+            ("2", None),
+            ("1", Some(412_001)),
+            ("3", Some(412_001)),
+            ("", Some(400_004)),
+            ("-1", Some(400_004)),
+        ] {
+            let checked = check_epoch(&HeaderValue::from_static(asked), 2);
+            assert_eq!(
+                checked.err().map(|error| error.code().number),
+                code,
+                "{asked}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_standby_serves_operators_and_backups_but_no_client() {
+        for route in route::all() {
+            let is_served = route.is_served_at_standby();
+            if route.access == Access::Operator || route.template.starts_with("/admin/backup/") {
+                assert!(is_served, "{route:?}");
+            }
+            if !route.template.starts_with("/admin/") {
+                assert!(!is_served, "{route:?}");
+            }
+        }
+    }
+}
