@@ -4,6 +4,9 @@
 //! long as its slot, and runs three loops concurrently: [`ship`] stores the log in pieces called *segments*, [`bases`]
 //! takes full backups and prunes the archive, and [`Session::renew`] advances the slot. Each loop retries its own
 //! failures.
+//!
+//! The logs of a hub's two sites have different positions, so a base from one does not fit the log of the other. A
+//! session is therefore served only by the primary site, and ends at a failover. The next one begins a new timeline.
 
 mod bases;
 mod session;
@@ -41,7 +44,8 @@ pub(crate) async fn follow(
     let mut signals = Signals::listen()?.without_hang_up();
     let stop = CancellationToken::new();
     let has_slot = AtomicBool::new(false);
-    let mut sessions = Box::pin(run_sessions(client, archive, options, &stop, &has_slot));
+    let client = client.at_primary(None);
+    let mut sessions = Box::pin(run_sessions(&client, archive, options, &stop, &has_slot));
     tokio::select! {
         result = &mut sessions => return result,
         () = signals.stop() => stop.cancel(),
@@ -77,8 +81,9 @@ async fn run_sessions(
     let mut slot = Box::pin(retry_while_unavailable(acquire)).await?;
     has_slot.store(true, Ordering::Relaxed);
     loop {
+        let session_client = client.at_primary(source.epoch);
         let session = Session {
-            client,
+            client: &session_client,
             options,
             holder: &holder,
             stop,
@@ -115,6 +120,11 @@ async fn run_sessions(
                 Err(error) => backoff.wait(&error).await,
             }
         };
+        if slot.timeline != session.writer.timeline {
+            log(
+                "gap: the hub has another timeline, as after a failover or a restore; a new base follows",
+            );
+        }
     }
 }
 

@@ -16,6 +16,8 @@ pub(super) struct Source<'a> {
     options: &'a FollowOptions,
     subscriber: Subscriber,
     pub(super) admission: Admission,
+    /// The epoch in which the site is the hub's primary. `None` if the hub runs a release before 0.5.
+    pub(super) epoch: Option<u64>,
     /// The slot, if it exists already.
     slot: Option<Slot>,
 }
@@ -28,7 +30,7 @@ impl<'a> Source<'a> {
         options: &'a FollowOptions,
     ) -> anyhow::Result<Self> {
         let hub = ship::hub_name(client).await?;
-        let lineage = client.identify_hub().await?.and_then(|hub| hub.lineage);
+        let identity = client.identify_hub().await?.unwrap_or_default();
         let slots = client
             .slots()
             .await
@@ -42,7 +44,7 @@ impl<'a> Source<'a> {
         });
         let subscriber = Subscriber {
             hub,
-            lineage,
+            lineage: identity.lineage,
             timeline: slots.first().map(|slot| slot.timeline.clone()),
             slot: options.slot.clone(),
             slots_at_location: at_location.map(|slot| slot.name.clone()).collect(),
@@ -52,6 +54,7 @@ impl<'a> Source<'a> {
             archive,
             options,
             admission: archive.check_owner(&subscriber).await?,
+            epoch: identity.site_epoch,
             subscriber,
             slot: slots.into_iter().find(|slot| slot.name == options.slot),
         })

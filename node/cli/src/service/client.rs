@@ -10,6 +10,7 @@ use std::time::Duration;
 use percent_encoding::utf8_percent_encode;
 use reqwest::header::AUTHORIZATION;
 use reqwest::{Body, Method, RequestBuilder, Response};
+use roost_admin::slot::{ANY_EPOCH, PRIMARY_EPOCH_HEADER};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -28,6 +29,8 @@ pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct ServiceClient {
     nodes: Arc<Nodes>,
     credential: Credential,
+    /// The value of the header that restricts requests to the hub's primary site.
+    primary_epoch: Option<String>,
 }
 
 /// A successful response.
@@ -49,7 +52,17 @@ impl ServiceClient {
         Ok(Self {
             nodes: Arc::new(Nodes::new(&target.hosts, Trust { tls, ca })?),
             credential: target.credential.clone(),
+            primary_epoch: None,
         })
+    }
+
+    /// Returns a client that only the hub's primary site serves, and only during `epoch` if that is given.
+    pub(crate) fn at_primary(&self, epoch: Option<u64>) -> Self {
+        let epoch = epoch.map_or_else(|| ANY_EPOCH.to_owned(), |epoch| epoch.to_string());
+        Self {
+            primary_epoch: Some(epoch),
+            ..self.clone()
+        }
     }
 
     /// Returns the host name used in this hub's connection strings.
@@ -303,6 +316,9 @@ impl ServiceClient {
         }
         if let Some(id_token) = self.credential.id_token().await {
             request = request.header(roost_model::oidc::ID_TOKEN_HEADER, id_token);
+        }
+        if let Some(epoch) = &self.primary_epoch {
+            request = request.header(PRIMARY_EPOCH_HEADER, epoch.as_str());
         }
         let request = request.build();
         let request = request.map_err(|error| self.nodes.preferred().failure(&error))?;

@@ -177,6 +177,11 @@ impl Refusal {
         self.code.as_deref() == Some(code.name())
     }
 
+    /// Returns whether the node's site is not the hub's primary, and has not carried the request out.
+    pub(super) fn is_at_standby(&self) -> bool {
+        self.reason == Some(ReasonCode::NotPrimary)
+    }
+
     /// Adds upgrade advice to a 404 for an admin, alarm or stream path, which means that the node is older than this
     /// program.
     pub(super) fn with_path(mut self, path: &str) -> Self {
@@ -279,6 +284,7 @@ impl std::fmt::Display for Refusal {
             (401, None) => f.write_str(
                 "; check the connection string's key and the permissions and roles of its policy",
             ),
+            (503, _) if self.is_at_standby() => Ok(()),
             (429 | 503, _) => f.write_str("; try again in a moment"),
             _ => Ok(()),
         }
@@ -444,6 +450,15 @@ mod tests {
             let refusal = refusal.clone().with_headers(&headers);
             assert!(refusal.to_string().ends_with("reworded"), "{refusal}");
         }
+    }
+
+    #[test]
+    fn a_standbys_refusal_does_not_advise_to_try_again() {
+        let mut headers = HeaderMap::new();
+        headers.insert(ReasonCode::HEADER, "NotPrimary".parse().unwrap());
+        let refusal = Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "standby");
+        let refusal = refusal.with_headers(&headers);
+        assert!(refusal.to_string().ends_with("standby"), "{refusal}");
     }
 
     #[test]

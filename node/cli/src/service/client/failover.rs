@@ -3,6 +3,7 @@
 //! | failure | a request that is safe to repeat | any other request |
 //! |---|---|---|
 //! | the node is not ready, or there is no connection | next node | next node |
+//! | the node's site is not the hub's primary | next node | next node |
 //! | 503 | next ready node | error |
 //! | the connection breaks, or the node stops responding | next node | error, which says that the outcome is unknown |
 
@@ -36,7 +37,7 @@ const REPEATABLE_POSTS: [&str; 8] = [
 
 /// Why a node did not serve a request.
 enum Failure {
-    /// The request did not reach the node.
+    /// The request did not reach the node, or the node refused it unread.
     NotSent(ServiceError),
     /// The node may have carried the request out.
     Unanswered(ServiceError),
@@ -132,8 +133,10 @@ impl ServiceClient {
         let body = response.text().await.unwrap_or_default();
         let refusal = Refusal::new(status, &body).with_headers(&headers);
         let refusal = refusal.with_key(self.credential.is_key());
+        let is_at_standby = refusal.is_at_standby();
         let error = ServiceError::Refused(refusal.with_path(url.path()));
         Err(match status {
+            _ if is_at_standby => Failure::NotSent(error),
             StatusCode::SERVICE_UNAVAILABLE => Failure::Unavailable(error),
             _ => Failure::Final(error),
         })
