@@ -38,6 +38,7 @@ mod oidc;
 mod otlp;
 mod postgresql;
 mod probe;
+mod site;
 mod template;
 mod test_slots;
 mod tls;
@@ -49,7 +50,8 @@ use std::sync::{Arc, OnceLock};
 use futures::future::BoxFuture;
 use roost_actors::Hubs;
 use roost_actors::sink::{
-    Confinement, Connector, Destination, ObjectStore, ProviderRequest, Report, Sink,
+    Confinement, Connector, Destination, ObjectStore, ProviderRequest, Report, Sink, SiteBody,
+    SiteCall, SiteFailure,
 };
 use roost_model::Timestamp;
 use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind};
@@ -70,6 +72,7 @@ pub struct Sinks {
     /// The node's hubs, needed by endpoints that write to their hub's own file store.
     hubs: OnceLock<Hubs>,
     test_slots: test_slots::TestSlots,
+    sites: site::SiteClients,
 }
 
 /// An endpoint, parsed for its protocol.
@@ -91,6 +94,7 @@ impl Sinks {
             config,
             hubs: OnceLock::new(),
             test_slots: test_slots::TestSlots::default(),
+            sites: site::SiteClients::default(),
         }
     }
 
@@ -192,6 +196,10 @@ impl Connector for Sinks {
             let dialer = Dialer::new(&self.config, confinement).await;
             oidc::call(request, &dialer).await
         })
+    }
+
+    fn call_site<'a>(&'a self, call: &'a SiteCall) -> BoxFuture<'a, Result<SiteBody, SiteFailure>> {
+        Box::pin(self.sites.call(call))
     }
 
     fn open_object_store<'a>(

@@ -1,12 +1,16 @@
 //! TLS for endpoints: a configured CA or the system's CAs, and an optional client certificate.
 
+mod fixed_name;
 mod given;
 
 use std::fmt::Debug;
 use std::sync::{Arc, LazyLock};
 
+use roost_model::HubName;
 use roost_model::routing::{Endpoint, Failure, FailureKind};
-use roost_model::x509::certificate_version;
+use roost_model::x509::{certificate_version, certificates_from};
+use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::ServerCertVerifier;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -17,6 +21,7 @@ use tokio_rustls::TlsConnector;
 use crate::dial::{Dialer, Server};
 use crate::failure::describe;
 use crate::invalid::{InvalidSetting, invalid};
+use fixed_name::FixedName;
 pub use given::TrustedCertificates;
 
 /// The system's root certificates, loaded on first use.
@@ -88,6 +93,42 @@ impl Tls {
             key.map_err(|_| invalid("clientKey", "expected an unencrypted private key in PEM"))?;
         let config = builder.with_client_auth_cert(chain, key);
         let config = config.map_err(|error| invalid("clientCertificate and clientKey", error))?;
+        Ok(Self(Arc::new(config)))
+    }
+
+    /// Returns settings that accept only a certificate for `hub`, whichever host is dialed. `ca` replaces the system's
+    /// CAs.
+    pub(crate) fn for_hub(hub: &HubName, ca: Option<&str>) -> Result<Self, String> {
+        let name = ServerName::try_from(hub.to_string())
+            .map_err(|error| format!("no certificate can be valid for {hub}: {error}"))?;
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let verifier: Arc<dyn ServerCertVerifier> = match ca {
+            Some(pem) => {
+                let unusable = |reason: String| format!("cannot use the CA: {reason}");
+                let trusted = certificates_from(pem.as_bytes());
+                let trusted = trusted.map_err(|error| unusable(error.to_string()))?;
+                let trusted = trusted.into_iter().map(CertificateDer::from).collect();
+                let verifier = TrustedCertificates::new(trusted);
+                Arc::new(verifier.map_err(|error| unusable(error.to_string()))?)
+            }
+            None => {
+                let roots = Arc::clone(&SYSTEM_ROOTS);
+                let verifier: Arc<WebPkiServerVerifier> =
+                    WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&provider))
+                        .build()
+                        .map_err(|error| format!("cannot use the system's CAs: {error}"))?;
+                verifier
+            }
+        };
+        // SNI cannot carry an IP address (RFC 6066, section 3).
+        let has_sni = matches!(name, ServerName::DnsName(_));
+        let mut config = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .map_err(|error| error.to_string())?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(FixedName { name, verifier }))
+            .with_no_client_auth();
+        config.enable_sni = has_sni;
         Ok(Self(Arc::new(config)))
     }
 
