@@ -39,6 +39,13 @@ impl Edge {
             .or_else(|| self.node.tls.as_ref()?.summary())
     }
 
+    /// Returns why a client that dials the hub's name would refuse the certificate that this node presents.
+    #[doc(hidden)]
+    pub fn certificate_problem(&self) -> Option<String> {
+        let tls = self.node.tls.as_ref()?;
+        tls.problem_for(self.hub().as_str(), self.now())
+    }
+
     /// Validates a certificate before it is installed for the hub.
     ///
     /// # Errors

@@ -6,8 +6,10 @@ use std::{fs, io};
 
 use roost_model::x509::{SubjectKey, certificates_from};
 use roost_model::{CertificateFacts, Timestamp};
-use rustls::pki_types::CertificateDer;
+use rustls::client::verify_server_name;
 use rustls::pki_types::pem::Error as PemError;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::server::ParsedCertificate;
 use rustls::sign::{CertifiedKey, SigningKey};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::{FromDer as _, GeneralName, X509Version};
@@ -127,6 +129,21 @@ impl Identity {
                 Some(domain) => parent == Some(domain),
                 None => name == host,
             })
+    }
+
+    /// Returns why a client that dials `host`, which may be an IP address, would refuse the certificate.
+    pub(super) fn problem_for(&self, host: &str, now: Timestamp) -> Option<String> {
+        if let Err(error) = self.facts.check_validity(now) {
+            return Some(error.to_string());
+        }
+        let is_covered = match ServerName::try_from(host) {
+            Ok(address @ ServerName::IpAddress(_)) => {
+                let leaf = ParsedCertificate::try_from(self.key.cert.first()?);
+                leaf.is_ok_and(|leaf| verify_server_name(&leaf, &address).is_ok())
+            }
+            _ => self.is_valid_for(host),
+        };
+        (!is_covered).then(|| format!("the certificate does not cover the name {host}"))
     }
 
     /// Returns a warning if clients are likely to reject the certificate.

@@ -106,6 +106,15 @@ impl ServerTls {
         identity.key.cert.last().map(|der| der.to_vec())
     }
 
+    /// Returns why a client that dials a lower-case host would refuse the certificate that is presented to it.
+    pub(crate) fn problem_for(&self, host: &str, now: Timestamp) -> Option<String> {
+        let node = self.current.node.load();
+        let hubs = self.current.hubs.load();
+        let of_hub = hubs.for_host(host, &node.identities);
+        let identity = of_hub.or(node.identities.first())?;
+        identity.problem_for(host, now)
+    }
+
     /// Reloads the files. New handshakes use the new certificates; open connections are unaffected.
     ///
     /// # Errors

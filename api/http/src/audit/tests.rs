@@ -18,6 +18,8 @@ fn changes_and_reads_of_keys_are_audited() {
             // Reading a partition's log is not audited: it is polled, and needs a backup slot, whose creation is
             // audited.
             _ if route.template == "/admin/backup/partitions/{p}/log" => false,
+            // The same holds for the requests of the hub's other site, whose registration is audited.
+            _ if route.template == "/admin/hub/standby/peer" => false,
             _ if route.template.starts_with("/admin/backup/slots") => route.method != Method::GET,
             _ if route.method == Method::GET => {
                 ["/admin/backup/", "/admin/export", "/admin/policies/"]

@@ -8,6 +8,7 @@ mod hub_move;
 mod hub_recovery;
 mod hub_share;
 mod hubs;
+mod standby;
 
 use super::row::routes;
 
@@ -59,6 +60,14 @@ routes! {
         {extension, audit("move hub"), bounds(Buffered, Exempt, Nothing)},
     DELETE "/admin/hubs/{name}/move"                   Operator       => hub_move::abort
         {extension, audit("abort move"), bounds(Empty, Exempt, Nothing)},
+    GET    "/admin/hubs/{name}/standby"                Operator       => standby::get
+        ["endpoints"] {extension, bounds(Empty, Exempt, Nothing)},
+    PATCH  "/admin/hubs/{name}/standby"                Operator       => standby::patch
+        {extension, audit("change other site"), bounds(Buffered, Exempt, Nothing)},
+    DELETE "/admin/hubs/{name}/standby"                Operator       => standby::delete
+        {extension, audit("remove standby"), bounds(Empty, Exempt, Nothing)},
+    POST   "/admin/hubs/{name}/standby/promote"        Operator       => standby::promote
+        {extension, audit("promote site"), bounds(Buffered, Exempt, Nothing)},
     PUT    "/admin/hubs/{name}/addresses/{ip}"         Operator       => address::add
         {extension, audit("add address"), bounds(Buffered, Exempt, Cluster)},
     DELETE "/admin/hubs/{name}/addresses/{ip}"         Operator       => address::remove

@@ -137,6 +137,14 @@ GET    /admin/backup/record                                            O
 POST   /admin/restore                                                  O
 GET    /admin/hubs/{name}/rescue                                       O
 POST   /admin/hubs/{name}/rescue                                       O
+GET    /admin/hubs/{name}/standby                                      O
+PUT    /admin/hubs/{name}/standby                                      O
+PATCH  /admin/hubs/{name}/standby                                      O
+DELETE /admin/hubs/{name}/standby                                      O
+POST   /admin/hubs/{name}/standby/promote                              O
+PUT    /admin/hub/standby                                              O
+POST   /admin/hub/standby/peer                                         O
+POST   /admin/hub/demote                                               O
 GET    /admin/hubs/{name}/ceilings                                     O
 PATCH  /admin/hubs/{name}/ceilings                                     O
 DELETE /admin/hubs/{name}/aliases/{alias}                              O
@@ -251,7 +259,11 @@ GET    /bridges/{hub}/{node}/{stream}/{side}                           *
 ";
 
 /// Irreversible routes that any authorized request would trigger.
-const NOT_CALLED: [&str; 2] = ["/admin/cluster/upgrade", "/admin/cluster/key"];
+pub(super) const NOT_CALLED: [&str; 3] = [
+    "/admin/cluster/upgrade",
+    "/admin/cluster/key",
+    "/admin/hub/demote",
+];
 
 /// No identity has this entity tag, so an authorized DELETE removes nothing.
 pub(super) const UNKNOWN_ETAG: &str = "\"bm9uZQ==\"";

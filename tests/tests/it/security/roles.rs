@@ -11,7 +11,7 @@ use roost_model::{ConnectionString, HubName, Role, SymmetricKey, encode_resource
 use serde_json::{Value, json};
 
 use super::callers::{fill, rows};
-use super::permissions::{RIGHTS, UNKNOWN_ETAG, routes};
+use super::permissions::{NOT_CALLED, RIGHTS, UNKNOWN_ETAG, routes};
 use super::tools::{expect, expect_error};
 use crate::fixture::{TestCluster, WAIT_TIMEOUT};
 
@@ -223,6 +223,9 @@ async fn check_operations(hub: &Hub) {
             } else {
                 allowed_roles(method, template)
             };
+            if allowed.contains(letter) && NOT_CALLED.contains(&template.as_str()) {
+                continue;
+            }
             let request = client
                 .request(method.parse().unwrap(), &fill(template, LAMP))
                 .header("If-Match", UNKNOWN_ETAG)

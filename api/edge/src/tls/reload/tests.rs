@@ -51,6 +51,19 @@ fn replaced_certificate_files_are_detected_and_reloaded() {
 }
 
 #[test]
+fn a_certificate_for_another_host_or_past_its_end_is_a_problem() {
+    let now = Timestamp(1_800_000_000_000);
+    for (host, other) in [("a.example", "b.example"), ("10.0.0.1", "10.0.0.2")] {
+        let folder = tempfile::tempdir().unwrap();
+        let tls = write(folder.path(), host).load().unwrap();
+        assert_eq!(tls.problem_for(host, now), None);
+        assert!(tls.problem_for(other, now).unwrap().contains(other));
+        let problem = tls.problem_for(host, Timestamp(100_000_000_000_000));
+        assert!(problem.unwrap().contains("expired"));
+    }
+}
+
+#[test]
 fn a_failed_reload_keeps_the_old_certificate() {
     let folder = tempfile::tempdir().unwrap();
     let files = write(folder.path(), "old");

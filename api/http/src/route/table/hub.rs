@@ -3,8 +3,8 @@
 use crate::route::row::routes;
 use crate::route::{
     authority, backup, connection_info, endpoint_test, file, file_status, hub, hub_certificate,
-    policy, route_test, routing, routing_dead_letters, routing_health, slot, stream, transfer,
-    whoami,
+    policy, route_test, routing, routing_dead_letters, routing_health, slot, standby, stream,
+    transfer, whoami,
 };
 
 routes! {
@@ -67,6 +67,12 @@ routes! {
         {extension, audit("put hub certificate"), bounds(Buffered, Exempt, Documents)},
     DELETE "/admin/hub/certificate"                    ManageHub      => hub_certificate::delete
         {extension, audit("delete hub certificate"), bounds(Empty, Exempt, Nothing)},
+    PUT    "/admin/hub/standby"                        ManageHub      => standby::register
+        {extension, audit("register standby"), bounds(Buffered, Exempt, Slots)},
+    POST   "/admin/hub/standby/peer"                   ManageHub      => standby::serve_peer
+        {extension, at_standby, bounds(Buffered, Exempt, Nothing)},
+    POST   "/admin/hub/demote"                         ManageHub      => standby::demote
+        {extension, at_standby, audit("demote site"), bounds(Buffered, Exempt, Nothing)},
     GET    "/admin/routing"                            ManageHub      => routing::get
         {extension, bounds(Empty, Exempt, Nothing)},
     PUT    "/admin/routing"                            ManageHub      => routing::put

@@ -1,0 +1,126 @@
+//! `/admin/hub/standby` and `/admin/hub/demote`: the routes of a pair of sites that need the rights of the hub's owner.
+
+use actix_web::web::Bytes;
+use futures::{Stream, StreamExt as _, stream};
+use roost_actors::HubError;
+use roost_actors::sink::SiteBody;
+use roost_admin::standby::NewStandby;
+#[cfg(test)]
+use roost_admin::standby::RegisteredStandby;
+use roost_model::ErrorCode;
+use roost_model::x509::certificates_from;
+
+use super::backup;
+use crate::audit::Record;
+use crate::call::Call;
+use crate::error::ApiError;
+use crate::respond::{self, HandlerResult};
+
+const MAX_PEER_REQUEST_BYTES: usize = 64 << 10;
+
+/// Registers a standby site at the hub's primary, for `roost standby create`. Roost extension.
+///
+/// Creates the policy `standby`, and the slot that retains the log for the standby.
+#[cfg_attr(test, utoipa::path(put, path = "/admin/hub/standby", operation_id = "registerStandby",
+    request_body = NewStandby,
+    responses((status = 200, body = RegisteredStandby), (status = 409), (status = 503))))]
+pub(crate) async fn register(mut call: Call) -> HandlerResult {
+    let standby: NewStandby = call.json().await?;
+    let addresses = standby.addresses.join(",");
+    let details = format!("cluster={}; addresses={addresses}", standby.cluster);
+    Record::set_details(&call.request, &details);
+    check_ca(standby.ca_certificate.as_deref())?;
+    let hub = call.hub().clone();
+    let register = Box::pin(async move { hub.register_standby(standby).await });
+    let registered = call.on_cluster(|_| register).await?;
+    respond::document(&registered.map_err(to_api_error)?)
+}
+
+/// Serves a request of the hub's other site. Roost extension.
+///
+/// Both bodies are in an internal format. The request has at most 64 KiB, and the response is framed like that of
+/// `/admin/backup/hub`.
+#[cfg_attr(test, utoipa::path(post, path = "/admin/hub/standby/peer", operation_id = "servePeerSite",
+    request_body(content_type = "application/octet-stream"),
+    responses(
+        (status = 200, content_type = "application/octet-stream"),
+        (status = 409), (status = 413), (status = 503))))]
+pub(crate) async fn serve_peer(mut call: Call) -> HandlerResult {
+    let request = call.body().await?;
+    if request.len() > MAX_PEER_REQUEST_BYTES {
+        let text = format!("the body is larger than {MAX_PEER_REQUEST_BYTES} bytes");
+        return Err(ApiError::new(ErrorCode::MessageTooLarge, text));
+    }
+    let hub = call.hub().clone();
+    let serve = Box::pin(async move { hub.serve_site(request).await });
+    let chunks = call.on_cluster(|_| serve).await?.map_err(to_api_error)?;
+    let caller = call.caller();
+    let chunks = with_end_marker(chunks, move |error| {
+        let hub = caller.hub_label();
+        tracing::warn!(hub, %error, "a response to the other site was cut short");
+    });
+    Ok(backup::respond(&call, chunks))
+}
+
+/// Stops serving the hub at this site, which keeps its data. Roost extension.
+///
+/// For a former primary that has not learnt of a forced promotion of its standby.
+#[cfg_attr(test, utoipa::path(post, path = "/admin/hub/demote", operation_id = "demoteSite",
+    responses((status = 204), (status = 409), (status = 503))))]
+pub(crate) async fn demote(call: Call) -> HandlerResult {
+    let hub = call.hub().clone();
+    let demote = Box::pin(async move { hub.demote_site().await });
+    call.on_cluster(|_| demote).await?.map_err(to_api_error)?;
+    respond::no_content()
+}
+
+/// Converts an error and keeps the cause of a 503, which is otherwise only logged. The caller is an operator or an
+/// owner, and needs to know which site is at fault.
+pub(super) fn to_api_error(error: HubError) -> ApiError {
+    match error.code() {
+        code @ ErrorCode::ServiceUnavailable => ApiError::new(code, error.to_string()),
+        _ => error.into(),
+    }
+}
+
+/// Refuses CAs with which the other site could never be dialed. An empty text selects the system's CAs.
+pub(super) fn check_ca(pem: Option<&str>) -> Result<(), ApiError> {
+    let Some(pem) = pem.filter(|pem| !pem.is_empty()) else {
+        return Ok(());
+    };
+    certificates_from(pem.as_bytes())
+        .map(drop)
+        .map_err(|error| ApiError::invalid(format!("invalid caCertificate: {error}")))
+}
+
+/// Appends the empty chunk that marks a response as complete. After an error, the stream ends without it.
+fn with_end_marker(chunks: SiteBody, report: impl Fn(std::io::Error)) -> impl Stream<Item = Bytes> {
+    let marked = chunks.chain(stream::iter([Ok(Bytes::new())]));
+    marked.scan((), move |_, chunk| {
+        std::future::ready(chunk.map_err(&report).ok())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn marked(chunks: Vec<std::io::Result<Bytes>>) -> Vec<Bytes> {
+        let chunks = stream::iter(chunks).boxed();
+        with_end_marker(chunks, drop).collect().await
+    }
+
+    #[actix_web::test]
+    async fn only_a_response_without_an_error_is_marked_as_complete() {
+        let chunk = || Ok(Bytes::from_static(b"a"));
+        assert_eq!(marked(vec![chunk()]).await, ["a", ""]);
+        let error = Err(std::io::Error::other("the disk failed"));
+        assert_eq!(marked(vec![chunk(), error, chunk()]).await, ["a"]);
+    }
+
+    #[test]
+    fn a_ca_is_a_certificate_or_absent() {
+        assert!(check_ca(None).is_ok() && check_ca(Some("")).is_ok());
+        assert_eq!(check_ca(Some("ca.pem")).unwrap_err().code().number, 400_004);
+    }
+}
