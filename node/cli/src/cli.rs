@@ -52,6 +52,7 @@ mod role;
 mod route;
 mod sas;
 mod simulate;
+mod standby;
 mod telemetry;
 mod tunnel;
 mod twin;
@@ -136,6 +137,7 @@ enum Command {
     Backup(backup::BackupArgs),
     Restore(Box<restore::RestoreArgs>),
     Rescue(rescue::RescueArgs),
+    Standby(standby::StandbyArgs),
     Hub(hub::HubArgs),
     Policy(policy::PolicyArgs),
     Issuer(issuer::IssuerArgs),
@@ -213,6 +215,7 @@ impl Cli {
             Command::Backup(args) => block_on(args.execute()),
             Command::Restore(args) => block_on(args.execute()),
             Command::Rescue(args) => block_on(args.execute()),
+            Command::Standby(args) => block_on(args.execute()),
             Command::Hub(args) => block_on(args.execute()),
             Command::Policy(args) => block_on(args.execute()),
             Command::Issuer(args) => block_on(args.execute()),

@@ -29,6 +29,7 @@ mod resolver;
 mod routing;
 mod slots;
 mod sse;
+mod standby;
 mod target;
 mod transport;
 mod trust;

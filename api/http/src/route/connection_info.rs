@@ -1,16 +1,11 @@
 //! `/admin/connection-info`: what a device needs to connect.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use roost_admin::ConnectionInfo;
 use roost_model::CertificateFacts;
-use roost_model::x509::is_within_authority;
+use roost_model::x509::{certificate_to_pem, is_within_authority};
 
 use crate::call::Call;
 use crate::respond::{self, HandlerResult};
-
-/// The bytes in a line of PEM, which has 64 characters (RFC 7468, section 2).
-const PEM_LINE_BYTES: usize = 48;
 
 /// Returns the ports, the CA that devices must trust, and whether the hub has a CA for their certificates.
 /// Roost extension.
@@ -32,7 +27,8 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     let mut info = ConnectionInfo::default();
     info.host = host.to_string();
     info.ports = admin.client_ports();
-    info.ca_certificate = last.and_then(|last| root(&last, admin.cluster_cas()).map(to_pem));
+    info.ca_certificate =
+        last.and_then(|last| root(&last, admin.cluster_cas()).map(certificate_to_pem));
     info.device_cas = cas.len();
     info.verified_device_cas = cas.iter().filter(|ca| ca.verified).count();
     respond::document(&info)
@@ -45,12 +41,6 @@ fn root<'a>(last: &'a [u8], known: &'a [Vec<u8>]) -> Option<&'a [u8]> {
     }
     let mut known = known.iter().map(Vec::as_slice);
     known.find(|ca| is_within_authority(last, ca))
-}
-
-fn to_pem(der: &[u8]) -> String {
-    let lines = der.chunks(PEM_LINE_BYTES).map(|line| STANDARD.encode(line));
-    let body = Vec::from_iter(lines).join("\n");
-    format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----\n")
 }
 
 #[cfg(test)]
@@ -80,6 +70,6 @@ mod tests {
         assert_eq!(root(&server, &known), Some(ca.as_slice()));
         assert_eq!(root(&other_server, &known[1..]), None);
         assert_eq!(root(&other_ca, &[]), Some(other_ca.as_slice()));
-        assert_eq!(certificate_from(to_pem(&ca).as_bytes()), Ok(ca));
+        assert_eq!(certificate_from(certificate_to_pem(&ca).as_bytes()), Ok(ca));
     }
 }

@@ -42,7 +42,9 @@ const GROUPS: &[(&str, &[&str])] = &[
     ),
     (
         "Operations",
-        &["hub", "cluster", "events", "backup", "restore", "rescue"],
+        &[
+            "hub", "cluster", "events", "backup", "restore", "rescue", "standby",
+        ],
     ),
     ("Running a node", &["node", "config", "pki", "addresses"]),
     ("Help", &["completions", "manual"]),

@@ -8,6 +8,8 @@ use x509_parser::asn1_rs::{Any, FromDer as _};
 /// PEM labels of certificates: the standard one, a legacy one and that of `openssl x509 -trustout`.
 const CERTIFICATE_LABELS: [&str; 3] = ["CERTIFICATE", "X509 CERTIFICATE", "TRUSTED CERTIFICATE"];
 const REVOCATION_LIST_LABELS: [&str; 1] = ["X509 CRL"];
+/// The bytes in a line of PEM, which has 64 characters (RFC 7468, section 2).
+const LINE_BYTES: usize = 48;
 
 /// The error returned when an uploaded certificate or revocation list cannot be parsed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -38,6 +40,13 @@ pub enum InvalidPem {
 /// Fails if there is no certificate, naming what was found instead.
 pub fn certificates_from(bytes: &[u8]) -> Result<Vec<Vec<u8>>, InvalidPem> {
     read(bytes, &CERTIFICATE_LABELS, InvalidPem::NoCertificate)
+}
+
+/// Encodes a certificate in PEM.
+pub fn certificate_to_pem(der: &[u8]) -> String {
+    let lines = der.chunks(LINE_BYTES).map(|line| STANDARD.encode(line));
+    let body = Vec::from_iter(lines).join("\n");
+    format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----\n")
 }
 
 /// Parses exactly one certificate from PEM or DER, ignoring duplicates.

@@ -1,0 +1,255 @@
+//! `roost standby promote`
+
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use roost::output::{Paint, one_line, outln, pretty_json};
+use roost::signals::Signals;
+use roost_admin::standby::{SiteRole, StandbyStatus};
+use roost_model::HubName;
+use tokio::time::{Instant, sleep};
+
+use super::status::{format_lag, role_name};
+use crate::cli::input::{confirm_name, warn};
+use crate::service::{ServiceClient, ServiceError, TargetArgs};
+use crate::style;
+
+const EXAMPLES: &str = "\
+Examples:
+  roost standby promote hub.example.com            planned: loses nothing, swaps the roles
+  roost standby promote hub.example.com --force    the primary is lost; asks first
+
+Run it at the site that is to become the primary, and then point the hub's name at that site. A
+failover that has begun continues without this command; run the command again to follow it.
+See docs/operations/standby.md.";
+
+const AFTER_PLANNED: &str = "The former primary is now the standby, and follows this site.";
+const AFTER_FORCED: &str = "\
+The former primary is demoted once the sites reach each other; `roost standby demote` stops it sooner.
+Save its last writes with `roost backup`. `roost standby create --discard` then makes it the standby.
+Jobs are paused: `roost job resume` continues one.";
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// How long transient errors are retried, since a node may die during the failover.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Fail over: make this site the hub's primary; needs the cluster key, if there is one
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct PromoteArgs {
+    /// The hub's name
+    name: HubName,
+
+    /// Proceed without the other site, and lose the writes that this site has not received
+    #[arg(long)]
+    force: bool,
+
+    /// Do not ask for confirmation
+    #[arg(long, requires = "force")]
+    yes: bool,
+
+    /// Print the final status as JSON, and everything else to standard error
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl PromoteArgs {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
+        let name = &self.name;
+        let before = retry(|| client.standby_status(name, false)).await?;
+        if before.role == SiteRole::Primary {
+            self.say(&format!("this site is already the primary of {name}"));
+            self.say(&name_reminder(name));
+            return self.finish(&before);
+        }
+        if self.force {
+            self.say(&consequences(&before).join("\n"));
+            if !self.yes {
+                let warning = "A forced promotion cannot be undone.";
+                confirm_name(name.as_str(), warning, "--yes")?;
+            }
+        }
+        let mut signals = Signals::listen()?;
+        let after = tokio::select! {
+            after = Box::pin(self.promote(&client)) => after?,
+            () = signals.stop() => {
+                bail!("interrupted; a failover that has begun continues, and the same command follows it")
+            }
+        };
+        let paint = if self.json {
+            Paint::stderr()
+        } else {
+            Paint::stdout()
+        };
+        let promoted = paint.good("promoted");
+        self.say(&format!("{promoted} {name}: this site is the primary"));
+        self.say(if self.force {
+            AFTER_FORCED
+        } else {
+            AFTER_PLANNED
+        });
+        self.say(&name_reminder(name));
+        self.finish(&after)
+    }
+
+    /// Repeats the request until this site is the primary. Prints a line for each response, which takes ten seconds.
+    async fn promote(&self, client: &ServiceClient) -> anyhow::Result<StandbyStatus> {
+        let name = &self.name;
+        self.say(&format!("failing over {name} to this site"));
+        let started = Instant::now();
+        loop {
+            let status = retry(|| client.promote_site(name, self.force)).await;
+            let status = status.with_context(|| {
+                format!("the failover has not finished (see `roost standby status {name}`)")
+            })?;
+            let step = match status.role {
+                SiteRole::Primary => return Ok(status),
+                SiteRole::Standby => {
+                    "waiting for the former primary's last writes; if it is lost, use --force"
+                }
+                SiteRole::Promoting => "promoting the partitions",
+                // Repeating a forced promotion would overrule whoever has demoted this site meanwhile.
+                role => bail!(
+                    "the failover has stopped, because this site's role is now {}",
+                    role_name(role)
+                ),
+            };
+            self.say(&format!("{}s: {step}", started.elapsed().as_secs()));
+            sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    fn say(&self, text: &str) {
+        if self.json {
+            eprintln!("{text}");
+        } else {
+            outln!("{text}");
+        }
+    }
+
+    fn finish(&self, status: &StandbyStatus) -> anyhow::Result<()> {
+        for warning in &status.warnings {
+            warn(warning);
+        }
+        if self.json {
+            outln!("{}", pretty_json(status)?);
+        }
+        Ok(())
+    }
+}
+
+/// Repeats an idempotent request after transient errors. The client leaves a failed node for the next one.
+async fn retry<F>(request: impl Fn() -> F) -> Result<StandbyStatus, ServiceError>
+where
+    F: Future<Output = Result<StandbyStatus, ServiceError>>,
+{
+    let deadline = Instant::now() + RETRY_TIMEOUT;
+    let mut last_reason = String::new();
+    loop {
+        let reason = match request().await {
+            // Whether the request was carried out does not matter.
+            Err(ServiceError::Unconfirmed(cause))
+                if cause.is_transient() && Instant::now() < deadline =>
+            {
+                cause.to_string()
+            }
+            Err(error) if error.is_transient() && Instant::now() < deadline => error.to_string(),
+            outcome => return outcome,
+        };
+        if reason != last_reason {
+            eprintln!("retrying: {}", one_line(&reason));
+        }
+        last_reason = reason;
+        sleep(RETRY_INTERVAL).await;
+    }
+}
+
+/// Returns what a forced promotion costs, a line each.
+fn consequences(status: &StandbyStatus) -> Vec<String> {
+    let mut lines = match &status.replicated_time {
+        Some(time) => {
+            let age = status.lag_milliseconds.map(format_lag);
+            let age = age.map(|age| format!(", {age} ago")).unwrap_or_default();
+            vec![
+                format!("replicated time: {}{age}", style::time(time)),
+                "Writes that the other site acknowledged after that time may be lost.".to_owned(),
+            ]
+        }
+        None => vec![
+            "replicated time: unknown, because this site does not follow the other".to_owned(),
+            "All writes that only the other site has are lost.".to_owned(),
+        ],
+    };
+    lines.extend(
+        [
+            "The former primary serves every client that reaches it, until it is demoted.",
+            "Sequence numbers and versions jump ahead, and jobs are paused.",
+        ]
+        .map(str::to_owned),
+    );
+    match status.peer.as_ref().and_then(|peer| peer.role) {
+        Some(SiteRole::Primary) if status.role == SiteRole::Standby => lines.push(
+            "The primary is reachable. Without --force, a planned failover loses nothing."
+                .to_owned(),
+        ),
+        Some(role) => lines.push(format!(
+            "The other site is reachable, and its role is {}.",
+            role_name(role)
+        )),
+        None => {}
+    }
+    lines
+}
+
+fn name_reminder(name: &HubName) -> String {
+    format!("Point the name {name} at this site, in DNS or at your load balancer.")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn warning(status: Value) -> String {
+        consequences(&serde_json::from_value(status).unwrap()).join("\n")
+    }
+
+    #[test]
+    fn a_forced_promotion_names_the_replicated_time_and_a_reachable_primary() {
+        let mut status = json!({
+            "role": "standby", "replicatedTime": "2026-05-01T10:00:00Z", "lagMilliseconds": 4200, "peer": {}
+        });
+        let text = warning(status.clone());
+        assert!(text.contains("2026-05-01T10:00:00Z, 4.2s ago"), "{text}");
+        assert!(!text.contains("reachable"), "{text}");
+        status["peer"]["role"] = json!("primary");
+        assert!(warning(status).contains("Without --force"));
+    }
+
+    #[test]
+    fn a_demoted_site_is_not_offered_a_planned_failover() {
+        let text = warning(json!({"role": "demoted", "peer": {"role": "primary"}}));
+        assert!(text.contains("only the other site has"), "{text}");
+        assert!(!text.contains("Without --force"), "{text}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn transient_errors_are_retried_until_the_timeout() {
+        let started = Instant::now();
+        let address = || "node.example".to_owned();
+        let silent = || std::future::ready(Err(ServiceError::TimedOut { address: address() }));
+        assert!(retry(silent).await.is_err());
+        assert!(started.elapsed() >= RETRY_TIMEOUT);
+
+        let started = Instant::now();
+        let invalid = || std::future::ready(Err(ServiceError::InvalidAddress(address())));
+        assert!(retry(invalid).await.is_err());
+        assert_eq!(started.elapsed(), Duration::ZERO);
+    }
+}
