@@ -1,5 +1,6 @@
 //! The documents of the routes for a standby site.
 
+use roost_model::document;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -22,6 +23,18 @@ pub enum SiteRole {
     /// A role of a later release.
     #[serde(other)]
     Unknown,
+}
+
+impl From<document::SiteRole> for SiteRole {
+    fn from(role: document::SiteRole) -> Self {
+        match role {
+            document::SiteRole::Primary => Self::Primary,
+            document::SiteRole::Standby => Self::Standby,
+            document::SiteRole::Promoting { .. } => Self::Promoting,
+            document::SiteRole::Demoted => Self::Demoted,
+            document::SiteRole::Replacing => Self::Replacing,
+        }
+    }
 }
 
 /// One site's view of a hub that has two.

@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::standby::SiteRole;
+
 /// The current problems of a hub.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
@@ -11,6 +13,9 @@ pub struct HubProblems {
     pub nodes: Vec<NodeHealth>,
     /// Sorted by severity, errors first.
     pub problems: Vec<Problem>,
+    /// The role of the responding site. Only a primary serves clients.
+    #[serde(default)]
+    pub site_role: SiteRole,
 }
 
 /// The state of one node.
@@ -75,7 +80,11 @@ impl HubProblems {
     /// Creates the document, sorting the problems.
     pub fn new(nodes: Vec<NodeHealth>, mut problems: Vec<Problem>) -> Self {
         problems.sort_by_key(|problem| (problem.severity, problem.kind));
-        Self { nodes, problems }
+        Self {
+            nodes,
+            problems,
+            site_role: SiteRole::Primary,
+        }
     }
 }
 

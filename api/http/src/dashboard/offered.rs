@@ -57,6 +57,7 @@ const UNCHANGED: &[(&str, &str)] = &[
     ("DELETE", "/admin/streams/{stream}"),
     ("GET", "/admin/cluster"),
     ("GET", "/admin/hubs"),
+    ("GET", "/admin/hubs/{name}/standby"),
     ("GET", "/admin/addresses"),
     ("GET", "/admin/certificates"),
     ("GET", "/admin/certificates/{name}"),

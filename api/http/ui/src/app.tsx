@@ -15,6 +15,7 @@ import { Icon } from "./parts/icon";
 import { type Content, Empty, ErrorNotice, Heading, Notice } from "./parts/layout";
 import { closeDialog, interruptDialog, notify, notifyFailure, Overlays, resumeDialog } from "./parts/overlay";
 import { GlobalSearch } from "./parts/search";
+import { SiteBanner } from "./parts/site-banner";
 import { SavedWarnings } from "./parts/warnings";
 import { showShortcuts } from "./shortcuts";
 
@@ -145,6 +146,7 @@ function Shell({ hub }: Session): VNode {
       </aside>
       <main ref={main} tabIndex={-1}>
         <Outage />
+        <SiteBanner />
         <SavedWarnings />
         <Page key={`${hub?.principal} ${key}`} entry={current} />
       </main>

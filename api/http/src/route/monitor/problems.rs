@@ -47,7 +47,9 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
             problems.push(finding);
         }
     }
-    respond::document(&HubProblems::new(found.nodes, problems))
+    let mut document = HubProblems::new(found.nodes, problems);
+    document.site_role = call.edge().unit().site_role().into();
+    respond::document(&document)
 }
 
 /// Returns the cluster's problems and notes if the caller may read them.

@@ -19,6 +19,7 @@ import type {
   Problem,
 } from "../schemas";
 import { Changes } from "./cluster/changes";
+import { Sites } from "./cluster/sites";
 
 /** What the hub's overview and the operator's status say of a node. Either may be out of the session's reach. */
 type Node = Partial<NodeOverview & NodeStatus> & { id: number };
@@ -104,6 +105,7 @@ export function Cluster(): VNode {
       <div class="charts nodes">{nodes.map((node) => nodeCard(node, history.data?.outages))}</div>
       {notices("bad", status?.problems)}
       {notices("warn", status?.findings?.filter(isWarning).map(({ title }) => title) ?? status?.notes)}
+      <Sites hub={isOperator() && status?.hub} />
       <div class="split even">
         <Card title="Partitions" note={overview?.hub ?? status?.hub}>
           <Table
