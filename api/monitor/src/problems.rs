@@ -63,7 +63,10 @@ impl ProblemCache {
         problems.extend(overview.throttles.iter().filter_map(throttle_problem));
         problems.extend(overview.consumer_groups.iter().filter_map(lag_problem));
         let mut cached = self.0.lock().await;
-        if is_serving
+        if !hub.unit().site_role().is_primary() {
+            // A standby runs no routes, jobs, alarms or backups. The cluster's status reports its replication.
+            *cached = Cached::default();
+        } else if is_serving
             && cached
                 .read_at
                 .is_none_or(|at| at.elapsed() >= REFRESH_INTERVAL)
