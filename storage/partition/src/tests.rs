@@ -32,6 +32,7 @@ mod retention;
 mod route_workers;
 mod selection;
 mod sessions;
+mod sites;
 mod slots;
 mod snapshots;
 mod subscriptions;

@@ -1,4 +1,5 @@
 mod queues;
+mod site;
 
 use proptest::prelude::*;
 use roost_model::twin::{SectionChange, TwinLimits, TwinUpdate};

@@ -13,6 +13,7 @@ use crate::session::SessionState;
 use crate::table::checkpoint::Checkpoint;
 use crate::table::mark::Mark;
 use crate::table::partition_row::PartitionRow;
+use crate::table::site::{ForkProgress, ForkStage, SiteMode};
 use crate::will::Will;
 
 fn hex(bytes: &[u8]) -> String {
@@ -109,6 +110,34 @@ fn small_rows_have_a_stable_encoding() {
         membership::decode(&membership::encode(&members)).unwrap(),
         members
     );
+}
+
+#[test]
+fn a_sites_mode_has_a_stable_encoding() {
+    let epoch = 3;
+    let active = SiteMode::Active {
+        epoch,
+        start: Some(5),
+    };
+    let progress = ForkProgress {
+        stage: ForkStage::Twins,
+        from: b"d".to_vec(),
+    };
+    let following = SiteMode::Following {
+        epoch,
+        applied: Some(5),
+        replicated_at: Timestamp(1000),
+        is_sealed: true,
+    };
+    for (mode, golden) in [
+        (active, "0100030105"),
+        (SiteMode::Promoting { epoch, start: 5 }, "01010305"),
+        (SiteMode::Forking { epoch, progress }, "010203020164"),
+        (following.stopped(epoch), "01040301fbe803"),
+        (following, "0103030105fbe80301"),
+    ] {
+        assert_eq!(hex(&mode.to_row()), golden, "{mode:?}");
+    }
 }
 
 #[test]

@@ -33,7 +33,7 @@ fn name(text: &str) -> FileName {
     FileName::parse(text).unwrap()
 }
 
-fn commit(upload: u8, size: u64) -> CommitFile {
+pub(super) fn commit(upload: u8, size: u64) -> CommitFile {
     CommitFile {
         content: FileContent {
             upload: id(upload),

@@ -173,6 +173,12 @@ pub(super) fn entries(count: usize) -> impl Strategy<Value = Vec<Entry>> {
 /// Returns a replica that has applied `entries` one at a time.
 pub(super) fn run_history(entries: &[Entry]) -> Replica {
     let mut replica = Replica::new();
+    extend_history(&mut replica, entries);
+    replica
+}
+
+/// Applies `entries` one at a time, at the replica's level.
+pub(super) fn extend_history(replica: &mut Replica, entries: &[Entry]) {
     for entry in entries {
         let payload = match entry {
             Entry::Blank => Payload::Blank,
@@ -181,7 +187,7 @@ pub(super) fn run_history(entries: &[Entry]) -> Replica {
                 replica.now.0 = replica.now.0.saturating_add_signed(i64::from(*clock_step));
                 let commands = steps
                     .iter()
-                    .filter_map(|step| command(&replica, step))
+                    .filter_map(|step| command(replica, step))
                     .collect();
                 Payload::Command(
                     Envelope {
@@ -189,13 +195,12 @@ pub(super) fn run_history(entries: &[Entry]) -> Replica {
                         commands,
                         hub: Some(all_hub_events()),
                     }
-                    .encode(),
+                    .encode_at(replica.level),
                 )
             }
         };
         replica.apply(payload);
     }
-    replica
 }
 
 fn command(replica: &Replica, step: &Step) -> Option<Command> {

@@ -7,7 +7,7 @@ use roost_model::{Level, SymmetricKey, Timestamp};
 use super::support::{GROUP, Replica};
 use crate::{CatalogCommand, JobCommand, JobRequest, suspend_jobs};
 
-fn spec_starting_at(start_at: Timestamp) -> JobSpec {
+pub(super) fn spec_starting_at(start_at: Timestamp) -> JobSpec {
     JobSpec {
         targets: JobTargets::Condition("*".into()),
         source: Source::Devices,

@@ -19,7 +19,7 @@ use crate::{
     SetLogin, UpdateIdentity, invariant, table,
 };
 
-fn connect(
+pub(super) fn connect(
     replica: &mut Replica,
     name: &str,
     change: impl FnOnce(&mut crate::Attach),
