@@ -5,8 +5,8 @@
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// The discriminant of the enabled bug plus one, or 0 if no bug is enabled. The numbers of [`SeededSiteBug`] follow those
-/// of [`SeededBug`].
+/// The discriminant of the enabled bug plus one, or 0 if no bug is enabled. The numbers of [`SeededSiteBug`] follow
+/// those of [`SeededBug`].
 static PLANTED: AtomicU8 = AtomicU8::new(0);
 
 /// A deliberate violation of a guarantee.

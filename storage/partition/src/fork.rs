@@ -1,4 +1,5 @@
-//! Forks a partition's history, so that it can continue in a new cluster after a restore, a rescue or a forced failover.
+//! Forks a partition's history, so that it can continue in a new cluster after a restore, a rescue or a forced
+//! failover.
 //!
 //! The old cluster may have advanced past this copy, and clients remember its responses. Every counter that they
 //! compare therefore jumps ahead:
@@ -126,9 +127,9 @@ pub fn fork_in_term(
     begin_log(&rows, row, members, min_term, &mode, batch)
 }
 
-/// Makes a closed group that holds an [exact base](crate::PartitionBackup::is_exact) follow the log of the base's source.
-/// Sets its membership to `members`, and returns the new log position, whose term is at least `min_term`. Sessions,
-/// indexes and counters stay as they are.
+/// Makes a closed group that holds an [exact base](crate::PartitionBackup::is_exact) follow the log of the base's
+/// source. Sets its membership to `members`, and returns the new log position, whose term is at least `min_term`.
+/// Sessions, indexes and counters stay as they are.
 ///
 /// # Errors
 /// Fails on a database error or corrupt rows.

@@ -40,7 +40,8 @@ impl Context<'_> {
 
     /// Runs a step of a fork, and brings the state in memory in line with it. Returns where the next step begins.
     ///
-    /// The step bypasses the transaction's view of pending writes, so its entry must be the only one in the transaction.
+    /// The step bypasses the transaction's view of pending writes, so its entry must be the only one in the
+    /// transaction.
     pub(crate) fn run_fork_step(
         &mut self,
         progress: &ForkProgress,

@@ -15,16 +15,16 @@ const ENTRY_OVERHEAD: usize = 40;
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum SiteCommand {
-    /// Ends the writes of an earlier epoch, and starts to follow. Keeps only the standby's slot. If the slots have another
-    /// timeline, the standby cannot catch up, and the partition stops instead.
+    /// Ends the writes of an earlier epoch, and starts to follow. Keeps only the standby's slot. If the slots have
+    /// another timeline, the standby cannot catch up, and the partition stops instead.
     Seal { epoch: u64, timeline: u128 },
     /// Stops writing and following, and deletes the slots, unless the partition has a higher epoch.
     Stop { epoch: u64 },
     /// Applies consecutive entries of the other site's log, apart from those that were applied before. Ends after that
     /// site's seal, and before an entry that stopped or forked its partition.
     ///
-    /// Fails on a gap, on an entry that is not [replayable](LogEntry::check_replayable), after the seal, and if the next
-    /// entry is one before which it must end.
+    /// Fails on a gap, on an entry that is not [replayable](LogEntry::check_replayable), after the seal, and if the
+    /// next entry is one before which it must end.
     Replay {
         epoch: u64,
         /// The index of the first of `entries`, or of the next entry if there is none.
@@ -42,8 +42,8 @@ pub enum SiteCommand {
     },
     /// Completes a planned promotion.
     FinishPromotion { epoch: u64 },
-    /// Runs the next step of a forced promotion's fork, unless its log entry has changed the mode already. The last step
-    /// completes the promotion.
+    /// Runs the next step of a forced promotion's fork, unless its log entry has changed the mode already. The last
+    /// step completes the promotion.
     Fork { epoch: u64 },
 }
 
