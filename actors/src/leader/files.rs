@@ -80,6 +80,8 @@ impl ServeAtLeader for ReadUpload {
 }
 
 impl ServeAtLeader for FilterOpenUploads {
+    const IS_SERVED_AT_STANDBY: bool = true;
+
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
         leadership

@@ -75,7 +75,7 @@ async fn propose_page(mut batch: Batch<'_>, peer: Peer<'_>, page: LogPage) -> Re
             Ok(files) => files,
             Err(reason) => {
                 batch.flush().await?;
-                return Err(format!("entry {}: {reason}", entry.position.index));
+                return Err(reason);
             }
         };
         let bytes = entry.command.len() + ENTRY_OVERHEAD;
