@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
+use roost_model::document::DocumentKind;
 use roost_model::lineage::HubLineage;
 use roost_model::{Level, NodeId, PartitionId, SequenceNumber, codec};
 use roost_partition::{Export, PartitionError, Reader};
@@ -21,6 +22,7 @@ use tokio::time::timeout;
 pub use self::record::{HubRecord, HubRecordReader, InvalidHubRecord};
 use crate::blocking;
 use crate::hub::Hub;
+use crate::meta::MetaState;
 use crate::net::message_kinds;
 use crate::net::rpc::{Lane, Stream};
 use crate::slot::SlotError;
@@ -170,9 +172,6 @@ impl Hub {
         let source = match part {
             BackupPart::Hub | BackupPart::HubWithDocuments => {
                 let mut record = self.hub_record().await?;
-                // Omit the grace period that follows a restore: release 0.3 cannot read it, and each restore starts a
-                // new one.
-                Arc::make_mut(&mut record.documents).set_grace(None);
                 if version != LINEAGE_VERSION {
                     Arc::make_mut(&mut record.documents).remove_optional();
                 }
@@ -229,9 +228,17 @@ impl Hub {
             .await
             .ok()?
             .ok()?;
-        let meta = shared.meta_state();
+        self.record_in(&shared.meta_state())
+    }
+
+    /// Returns the hub's record with its lineage, or `None` if `meta` has no such hub.
+    pub(crate) fn record_in(&self, meta: &MetaState) -> Option<HubRecord> {
         let mut documents = meta.documents.get(&self.id()).cloned().unwrap_or_default();
-        Arc::make_mut(&mut documents).set(&meta.hub_lineage(self.id())?);
+        let included = Arc::make_mut(&mut documents);
+        included.set(&meta.hub_lineage(self.id())?);
+        // Omit the grace period that follows a restore: release 0.3 cannot read it, and each restore starts a new one.
+        included.set_grace(None);
+        included.remove_kind(DocumentKind::SiteRecord);
         Some(HubRecord {
             cluster: meta.cluster?,
             at: self.cluster().clock().now(),

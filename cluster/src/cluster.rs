@@ -440,6 +440,7 @@ impl Shared {
             shared: self.clone(),
         };
         self.spawn_on(&self.serving, crate::slot::backlog::run(cluster));
+        self.spawn_on(&self.serving, crate::site::gauges::run(self.clone()));
         self.spawn(maintenance::watch_storage(self.clone()));
         self.spawn(health::run(self.clone()));
         disk_probe::monitor_databases(self);

@@ -6,6 +6,7 @@
 pub(crate) mod handoff;
 mod leaders;
 pub(crate) mod reading;
+mod site;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -25,6 +25,7 @@ use crate::observe::{comparing, scrub};
 use crate::recovery::hub_rescue;
 use crate::replica::confirm;
 use crate::shared::{Cluster, Shared};
+use crate::site;
 use crate::slot;
 use crate::spawn::spawn_boxed;
 
@@ -208,6 +209,9 @@ async fn handle_slow_call(
         }
         message_kinds::LED_SLOTS => {
             serve(payload, |call| slot::status::handle_request(shared, call)).await
+        }
+        message_kinds::SITE_MODES => {
+            serve(payload, |call| site::modes::handle_request(shared, call)).await
         }
         message_kinds::DRAIN => {
             serve(payload, |call| drain::handle_request(shared, from, call)).await

@@ -13,7 +13,9 @@
 //! | `cluster` | starts and stops the node's tasks |
 //! | `inbound` | dispatches the calls and streams of peers |
 //! | `recovery` | restores and rescues |
-//! | `observe`, `backup` | status, health and comparisons of replicas; reading a hub for a backup |
+//! | `observe` | status, health and comparisons of replicas |
+//! | `site` | a hub's role in a pair of sites, and the standby's copy of its settings |
+//! | `backup` | reads a hub for a backup |
 //! | `control` | forming, placement, failover, healing, moves, floating IPs |
 //! | `slot` | retains and serves the log for subscribers |
 //! | `hub` | a hub as the layer above uses it |
@@ -47,6 +49,7 @@ mod released;
 mod replica;
 mod runtime;
 mod shared;
+mod site;
 mod slot;
 mod spawn;
 mod storage_error;
@@ -99,6 +102,8 @@ pub use roost_admin::{HubStatus, NodeStatus, PartitionStatus};
 pub use roost_partition::SlotRefusal;
 pub use runtime::ConsensusRuntime;
 pub use shared::Cluster;
+#[doc(hidden)]
+pub use site::{MAX_STANDBY_LAG, SiteError};
 pub use slot::SlotError;
 pub use slot::status::SlotStatus;
 #[doc(hidden)]

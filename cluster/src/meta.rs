@@ -6,6 +6,7 @@
 mod access;
 mod command;
 mod documents;
+mod entry;
 mod machine;
 mod outcome;
 pub(crate) mod placement;
@@ -13,6 +14,7 @@ mod records;
 #[cfg(test)]
 pub(crate) mod samples;
 mod settings;
+mod site_change;
 pub(crate) mod start;
 mod state;
 mod topology;
@@ -23,11 +25,13 @@ pub use command::{
     AddressCommand, MetaCommand, NewUnit, PlacementCommand, RestoreCommand, RestoredUnit,
 };
 pub use documents::Documents;
-pub(crate) use machine::{MetaMachine, decode_command, encode_command};
+pub(crate) use entry::MetaEntry;
+pub(crate) use machine::MetaMachine;
 pub(crate) use outcome::UPGRADE_UNFINISHED;
 pub use outcome::{MetaOutcome, MetaRejection};
 pub use records::{AddressRecord, Move, MovePhase, Reservation, Usage};
 pub use settings::{HubCertificate, HubSettings};
+pub(crate) use site_change::{CopiedItem, CopyStep, SiteChange};
 pub use state::{MetaState, NodeRecord, UnitRecord};
 pub use topology::{Healing, InvalidHealingDelay, Topology, TopologyCommand};
 pub(crate) use version::{VERSION, decode_since, version_of};

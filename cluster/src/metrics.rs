@@ -62,6 +62,7 @@ pub(crate) fn describe() {
     describe_healing();
     describe_stores();
     describe_slots();
+    describe_sites();
     describe_gauge!(
         "roost_clock_offset_seconds",
         Unit::Seconds,
@@ -361,6 +362,24 @@ pub(crate) fn slot(hub: &str, slot: &str, lag_seconds: u64, is_lost: bool) {
     let labels = [("hub", hub.to_owned()), ("slot", slot.to_owned())];
     gauge!("roost_slot_lag_seconds", &labels).set(lag_seconds as f64);
     gauge!("roost_slot_lost", &labels).set(u8::from(is_lost));
+}
+
+fn describe_sites() {
+    describe_gauge!(
+        "roost_standby_lag_seconds",
+        Unit::Seconds,
+        "age of the newest time up to which this standby has all of the primary's writes"
+    );
+    describe_gauge!(
+        "roost_site_demoted",
+        "1 if this site neither serves nor follows a hub, or one of its partitions"
+    );
+}
+
+pub(crate) fn site(hub: &str, lag: Duration, is_demoted: bool) {
+    let hub = [("hub", hub.to_owned())];
+    gauge!("roost_standby_lag_seconds", &hub).set(lag.as_secs_f64());
+    gauge!("roost_site_demoted", &hub).set(u8::from(is_demoted));
 }
 
 fn describe_stores() {

@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use futures::future::join_all;
-use roost_model::document::{BackupSettings, Ceilings, Document, DocumentKey};
+use roost_model::document::{BackupSettings, Ceilings, Document, DocumentKey, SiteRecord};
 use roost_model::{Level, PartitionId, Timestamp};
-use roost_partition::{SlotChange, SlotRefusal};
+use roost_partition::{SlotChange, SlotRefusal, Slots};
 use tokio::time::{Instant, sleep};
 
 use self::leader::PartitionSlots;
@@ -45,6 +45,10 @@ pub enum SlotError {
     NoReplica(PartitionId),
     #[error("the meta group has no leader with a quorum at the moment")]
     NoMetaLeader,
+    /// The site is not the hub's primary. Holds the reason for clients.
+    #[doc(hidden)]
+    #[error("{0}")]
+    NotPrimary(String),
 }
 
 impl Hub {
@@ -74,8 +78,14 @@ impl Hub {
     /// [`SlotError`], for example if the slot is in use or the hub has too many.
     pub async fn acquire_slot(&self, name: &str, holder: &str) -> Result<SlotStatus, SlotError> {
         check_names(name, holder)?;
+        if name == SiteRecord::SLOT && holder != SiteRecord::SLOT_HOLDER {
+            return Err(SlotError::Invalid(format!(
+                "the slot {name} is reserved for the hub's standby site: choose another name"
+            )));
+        }
         let deadline = Instant::now() + CONTENTION_TIMEOUT;
         loop {
+            self.require_primary()?;
             let before = self.read_slots().await?;
             let may_retry = Instant::now() < deadline;
             // A timeline that has reached only some partitions would be replaced, along with its slot.
@@ -107,13 +117,19 @@ impl Hub {
                 timeline,
                 previous: state.slots.timeline,
                 restart,
-                max_slots,
+                max_slots: slot_limit(name, &state.slots, max_slots),
             };
             changes.push((state.partition, change));
         }
         // Change the first partition before the others, so that only one of several competing subscribers succeeds.
         let others = changes.split_off(changes.len().min(1));
-        let mut after = self.change_slot(name, changes).await?;
+        let mut after = match self.change_slot(name, changes).await {
+            // Name the setting's value, which excludes the standby's slot.
+            Err(SlotError::Refused(SlotRefusal::TooMany(_))) => {
+                return Err(SlotRefusal::TooMany(max_slots).into());
+            }
+            result => result?,
+        };
         after.extend(self.change_slot(name, others).await?);
         tracing::info!(
             hub = self.label(),
@@ -122,7 +138,7 @@ impl Hub {
             restart,
             "a slot was acquired"
         );
-        self.try_expect_slot().await;
+        self.try_expect_slot(name).await;
         self.find_slot(name, &after)
     }
 
@@ -163,7 +179,7 @@ impl Hub {
             changes.push((state.partition, change));
         }
         let after = self.change_slot(name, changes).await?;
-        self.try_expect_slot().await;
+        self.try_expect_slot(name).await;
         self.find_slot(name, &after)
     }
 
@@ -187,6 +203,13 @@ impl Hub {
             return Err(SlotError::UpgradeUnfinished);
         }
         Ok(())
+    }
+
+    fn require_primary(&self) -> Result<(), SlotError> {
+        match self.site_role().refusal() {
+            Some(reason) => Err(SlotError::NotPrimary(reason.to_owned())),
+            None => Ok(()),
+        }
     }
 
     async fn read_slots(&self) -> Result<Vec<PartitionSlots>, SlotError> {
@@ -255,6 +278,14 @@ fn common_timeline(partitions: &[PartitionSlots]) -> Option<u128> {
         .then_some(first)
 }
 
+/// Returns how many slots a partition may have with the slot `name`. The standby's does not count against `max_slots`.
+fn slot_limit(name: &str, slots: &Slots, max_slots: u32) -> u32 {
+    if name == SiteRecord::SLOT {
+        return u32::MAX;
+    }
+    max_slots.saturating_add(u32::from(slots.by_name.contains_key(SiteRecord::SLOT)))
+}
+
 fn check_names(name: &str, holder: &str) -> Result<(), SlotError> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
     if !(1..=MAX_NAME_BYTES).contains(&name.len()) || !name.bytes().all(is_allowed) {
@@ -268,4 +299,21 @@ fn check_names(name: &str, holder: &str) -> Result<(), SlotError> {
         )));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_partition::Slot;
+
+    use super::*;
+
+    #[test]
+    fn the_slot_of_the_standby_does_not_count_against_the_limit() {
+        let mut slots = Slots::default();
+        assert_eq!(slot_limit("archive", &slots, 4), 4);
+        assert_eq!(slot_limit(SiteRecord::SLOT, &slots, 0), u32::MAX);
+        let name = SiteRecord::SLOT.to_owned();
+        slots.by_name.insert(name, Slot::default());
+        assert_eq!(slot_limit("archive", &slots, 4), 5);
+    }
 }

@@ -81,7 +81,9 @@ impl HubClient {
                 "no revision was assigned to the change",
             )),
             Ok(MetaOutcome::Rejected(rejection)) => {
-                Err(HubError::new(code(&rejection), rejection.to_string()))
+                let meta = self.context.meta_state();
+                let reason = meta.describe_rejection(self.context.hub.id(), &rejection);
+                Err(HubError::new(code(&rejection), reason))
             }
             Err(error) => {
                 let code = ErrorCode::ServiceUnavailable;
@@ -108,7 +110,9 @@ impl HubClient {
 
 fn code(rejection: &MetaRejection) -> ErrorCode {
     match rejection {
+        // Also `MetaRejection::NOT_PRIMARY`, which has the same value.
         MetaRejection::NotFormed => ErrorCode::ServiceUnavailable,
+        _ if *rejection == MetaRejection::HAS_PEER_SITE => ErrorCode::GenericConflict,
         MetaRejection::PreconditionFailed | MetaRejection::AuthorityChanged => {
             ErrorCode::PreconditionFailed
         }

@@ -18,7 +18,7 @@ use bincode::error::DecodeError;
 use bytes::Bytes;
 use roost_model::codec::{self, CodecError, Version};
 use roost_model::document::{
-    Ceilings, ContinuousBackup, DocumentKey, FormerPartitions, StoredDocument,
+    Ceilings, ContinuousBackup, DocumentKey, DocumentKind, FormerPartitions, StoredDocument,
 };
 use roost_model::limits::{
     MAX_AUTHORITIES, MAX_CONSUMER_GROUP_CHARS, MAX_PARTITIONS, MAX_REPLICATION,
@@ -180,6 +180,8 @@ impl HubRecord {
         if let Some(document) = Arc::make_mut(&mut record.documents).remove(&routing_key()) {
             record.routing = Some(codec::decode_versioned(NESTED_VERSION, &document.bytes)?);
         }
+        // A restored hub is no site of its source's pair, and a file must not choose a peer for it.
+        Arc::make_mut(&mut record.documents).remove_kind(DocumentKind::SiteRecord);
         Ok(record)
     }
 
@@ -347,7 +349,7 @@ impl HubRecordReader {
 #[cfg(test)]
 mod tests {
     use roost_model::Role;
-    use roost_model::document::AccessSettings;
+    use roost_model::document::{AccessSettings, SiteRecord, SiteRole};
 
     use super::*;
     use crate::meta::samples::{new_hub, nodes};
@@ -438,6 +440,15 @@ mod tests {
         let error = saved.validate().unwrap_err().to_string();
         assert!(error.contains("version 255"), "{error}");
         assert_eq!(HubRecord::from_bytes(&bytes).unwrap(), later);
+    }
+
+    #[test]
+    fn a_site_record_in_a_backup_is_dropped() {
+        let mut standby = record();
+        let site = SiteRecord::default().in_epoch(1, SiteRole::Standby);
+        Arc::make_mut(&mut standby.documents).set(&site);
+        let read = HubRecord::from_bytes(&standby.to_bytes()).unwrap();
+        assert_eq!(read.documents.iter().count(), 0);
     }
 
     #[test]

@@ -135,8 +135,16 @@ impl Cluster {
         id: HubId,
         certificate: Option<HubCertificate>,
     ) -> Result<(), HubAdminError> {
-        self.change_hubs(MetaCommand::SetCertificate(id, certificate))
-            .await
+        let command = MetaCommand::SetCertificate(id, certificate);
+        match self.change_hubs(command).await {
+            Err(HubAdminError::Rejected(rejection)) if rejection == MetaRejection::NOT_PRIMARY => {
+                let meta = self.shared.meta_state();
+                Err(HubAdminError::Impossible(
+                    meta.describe_rejection(id, &rejection),
+                ))
+            }
+            result => result,
+        }
     }
 
     /// Extends a name conflict error with the hub that owns the name and how to free it. Only for the cluster's
@@ -185,7 +193,7 @@ impl Cluster {
 
 impl Shared {
     /// Waits until all reachable nodes have applied `revision`. The others catch up from the log.
-    async fn await_revision_everywhere(&self, revision: u64) {
+    pub(crate) async fn await_revision_everywhere(&self, revision: u64) {
         let request = Bytes::copy_from_slice(&revision.to_le_bytes());
         let meta = self.meta_state();
         let peers = meta.nodes.keys().filter(|node| self.network.is_up(**node));

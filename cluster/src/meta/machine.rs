@@ -12,11 +12,11 @@ use bincode::{Decode, Encode};
 use bytes::Bytes;
 use roost_engine::{Batch, GroupId, StateStore};
 use roost_model::Level;
-use roost_model::codec::{self, CodecError, Version};
+use roost_model::codec::{self, Version};
 use roost_partition::{Applied, Payload, Position};
 use tokio::sync::watch;
 
-use super::command::MetaCommand;
+use super::entry::MetaEntry;
 use super::outcome::MetaOutcome;
 use super::state::{Head, MetaState};
 use super::version::version_of;
@@ -108,9 +108,8 @@ impl MetaMachine {
                     None
                 }
                 Payload::Command(bytes) => {
-                    let command = decode_command(self.newest_level, &bytes);
-                    let command = command.map_err(io::Error::other)?;
-                    Some(state.apply(command))
+                    let entry = MetaEntry::decode(self.newest_level, &bytes);
+                    Some(state.apply(entry.map_err(io::Error::other)?))
                 }
             };
             self.applied.position = Some(position);
@@ -176,15 +175,6 @@ impl Row {
         };
         (applied, self.state)
     }
-}
-
-pub(crate) fn encode_command(command: &MetaCommand) -> Bytes {
-    codec::encode(version_of(command.level()), command).into()
-}
-
-/// Decodes a command, rejecting versions above level `newest`.
-pub(crate) fn decode_command(newest: Level, bytes: &[u8]) -> Result<MetaCommand, CodecError> {
-    codec::decode_versioned(version_of(newest), bytes)
 }
 
 fn decode(newest: Level, bytes: &[u8]) -> io::Result<Row> {

@@ -2,10 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use roost_model::document::{Ceilings, DocumentKey};
+use roost_model::document::{Ceilings, DocumentKey, PeerSite, SiteRole};
 use roost_model::{ETag, HubConfiguration, HubId, HubName, Level, NodeId};
 
-use super::{HubSettings, MetaCommand, MetaState, NewUnit, TopologyCommand};
+use super::{
+    HubSettings, MetaCommand, MetaEntry, MetaOutcome, MetaState, NewUnit, SiteChange,
+    TopologyCommand,
+};
 use crate::control::hub_admin::new_cluster_key;
 
 /// A hub with three replicas and one random key.
@@ -80,6 +83,15 @@ pub(crate) fn in_zones(zones: &[&str], partitions: u16) -> MetaState {
         state.try_apply(command).unwrap();
     }
     state
+}
+
+/// Gives a hub a role and another site.
+pub(crate) fn set_role(state: &mut MetaState, hub: HubId, epoch: u64, role: SiteRole) {
+    let expected = Box::new(state.site(hub));
+    let mut next = Box::new(expected.in_epoch(epoch, role));
+    next.peer = Some(PeerSite::default());
+    let outcome = state.apply(MetaEntry::Site(hub, SiteChange::Replace { expected, next }));
+    assert_eq!(outcome, MetaOutcome::Revised(state.revision));
 }
 
 pub(crate) fn set_zone(node: u64, zone: &str) -> MetaCommand {

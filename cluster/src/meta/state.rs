@@ -9,6 +9,7 @@ mod lineages;
 mod moves;
 mod restores;
 mod routing;
+mod sites;
 mod topology;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +26,7 @@ use roost_model::{
 pub(super) use self::layout::Head;
 use super::command::{MetaCommand, NewUnit};
 use super::documents::Documents;
+use super::entry::MetaEntry;
 use super::outcome::{MetaOutcome, MetaRejection};
 use super::records::{AddressRecord, Move, Reservation, Usage};
 use super::settings::{HubCertificate, HubSettings};
@@ -47,7 +49,8 @@ pub struct MetaState {
     pub level: Level,
     /// The highest hub id ever assigned. Ids are not reused.
     pub last_unit: HubId,
-    /// Counts the changes of the list of hubs, of their certificates, moves and addresses, and of the cluster key.
+    /// Counts the changes of the list of hubs, of their certificates, moves, addresses and site records, and of the
+    /// cluster key.
     pub revision: u64,
     /// The key that cluster commands need. Without one, the first hub's owner has these rights.
     pub cluster_key: Option<SharedAccessPolicy>,
@@ -120,10 +123,13 @@ impl MetaState {
             .map_or(&[], Vec::as_slice)
     }
 
-    /// Applies a command; deterministic, and the same on every node.
-    pub(crate) fn apply(&mut self, command: MetaCommand) -> MetaOutcome {
-        self.try_apply(command)
-            .unwrap_or_else(MetaOutcome::Rejected)
+    /// Applies an entry; deterministic, and the same on every node.
+    pub(crate) fn apply(&mut self, entry: impl Into<MetaEntry>) -> MetaOutcome {
+        let result = match entry.into() {
+            MetaEntry::Command(command) => self.try_apply(command),
+            MetaEntry::Site(hub, change) => self.change_site(hub, change),
+        };
+        result.unwrap_or_else(MetaOutcome::Rejected)
     }
 
     fn dispatch(&mut self, command: MetaCommand) -> Result<MetaOutcome, MetaRejection> {

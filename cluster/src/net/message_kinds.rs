@@ -56,6 +56,8 @@ pub(crate) const SLOT: u8 = 26;
 pub(crate) const LED_SLOTS: u8 = 27;
 /// Call: drains the peer or reads its progress, or tells it that the caller is drained. Since level 8.
 pub(crate) const DRAIN: u8 = 40;
+/// Call: fetches the site modes of partitions that the peer leads. Since level 8.
+pub(crate) const SITE_MODES: u8 = 41;
 
 /// Stream: append requests of a group and their responses, in order.
 pub(crate) const APPEND_STREAM: u8 = 1;

@@ -1,6 +1,7 @@
 //! The cluster's status as the leaders of all groups report it, with its problems.
 
 mod nodes;
+mod sites;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +17,9 @@ use crate::meta::MetaState;
 use crate::observe::finding::Finding;
 use crate::observe::redundancy::Findings;
 use crate::observe::status::ClusterStatus;
+use crate::site;
 use crate::slot;
+use crate::slot::status::SlotStatus;
 use crate::store::Check;
 
 /// Clock skew above this is reported.
@@ -68,12 +71,14 @@ impl Hub {
         let up_nodes: BTreeSet<NodeId> = meta.nodes.keys().copied().filter(reachable).collect();
         let mut leaders = BTreeMap::new();
         let mut led = BTreeMap::new();
-        let (responses, addresses, reports, slots) = tokio::join!(
+        let (responses, addresses, reports, slots, modes) = tokio::join!(
             shared.query_leaders(&up_nodes),
             self.cluster().addresses(),
             shared.query_reports(),
-            slot::status::collect(shared, None)
+            slot::status::collect(shared, None),
+            site::modes::collect(shared)
         );
+        let modes_read_at = shared.time.now();
         // Query the stores last, so that they are checked against all rows that the leaders have reported as
         // replicated.
         let stores = shared.query_stores(Check::Current).await;
@@ -122,15 +127,24 @@ impl Hub {
         findings.extend(shared.describe_drains().into_iter().map(note(at_node)));
         findings.extend(nodes::add_reports(&mut status, &meta, &reports));
         for (hub_id, slots) in slots {
-            let missing = slot::missing::note(&meta, hub_id).filter(|_| slots.is_empty());
-            findings.extend(missing.map(note(ProblemKind::Backup)));
-            findings.extend(slots.into_iter().map(|slot| Finding::BackupSlot {
-                hub: meta.hub_label(hub_id),
-                slot: Box::new(slot),
-            }));
+            findings.extend(slot_findings(&meta, hub_id, slots));
         }
+        findings.extend(sites::of_roles(&meta, modes, modes_read_at));
         (status, findings)
     }
+}
+
+fn slot_findings(meta: &MetaState, hub: HubId, mut slots: Vec<SlotStatus>) -> Vec<Finding> {
+    let standby = slots.iter().find(|slot| !slot.is_backup());
+    let mut findings = Vec::from_iter(sites::of_slot(meta, hub, standby));
+    slots.retain(SlotStatus::is_backup);
+    let missing = slot::missing::note(meta, hub).filter(|_| slots.is_empty());
+    findings.extend(missing.map(|text| Finding::Note(ProblemKind::Backup, text)));
+    findings.extend(slots.into_iter().map(|slot| Finding::BackupSlot {
+        hub: meta.hub_label(hub),
+        slot: Box::new(slot),
+    }));
+    findings
 }
 
 fn all_voters(led: &LeaderReport) -> BTreeSet<NodeId> {

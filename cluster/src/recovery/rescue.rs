@@ -1,13 +1,13 @@
 //! Merges the folders of a cluster's surviving nodes into one node with the best replica of each group.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::future::join_all;
 use roost_model::{HubId, HubName, NodeId, PartitionId, Timestamp};
-use roost_partition::Partition;
+use roost_partition::{Partition, SiteMode};
 use tokio::time::timeout;
 
 use super::RecoveryError;
@@ -188,10 +188,16 @@ impl Rescue {
         }
         let own = self.survivors.first().map(|own| &own.state);
         let builder = ClusterBuilder::begin(&self.dir, own)?;
+        let mut modes: BTreeMap<HubId, Vec<SiteMode>> = BTreeMap::new();
         for ((hub, id, _), replicas) in self.state.placements().zip(&self.partitions) {
             if let Some((index, _)) = replicas.best() {
-                self.import_replica(&builder, hub, id, *index)?;
+                let mode = self.import_replica(&builder, hub, id, *index)?;
+                modes.entry(hub).or_default().push(mode);
             }
+        }
+        for hub in Vec::from_iter(self.state.units.keys().copied()) {
+            let modes = modes.remove(&hub).unwrap_or_default();
+            self.state.rescue_site(hub, &modes)?;
         }
         let me = self.config.me();
         let others = self.other_nodes().into_iter().map(|(node, _)| node);
@@ -213,13 +219,14 @@ impl Rescue {
     }
 
     /// Applies the rest of a survivor's log to the new database, first importing its rows unless it is this node.
+    /// Returns the partition's resulting site mode.
     fn import_replica(
         &self,
         builder: &ClusterBuilder,
         hub: HubId,
         id: PartitionId,
         index: usize,
-    ) -> Result<(), RecoveryError> {
+    ) -> Result<SiteMode, RecoveryError> {
         let survivor = &self.survivors[index];
         let group = partition_group(hub, id);
         let is_own = index == 0;
@@ -241,7 +248,8 @@ impl Rescue {
         }
         survivor.replay(group, partition.applied().position, |entries| {
             Ok(partition.apply(entries).map(drop)?)
-        })
+        })?;
+        Ok(partition.reader().site_mode()?)
     }
 
     /// Returns the other nodes' addresses, from both the meta state and the configuration.

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use super::RecoveryError;
 use crate::ids::{META_GROUP, partition_group};
-use crate::meta::{MetaMachine, MetaState, decode_command};
+use crate::meta::{MetaEntry, MetaMachine, MetaState};
 use crate::replica::raft::encoding::{get_membership, position};
 use crate::replica::raft::log_store::LogStore;
 use crate::replica::raft::state_machine::payload;
@@ -98,7 +98,8 @@ impl Survivor {
         self.replay(META_GROUP, machine.applied().position, |entries| {
             for (_, payload) in entries {
                 if let Payload::Command(bytes) = payload {
-                    state.apply(decode_command(Level::NEWEST, &bytes).map_err(io::Error::other)?);
+                    let entry = MetaEntry::decode(Level::NEWEST, &bytes);
+                    state.apply(entry.map_err(io::Error::other)?);
                 }
             }
             Ok(())

@@ -18,13 +18,13 @@ use openraft::errors::ClientWriteError;
 use openraft::impls::OneshotResponder;
 use roost_engine::SeededBug;
 use roost_model::{HubId, Level, NodeId};
-use roost_partition::{AppendEvents, Command, Envelope, HubEvents, Outcome};
+use roost_partition::{AppendEvents, Command, EntryCommand, Envelope, HubEvents, Outcome};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
 use self::batching::Batching;
 pub(crate) use self::entry::MAX_PROPOSAL_BYTES;
-use self::entry::{Entry, Item, Proposed, build_entries, deliver, fail};
+use self::entry::{Entry, Item, MAX_REPLAY_BYTES, Proposed, build_entries, deliver, fail};
 pub use self::entry::{Exceptions, ProposeError};
 use crate::budget::{BackgroundBudget, LatencySource, has_device_write};
 use crate::clock::Clock;
@@ -161,8 +161,13 @@ fn check(
     if needed.is_some_and(|needed| needed > Level::FIRST && needed > cluster_level()) {
         return Err(ProposeError::UpgradeUnfinished);
     }
+    let is_for_site = |command: &Command| match command {
+        Command::EntryCommand(op) => matches!(**op, EntryCommand::Site(_)),
+        _ => false,
+    };
     match records + commands.iter().map(Command::size_hint).sum::<usize>() {
         ..=MAX_PROPOSAL_BYTES => Ok(()),
+        bytes if bytes <= MAX_REPLAY_BYTES && commands.iter().any(is_for_site) => Ok(()),
         bytes => Err(ProposeError::TooLarge(bytes)),
     }
 }
@@ -289,7 +294,7 @@ fn propose_error(error: ClientWriteError<TypeConfig>) -> ProposeError {
 mod tests {
     use bytes::Bytes;
     use roost_model::routing::RouteWorkerId;
-    use roost_partition::DeleteLane;
+    use roost_partition::{DeleteLane, LogEntry, Position, SiteCommand};
 
     use super::*;
 
@@ -317,5 +322,22 @@ mod tests {
         assert_eq!(check(&[], MAX_PROPOSAL_BYTES, || Level::FIRST), Ok(()));
         let long = check(&[], MAX_PROPOSAL_BYTES + 1, || Level::FIRST);
         assert_eq!(long, Err(ProposeError::TooLarge(MAX_PROPOSAL_BYTES + 1)));
+    }
+
+    #[test]
+    fn a_replay_may_wrap_an_entry_of_the_largest_size() {
+        let replay = |bytes: usize| {
+            let position = Position { index: 1, term: 1 };
+            let command = SiteCommand::Replay {
+                epoch: 0,
+                first_index: 1,
+                entries: vec![LogEntry::new(position, None, vec![0; bytes].into())],
+                replicated_at: None,
+            };
+            check(&[command.into()], 0, || Level::V0_5)
+        };
+        assert_eq!(replay(MAX_PROPOSAL_BYTES + (1 << 20)), Ok(()));
+        let long = replay(MAX_REPLAY_BYTES + 1);
+        assert!(matches!(long, Err(ProposeError::TooLarge(_))));
     }
 }

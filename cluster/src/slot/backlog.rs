@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::leader::PartitionSlots;
 use super::log::read_page;
-use super::status::summarize;
+use super::status::{SlotStatus, summarize};
 use crate::hub::Hub;
 use crate::metrics;
 use crate::replica::partition::PartitionHandle;
@@ -70,7 +70,7 @@ pub(crate) async fn run(cluster: Cluster) {
             let partitions = Vec::from_iter(hub.partitions().iter().filter_map(PartitionSlots::of));
             let slots = summarize(&partitions, cluster.clock().now());
             if !partitions.is_empty() && hub.expects_slot() {
-                metrics::slot_missing(&hub.label(), slots.is_empty());
+                metrics::slot_missing(&hub.label(), !slots.iter().any(SlotStatus::is_backup));
                 expecting.insert(hub.label());
             }
             if slots.is_empty() {

@@ -112,8 +112,7 @@ async fn record_revision(hub: &Hub) -> Option<u64> {
     hub.shared()
         .catch_up_on_meta(Instant::now() + BARRIER_TIMEOUT)
         .await?;
-    let meta = hub.shared().meta_state();
-    Some(meta.revision + meta.units.get(&hub.id())?.settings.revision)
+    hub.shared().meta_state().record_revision(hub.id())
 }
 
 /// Returns `None` if this node has no replica that is up to date.

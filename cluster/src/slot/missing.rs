@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_model::document::{ContinuousBackup, Document as _, DocumentKey};
+use roost_model::document::{ContinuousBackup, Document as _, DocumentKey, SiteRecord, SiteRole};
 use roost_model::{HubId, Level, codec};
 use tokio::time::timeout;
 
@@ -23,9 +23,11 @@ impl Hub {
         is_expected(&self.shared().meta_state(), self.id())
     }
 
-    /// Records that the hub should have a slot. A failure is ignored, because each advance of a slot tries again.
-    pub(super) async fn try_expect_slot(&self) {
-        if !self.expects_slot() {
+    /// Records that the hub should have a slot, unless `name` is the standby's, which is no continuous backup. A
+    /// failure is ignored, because each advance of a slot tries again.
+    pub(super) async fn try_expect_slot(&self, name: &str) {
+        if name != SiteRecord::SLOT && self.site_role() == SiteRole::Primary && !self.expects_slot()
+        {
             let bytes = codec::encode(ContinuousBackup::VERSION, &ContinuousBackup);
             let _ = timeout(STORE_TIMEOUT, self.store_expectation(Some(bytes.into()))).await;
         }
@@ -37,7 +39,9 @@ impl Hub {
     /// Fails if the hub has a slot, or a group has no leader.
     #[doc(hidden)]
     pub async fn dismiss_missing_slot(&self) -> Result<(), SlotError> {
-        if let Some(slot) = self.slots().await?.first() {
+        self.require_primary()?;
+        let slots = self.slots().await?;
+        if let Some(slot) = slots.iter().find(|slot| slot.is_backup()) {
             return Err(SlotError::Invalid(format!(
                 "the hub still has the slot {0}: stop its backup, and run `roost backup slot delete {0}`",
                 slot.name
@@ -73,8 +77,9 @@ pub(crate) fn note(meta: &MetaState, hub: HubId) -> Option<String> {
     })
 }
 
+/// A standby copies the expectation, which applies once it is the primary.
 fn is_expected(meta: &MetaState, hub: HubId) -> bool {
-    meta.document(hub, &key()).is_some()
+    meta.document(hub, &key()).is_some() && meta.site_role(hub) == SiteRole::Primary
 }
 
 fn key() -> DocumentKey {

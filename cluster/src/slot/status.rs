@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use futures::future::join_all;
+use roost_model::document::SiteRecord;
 use roost_model::{HubId, Level, NodeId, Timestamp, duration};
 
 use super::leader::PartitionSlots;
@@ -61,6 +62,11 @@ impl SlotStatus {
         }
     }
 
+    /// Returns whether the slot belongs to a continuous backup, and not to the standby site.
+    pub(crate) fn is_backup(&self) -> bool {
+        self.name != SiteRecord::SLOT
+    }
+
     pub(crate) fn line(&self, hub: &str) -> String {
         let subject = format!("{}{} of {hub}", Self::LINE_PREFIX, self.name);
         let lag = self.describe_lag();
@@ -74,10 +80,13 @@ impl SlotStatus {
 }
 
 impl Hub {
-    /// Like [`Hub::slots`], but uses only the leaders that respond. Needs no quorum, and may lack positions.
+    /// Like [`Hub::slots`], but uses only the leaders that respond. Needs no quorum, and may lack positions. Omits
+    /// the slot of the standby site.
     pub async fn reported_slots(&self) -> Vec<SlotStatus> {
         let mut hubs = collect(self.shared(), Some(self.id())).await;
-        hubs.remove(&self.id()).unwrap_or_default()
+        let mut slots = hubs.remove(&self.id()).unwrap_or_default();
+        slots.retain(SlotStatus::is_backup);
+        slots
     }
 }
 

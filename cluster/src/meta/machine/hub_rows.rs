@@ -126,14 +126,15 @@ fn decode<T: Decode<codec::Version>>(bytes: &[u8]) -> io::Result<T> {
 mod tests {
     use bytes::Bytes;
     use roost_engine::StateOptions;
+    use roost_model::document::{AccessSettings, SiteRecord, SiteRole, StoredDocument};
     use roost_model::{ETag, Level};
     use roost_partition::{Payload, Position};
     use tokio::sync::watch;
 
     use super::*;
     use crate::ids::META_GROUP;
-    use crate::meta::samples::{put_document, with_hubs};
-    use crate::meta::{MetaCommand, MetaMachine, encode_command};
+    use crate::meta::samples::{new_hub, put_document, with_hubs};
+    use crate::meta::{CopiedItem, CopyStep, MetaCommand, MetaEntry, MetaMachine, SiteChange};
 
     fn store() -> (StateStore, tempfile::TempDir) {
         let folder = tempfile::tempdir().unwrap();
@@ -164,11 +165,11 @@ mod tests {
         open(store)
     }
 
-    fn apply(machine: &mut MetaMachine, command: &MetaCommand) {
+    fn apply(machine: &mut MetaMachine, change: impl Into<MetaEntry>) {
         let index = machine.applied().position.unwrap().index + 1;
         let entry = (
             Position { index, term: 1 },
-            Payload::Command(encode_command(command)),
+            Payload::Command(change.into().encode()),
         );
         machine.apply(vec![entry]).unwrap();
     }
@@ -194,9 +195,39 @@ mod tests {
             (put_document(HubId(0), "a", None, Some(ETag(1))), 3),
             (MetaCommand::DeleteUnit(HubId(1)), 1),
         ] {
-            apply(&mut machine, &command);
+            apply(&mut machine, command.clone());
             assert_eq!(rows(&store), expected, "{command:?}");
             assert_eq!(*open(&store).1.borrow(), *state.borrow(), "{command:?}");
+        }
+    }
+
+    #[test]
+    fn the_role_of_a_site_and_what_it_has_copied_are_stored() {
+        let (store, _folder) = store();
+        let (mut machine, state) = open_with_state(&store, &with_hubs(&[1]));
+        let replace = SiteChange::Replace {
+            expected: Box::default(),
+            next: Box::new(SiteRecord::default().in_epoch(1, SiteRole::Standby)),
+        };
+        let document = StoredDocument {
+            etag: ETag(3),
+            bytes: vec![1_u8].into(),
+        };
+        let copy = SiteChange::Copy(CopyStep {
+            epoch: 1,
+            revision: 9,
+            settings_revision: 3,
+            items: vec![
+                CopiedItem::Settings(Box::new(new_hub("hub0.local", 1).settings)),
+                CopiedItem::Routing(Some(Arc::default())),
+                CopiedItem::Document(DocumentKey::of::<AccessSettings>(""), Some(document)),
+            ],
+            is_last: true,
+        });
+        for (change, expected) in [(replace, 2), (copy, 4)] {
+            apply(&mut machine, MetaEntry::Site(HubId(0), change));
+            assert_eq!(rows(&store), expected);
+            assert_eq!(*open(&store).1.borrow(), *state.borrow());
         }
     }
 

@@ -11,7 +11,7 @@ use roost_model::{
 use super::*;
 use crate::meta::VERSION;
 use crate::meta::start::Start;
-use crate::meta::{HubSettings, NewUnit, NodeRecord, UnitRecord};
+use crate::meta::{HubSettings, MetaCommand, NewUnit, NodeRecord, UnitRecord};
 
 /// Settings that every version can encode.
 fn settings() -> HubSettings {
@@ -188,7 +188,7 @@ fn rows_and_commands_keep_their_bytes() {
         bytes
     );
     let bytes = form_bytes(3, settings_of_version_2(&limits));
-    assert_eq!(encode_command(&form(settings())), bytes);
+    assert_eq!(MetaEntry::from(form(settings())).encode(), bytes);
 
     let mut customized = settings();
     customized.configuration.limits.max_twin_depth = 12;

@@ -13,6 +13,7 @@ impl MetaState {
     /// Applies a command within its hub's budget. Earlier releases have no budget, and all replicas must decide alike,
     /// so below level 6 the proposer calls [`MetaState::check_growth_before_upgrade`] instead.
     pub(crate) fn try_apply(&mut self, command: MetaCommand) -> Result<MetaOutcome, MetaRejection> {
+        self.check_site_allows(&command)?;
         match growing_hub(&command).filter(|_| self.level >= Level::DOCUMENTS) {
             Some(hub) => self.apply_within_budget(hub, command),
             None => self.dispatch(command),

@@ -12,6 +12,10 @@ const ENTRY_BYTES: usize = 512 << 10;
 /// The maximum size of a proposal to any group. An append request holds up to 4 MiB of entries plus one more entry, and
 /// must fit in one RPC frame. A larger entry could never be replicated, and would stop its group permanently.
 pub(crate) const MAX_PROPOSAL_BYTES: usize = 10 << 20;
+/// The maximum size of a standby's `Replay`, which may wrap the largest entry: a proposal of the maximum size, behind
+/// others of up to [`ENTRY_BYTES`]. It still fits a frame, because an append request holds at most 64 KiB besides an
+/// entry of over 4 MiB.
+pub(super) const MAX_REPLAY_BYTES: usize = 14 << 20;
 
 /// Why a proposal has no outcome.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -2,8 +2,8 @@ use roost_model::{ETag, codec};
 
 use super::*;
 use crate::ids::LAST_HUB;
+use crate::meta::VERSION;
 use crate::meta::samples::{new_hub, with_hubs};
-use crate::meta::{VERSION, decode_command, encode_command};
 
 fn create(name: &str, partitions: u16) -> MetaCommand {
     MetaCommand::CreateUnit(new_hub(name, partitions))
@@ -129,7 +129,8 @@ fn hubs_are_stored_at_their_level_and_proposed_at_no_lower_one() {
     let command = MetaCommand::SetCertificate(HubId(1), Some(certificate));
     assert!(!format!("{command:?}").contains("secret"));
     assert!(!command.is_allowed_at(Level(2)));
-    assert!(decode_command(Level(2), &encode_command(&command)).is_err());
+    let bytes = MetaEntry::from(command.clone()).encode();
+    assert!(MetaEntry::decode(Level(2), &bytes).is_err());
     state.try_apply(command).unwrap();
     let read: MetaState =
         codec::decode_versioned(VERSION, &codec::encode(VERSION, &state)).unwrap();

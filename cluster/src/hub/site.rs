@@ -1,0 +1,34 @@
+//! A hub's role at this site, from this node's meta state.
+
+use roost_model::document::{SiteRecord, SiteRole};
+
+use crate::hub::Hub;
+
+impl Hub {
+    /// Returns the site's record.
+    #[doc(hidden)]
+    pub fn site(&self) -> SiteRecord {
+        self.shared().meta_state().site(self.id())
+    }
+
+    /// Returns the site's role. Cheap enough for every request.
+    #[doc(hidden)]
+    pub fn site_role(&self) -> SiteRole {
+        self.shared().meta_state.borrow().site_role(self.id())
+    }
+
+    /// Waits until `predicate` holds for the role, and returns it. Cancel-safe. Pends forever if the node stops.
+    #[doc(hidden)]
+    pub async fn wait_for_site_role(&self, predicate: impl Fn(SiteRole) -> bool) -> SiteRole {
+        let mut meta = self.shared().meta_state.clone();
+        loop {
+            let role = meta.borrow_and_update().site_role(self.id());
+            if predicate(role) {
+                return role;
+            }
+            if meta.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        }
+    }
+}

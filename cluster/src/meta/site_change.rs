@@ -1,0 +1,74 @@
+//! The commands for a hub that has two sites. The order of variants is the encoding: append only.
+
+use std::sync::Arc;
+
+use bincode::{Decode, Encode};
+use roost_model::Level;
+use roost_model::codec::Version;
+use roost_model::document::{DocumentKey, SiteRecord, StoredDocument};
+use roost_model::routing::HubRouting;
+
+use super::settings::{HubCertificate, HubSettings};
+
+/// A change of this site's role, or of its copy of the primary's settings.
+#[derive(Debug, Clone, PartialEq, Encode, Decode)]
+#[bincode(decode_context = "Version")]
+pub(crate) enum SiteChange {
+    /// Replaces the site's record if it equals `expected`.
+    Replace {
+        expected: Box<SiteRecord>,
+        next: Box<SiteRecord>,
+    },
+    Copy(CopyStep),
+}
+
+/// One step of copying the primary's settings. It fences the steps of all lower revisions.
+#[derive(Debug, Clone, PartialEq, Encode, Decode)]
+#[bincode(decode_context = "Version")]
+pub(crate) struct CopyStep {
+    /// The epoch in which this site must be the standby.
+    pub(crate) epoch: u64,
+    /// The revision of the primary's record that is being copied.
+    pub(crate) revision: u64,
+    /// The minimum of [`HubSettings::revision`] after this step, so that no copied entity tag is assigned again.
+    pub(crate) settings_revision: u64,
+    pub(crate) items: Vec<CopiedItem>,
+    /// Whether the step completes the copy.
+    pub(crate) is_last: bool,
+}
+
+/// A part of the primary's record. `None` deletes the standby's.
+#[derive(Debug, Clone, PartialEq, Encode, Decode)]
+#[bincode(decode_context = "Version")]
+pub(crate) enum CopiedItem {
+    Settings(Box<HubSettings>),
+    Routing(Option<Arc<HubRouting>>),
+    Certificate(Option<HubCertificate>),
+    Document(DocumentKey, Option<StoredDocument>),
+}
+
+impl SiteChange {
+    /// Returns the level that a cluster needs to log the change.
+    pub(super) fn level(&self) -> Level {
+        match self {
+            Self::Replace { .. } => Level::V0_5,
+            Self::Copy(step) => CopiedItem::level_of(&step.items),
+        }
+    }
+}
+
+impl CopiedItem {
+    /// Returns the level that a cluster needs to copy the items.
+    pub(crate) fn level_of(items: &[Self]) -> Level {
+        let levels = items.iter().filter_map(|item| match item {
+            Self::Settings(settings) => {
+                let policies = settings.policies.values();
+                policies.map(|policy| policy.permissions.level()).max()
+            }
+            Self::Routing(Some(routing)) => Some(routing.document.level()),
+            Self::Document(key, Some(stored)) => Some(key.kind.level_of(stored)),
+            Self::Routing(None) | Self::Certificate(_) | Self::Document(_, None) => None,
+        });
+        levels.fold(Level::V0_5, Level::max)
+    }
+}

@@ -1,0 +1,235 @@
+//! The rules for a hub that has two sites: this site's record, and the settings that only the primary may change.
+
+mod copying;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use roost_model::document::{
+    Document as _, DocumentKey, DocumentKind, SiteRecord, SiteRole, StoredDocument,
+};
+use roost_model::{ETag, HubConfiguration, HubId, HubName, codec};
+use roost_partition::SiteMode;
+
+use super::MetaState;
+use crate::meta::command::MetaCommand;
+use crate::meta::outcome::{MetaOutcome, MetaRejection};
+use crate::meta::site_change::SiteChange;
+
+/// The kinds of documents that belong to one site. A standby may change them, and never copies them.
+const SITE_LOCAL_KINDS: [DocumentKind; 3] = [
+    DocumentKind::SiteRecord,
+    DocumentKind::Ceilings,
+    DocumentKind::RestoreGrace,
+];
+
+// `MetaRejection` is released and exhaustive, so these rules reuse two variants that a change of an existing hub cannot
+// otherwise get. `MetaState::describe_rejection` words them.
+impl MetaRejection {
+    /// The site is not the hub's primary, so its settings are frozen.
+    #[doc(hidden)]
+    pub const NOT_PRIMARY: Self = Self::NotFormed;
+    /// A hub that has another site cannot be renamed.
+    #[doc(hidden)]
+    pub const HAS_PEER_SITE: Self = Self::AlreadyFormed;
+}
+
+impl MetaState {
+    /// Returns a hub's site record. A record that cannot be read counts as demoted, so that the site does not serve.
+    #[doc(hidden)]
+    pub fn site(&self, hub: HubId) -> SiteRecord {
+        match self.stored_site(hub).map(StoredDocument::read) {
+            None => SiteRecord::default(),
+            Some(Ok(site)) => site,
+            Some(Err(_)) => SiteRecord::default().in_epoch(0, SiteRole::Demoted),
+        }
+    }
+
+    /// Returns the role in [`MetaState::site`], without allocating.
+    #[doc(hidden)]
+    pub fn site_role(&self, hub: HubId) -> SiteRole {
+        let Some(stored) = self.stored_site(hub) else {
+            return SiteRole::Primary;
+        };
+        // The record begins with the epoch and the role.
+        codec::decode_prefix::<(u64, SiteRole)>(SiteRecord::VERSION, &stored.bytes)
+            .map_or(SiteRole::Demoted, |((_, role), _)| role)
+    }
+
+    /// Returns the message for a rejected change of a hub's settings.
+    #[doc(hidden)]
+    pub fn describe_rejection(&self, hub: HubId, rejection: &MetaRejection) -> String {
+        if *rejection == MetaRejection::NOT_PRIMARY && self.is_formed() {
+            // This node may not have applied the role that the leader has seen.
+            let refusal = self.site_role(hub).refusal();
+            refusal
+                .unwrap_or("the hub is failing over: try again")
+                .to_owned()
+        } else if *rejection == MetaRejection::HAS_PEER_SITE {
+            "a hub with a standby site cannot be renamed: run `roost standby remove` first, or add an alias instead"
+                .to_owned()
+        } else {
+            rejection.to_string()
+        }
+    }
+
+    /// Returns the hubs that have or had another site.
+    pub(crate) fn hubs_with_site_record(&self) -> impl Iterator<Item = HubId> {
+        let hubs = self.units.keys().copied();
+        hubs.filter(|hub| self.stored_site(*hub).is_some())
+    }
+
+    /// Returns a counter that rises with every change of what a backup or a standby copies from the hub's record.
+    pub(crate) fn record_revision(&self, hub: HubId) -> Option<u64> {
+        Some(self.revision + self.units.get(&hub)?.settings.revision)
+    }
+
+    /// Reconciles a hub's role with its rescued partitions, whose survivors may be behind or ahead of the meta group's.
+    /// A site that can neither serve nor finish what it has begun is demoted, so that only an operator promotes it.
+    pub(crate) fn rescue_site(
+        &mut self,
+        hub: HubId,
+        modes: &[SiteMode],
+    ) -> Result<(), MetaRejection> {
+        let site = self.site(hub);
+        let epoch = modes.iter().map(SiteMode::epoch).fold(site.epoch, u64::max);
+        let accepts_writes =
+            |mode: &SiteMode| matches!(mode, SiteMode::Active { .. } | SiteMode::Promoting { .. });
+        let keeps_role = match site.role {
+            SiteRole::Primary => modes.iter().all(accepts_writes),
+            SiteRole::Promoting { is_forced } => is_forced && epoch == site.epoch,
+            SiteRole::Replacing => true,
+            SiteRole::Standby | SiteRole::Demoted => false,
+        };
+        let role = if keeps_role {
+            site.role
+        } else {
+            SiteRole::Demoted
+        };
+        self.store_site(hub, &site.in_epoch(epoch, role))
+    }
+
+    /// Refuses a change of what a standby copies, unless this site is the primary.
+    pub(super) fn check_site_allows(&self, command: &MetaCommand) -> Result<(), MetaRejection> {
+        let hub = match command {
+            MetaCommand::Configure {
+                unit: hub,
+                configuration,
+                ..
+            } => return self.check_site_allows_configuration(*hub, configuration),
+            MetaCommand::Document { key, .. } if SITE_LOCAL_KINDS.contains(&key.kind) => {
+                return Ok(());
+            }
+            MetaCommand::CreateConsumerGroup { unit: hub, .. }
+            | MetaCommand::DeleteConsumerGroup { unit: hub, .. }
+            | MetaCommand::Access { unit: hub, .. }
+            | MetaCommand::Document { unit: hub, .. }
+            | MetaCommand::SetCertificate(hub, _)
+            | MetaCommand::SetRouting(hub, _) => *hub,
+            MetaCommand::Form { .. }
+            | MetaCommand::Announce { .. }
+            | MetaCommand::Join { .. }
+            | MetaCommand::Remove { .. }
+            | MetaCommand::Raise { .. }
+            | MetaCommand::CreateUnit(_)
+            | MetaCommand::DeleteUnit(_)
+            | MetaCommand::SetClusterKey(_)
+            | MetaCommand::Placement(_)
+            | MetaCommand::Address(..)
+            | MetaCommand::Restore(_)
+            | MetaCommand::Topology(_) => return Ok(()),
+        };
+        match self.site_role(hub) {
+            SiteRole::Primary => Ok(()),
+            _ => Err(MetaRejection::NOT_PRIMARY),
+        }
+    }
+
+    pub(super) fn change_site(
+        &mut self,
+        hub: HubId,
+        change: SiteChange,
+    ) -> Result<MetaOutcome, MetaRejection> {
+        self.settings(hub)?;
+        match change {
+            SiteChange::Replace { expected, next } => self.replace_site(hub, &expected, &next),
+            SiteChange::Copy(step) => self.apply_copy_step(hub, step),
+        }
+    }
+
+    fn check_site_allows_configuration(
+        &self,
+        hub: HubId,
+        after: &HubConfiguration,
+    ) -> Result<(), MetaRejection> {
+        let Some(record) = self.units.get(&hub) else {
+            return Ok(());
+        };
+        let before = &record.settings.configuration;
+        let site = self.site(hub);
+        if site.role != SiteRole::Primary && copied_part(before) != copied_part(after) {
+            return Err(MetaRejection::NOT_PRIMARY);
+        }
+        if site.peer.is_some() && before.name != after.name {
+            return Err(MetaRejection::HAS_PEER_SITE);
+        }
+        Ok(())
+    }
+
+    /// Returns the revision of the meta state. That of the hub's settings stays, because leaders revalidate all
+    /// sessions when it changes.
+    fn replace_site(
+        &mut self,
+        hub: HubId,
+        expected: &SiteRecord,
+        next: &SiteRecord,
+    ) -> Result<MetaOutcome, MetaRejection> {
+        if self.site(hub) != *expected {
+            return Err(MetaRejection::PreconditionFailed);
+        }
+        self.store_site(hub, next)?;
+        if next.role == (SiteRole::Promoting { is_forced: true }) && next.epoch != expected.epoch {
+            self.fork_lineage(hub, next.epoch);
+        }
+        Ok(self.next_revision())
+    }
+
+    /// Gives the hub a new id as a restore does, because its history diverges from the other site's.
+    fn fork_lineage(&mut self, hub: HubId, epoch: u64) {
+        let Some((parent, mut id)) = self.hub_lineage(hub).zip(self.hub_id(hub)) else {
+            return;
+        };
+        // The hub was created at this site, or forced here before. No two forced promotions have the same epoch.
+        if parent.ids().any(|known| known == id) {
+            id.cluster = id.cluster.wrapping_add(u128::from(epoch));
+        }
+        Arc::make_mut(self.documents.entry(hub).or_default()).set(&parent.child(id));
+    }
+
+    fn stored_site(&self, hub: HubId) -> Option<&StoredDocument> {
+        self.document(hub, &DocumentKey::of::<SiteRecord>(""))
+    }
+
+    fn store_site(&mut self, hub: HubId, site: &SiteRecord) -> Result<(), MetaRejection> {
+        let document = (*site != SiteRecord::default()).then(|| StoredDocument {
+            etag: ETag::default(),
+            bytes: site.encode_at(self.level).into(),
+        });
+        self.set_document(hub, DocumentKey::of::<SiteRecord>(""), document)
+    }
+}
+
+/// Returns whether an alias names a machine of one site.
+fn is_site_local(alias: &HubName) -> bool {
+    alias.as_str() == "localhost" || alias.as_str().parse::<IpAddr>().is_ok()
+}
+
+/// Returns a configuration without its site-local aliases.
+fn copied_part(configuration: &HubConfiguration) -> HubConfiguration {
+    let mut copied = configuration.clone();
+    copied.aliases.retain(|alias| !is_site_local(alias));
+    copied
+}
+
+#[cfg(test)]
+mod tests;
