@@ -412,6 +412,51 @@ tests:
           - exp_labels: { severity: warning, hub: h }
             exp_annotations:
               summary: "the continuous backup of h has stopped: run `roost backup --follow`, or `roost backup slot dismiss`"
+  - name: a standby falls behind at one node, and another site is demoted
+    interval: 1m
+    input_series:
+      - { series: 'roost_standby_lag_seconds{instance="n1",hub="h"}', values: 1+0x10 }
+      - { series: 'roost_standby_lag_seconds{instance="n2",hub="h"}', values: 0+60x10 }
+      - { series: 'roost_standby_lag_seconds{instance="n1",hub="g"}', values: 0+0x10 }
+      - { series: 'roost_site_demoted{instance="n1",hub="h"}', values: 0+0x10 }
+      - { series: 'roost_site_demoted{instance="n1",hub="g"}', values: 1+0x10 }
+    alert_rule_test:
+      - { alertname: RoostStandbyBehind, eval_time: 2m }
+      - { alertname: RoostSiteDemoted, eval_time: 4m }
+      - alertname: RoostStandbyBehind
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: h }
+            exp_annotations:
+              summary: "the standby of h is 300 s behind; `roost standby status` says why"
+      - alertname: RoostSiteDemoted
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: g }
+            exp_annotations:
+              summary: "this site neither serves nor follows g; `roost cluster status` says what to do"
+  - name: the slot of a standby has its own alerts, and none of a backup
+    interval: 1m
+    input_series:
+      - { series: 'roost_slot_lag_seconds{instance="n1",hub="h",slot="standby-site"}', values: 0+60x20 }
+      - { series: 'roost_slot_lost{instance="n1",hub="h",slot="standby-site"}', values: 0+0x9 1+0x10 }
+    alert_rule_test:
+      - { alertname: RoostStandbySilent, eval_time: 5m }
+      - { alertname: RoostStandbySlotLost, eval_time: 5m }
+      - { alertname: RoostBackupBehind, eval_time: 15m }
+      - { alertname: RoostBackupSlotLost, eval_time: 15m }
+      - alertname: RoostStandbySilent
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: h }
+            exp_annotations:
+              summary: "the standby of h has not confirmed the writes of the last 900 s: check its site"
+      - alertname: RoostStandbySlotLost
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: critical, hub: h }
+            exp_annotations:
+              summary: "the standby of h cannot catch up: run `roost standby create --discard`, or `roost standby remove`"
   - name: another cluster is named until its nodes have stopped
     interval: 1m
     input_series:

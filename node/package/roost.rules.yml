@@ -210,13 +210,13 @@ groups:
         annotations:
           summary: "the disk of the {{ $labels.store }} store of {{ $labels.instance }} is almost full"
       - alert: RoostBackupBehind
-        expr: max by (job, hub, slot) (roost_slot_lag_seconds) > 300
+        expr: max by (job, hub, slot) (roost_slot_lag_seconds{slot!="standby-site"}) > 300
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "the archive of slot {{ $labels.slot }} of {{ $labels.hub }} is {{ $value }} s behind: check `roost backup --follow`"
       - alert: RoostBackupSlotLost
-        expr: max by (job, hub, slot) (roost_slot_lost) > 0
+        expr: max by (job, hub, slot) (roost_slot_lost{slot!="standby-site"}) > 0
         labels: { severity: critical }
         annotations:
           summary: "the slot {{ $labels.slot }} of {{ $labels.hub }} is lost; `roost backup slot list` says why"
@@ -226,6 +226,30 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "the continuous backup of {{ $labels.hub }} has stopped: run `roost backup --follow`, or `roost backup slot dismiss`"
+      - alert: RoostStandbyBehind
+        expr: max by (job, hub) (roost_standby_lag_seconds) > 30
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "the standby of {{ $labels.hub }} is {{ $value }} s behind; `roost standby status` says why"
+      - alert: RoostStandbySilent
+        # Measured at the primary, so it also fires when the whole standby site is down.
+        expr: max by (job, hub) (roost_slot_lag_seconds{slot="standby-site"}) > 300
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "the standby of {{ $labels.hub }} has not confirmed the writes of the last {{ $value }} s: check its site"
+      - alert: RoostStandbySlotLost
+        expr: max by (job, hub) (roost_slot_lost{slot="standby-site"}) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "the standby of {{ $labels.hub }} cannot catch up: run `roost standby create --discard`, or `roost standby remove`"
+      - alert: RoostSiteDemoted
+        expr: max by (job, hub) (roost_site_demoted) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "this site neither serves nor follows {{ $labels.hub }}; `roost cluster status` says what to do"
       - alert: RoostDevicesSilent
         # The range bridges the time in which a new leader counts its alarms.
         expr: sum by (job, hub, rule) (max by (job, hub, rule, partition) (max_over_time(roost_alarms_open{kind!="value"}[2m]))) > 0
