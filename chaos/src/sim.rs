@@ -12,6 +12,8 @@
 //! does everything in an order determined by the seed, so the same seed always gives the same history. Each seed needs
 //! its own process, because some dependencies have global counters. The thread's system randomness is also derived from
 //! the seed (see `entropy` in this crate's binary).
+//!
+//! [`run()`] simulates one world, and [`run_with_standby`] two that share the time and the history.
 
 mod audit;
 mod clock;
@@ -36,6 +38,8 @@ mod random;
 mod rollback;
 mod room;
 mod run;
+mod site;
+mod standby;
 #[cfg(test)]
 mod stories;
 mod streams;
@@ -47,3 +51,5 @@ mod world;
 pub use history::{Access, Call, End, History, Operation, Outcome, Register, Value};
 pub use room::Room;
 pub use run::{Plan, Report, run};
+pub use site::Site;
+pub use standby::{Failover, run_with_standby};

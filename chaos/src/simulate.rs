@@ -10,8 +10,8 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use anyhow::anyhow;
-use roost_chaos::sim::{self, Plan, Report, Room};
-use roost_engine::SeededBug;
+use roost_chaos::sim::{self, Failover, Plan, Report, Room};
+use roost_engine::{SeededBug, SeededSiteBug};
 
 use crate::entropy;
 
@@ -38,15 +38,46 @@ pub(crate) struct Arguments {
     /// Simulated seconds of load and fault injection.
     #[arg(long, default_value_t = 20)]
     seconds: u64,
+    /// Simulate a hub with a standby site, and this kind of failover.
+    #[arg(long, value_enum)]
+    failover: Option<Failover>,
     /// Also print the hub's log to standard error, filtered by `RUST_LOG`.
     #[arg(long)]
     replay: bool,
     /// Inject a known bug to test that the checks find it.
     #[arg(long, value_parser = bug)]
-    bug: Option<SeededBug>,
+    bug: Option<Bug>,
     /// Folder for the disks of one seed; its contents are deleted.
     #[arg(long, hide = true)]
     disks: Option<PathBuf>,
+}
+
+/// A deliberate bug.
+#[derive(Debug, Clone, Copy)]
+enum Bug {
+    Hub(SeededBug),
+    Failover(SeededSiteBug),
+}
+
+impl Bug {
+    fn all() -> impl Iterator<Item = Bug> {
+        let failover = SeededSiteBug::ALL.map(Bug::Failover);
+        SeededBug::ALL.map(Bug::Hub).into_iter().chain(failover)
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Bug::Hub(bug) => bug.name(),
+            Bug::Failover(bug) => bug.name(),
+        }
+    }
+
+    fn plant(self) {
+        match self {
+            Bug::Hub(bug) => bug.plant(),
+            Bug::Failover(bug) => bug.plant(),
+        }
+    }
 }
 
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
@@ -73,10 +104,9 @@ fn run_seed(seed: u64, arguments: &Arguments) -> anyhow::Result<ExitCode> {
         bug.plant();
     }
     record_first_panic();
-    let duration = Duration::from_secs(arguments.seconds);
     let report = match &arguments.disks {
-        Some(disks) => simulate(seed, disks, duration)?,
-        None => simulate(seed, &Room::make("one")?.path().join("disks"), duration)?,
+        Some(disks) => simulate(seed, disks, arguments)?,
+        None => simulate(seed, &Room::make("one")?.path().join("disks"), arguments)?,
     };
     let violations = report.violations.iter().map(ToString::to_string);
     let violations = Vec::from_iter(violations.chain(FIRST_PANIC.get().cloned()));
@@ -102,18 +132,22 @@ fn record_first_panic() {
 }
 
 /// Runs on a new thread, since existing thread-local random state would break determinism.
-fn simulate(seed: u64, disks: &Path, duration: Duration) -> anyhow::Result<Report> {
+fn simulate(seed: u64, disks: &Path, arguments: &Arguments) -> anyhow::Result<Report> {
     let plan = Plan {
         seed,
         folder: disks.to_owned(),
-        duration,
+        duration: Duration::from_secs(arguments.seconds),
         echo: true,
     };
+    let failover = arguments.failover;
     let simulating = std::thread::Builder::new()
         .name("simulation".to_owned())
         .spawn(move || {
             entropy::seed(seed);
-            sim::run(&plan)
+            match failover {
+                Some(failover) => sim::run_with_standby(&plan, failover),
+                None => sim::run(&plan),
+            }
         })?;
     simulating
         .join()
@@ -126,10 +160,9 @@ fn range(text: &str) -> Result<Range<u64>, String> {
     bounds.ok_or_else(|| format!("{text} is not of the form 1..100"))
 }
 
-fn bug(name: &str) -> Result<SeededBug, String> {
-    let mut bugs = SeededBug::ALL.into_iter();
-    bugs.find(|bug| bug.name() == name).ok_or_else(|| {
-        let names = SeededBug::ALL.map(SeededBug::name);
+fn bug(name: &str) -> Result<Bug, String> {
+    Bug::all().find(|bug| bug.name() == name).ok_or_else(|| {
+        let names = Vec::from_iter(Bug::all().map(Bug::name));
         format!("expected one of {}", names.join(", "))
     })
 }

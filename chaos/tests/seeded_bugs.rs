@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use roost_chaos::publish;
-use roost_engine::SeededBug;
+use roost_engine::{SeededBug, SeededSiteBug};
 
 /// Seeds that are tried before a bug counts as not found.
 const SEEDS: u64 = 100;
@@ -12,11 +12,13 @@ const SEEDS: u64 = 100;
 const NOT_HEALED: &str = "after every fault was removed";
 
 /// The violations that a run of this seed reports.
-fn broken(seed: u64, bug: Option<SeededBug>) -> Vec<String> {
+fn broken(seed: u64, options: &[&str], bug: Option<&str>) -> Vec<String> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_roost-chaos"));
-    command.args(["sim", "--seed", &seed.to_string()]);
+    command
+        .args(["sim", "--seed", &seed.to_string()])
+        .args(options);
     if let Some(bug) = bug {
-        command.args(["--bug", bug.name()]);
+        command.args(["--bug", bug]);
     }
     let output = command.output().expect("this crate's binary starts");
     let history = String::from_utf8_lossy(&output.stdout);
@@ -31,12 +33,16 @@ fn broken(seed: u64, bug: Option<SeededBug>) -> Vec<String> {
 /// `first_seed` found the bug last time and is tried first. A change to the hub or the simulation can invalidate it; the
 /// test then searches the other seeds and prints the replacement.
 fn assert_found(bug: SeededBug, first_seed: u64, promise: &str) {
+    assert_found_with(&[], bug.name(), first_seed, promise);
+}
+
+/// Like [`assert_found`], with further options of the simulation.
+fn assert_found_with(options: &[&str], name: &str, first_seed: u64, promise: &str) {
     let others = (1..=SEEDS).filter(|seed| *seed != first_seed);
     let found = std::iter::once(first_seed).chain(others).find_map(|seed| {
-        let mut broken = broken(seed, Some(bug)).into_iter();
+        let mut broken = broken(seed, options, Some(name)).into_iter();
         Some((seed, broken.find(|violation| violation.contains(promise))?))
     });
-    let name = bug.name();
     let Some((seed, violation)) = found else {
         panic!("no seed of {SEEDS} with {name} breaks the promise \"{promise}\"");
     };
@@ -48,7 +54,7 @@ fn assert_found(bug: SeededBug, first_seed: u64, promise: &str) {
         ));
     }
     assert_eq!(
-        broken(seed, None),
+        broken(seed, options, None),
         [""; 0],
         "seed {seed} breaks promises without {name}, too"
     );
@@ -102,5 +108,15 @@ fn a_hub_that_uses_its_leaders_clock_is_found() {
         SeededBug::OwnClock,
         1,
         "cluster time is correct while most clocks are",
+    );
+}
+
+#[test]
+fn a_write_after_the_seal_of_a_failover_is_found() {
+    assert_found_with(
+        &["--failover", "planned", "--seconds", "2"],
+        SeededSiteBug::UnsealedFailover.name(),
+        1,
+        "both sites hold the same data",
     );
 }

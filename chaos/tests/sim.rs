@@ -4,9 +4,14 @@ use std::process::{Command, Output};
 
 /// Simulates one seed in a process of its own.
 fn simulate(seed: u64, seconds: u64) -> Output {
+    simulate_with(seed, seconds, &[])
+}
+
+fn simulate_with(seed: u64, seconds: u64, options: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_roost-chaos"))
         .args(["sim", "--seed", &seed.to_string()])
         .args(["--seconds", &seconds.to_string()])
+        .args(options)
         .output()
         .expect("this crate's binary starts")
 }
@@ -51,5 +56,27 @@ fn a_run_that_deletes_and_recreates_a_hub_is_deterministic() {
 fn no_seed_breaks_a_promise() {
     for seed in 100..108 {
         assert_success(seed, &simulate(seed, 10));
+    }
+}
+
+#[test]
+fn planned_failovers_break_no_promise_and_are_deterministic() {
+    let simulate = |seed| simulate_with(seed, 8, &["--failover", "planned"]);
+    let runs = [1, 2, 3].map(|seed| (seed, simulate(seed)));
+    for (seed, run) in &runs {
+        assert_success(*seed, run);
+        let history = String::from_utf8_lossy(&run.stdout);
+        for site in ["A", "B"] {
+            let promoted = format!("[site {site}] end of the failover");
+            assert!(history.contains(&promoted), "seed {seed}: no {promoted}");
+        }
+    }
+    assert!(runs[0].1.stdout == simulate(1).stdout, "two runs differ");
+}
+
+#[test]
+fn a_forced_failover_keeps_the_writes_that_it_promises() {
+    for seed in [1, 2] {
+        assert_success(seed, &simulate_with(seed, 3, &["--failover", "forced"]));
     }
 }

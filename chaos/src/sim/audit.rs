@@ -33,6 +33,10 @@ pub(super) struct Audit {
     pub(super) waiting: BTreeSet<u64>,
     /// The ids of the dead-lettered messages.
     pub(super) dead_letters: BTreeSet<u64>,
+    /// The names of the consumer groups.
+    pub(super) groups: BTreeSet<String>,
+    /// The names under which checkpoints are stored.
+    pub(super) checkpoints: BTreeSet<String>,
     /// Periods in which some node's time was wrong.
     pub(super) uncertain_periods: UncertainPeriods,
     /// For how long the hub keeps events.
@@ -52,6 +56,16 @@ impl Audit {
             && self
                 .uncertain_periods
                 .overlaps(sent.asked_at, sent.answered_at)
+    }
+
+    /// Adds the consumer groups and checkpoints that one node holds. This also works where the hub refuses clients.
+    pub(super) fn read_groups(&mut self, hub: &HubClient) -> anyhow::Result<()> {
+        self.groups.extend(hub.consumer_groups());
+        for replica in hub.unit().partitions() {
+            let checkpoints = replica.reader().checkpoints()?;
+            self.checkpoints.extend(checkpoints.into_keys());
+        }
+        Ok(())
     }
 }
 
@@ -112,6 +126,7 @@ async fn read_hub(hub: &HubClient) -> anyhow::Result<Audit> {
             read => read?,
         }
     }
+    audit.read_groups(hub)?;
     Ok(audit)
 }
 

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use roost_model::{HubId, NodeId};
 
 use super::clock::WorldTime;
+use super::site::Site;
 pub use call::{Access, Call, End, Outcome, Register, Value};
 
 /// The history of one hub. The first hub's history also includes cluster-wide operations. Cheap to clone.
@@ -19,8 +20,10 @@ pub struct History {
     time: WorldTime,
     /// Whether every line is printed at once.
     echo: bool,
-    /// The prefix of every printed line. It names the hub, and is empty for the first hub.
+    /// The prefix of every printed line. It names the hub or the site, and is empty for the first hub of a single site.
     prefix: Arc<str>,
+    /// The site of the calls that this handle records, if the hub has two.
+    site: Option<Site>,
     inner: Arc<Mutex<Inner>>,
 }
 
@@ -34,6 +37,8 @@ struct Inner {
 /// A client's call and its outcome.
 #[derive(Debug, Clone)]
 pub struct Operation {
+    /// The site at which the client made the call, if the hub has two.
+    pub site: Option<Site>,
     /// The node at which the client made the call.
     pub node: NodeId,
     pub call: Call,
@@ -65,6 +70,7 @@ impl History {
             time,
             echo,
             prefix: Arc::default(),
+            site: None,
             inner,
         }
     }
@@ -75,6 +81,19 @@ impl History {
             prefix: format!("[hub {hub}] ").into(),
             ..History::new(self.time.clone(), self.echo)
         }
+    }
+
+    /// Returns a handle to the same history that records the calls at one site.
+    pub(super) fn for_site(&self, site: Site) -> History {
+        History {
+            prefix: format!("[{site}] ").into(),
+            site: Some(site),
+            ..self.clone()
+        }
+    }
+
+    pub(super) fn site(&self) -> Option<Site> {
+        self.site
     }
 
     pub(super) fn time(&self) -> &WorldTime {
@@ -93,6 +112,7 @@ impl History {
         self.write(&mut inner, format_args!("n{node} #{number} {call}"));
         let invoked = inner.moment;
         inner.operations.push(Operation {
+            site: self.site,
             node,
             call,
             invoked,
@@ -129,6 +149,23 @@ impl Operation {
             Outcome::Done(value) => Some(value),
             Outcome::Refused(_) | Outcome::Unknown => None,
         }
+    }
+
+    /// Returns whether the operation changed stored state, and the client was told so.
+    pub fn is_acknowledged_write(&self) -> bool {
+        let is_write = matches!(
+            self.call,
+            Call::Attach { .. }
+                | Call::Send { .. }
+                | Call::Write { .. }
+                | Call::Admit { .. }
+                | Call::Enqueue { .. }
+                | Call::Complete { .. }
+                | Call::CompleteFeedback { .. }
+                | Call::CreateGroup { .. }
+                | Call::SetCheckpoint { .. }
+        );
+        is_write && self.value().is_some()
     }
 
     /// Returns whether this operation ended before `other` began.

@@ -124,6 +124,11 @@ impl SimHubs {
         })
     }
 
+    /// The hub that the cluster was formed with.
+    pub(super) fn first(&self) -> &SimHub {
+        &self.hubs[&FIRST_HUB]
+    }
+
     /// All hubs in the order of their creation, deleted ones included.
     pub(super) fn all(&self) -> impl Iterator<Item = &SimHub> {
         self.hubs.values()

@@ -4,12 +4,16 @@
 mod credentials;
 mod dates;
 mod durable;
+mod exclusion;
 mod feedback;
 mod fence;
+mod forced;
+mod groups;
 mod isolation;
 mod messages;
 mod methods;
 mod notices;
+mod offsets;
 mod order;
 mod registers;
 mod replicas;
@@ -17,6 +21,7 @@ mod retention;
 mod revocation;
 mod routes;
 mod sessions;
+mod sites;
 #[cfg(test)]
 mod testing;
 mod upgrade;
@@ -28,8 +33,12 @@ use super::history::Operation;
 use super::world::World;
 use messages::Facts;
 
+pub(super) use exclusion::{Claim, check as check_exclusion};
+pub(super) use forced::{ForcedFailover, check as check_forced_failover};
 pub(super) use isolation::{check_meta, leftovers};
+pub(super) use offsets::{check as check_offsets, stored_events};
 pub(super) use replicas::{are_in_sync as replicas_are_in_sync, check as check_replicas};
+pub(super) use sites::difference as difference_of_sites;
 
 /// An invariant check that returns its violations.
 type Check = fn(&[Operation], &Audit) -> Vec<String>;
@@ -54,6 +63,7 @@ const CHECKS: &[(&str, Check)] = &[
     ("a method is performed once at most", methods::check),
     ("a disabled or deleted device stays out", revocation::check),
     ("proposals for a stale term are rejected", fence::check),
+    ("consumer groups and checkpoints are stored", groups::check),
     ("events stay until they are old", retention::check),
     ("routed events arrive or are dead-lettered", routes::check),
     ("events carry their arrival time", dates::check),

@@ -35,6 +35,8 @@ const MAX_SKEW_DURING_UPGRADE: u64 = 30_000;
 pub(super) struct Nemesis {
     random: Random,
     next_at: u64,
+    /// Decides whether a randomly chosen fault is injected or skipped.
+    pub(super) allows: fn(Fault) -> bool,
     /// The installed faults, by the time at which they end.
     active: BTreeMap<u64, Vec<Fault>>,
 }
@@ -46,6 +48,7 @@ impl Nemesis {
         Nemesis {
             random,
             next_at: 0,
+            allows: |_| true,
             active: BTreeMap::new(),
         }
     }
@@ -64,18 +67,29 @@ impl Nemesis {
         }
         if now >= self.next_at {
             self.next_at = now + self.random.between(MIN_INTERVAL, MAX_INTERVAL);
-            if let Some(fault) = self.draw(world) {
+            if let Some(fault) = self.draw(world).filter(|fault| (self.allows)(*fault)) {
                 let longest = match fault {
                     Fault::WrongClock { .. } => MAX_SKEW_DURATION,
                     Fault::HungDisk { .. } => LONGEST_HANG,
                     _ => MAX_FAULT_MILLIS,
                 };
                 let until = now + self.random.between(MIN_FAULT_MILLIS, longest);
-                world.history.note(format_args!("begin of {fault}"));
-                fault.install(world)?;
-                self.active.entry(until).or_default().push(fault);
+                self.inject(world, fault, until)?;
             }
         }
+        Ok(())
+    }
+
+    /// Installs a fault that [`Nemesis::step`] removes at the simulated time `until`.
+    pub(super) fn inject(
+        &mut self,
+        world: &mut World,
+        fault: Fault,
+        until: u64,
+    ) -> anyhow::Result<()> {
+        world.history.note(format_args!("begin of {fault}"));
+        fault.install(world)?;
+        self.active.entry(until).or_default().push(fault);
         Ok(())
     }
 

@@ -20,6 +20,8 @@ use super::random::Random;
 pub(super) const HUB: &str = "sim.roost.internal";
 /// The name of the hub that some worlds (simulation runs) create, delete and create again.
 pub(super) const SECOND_HUB: &str = "second.roost.internal";
+/// The first hub of the cluster that holds the standby of [`HUB`].
+pub(super) const STANDBY_FIRST_HUB: &str = "other.roost.internal";
 /// The initial number of nodes.
 pub(super) const NODES: u64 = 3;
 /// The number of partitions of the first hub.
@@ -129,7 +131,6 @@ impl fmt::Display for Conditions {
 
 impl Conditions {
     /// Returns the default conditions.
-    #[cfg(test)]
     pub(super) fn defaults() -> Conditions {
         Conditions {
             retention: FOREVER,

@@ -20,19 +20,19 @@ use super::workload::Probes;
 use super::world::World;
 
 const FORMATION_TIMEOUT: Duration = Duration::from_secs(60);
-const SETUP_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const SETUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Within this much simulated time a healed cluster must serve every device at every node.
-const RECOVERY_TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(20);
 /// Timeout for clients to stop: covers the longest call deadline and a session's timeout.
-const STOP_TIMEOUT: Duration = Duration::from_secs(30);
-const AUDIT_TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const AUDIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Timeout for all feedback to arrive: it allows for feedback that is delayed by a clock that was ahead, or by an
 /// unexpired lock.
 const FEEDBACK_TIMEOUT: Duration = Duration::from_secs(90);
 /// Polling interval for feedback, in milliseconds.
 const FEEDBACK_POLL_MILLIS: u64 = 500;
 /// Interval between replica comparisons during fault injection.
-const COMPARE_EVERY: Duration = Duration::from_secs(5);
+pub(super) const COMPARE_EVERY: Duration = Duration::from_secs(5);
 
 /// The share of the runs that end with the rollback of a machine.
 const ROLLBACK_PERCENT: u64 = 30;

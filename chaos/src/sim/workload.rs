@@ -16,6 +16,7 @@ mod outcomes;
 mod probe;
 mod registers;
 mod routes;
+mod sites;
 mod telemetry;
 
 use std::collections::BTreeMap;
@@ -54,10 +55,13 @@ const RETRY: Duration = Duration::from_millis(100);
 /// Later than any simulated clock can reach.
 const FAR_FUTURE: Timestamp = Timestamp::from_secs(4_000_000_000);
 
-/// The clients of one hub, at all nodes.
+/// The clients of one hub, at all nodes of one cluster.
 #[derive(Debug)]
 pub(super) struct Workload {
     shared: Arc<Shared>,
+    /// The hub's id in this cluster.
+    hub: HubId,
+    history: History,
     /// The processes that have clients.
     client_processes: BTreeMap<NodeId, Incarnation>,
     /// The processes that were asked to register the devices.
@@ -66,11 +70,12 @@ pub(super) struct Workload {
     has_neighbours: bool,
 }
 
+/// The state that the clients of a hub share, at both sites if it has two.
 #[derive(Debug)]
 struct Shared {
     seed: u64,
+    /// The id with which the hub was created. It determines the hub's name, keys and values.
     hub: HubId,
-    history: History,
     devices: Mutex<Vec<Device>>,
     fleets: Mutex<BTreeMap<u64, jobs::Fleet>>,
     uploads: Uploads,
@@ -99,6 +104,7 @@ pub(super) struct Device {
 struct Client {
     services: Services,
     shared: Arc<Shared>,
+    history: History,
     random: Random,
 }
 
@@ -109,7 +115,6 @@ impl Workload {
         let shared = Shared {
             seed,
             hub,
-            history,
             devices: Mutex::default(),
             fleets: Mutex::default(),
             uploads: Uploads::default(),
@@ -121,15 +126,22 @@ impl Workload {
         };
         Workload {
             shared: Arc::new(shared),
+            hub,
+            history,
             client_processes: BTreeMap::new(),
             registering: BTreeMap::new(),
             has_neighbours,
         }
     }
 
+    /// The hub's id in this cluster.
+    pub(super) fn hub(&self) -> HubId {
+        self.hub
+    }
+
     /// The history of the hub's clients.
     pub(super) fn history(&self) -> &History {
-        &self.shared.history
+        &self.history
     }
 
     /// Starts device registration in every new process, since any of them may crash.
@@ -138,7 +150,7 @@ impl Workload {
         if self.is_set_up() {
             return true;
         }
-        for (node, services) in new_processes(world, self.shared.hub, &mut self.registering) {
+        for (node, services) in new_processes(world, self.hub, &mut self.registering) {
             let names = (0..DEVICES + GUESTS).map(|number| format!("d{number}"));
             self.register(node, &services, names.collect());
         }
@@ -165,7 +177,7 @@ impl Workload {
     #[cfg(test)]
     pub(super) fn attach(&self, node: &SimNode, number: usize) -> Arc<Mutex<Option<Session>>> {
         let attached = Arc::new(Mutex::new(None));
-        if let Some(services) = &node.services_of(self.shared.hub) {
+        if let Some(services) = &node.services_of(self.hub) {
             let client = self.client(services);
             let result_slot = Arc::clone(&attached);
             let device = self.shared.devices.lock()[number].clone();
@@ -195,9 +207,7 @@ impl Workload {
     /// Registers the devices, and then starts the clients of every process that has none yet.
     pub(super) fn follow(&mut self, world: &World) {
         if self.set_up(world) {
-            for (node, services) in
-                new_processes(world, self.shared.hub, &mut self.client_processes)
-            {
+            for (node, services) in new_processes(world, self.hub, &mut self.client_processes) {
                 self.start_clients(node, &services);
                 node.spawn(jobs::run(
                     self.client(&services),
@@ -206,18 +216,22 @@ impl Workload {
                 if world.conditions.routes && self.shared.hub == FIRST_HUB {
                     node.spawn(routes::run(self.client(&services), world.endpoint.clone()));
                 }
+                if self.history.site().is_some() {
+                    node.spawn(sites::create_groups(self.client(&services)));
+                    node.spawn(sites::propose_checkpoints(self.client(&services)));
+                }
             }
         }
     }
 
     /// Returns probes that check that every node serves every device.
     pub(super) fn probe(&self) -> Probes {
-        Probes::new(Arc::clone(&self.shared))
+        Probes::new(Arc::clone(&self.shared), self.hub, self.history.clone())
     }
 
     /// Starts a client that reads feedback until the node's process exits.
     pub(super) fn read_all_feedback(&self, node: &SimNode) {
-        if let Some(services) = &node.services_of(self.shared.hub) {
+        if let Some(services) = &node.services_of(self.hub) {
             node.spawn(messages::read_feedback(self.client(services), true));
         }
     }
@@ -260,7 +274,8 @@ impl Workload {
     }
 
     fn client(&self, services: &Services) -> Client {
-        Client::new(services.clone(), Arc::clone(&self.shared))
+        let shared = Arc::clone(&self.shared);
+        Client::new(services.clone(), shared, self.history.clone())
     }
 }
 
@@ -321,7 +336,7 @@ async fn register(client: &Client, name: &str) -> Option<Device> {
 // === impl Client ===
 
 impl Client {
-    fn new(services: Services, shared: Arc<Shared>) -> Client {
+    fn new(services: Services, shared: Arc<Shared>, history: History) -> Client {
         let number = shared.clients.fetch_add(1, Ordering::Relaxed);
         Client {
             services,
@@ -330,6 +345,7 @@ impl Client {
                 &format!("client {number} of hub {}", shared.hub),
             ),
             shared,
+            history,
         }
     }
 
@@ -338,7 +354,7 @@ impl Client {
     }
 
     fn begin(&self, call: Call) -> Open {
-        self.shared.history.begin(self.node(), call)
+        self.history.begin(self.node(), call)
     }
 
     fn is_stopping(&self) -> bool {
@@ -347,7 +363,7 @@ impl Client {
 
     /// Returns the true simulated time. Clock faults do not affect clients.
     fn now(&self) -> Timestamp {
-        self.shared.history.time().date()
+        self.history.time().date()
     }
 
     /// Resolves when the clients are asked to stop.

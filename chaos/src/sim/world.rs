@@ -9,7 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use roost_model::{Level, NodeId};
+use roost_actors::sink::Connector;
+use roost_model::{HubName, Level, NodeId};
 
 use self::roster::IssuedCommand;
 use super::clock::{NodeClock, WorldTime};
@@ -34,7 +35,18 @@ const MID_WRITE_DELAY: u64 = 30;
 /// Interval between scans for added and expired events, in milliseconds.
 const READ_EVERY: u64 = 500;
 
-/// The complete state of a simulation.
+/// What a world can share with another one, and what tells the two apart.
+#[derive(Debug)]
+pub(super) struct Surroundings {
+    /// Also holds the time.
+    pub(super) history: History,
+    pub(super) endpoint: SimEndpoint,
+    /// Connects the nodes to everything outside their cluster, including `endpoint`.
+    pub(super) connector: Arc<dyn Connector>,
+    pub(super) first_hub: HubName,
+}
+
+/// The complete state of a simulated cluster.
 #[derive(Debug)]
 pub(super) struct World {
     seed: u64,
@@ -42,6 +54,8 @@ pub(super) struct World {
     pub(super) network: SimNetwork,
     pub(super) lan: SimLan,
     pub(super) endpoint: SimEndpoint,
+    connector: Arc<dyn Connector>,
+    first_hub: HubName,
     /// Whether operators still move the hub and its address.
     is_moving: Arc<AtomicBool>,
     pub(super) nodes: BTreeMap<NodeId, SimNode>,
@@ -81,19 +95,40 @@ impl World {
         folder: &Path,
         echo: bool,
     ) -> anyhow::Result<World> {
+        let endpoint = SimEndpoint::default();
+        let surroundings = Surroundings {
+            history: History::new(WorldTime::default(), echo),
+            connector: Arc::new(endpoint.clone()),
+            endpoint,
+            first_hub: HubName::parse(plan::HUB)?,
+        };
+        World::within(surroundings, founders, conditions, seed, folder)
+    }
+
+    /// Like [`World::new`], for a world that may have a neighbour.
+    ///
+    /// # Errors
+    /// When the folder cannot be made.
+    pub(super) fn within(
+        surroundings: Surroundings,
+        founders: Vec<u64>,
+        conditions: Conditions,
+        seed: u64,
+        folder: &Path,
+    ) -> anyhow::Result<World> {
         fs::create_dir_all(folder)?;
-        let time = WorldTime::default();
         let network = SimNetwork::new(Random::new(seed, "network"));
-        let history = History::new(time.clone(), echo);
         let mut world = World {
             seed,
-            time,
+            time: surroundings.history.time().clone(),
             network,
             lan: SimLan::new(conditions.drops_probes),
-            endpoint: SimEndpoint::default(),
+            endpoint: surroundings.endpoint,
+            connector: surroundings.connector,
+            first_hub: surroundings.first_hub,
             is_moving: Arc::new(AtomicBool::new(true)),
             nodes: BTreeMap::new(),
-            history,
+            history: surroundings.history,
             founders: founders.clone(),
             ended: BTreeMap::new(),
             scheduled_crashes: Vec::new(),
@@ -116,7 +151,9 @@ impl World {
         let folder = self.folder.join(format!("node-{id}"));
         let mut plan = plan::draw(self.seed, id, &self.founders)?;
         plan.unit.settings.configuration.retention.age = self.conditions.retention;
-        plan.connector = Some(Arc::new(self.endpoint.clone()));
+        plan.unit.settings.configuration.name = self.first_hub.clone();
+        plan.hub = self.first_hub.clone();
+        plan.connector = Some(Arc::clone(&self.connector));
         plan.config.newest_level = self.upgrade.level_for_new_node();
         if self.conditions.zones {
             plan.zone = Some(format!("zone-{}", id.div_ceil(2)).parse()?);
@@ -179,6 +216,14 @@ impl World {
     /// An I/O error occurs on the host.
     pub(super) fn step(&mut self) -> anyhow::Result<()> {
         let now = self.time.step();
+        self.run_millisecond(now)
+    }
+
+    /// Runs the millisecond that ends at `now`. The caller has advanced the time.
+    ///
+    /// # Errors
+    /// As [`World::step`].
+    pub(super) fn run_millisecond(&mut self, now: u64) -> anyhow::Result<()> {
         self.network.deliver(now);
         for node in self.nodes.values_mut() {
             node.step(now)?;

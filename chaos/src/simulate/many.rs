@@ -9,6 +9,7 @@ use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
 use std::thread::available_parallelism;
 use std::time::{Duration, Instant};
 
+use clap::ValueEnum as _;
 use roost_chaos::sim::Room;
 
 use super::Arguments;
@@ -89,7 +90,7 @@ impl Run {
         let bug = arguments.bug;
         let process = Command::new(std::env::current_exe()?)
             .args(["sim", "--seed", &seed.to_string()])
-            .args(["--seconds", &arguments.seconds.to_string()])
+            .args(scenario_options(arguments))
             .args(bug.into_iter().flat_map(|bug| ["--bug", bug.name()]))
             .arg("--disks")
             .arg(folder.join("disks"))
@@ -120,12 +121,20 @@ impl Run {
 
     fn print_failure(&self, why: &str, arguments: &Arguments) -> anyhow::Result<()> {
         print!("{}", fs::read_to_string(self.folder.join("history"))?);
-        println!(
-            "seed {}: {why}\nagain: roost-chaos sim --seed {} --seconds {} --replay",
-            self.seed, self.seed, arguments.seconds
-        );
+        let seed = self.seed;
+        let options = scenario_options(arguments).join(" ");
+        println!("seed {seed}: {why}\nagain: roost-chaos sim --seed {seed} {options} --replay");
         Ok(())
     }
+}
+
+/// Returns the options that, together with a seed, determine a run.
+fn scenario_options(arguments: &Arguments) -> Vec<String> {
+    let mut options = vec!["--seconds".to_owned(), arguments.seconds.to_string()];
+    if let Some(failover) = arguments.failover.and_then(|kind| kind.to_possible_value()) {
+        options.extend(["--failover".to_owned(), failover.get_name().to_owned()]);
+    }
+    options
 }
 
 fn check_status(status: ExitStatus) -> Result<(), String> {

@@ -7,6 +7,7 @@ use crate::sim::audit::Audit;
 use crate::sim::clock::{WorldTime, date};
 use crate::sim::event::StoredEvent;
 use crate::sim::history::{Call, History, Open, Operation, Outcome, Value};
+use crate::sim::site::Site;
 
 /// A history that a test writes step by step.
 pub(super) struct Fixture(History);
@@ -14,6 +15,11 @@ pub(super) struct Fixture(History);
 impl Fixture {
     pub(super) fn new() -> Fixture {
         Fixture(History::new(WorldTime::default(), false))
+    }
+
+    /// Returns a fixture that adds the calls of one site to the same history.
+    pub(super) fn at(&self, site: Site) -> Fixture {
+        Fixture(self.0.for_site(site))
     }
 
     pub(super) fn begin(&self, call: Call) -> Open {

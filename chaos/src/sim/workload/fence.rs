@@ -30,7 +30,7 @@ pub(super) async fn run(mut client: Client) {
 }
 
 /// Picks a partition, and returns it with its term if this node leads it.
-fn pick_led_partition(client: &mut Client) -> Option<(PartitionHandle, u64)> {
+pub(super) fn pick_led_partition(client: &mut Client) -> Option<(PartitionHandle, u64)> {
     let partitions = client.services.system.hub().partition_count();
     let number = client
         .random

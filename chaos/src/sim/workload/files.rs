@@ -43,7 +43,7 @@ pub(super) async fn run(mut client: Client) {
             () = client.stopped() => return,
             outcome = Box::pin(write) => outcome.map_err(|error| error.to_string()),
         };
-        let history = &client.shared.history;
+        let history = &client.history;
         history.note(format_args!("file {name} = {version:?}: {outcome:?}"));
         client.idle(600).await;
     }

@@ -78,7 +78,7 @@ pub(super) async fn run(mut client: Client, may_time_jump: bool) {
         () = stopped => {}
         result = Box::pin(schedule(&mut client, may_time_jump)) => {
             let result = result.map_err(|error| error.to_string());
-            client.shared.history.note(format_args!("no further jobs: {result:?}"));
+            client.history.note(format_args!("no further jobs: {result:?}"));
         }
     }
 }
@@ -130,7 +130,7 @@ async fn schedule(client: &mut Client, may_time_jump: bool) -> anyhow::Result<()
                 ..Rollout::default()
             }),
         };
-        let requested_at = client.shared.history.time().now();
+        let requested_at = client.history.time().now();
         let note = |is_acknowledged| {
             let mut fleets = client.shared.fleets.lock();
             let jobs = &mut fleets.entry(fleet).or_default().jobs;

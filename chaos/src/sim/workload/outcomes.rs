@@ -18,7 +18,7 @@ impl Workload {
     pub(in crate::sim) fn audit_outcomes(&self, world: &mut World) -> anyhow::Result<Vec<String>> {
         let mut nodes = world.nodes.values();
         let node = nodes.find(|node| world.is_staying(node.id()) && !node.is_stopping());
-        let services = node.and_then(|node| node.services_of(self.shared.hub));
+        let services = node.and_then(|node| node.services_of(self.hub));
         let (Some(node), Some(services)) = (node, services) else {
             return Ok(vec!["no node serves the hub".to_owned()]);
         };

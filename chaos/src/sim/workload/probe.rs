@@ -6,16 +6,19 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use roost_edge::Departure;
-use roost_model::{Event, Incarnation, NodeId};
+use roost_model::{Event, HubId, Incarnation, NodeId};
 
 use super::{Client, DEVICES, Device, Shared, registers, telemetry};
-use crate::sim::history::{Call, Outcome, Register, Value};
+use crate::sim::history::{Call, History, Outcome, Register, Value};
 use crate::sim::world::World;
 
 /// One liveness probe per node.
 #[derive(Debug)]
 pub(in crate::sim) struct Probes {
     shared: Arc<Shared>,
+    /// The hub's id in the probed cluster.
+    hub: HubId,
+    history: History,
     /// The processes with a started probe: a node that restarts is probed again.
     started: BTreeMap<NodeId, Incarnation>,
     /// The step that each unfinished node is at.
@@ -25,9 +28,11 @@ pub(in crate::sim) struct Probes {
 // === impl Probes ===
 
 impl Probes {
-    pub(super) fn new(shared: Arc<Shared>) -> Probes {
+    pub(super) fn new(shared: Arc<Shared>, hub: HubId, history: History) -> Probes {
         Probes {
             shared,
+            hub,
+            history,
             started: BTreeMap::new(),
             missing: Arc::default(),
         }
@@ -39,7 +44,7 @@ impl Probes {
         let is_member = |node: &NodeId| world.nodes.contains_key(node);
         self.missing.lock().retain(|node, _| is_member(node));
         for node in world.nodes.values() {
-            let services = node.services_of(self.shared.hub);
+            let services = node.services_of(self.hub);
             let services = services.as_ref();
             let incarnation = services.map(|services| services.system.cluster().incarnation());
             if incarnation.is_some() && self.started.get(&node.id()).copied() == incarnation {
@@ -49,7 +54,8 @@ impl Probes {
             self.missing.lock().insert(node.id(), to_do);
             if let (Some(services), Some(incarnation)) = (services, incarnation) {
                 self.started.insert(node.id(), incarnation);
-                let client = Client::new(services.clone(), Arc::clone(&self.shared));
+                let shared = Arc::clone(&self.shared);
+                let client = Client::new(services.clone(), shared, self.history.clone());
                 node.spawn(probe_devices(client, Arc::clone(&self.missing)));
             }
         }

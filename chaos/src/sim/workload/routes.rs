@@ -29,7 +29,7 @@ pub(super) async fn run(mut client: Client, endpoint: SimEndpoint) {
             86..97 => Behaviour::LosesResponses,
             _ => Behaviour::Silent,
         };
-        let history = &client.shared.history;
+        let history = &client.history;
         history.note(format_args!("endpoint: {behaviour:?}"));
         endpoint.behave(behaviour);
         client.idle(LONGEST_INTERVAL).await;
