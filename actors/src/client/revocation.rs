@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
 use roost_cluster::{AccessCommand, MetaCommand, MetaOutcome, MetaRejection};
+use roost_model::document::SiteRole;
 use roost_model::{ErrorCode, NodeId, PartitionId};
 use tokio::time::Instant;
 
@@ -40,6 +41,10 @@ impl HubClient {
     pub(super) async fn commit_revision(&self, command: MetaCommand) -> Result<(), HubError> {
         let revision = self.propose(command).await?;
         self.await_revision_everywhere(revision).await;
+        // The primary's successor ends all sessions before it serves.
+        if self.context.hub.site_role() != SiteRole::Primary {
+            return Ok(());
+        }
         let revalidated = self
             .all_partitions()
             .map(|partition| self.revalidate(partition, revision));
