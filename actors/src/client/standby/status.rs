@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
-use roost_admin::standby::{self, PeerStatus, StandbyStatus};
+use roost_admin::standby::{PeerStatus, StandbyStatus};
 use roost_cluster::MAX_STANDBY_LAG;
 use roost_model::document::{SiteRecord, SiteRole};
 use roost_model::{Timestamp, duration};
@@ -47,7 +47,7 @@ impl HubClient {
     pub(super) fn local_status(&self, site: &SiteRecord) -> StandbyStatus {
         let mut status = StandbyStatus::default();
         status.hub = self.context.hub.label();
-        status.role = json_role(site.role);
+        status.role = site.role.into();
         status.epoch = site.epoch;
         status.peer = site.peer.as_ref().map(|peer| {
             let mut known = PeerStatus::default();
@@ -63,7 +63,7 @@ impl HubClient {
         let mut status = self.local_status(site);
         let report = self.inspect_peer(site).await;
         if let Some(peer) = &mut status.peer {
-            peer.role = report.as_ref().ok().map(|it| json_role(it.summary.role));
+            peer.role = report.as_ref().ok().map(|it| it.summary.role.into());
             peer.error = report.as_ref().err().map(ToString::to_string);
         }
         let mut has_handed_over = false;
@@ -238,14 +238,4 @@ fn link_warnings(report: &SiteReport, now: Timestamp) -> Vec<String> {
         ));
     }
     warnings
-}
-
-fn json_role(role: SiteRole) -> standby::SiteRole {
-    match role {
-        SiteRole::Primary => standby::SiteRole::Primary,
-        SiteRole::Standby => standby::SiteRole::Standby,
-        SiteRole::Promoting { .. } => standby::SiteRole::Promoting,
-        SiteRole::Demoted => standby::SiteRole::Demoted,
-        SiteRole::Replacing => standby::SiteRole::Replacing,
-    }
 }
