@@ -213,6 +213,12 @@ async fn handle_slow_call(
         message_kinds::SITE_MODES => {
             serve(payload, |call| site::modes::handle_request(shared, call)).await
         }
+        message_kinds::ERASE_REPLICAS => {
+            serve(payload, |call| {
+                hosting::replacement::handle_request(shared, call)
+            })
+            .await
+        }
         message_kinds::DRAIN => {
             serve(payload, |call| drain::handle_request(shared, from, call)).await
         }

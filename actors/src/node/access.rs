@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
-use roost_model::document::{AccessSettings, DocumentKey, NetworkList};
+use roost_model::ErrorCode;
+use roost_model::document::{AccessSettings, DocumentKey, NetworkList, StoredDocument};
 use roost_model::network::peer_address;
-use roost_model::{ETag, ErrorCode};
 
 use super::Context;
 use super::device_stream::hosted::StreamCut;
@@ -14,8 +14,9 @@ use crate::wire::session::CloseReason;
 
 #[derive(Debug, Default)]
 pub(crate) struct AccessCache {
-    /// The decoded document and its version.
-    latest: RwLock<(Option<ETag>, Arc<AccessSettings>)>,
+    /// The stored document, and its decoded form. Its entity tag is no key, because the copy that replaces a demoted
+    /// site's data may have the same tag for other settings.
+    latest: RwLock<(Option<StoredDocument>, Arc<AccessSettings>)>,
     /// The device networks against which all sessions were last checked.
     enforced: Mutex<NetworkList>,
 }
@@ -25,9 +26,8 @@ impl Context {
     pub(crate) fn access(&self) -> Arc<AccessSettings> {
         let meta = self.meta_state();
         let stored = meta.document(self.hub.id(), &DocumentKey::of::<AccessSettings>(""));
-        let version = stored.map(|stored| stored.etag);
         let latest = self.access_cache.latest.read();
-        if latest.0 == version {
+        if latest.0.as_ref() == stored {
             return Arc::clone(&latest.1);
         }
         drop(latest);
@@ -38,7 +38,7 @@ impl Context {
             })
         });
         let access = Arc::new(access.unwrap_or_default());
-        *self.access_cache.latest.write() = (version, Arc::clone(&access));
+        *self.access_cache.latest.write() = (stored.cloned(), Arc::clone(&access));
         access
     }
 

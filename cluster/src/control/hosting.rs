@@ -5,8 +5,11 @@
 //!
 //! No replica opens before the cluster has admitted this node's incarnation (its start count). A node on a stale copy
 //! of its data would otherwise vote without entries that it had acknowledged.
+//!
+//! A hub whose data is being replaced has no open replica.
 
 mod eraser;
+pub(crate) mod replacement;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -18,6 +21,7 @@ use futures::future::join_all;
 use openraft::RaftState;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use roost_engine::GroupId;
+use roost_model::document::SiteRole;
 use roost_model::{HubId, NodeId, PartitionId, SequenceNumber};
 use roost_partition::{Partition, PartitionSettings};
 use tokio::sync::watch;
@@ -60,8 +64,9 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     let mut stored = eraser::stored_hubs(&shared).await;
     loop {
         shared.update_peers();
-        let state = meta.borrow_and_update().clone();
         let hosting = shared.hosting.lock().await;
+        // Read under the lock: an older state would reopen the replicas that its last holder has erased.
+        let state = meta.borrow_and_update().clone();
         eraser.stop_deleted_hubs(&shared, &state).await;
         let is_withheld = withheld.borrow_and_update().is_some();
         if is_withheld {
@@ -74,6 +79,10 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 let Some(hub) = shared.hosted_hub(*id) else {
                     continue;
                 };
+                if state.site_role(*id) == SiteRole::Replacing {
+                    stop_replicas(&shared, &hub).await;
+                    continue;
+                }
                 match reconcile(&shared, &state, &hub, record).await {
                     Err(reason) => return shared.fail(reason),
                     Ok(Presence::Present) => drop(stored.insert(*id)),
@@ -102,6 +111,13 @@ async fn stop_all_replicas(shared: &Shared) {
         }
     });
     join_all(Vec::from_iter(stops)).await;
+}
+
+/// Stops the replicas of one hub, and keeps their data.
+async fn stop_replicas(shared: &Shared, hub: &HostedHub) {
+    for replica in hub.replicas() {
+        stop_replica(shared, hub, &replica).await;
+    }
 }
 
 /// Whether this node has a replica of a hub.

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use bincode::{Decode, Encode};
-use roost_model::Level;
 use roost_model::codec::Version;
-use roost_model::document::{DocumentKey, SiteRecord, StoredDocument};
+use roost_model::document::{DocumentKey, SiteRecord, SiteRole, StoredDocument};
 use roost_model::routing::HubRouting;
+use roost_model::{HubId, Level};
 
+use super::command::RestoredUnit;
 use super::settings::{HubCertificate, HubSettings};
 
 /// A change of this site's role, or of its copy of the primary's settings.
@@ -20,6 +21,16 @@ pub(crate) enum SiteChange {
         next: Box<SiteRecord>,
     },
     Copy(CopyStep),
+    /// Closes the hub if it has `role`, so that the copy under the reserved id `staged` can replace its data.
+    BeginReplacement {
+        staged: HubId,
+        role: SiteRole,
+    },
+    /// Makes the hub a standby with the settings of `copy` and the documents of `staged`.
+    CommitReplacement {
+        staged: HubId,
+        copy: Box<RestoredUnit>,
+    },
 }
 
 /// One step of copying the primary's settings. It fences the steps of all lower revisions.
@@ -51,7 +62,9 @@ impl SiteChange {
     /// Returns the level that a cluster needs to log the change.
     pub(super) fn level(&self) -> Level {
         match self {
-            Self::Replace { .. } => Level::V0_5,
+            Self::Replace { .. }
+            | Self::BeginReplacement { .. }
+            | Self::CommitReplacement { .. } => Level::V0_5,
             Self::Copy(step) => CopiedItem::level_of(&step.items),
         }
     }

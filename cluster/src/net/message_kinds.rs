@@ -58,6 +58,8 @@ pub(crate) const LED_SLOTS: u8 = 27;
 pub(crate) const DRAIN: u8 = 40;
 /// Call: fetches the site modes of partitions that the peer leads. Since level 8.
 pub(crate) const SITE_MODES: u8 = 41;
+/// Call: tells the peer to erase its replicas of a hub whose data is being replaced. Since level 8.
+pub(crate) const ERASE_REPLICAS: u8 = 42;
 
 /// Stream: append requests of a group and their responses, in order.
 pub(crate) const APPEND_STREAM: u8 = 1;

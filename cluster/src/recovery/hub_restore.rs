@@ -7,12 +7,23 @@
 //! Forking a partition starts a new history from its restored rows. Its first voters are this node and the nodes in its
 //! placement. Only this node has a log, so it is elected and sends the others snapshots; no write is acknowledged
 //! before a majority has the data.
+//!
+//! A standby is created in the same way, without the fork. It may also take the place of an existing hub.
 
+mod base;
+mod replacement;
+mod standby;
+
+use std::io;
 use std::sync::Arc;
 
+use bytes::Bytes;
+use roost_engine::StateStore;
 use roost_model::document::RestoreGrace;
 use roost_model::{HubId, Level, NodeId, PartitionId, Timestamp};
-use roost_partition::{BackupRow, Partition, PartitionBackup, Position, invariant, suspend_jobs};
+use roost_partition::{
+    BackupRow, Partition, PartitionBackup, Position, Reader, invariant, suspend_jobs,
+};
 use tokio::runtime::Handle;
 
 use super::RecoveryError;
@@ -37,6 +48,10 @@ const MIN_FREE_BYTES: u64 = 256 << 20;
 pub struct HubRestore {
     cluster: Cluster,
     hub: HubId,
+    /// When the record that preceded the rows was read, in its own cluster's time.
+    source_time: Timestamp,
+    /// The hub that a standby replaces.
+    replaced: Option<HubId>,
     writer: RowWriter,
     runtime: Handle,
 }
@@ -58,9 +73,13 @@ impl HubRestore {
     /// # Errors
     /// [`HubAdminError`], for example if another hub has one of its names or no cluster key has been created.
     pub async fn begin(cluster: &Cluster, hub: &HubRecord) -> Result<HubRestore, HubAdminError> {
-        let shared = cluster.shared();
         cluster.require_level(Self::required_level(hub)).await?;
-        plan(shared, hub)?;
+        plan(cluster.shared(), hub)?;
+        Self::reserve(cluster, hub.at).await
+    }
+
+    async fn reserve(cluster: &Cluster, source_time: Timestamp) -> Result<Self, HubAdminError> {
+        let shared = cluster.shared();
         let reservation = Reservation {
             node: shared.me,
             incarnation: cluster.incarnation(),
@@ -73,6 +92,8 @@ impl HubRestore {
         Ok(HubRestore {
             cluster: cluster.clone(),
             hub: hub_id.ok_or(MetaRejection::RestoreAbandoned)?,
+            source_time,
+            replaced: None,
             writer: RowWriter::default(),
             runtime: Handle::current(),
         })
@@ -89,9 +110,7 @@ impl HubRestore {
     /// A row is damaged or needs a higher level than the cluster's, the disk is nearly full, or the database fails.
     pub fn write(&self, partition: PartitionId, rows: &[BackupRow]) -> Result<(), RecoveryError> {
         let shared = self.cluster.shared();
-        if shared.storage.log.free_bytes()? < MIN_FREE_BYTES {
-            return Err(RecoveryError::NoRoom(shared.me));
-        }
+        check_room(shared, 0)?;
         if shared.meta_state().level < Level::V0_5 {
             for row in rows {
                 if row.needs_level_8()? {
@@ -137,10 +156,7 @@ impl HubRestore {
         let forks =
             blocking::run(move || fork_all(&node, hub_id, &partitions, &placement, backed_up_at))
                 .await??;
-        for (id, fork) in (0..).map(PartitionId).zip(forks) {
-            let mut log = hosting::log_of(shared, partition_group(hub_id, id))?;
-            log.continue_after(fork, shared.me).await?;
-        }
+        start_logs(shared, hub_id, forks).await?;
         let grace = RestoreGrace::starting_at(shared.time.now());
         let level = shared.meta_state().level;
         let id = shared.meta_state().hub_id(hub_id);
@@ -150,14 +166,20 @@ impl HubRestore {
             Some(id) => documents.inherit_lineage(id),
             None => documents.remove_optional(),
         }
-        for (key, document) in hub.documents.iter() {
-            let stage = RestoreCommand::Stage(hub_id, key.clone(), document.clone());
-            cluster.change_hubs(MetaCommand::Restore(stage)).await?;
-        }
+        self.stage_documents(&hub.documents).await?;
         let commit = RestoreCommand::Commit(hub_id, Box::new(restored));
         cluster.change_hubs(MetaCommand::Restore(commit)).await?;
         shared.await_leaders(hub_id, FIRST_ELECTION_TIMEOUT).await;
         Ok(hub_id)
+    }
+
+    async fn stage_documents(&self, documents: &Documents) -> Result<(), HubAdminError> {
+        for (key, document) in documents.iter() {
+            let stage = RestoreCommand::Stage(self.hub, key.clone(), document.clone());
+            let command = MetaCommand::Restore(stage);
+            self.cluster.change_hubs(command).await?;
+        }
+        Ok(())
     }
 }
 
@@ -205,10 +227,9 @@ fn fork_all(
     let mut forks = Vec::new();
     for (id, nodes) in (0..).map(PartitionId).zip(placement) {
         let group = partition_group(hub, id);
-        let inconsistent = |reason: String| RecoveryError::Inconsistent(id, reason);
         let partition = partitions.get(usize::from(id.get()));
         partition
-            .ok_or_else(|| inconsistent("it is missing".to_owned()))?
+            .ok_or_else(|| RecoveryError::Inconsistent(id, "it is missing".to_owned()))?
             .finish_restore(state, group)?;
         suspend_jobs(
             state,
@@ -218,20 +239,42 @@ fn fork_all(
         )?;
         roost_partition::save_last_messages(state, group, id, shared.meta_state().level)?;
         roost_partition::schedule_wills(state, group, now, shared.meta_state().level)?;
-        let voters = nodes.iter().chain([&shared.me]).map(|node| node.get());
-        forks.push(roost_partition::fork(
-            state,
-            group,
-            id,
-            voters_bytes(voters.collect()),
-            now,
-        )?);
-        // A partition that cannot be opened would stop every node that gets a replica of it.
-        let reader = open_partition(state, hub, id)?.reader();
-        if let Some(violation) = invariant::check_counters(&reader)?.first() {
-            return Err(inconsistent(violation.to_string()));
-        }
+        let voters = first_voters(shared, nodes);
+        forks.push(roost_partition::fork(state, group, id, voters, now)?);
+        open_checked(state, hub, id)?;
     }
     state.flush()?;
     Ok(forks)
+}
+
+/// Fails unless this node can write `bytes` more.
+fn check_room(shared: &Shared, bytes: u64) -> Result<(), RecoveryError> {
+    if shared.storage.log.free_bytes()? < MIN_FREE_BYTES.saturating_add(bytes) {
+        return Err(RecoveryError::NoRoom(shared.me));
+    }
+    Ok(())
+}
+
+/// Returns the first membership of a partition that is placed on `nodes`.
+fn first_voters(shared: &Shared, nodes: &[NodeId]) -> Bytes {
+    let voters = nodes.iter().chain([&shared.me]).map(|node| node.get());
+    voters_bytes(voters.collect())
+}
+
+/// Opens a partition and checks its counters. One that cannot be opened would stop every node that gets a replica of it.
+fn open_checked(state: &StateStore, hub: HubId, id: PartitionId) -> Result<Reader, RecoveryError> {
+    let reader = open_partition(state, hub, id)?.reader();
+    match invariant::check_counters(&reader)?.first() {
+        Some(violation) => Err(RecoveryError::Inconsistent(id, violation.to_string())),
+        None => Ok(reader),
+    }
+}
+
+/// Starts each partition's log after the position of its rows.
+async fn start_logs(shared: &Shared, hub: HubId, positions: Vec<Position>) -> io::Result<()> {
+    for (id, position) in (0..).map(PartitionId).zip(positions) {
+        let mut log = hosting::log_of(shared, partition_group(hub, id))?;
+        log.continue_after(position, shared.me).await?;
+    }
+    Ok(())
 }

@@ -14,6 +14,7 @@ mod contents;
 pub(crate) mod folders;
 mod ledger;
 mod links;
+mod moving;
 mod names;
 mod removal;
 mod writer;

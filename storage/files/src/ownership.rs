@@ -241,6 +241,21 @@ impl HubFolder {
         Ok(!self.path.try_exists()?)
     }
 
+    /// Durably moves all uploads to `target`. Nothing may write or free uploads in either folder meanwhile.
+    ///
+    /// # Errors
+    /// A folder cannot be read or written. Some of the uploads may have moved.
+    #[doc(hidden)]
+    pub fn move_uploads_to(&self, target: &HubFolder) -> io::Result<()> {
+        let (disk, target) = (self.disk(), target.disk());
+        for partition in disk.partitions()? {
+            for upload in self.uploads(partition)? {
+                disk.move_upload(UploadKey::new(partition, upload), &target)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the recorded owner.
     ///
     /// # Errors

@@ -10,7 +10,7 @@ use std::time::Duration;
 use roost_model::HubId;
 use tokio::sync::watch;
 
-use super::stop_replica;
+use super::stop_replicas;
 use crate::blocking;
 use crate::control::maintenance;
 use crate::ids::partition_of_group;
@@ -39,9 +39,7 @@ impl Eraser {
         deleted.retain(|hub| meta.is_deleted(hub.id));
         for hub in deleted {
             hub.mark_deleted();
-            for replica in hub.replicas() {
-                stop_replica(shared, &hub, &replica).await;
-            }
+            stop_replicas(shared, &hub).await;
             shared.hubs.write().remove(&hub.id);
         }
         self.stopped.send_if_modified(|known| {

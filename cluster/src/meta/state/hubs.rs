@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use roost_engine::GroupId;
+use roost_model::document::SiteRole;
 use roost_model::limits::MAX_PARTITIONS;
 use roost_model::{
     HubConfiguration, HubId, HubName, NodeId, PartitionId, SequenceNumber, SharedAccessPolicy,
@@ -48,12 +49,19 @@ impl MetaState {
             && !self.restores.contains_key(&hub)
     }
 
-    /// The partitions of all hubs with the nodes that should hold them.
+    /// The partitions of all hubs with the nodes that should hold them. A hub whose data is being replaced is left out:
+    /// it has no replicas, and must keep no node from being ready or from being removed.
     pub(crate) fn placements(&self) -> impl Iterator<Item = (HubId, PartitionId, &[NodeId])> {
-        self.units.iter().flat_map(|(id, hub)| {
+        let hubs = self.units.iter();
+        let open = hubs.filter(move |(id, _)| self.site_role(**id) != SiteRole::Replacing);
+        open.flat_map(|(id, hub)| {
             let numbered = (0..).zip(&hub.placement);
             numbered.map(|(number, nodes)| (*id, PartitionId(number), nodes.as_slice()))
         })
+    }
+
+    pub(super) fn total_partitions(&self) -> usize {
+        self.units.values().map(|hub| hub.placement.len()).sum()
     }
 
     /// The groups of all hubs' partitions.
@@ -118,7 +126,7 @@ impl MetaState {
         if !(1..=MAX_PARTITIONS).contains(&hub.partitions) || hub.replication == 0 {
             return Err(MetaRejection::InvalidShape);
         }
-        let partitions = self.placements().count() + usize::from(hub.partitions);
+        let partitions = self.total_partitions() + usize::from(hub.partitions);
         Self::check_capacity(self.units.len() + 1, partitions)?;
         self.check_home(home, hub.replication)
     }

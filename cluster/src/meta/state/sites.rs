@@ -1,6 +1,7 @@
 //! The rules for a hub that has two sites: this site's record, and the settings that only the primary may change.
 
 mod copying;
+mod creation;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -154,6 +155,12 @@ impl MetaState {
         match change {
             SiteChange::Replace { expected, next } => self.replace_site(hub, &expected, &next),
             SiteChange::Copy(step) => self.apply_copy_step(hub, step),
+            SiteChange::BeginReplacement { staged, role } => {
+                self.begin_replacement(hub, staged, role)
+            }
+            SiteChange::CommitReplacement { staged, copy } => {
+                self.commit_replacement(hub, staged, *copy)
+            }
         }
     }
 
@@ -186,6 +193,10 @@ impl MetaState {
     ) -> Result<MetaOutcome, MetaRejection> {
         if self.site(hub) != *expected {
             return Err(MetaRejection::PreconditionFailed);
+        }
+        // In any other role, the nodes would open what is left of the hub's replicas.
+        if expected.role == SiteRole::Replacing && next.role != SiteRole::Replacing {
+            return Err(MetaRejection::NOT_PRIMARY);
         }
         self.store_site(hub, next)?;
         if next.role == (SiteRole::Promoting { is_forced: true }) && next.epoch != expected.epoch {

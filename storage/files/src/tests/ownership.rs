@@ -89,3 +89,22 @@ async fn uploads_newer_than_the_data_survive_a_start_on_a_full_disk() {
         [upload(1)].into()
     );
 }
+
+#[tokio::test]
+async fn moved_uploads_join_those_of_the_target_folder() {
+    let (source, target) = (Network::new(), Network::new());
+    let mut contents = Vec::new();
+    for (network, number) in [(&source, 1), (&source, 2), (&target, 2), (&target, 3)] {
+        let content = put_whole(&network.store(1), number, &data(1, 100))
+            .await
+            .unwrap();
+        network.wait_for_holders(content, &[1, 2, 3]).await;
+        contents.push(content);
+    }
+    let folder = |network: &Network| HubFolder::new(network.folder(1), options());
+    folder(&source).move_uploads_to(&folder(&target)).unwrap();
+    for content in contents {
+        assert!(target.store(1).holds(PARTITION, content).await);
+    }
+    assert!(source.files(1, ".block").is_empty());
+}

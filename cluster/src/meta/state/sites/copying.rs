@@ -100,7 +100,12 @@ impl MetaState {
 
     /// Returns the primary's settings with this site's name, revision and site-local aliases, and without the aliases
     /// that another hub of this cluster has.
-    fn localize(&self, hub: HubId, own: &HubSettings, source: &HubSettings) -> HubSettings {
+    pub(super) fn localize(
+        &self,
+        hub: HubId,
+        own: &HubSettings,
+        source: &HubSettings,
+    ) -> HubSettings {
         let name = &own.configuration.name;
         let own_aliases = own.configuration.aliases.iter();
         let local = Vec::from_iter(own_aliases.filter(|alias| is_site_local(alias)).cloned());

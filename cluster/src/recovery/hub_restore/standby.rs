@@ -1,0 +1,195 @@
+//! Creates a standby from an exact base of its primary. Unlike a restore, this changes no row: the primary's log is
+//! replayed on them.
+
+use std::io;
+use std::sync::Arc;
+
+use roost_model::document::{Document as _, SiteRecord, SiteRole};
+use roost_model::{HubId, Level, PartitionId};
+use roost_partition::{BackupCounts, PartitionBackup};
+
+use super::base::StagedBase;
+use super::replacement::Replacement;
+use super::{HubRestore, check_room, plan};
+use crate::backup::{BackupPart, HubRecord};
+use crate::blocking;
+use crate::control::hub_admin::FIRST_ELECTION_TIMEOUT;
+use crate::control::hub_admin::HubAdminError::{self, Impossible};
+use crate::hub::Hub;
+use crate::meta::{MetaCommand, MetaRejection, RestoreCommand, RestoredUnit};
+use crate::recovery::RecoveryError;
+use crate::shared::{Cluster, Shared};
+
+/// How the cluster takes a standby.
+enum Plan {
+    NewHub(Box<RestoredUnit>),
+    InPlace(Box<Replacement>),
+}
+
+#[doc(hidden)]
+impl HubRestore {
+    /// Checks that the cluster can take a standby of the hub, and changes nothing. With `discard`, the standby may
+    /// replace a hub of the same name. Returns the role of that hub, if there is one.
+    ///
+    /// # Errors
+    /// [`HubAdminError`], for example if the name is taken, or the hub to replace serves devices.
+    pub async fn check_standby(
+        cluster: &Cluster,
+        hub: &HubRecord,
+        discard: bool,
+    ) -> Result<Option<SiteRole>, HubAdminError> {
+        Ok(match Plan::of(cluster, hub, discard).await? {
+            Plan::NewHub(_) => None,
+            Plan::InPlace(replacement) => Some(replacement.role),
+        })
+    }
+
+    /// Reserves an id under which a standby's base is written. `hub` must have been read before the base's rows.
+    ///
+    /// # Errors
+    /// As [`HubRestore::check_standby`].
+    pub async fn begin_standby(
+        cluster: &Cluster,
+        hub: &HubRecord,
+        discard: bool,
+    ) -> Result<HubRestore, HubAdminError> {
+        let replaced = Plan::of(cluster, hub, discard).await?.replaced();
+        let mut restore = Self::reserve(cluster, hub.at).await?;
+        restore.replaced = replaced;
+        Ok(restore)
+    }
+
+    /// Creates the standby from the written rows, and waits up to ten seconds for its leaders. Returns its id, which
+    /// differs from [`HubRestore::unit`] if it has replaced a hub.
+    ///
+    /// # Errors
+    /// A partition is not an exact base, or as [`HubRestore::check_standby`]. A hub that was to be replaced then either
+    /// is unchanged or has the role [`SiteRole::Replacing`], unless the meta group became unavailable during the commit.
+    pub async fn commit_standby(
+        self,
+        hub: HubRecord,
+        site: SiteRecord,
+        partitions: Vec<PartitionBackup>,
+    ) -> Result<HubId, RecoveryError> {
+        Box::pin(self.commit_standby_with_files(hub, site, partitions, |_| Ok(()))).await
+    }
+
+    /// Like [`HubRestore::commit_standby`], for a base with files. If a hub is replaced, `move_files` must durably move
+    /// the files of [`HubRestore::unit`] to the hub that it is given. It may block, and runs while that hub is closed.
+    ///
+    /// # Errors
+    /// As [`HubRestore::commit_standby`].
+    pub async fn commit_standby_with_files(
+        self,
+        mut hub: HubRecord,
+        site: SiteRecord,
+        partitions: Vec<PartitionBackup>,
+        move_files: impl FnOnce(HubId) -> io::Result<()> + Send + 'static,
+    ) -> Result<HubId, RecoveryError> {
+        let cluster = &self.cluster;
+        let shared = cluster.shared();
+        site.validate()
+            .map_err(|error| Impossible(error.to_string()))?;
+        let base = StagedBase {
+            shared: shared.clone(),
+            staged: self.hub,
+            partitions: hub.unit.partitions,
+            epoch: site.epoch,
+            taken_at: self.source_time,
+        };
+        let checked = base.clone();
+        let bytes = blocking::run(move || checked.check(&partitions)).await??;
+        Arc::make_mut(&mut hub.documents).make_standby(&site);
+        self.stage_documents(&hub.documents).await?;
+        shared.record_usage().await;
+
+        let plan = Plan::of(cluster, &hub, self.replaced.is_some()).await?;
+        if plan.replaced() != self.replaced {
+            let reason = "the hub that was to be replaced has been deleted or renamed meanwhile";
+            return Err(Impossible(reason.to_owned()).into());
+        }
+        let id = match plan {
+            Plan::NewHub(restored) => {
+                base.start_groups(self.hub, &restored.placement, 0).await?;
+                let commit = RestoreCommand::Commit(self.hub, restored);
+                cluster.change_hubs(MetaCommand::Restore(commit)).await?;
+                self.hub
+            }
+            Plan::InPlace(replacement) => {
+                Box::pin(replacement.run(&base, bytes, Box::new(move_files))).await?
+            }
+        };
+        shared.await_leaders(id, FIRST_ELECTION_TIMEOUT).await;
+        Ok(id)
+    }
+}
+
+impl Plan {
+    async fn of(cluster: &Cluster, hub: &HubRecord, discard: bool) -> Result<Self, HubAdminError> {
+        let shared = cluster.shared();
+        let level = HubRestore::required_level(hub).max(Level::V0_5);
+        cluster.require_level(level).await?;
+        let meta = shared.meta_state();
+        if meta.cluster == Some(hub.cluster) {
+            return Err(Impossible(
+                "the primary is in this cluster: run the command against a second cluster"
+                    .to_owned(),
+            ));
+        }
+        check_room(shared, 0).map_err(|error| Impossible(error.to_string()))?;
+        let name = &hub.unit.settings.configuration.name;
+        let Some(id) = meta.hub_to_replace(name, discard).map_err(Impossible)? else {
+            return Ok(Self::NewHub(Box::new(plan_new_hub(shared, hub)?)));
+        };
+        let replacement = Box::new(Replacement::plan(shared, id, hub)?);
+        if replacement.role == SiteRole::Primary {
+            let own = cluster.hub(id).ok_or(MetaRejection::UnknownUnit)?;
+            let partitions = meta.units.get(&id).map_or(0, |own| own.placement.len());
+            Box::pin(require_no_device(&own, partitions)).await?;
+        }
+        Ok(Self::InPlace(replacement))
+    }
+
+    fn replaced(&self) -> Option<HubId> {
+        match self {
+            Self::NewHub(_) => None,
+            Self::InPlace(replacement) => Some(replacement.hub),
+        }
+    }
+}
+
+/// Places a new hub that has nothing of what belongs to the primary's site.
+fn plan_new_hub(shared: &Shared, source: &HubRecord) -> Result<RestoredUnit, HubAdminError> {
+    let mut hub = source.clone();
+    hub.home.clear();
+    let meta = shared.meta_state();
+    meta.remove_unusable_aliases(&mut hub.unit.settings);
+    plan(shared, &hub)
+}
+
+/// Refuses to replace a serving hub that has devices, or whose devices cannot be counted.
+async fn require_no_device(hub: &Hub, partitions: usize) -> Result<(), HubAdminError> {
+    for id in (0..partitions as u16).map(PartitionId) {
+        let finding = match count_devices(hub, id).await {
+            Some(0) => continue,
+            Some(_) => "has devices".to_owned(),
+            None => format!("its partition {id} cannot be read"),
+        };
+        return Err(Impossible(format!(
+            "{} is a primary in this cluster too, and {finding}: if its data may be discarded, stop it first with \
+             `roost standby demote`",
+            hub.label()
+        )));
+    }
+    Ok(())
+}
+
+/// Reads the counters from the first chunk of a partition's backup, which any up-to-date replica serves.
+async fn count_devices(hub: &Hub, id: PartitionId) -> Option<u64> {
+    let mut chunks = hub.backup(BackupPart::Rows(id)).await.ok()?;
+    let mut partition = PartitionBackup::new(id);
+    partition.read_rows(chunks.recv().await?).ok()?;
+    let mut counts = BackupCounts::default();
+    partition.count(&mut counts);
+    Some(counts.devices)
+}
