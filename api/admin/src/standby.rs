@@ -110,6 +110,32 @@ pub struct RegisteredStandby {
     pub is_trusted: bool,
 }
 
+/// The primary of a new standby. It is the first line of the body that holds the standby's base.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct PrimarySite {
+    /// As in [`RegisteredStandby`].
+    pub cluster: String,
+    pub pair: String,
+    pub epoch: u64,
+    /// Its HTTPS listeners, each as `host:port`.
+    pub addresses: Vec<String>,
+    /// The CAs of its server certificate in PEM, instead of the system's.
+    pub ca_certificate: Option<String>,
+}
+
+/// A standby that a cluster has created, or would create.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct StandbyCopy {
+    /// The id of the standby's cluster, in 32 hexadecimal digits.
+    pub cluster: String,
+    /// Whether it takes the place of a hub of the same name.
+    pub replaces_hub: bool,
+}
+
 /// Makes a site the primary.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]

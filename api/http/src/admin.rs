@@ -8,6 +8,7 @@ use std::sync::Arc;
 use actix_web::web::Bytes;
 use futures::future::BoxFuture;
 use roost_admin::ClientPorts;
+use roost_admin::standby::StandbyCopy;
 use roost_cluster::{BackupPart, Hub};
 use roost_model::{HubName, NodeId, PartitionId};
 use serde_json::Value;
@@ -78,6 +79,29 @@ pub trait Admin: Send + Sync {
     ) -> BoxFuture<'_, Result<RestoredHub, AdminError>> {
         Box::pin(async { Err(AdminError::Conflict("this node has no backups".to_owned())) })
     }
+
+    /// Creates a standby from a [`roost_admin::standby::PrimarySite`] in one line of JSON, followed by an exact base of
+    /// that primary. The body of a dry run is the hub's record alone.
+    #[doc(hidden)]
+    fn create_standby(
+        &self,
+        _body: mpsc::Receiver<Bytes>,
+        _options: StandbyOptions,
+    ) -> BoxFuture<'_, Result<StandbyCopy, AdminError>> {
+        Box::pin(async { Err(AdminError::Conflict("this node has no backups".to_owned())) })
+    }
+}
+
+/// Options for creating a standby.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+pub struct StandbyOptions {
+    /// The name that the hub must have.
+    pub name: HubName,
+    /// Whether the standby may replace a hub of that name.
+    pub discard: bool,
+    /// Whether to check only.
+    pub is_dry_run: bool,
 }
 
 /// Options for restoring a hub from a backup.

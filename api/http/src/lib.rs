@@ -56,6 +56,8 @@ mod transfer_jobs;
 mod transport;
 mod tunnel;
 
+#[doc(hidden)]
+pub use admin::StandbyOptions;
 pub use admin::{Admin, AdminError, RestoreOptions, RestoredHub, status_document};
 pub use audit::set_audit_log_full;
 pub use config::HttpConfig;

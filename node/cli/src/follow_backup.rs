@@ -27,6 +27,7 @@ use crate::fetch_backup::is_transient;
 use crate::service::ServiceClient;
 pub(crate) use session::FollowOptions;
 use session::{Backoff, Progress, Session, log, status_of};
+pub(crate) use ship::hub_record;
 use start::{Source, holder_of};
 
 /// How long shutdown waits for the last segment.

@@ -33,6 +33,7 @@ mod standby;
 mod target;
 mod transport;
 mod trust;
+mod upload;
 mod user_files;
 
 pub(crate) use body::{leave_node, next_chunk};
@@ -53,5 +54,6 @@ pub(crate) use resolver::failover_client;
 pub(crate) use routing::{endpoint_named, position_of, remove_endpoint, route_position};
 pub(crate) use sse::SseParser;
 pub(crate) use target::{Target, TargetArgs};
-pub(crate) use transport::{http_client, without_port};
+pub(crate) use transport::{http_client, is_loopback, without_port};
 pub(crate) use trust::load_tls_config;
+pub(crate) use upload::body_pipe;

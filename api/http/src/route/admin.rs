@@ -9,6 +9,7 @@ mod hub_recovery;
 mod hub_share;
 mod hubs;
 mod standby;
+mod standby_copy;
 
 use super::row::routes;
 
@@ -62,6 +63,8 @@ routes! {
         {extension, audit("abort move"), bounds(Empty, Exempt, Nothing)},
     GET    "/admin/hubs/{name}/standby"                Operator       => standby::get
         ["endpoints"] {extension, bounds(Empty, Exempt, Nothing)},
+    PUT    "/admin/hubs/{name}/standby"                Operator       => standby_copy::put
+        ["discard" "dryRun"] {extension, audit("create standby"), bounds(Streamed, Exempt, Cluster)},
     PATCH  "/admin/hubs/{name}/standby"                Operator       => standby::patch
         {extension, audit("change other site"), bounds(Buffered, Exempt, Nothing)},
     DELETE "/admin/hubs/{name}/standby"                Operator       => standby::delete

@@ -105,7 +105,7 @@ pub(super) async fn hub_name(client: &ServiceClient) -> anyhow::Result<String> {
     Ok(hub.unit.settings.configuration.name.to_string())
 }
 
-pub(super) async fn hub_record(client: &ServiceClient) -> anyhow::Result<HubRecord> {
+pub(crate) async fn hub_record(client: &ServiceClient) -> anyhow::Result<HubRecord> {
     decode_record(&fetch_record(client).await?)
 }
 

@@ -1,13 +1,52 @@
 //! Requests about a hub's pair of sites: a primary and its standby.
 
-use reqwest::Method;
-use roost_admin::standby::{PeerChange, Promotion, StandbyStatus};
+use reqwest::{Body, Method};
+use roost_admin::standby::{
+    NewStandby, PeerChange, Promotion, RegisteredStandby, StandbyCopy, StandbyStatus,
+};
+use roost_cluster::HubRecord;
 use roost_model::HubName;
 
-use super::client::ServiceClient;
+use super::client::{REQUEST_TIMEOUT, ServiceClient};
 use super::error::ServiceError;
 
 impl ServiceClient {
+    /// Makes the client's own hub retain its log for a standby.
+    pub(crate) async fn register_standby(
+        &self,
+        standby: &NewStandby,
+    ) -> Result<RegisteredStandby, ServiceError> {
+        let path = ["admin", "hub", "standby"];
+        let response = self.send_json(Method::PUT, &path, standby).await?;
+        response.json().await
+    }
+
+    /// Asks whether the cluster can take a standby of another cluster's hub.
+    pub(crate) async fn check_standby(
+        &self,
+        hub: &HubRecord,
+        discard: bool,
+    ) -> Result<StandbyCopy, ServiceError> {
+        let path = standby_path(&hub.unit.settings.configuration.name);
+        let discard = discard.to_string();
+        let query = [("discard", discard.as_str()), ("dryRun", "true")];
+        let request = self.request(Method::PUT, &path, &query);
+        let request = request.body(hub.to_bytes()).timeout(REQUEST_TIMEOUT);
+        self.send(request).await?.json().await
+    }
+
+    /// Streams a standby's base to the cluster, without a timeout.
+    pub(crate) async fn create_standby(
+        &self,
+        hub: &HubName,
+        discard: bool,
+        body: Body,
+    ) -> Result<StandbyCopy, ServiceError> {
+        let discard = discard.to_string();
+        let request = self.request(Method::PUT, &standby_path(hub), &[("discard", &discard)]);
+        self.send(request.body(body)).await?.json().await
+    }
+
     /// Returns this site's view of the pair. With `checks_endpoints`, the site also dials the routing endpoints.
     pub(crate) async fn standby_status(
         &self,

@@ -69,7 +69,7 @@ pub(crate) fn without_port(host: &str) -> &str {
 
 /// Returns whether `host[:port]` is this machine. Such hosts bypass the proxy, as in Go and browsers, because the proxy
 /// would connect to its own machine instead.
-fn is_loopback(host: &str) -> bool {
+pub(crate) fn is_loopback(host: &str) -> bool {
     let name = without_port(host).trim_matches(['[', ']']);
     match name.parse::<IpAddr>() {
         Ok(address) => address.is_loopback(),

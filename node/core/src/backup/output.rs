@@ -45,6 +45,15 @@ impl Output {
         })
     }
 
+    /// Writes `prefix` and then an unencrypted backup to `out`, which may block. `name` stands for it in errors.
+    #[doc(hidden)]
+    pub fn to_writer(name: &str, prefix: Vec<u8>, mut out: impl Write + Send + 'static) -> Self {
+        Self::spawn(name.into(), move |queue| {
+            out.write_all(&prefix)?;
+            write_frames(out, &[], queue)
+        })
+    }
+
     /// Runs `write` on a blocking thread. `path` names the output in errors.
     pub(crate) fn spawn(
         path: PathBuf,

@@ -19,6 +19,7 @@ mod listeners;
 mod metrics;
 mod probes;
 mod restore;
+mod standby;
 
 use std::mem::ManuallyDrop;
 use std::sync::Arc;

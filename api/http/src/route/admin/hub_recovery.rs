@@ -6,6 +6,7 @@ use std::time::Duration;
 use actix_web::http::StatusCode;
 use actix_web::web::{Bytes, Payload};
 use futures::StreamExt as _;
+use futures::future::BoxFuture;
 use roost_admin::{HubRescue, RescuePlan};
 use roost_cluster::recovery;
 use roost_model::{HubName, NodeId};
@@ -13,9 +14,9 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::hubs::select_hub_from_path;
-use crate::admin::RestoreOptions;
 #[cfg(test)]
 use crate::admin::RestoredHub;
+use crate::admin::{AdminError, RestoreOptions};
 use crate::audit::Record;
 use crate::body;
 use crate::call::Call;
@@ -43,22 +44,31 @@ const READ_AHEAD: usize = 16;
     responses((status = 201, body = RestoredHub), (status = 409), (status = 503))))]
 pub(crate) async fn restore(mut call: Call) -> HandlerResult {
     let options = restore_options(&call.query)?;
-    body::refuse_compressed(&call.request)?;
     let admin = call.admin()?;
-    let payload = call.take_payload()?;
-    let (chunks, backup) = mpsc::channel(READ_AHEAD);
-    let mut restoring = admin.restore(backup, options);
-    let restored = tokio::select! {
-        restored = &mut restoring => restored,
-        forwarded = forward(&mut call, payload, chunks) => {
-            let restored = restoring.await;
-            forwarded?;
-            restored
-        }
-    }?;
+    let restored = stream_body(&mut call, |backup| admin.restore(backup, options)).await?;
     Record::set_subject(&call.request, &restored.name);
     Record::set_hub(&call.request, &restored.name);
     respond::with_status(StatusCode::CREATED, &restored)
+}
+
+/// Passes the request's body to `consume` as it arrives, and returns the result.
+pub(super) async fn stream_body<'a, T>(
+    call: &mut Call,
+    consume: impl FnOnce(mpsc::Receiver<Bytes>) -> BoxFuture<'a, Result<T, AdminError>>,
+) -> Result<T, ApiError> {
+    body::refuse_compressed(&call.request)?;
+    let payload = call.take_payload()?;
+    let (chunks, body) = mpsc::channel(READ_AHEAD);
+    let mut consuming = consume(body);
+    let result = tokio::select! {
+        result = &mut consuming => result,
+        forwarded = forward(call, payload, chunks) => {
+            let result = consuming.await;
+            forwarded?;
+            result
+        }
+    };
+    Ok(result?)
 }
 
 /// Forwards the body until it ends, fails or stalls. In the last two cases the reader sees a truncated backup, as it

@@ -8,6 +8,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use roost_actors::FileStorage;
 use roost_admin::monitor::{Problem, ProblemKind};
+use roost_admin::standby::StandbyCopy;
 use roost_admin::{
     ClientPorts, ClusterLevel, ClusterStatus, MissingLinks, ReplicaChecksums, Verification,
 };
@@ -15,7 +16,7 @@ use roost_cluster::{
     BackupPart, BackupUnavailable, Cluster, Hub, JoinError, MetaRejection, RemovalError,
     UpgradeError,
 };
-use roost_http::{Admin, AdminError, RestoreOptions, RestoredHub, status_document};
+use roost_http::{Admin, AdminError, RestoreOptions, RestoredHub, StandbyOptions, status_document};
 use roost_model::x509::certificates_from;
 use roost_model::{NodeId, PartitionId};
 use serde::Serialize;
@@ -26,6 +27,7 @@ use tokio::task;
 
 use super::certificates::Certificates;
 use super::restore::restore;
+use super::standby::create_standby;
 use crate::daemon::config::NodeConfig;
 
 /// The response of `GET /admin/cluster`.
@@ -183,6 +185,20 @@ impl Admin for NodeAdmin {
             let cluster = self.cluster.clone();
             let files = self.files.clone();
             self.run(restore(cluster, files, backup, options)).await?
+        }
+        .boxed()
+    }
+
+    fn create_standby(
+        &self,
+        body: mpsc::Receiver<Bytes>,
+        options: StandbyOptions,
+    ) -> BoxFuture<'_, Result<StandbyCopy, AdminError>> {
+        async move {
+            let cluster = self.cluster.clone();
+            let files = self.files.clone();
+            self.run(create_standby(cluster, files, body, options))
+                .await?
         }
         .boxed()
     }

@@ -26,16 +26,21 @@ pub(super) async fn restore(
     let restored = try_restore(&cluster, files, chunks, options).await;
     restored.map_err(|error| {
         tracing::warn!(error = format!("{error:#}"), "a hub was not restored");
-        let rejection = match error.downcast_ref::<RecoveryError>() {
-            Some(RecoveryError::Cluster(rejection)) => rejection.clone(),
-            Some(full @ RecoveryError::NoRoom(_)) => HubAdminError::Impossible(full.to_string()),
-            _ => return AdminError::Invalid(format!("{error:#}")),
-        };
-        match cluster.name_the_holder(rejection) {
-            HubAdminError::Unavailable(error) => AdminError::Unavailable(error.to_string()),
-            rejection => AdminError::Conflict(rejection.to_string()),
-        }
+        to_admin_error(&cluster, &error)
     })
+}
+
+/// Tells a refusal by the cluster from an error in the upload.
+pub(super) fn to_admin_error(cluster: &Cluster, error: &anyhow::Error) -> AdminError {
+    let rejection = match error.downcast_ref::<RecoveryError>() {
+        Some(RecoveryError::Cluster(rejection)) => rejection.clone(),
+        Some(full @ RecoveryError::NoRoom(_)) => HubAdminError::Impossible(full.to_string()),
+        _ => return AdminError::Invalid(format!("{error:#}")),
+    };
+    match cluster.name_the_holder(rejection) {
+        HubAdminError::Unavailable(error) => AdminError::Unavailable(error.to_string()),
+        rejection => AdminError::Conflict(rejection.to_string()),
+    }
 }
 
 async fn try_restore(
@@ -46,12 +51,15 @@ async fn try_restore(
 ) -> anyhow::Result<RestoredHub> {
     let node = cluster.clone();
     let runtime = Handle::current();
-    let input = Upload {
-        chunks,
-        rest: Bytes::new(),
-    };
-    let receiving =
-        tokio::task::spawn_blocking(move || receive(&node, files, &runtime, input, &options));
+    let receiving = tokio::task::spawn_blocking(move || {
+        let (restore, mut backup) = receive(&node, files, Upload::new(chunks), |mut hub| {
+            prepare(&mut hub, &options)?;
+            let begun = runtime.block_on(HubRestore::begin(&node, &hub));
+            Ok(begun.map_err(RecoveryError::from)?)
+        })?;
+        prepare(&mut backup.hub, &options)?;
+        anyhow::Ok((restore, backup))
+    });
     let (restore, backup) = receiving.await??;
     let name = backup.hub.unit.settings.configuration.name.to_string();
     let addresses = backup.hub.addresses.clone();
@@ -79,13 +87,12 @@ fn describe_expiry(cluster: &Cluster, backup: &Backup) -> Vec<String> {
     warnings
 }
 
-/// Writes the rows and files as they arrive. Blocks.
-fn receive(
+/// Writes the rows and files as they arrive, into the restore that `begin` starts for the hub's record. Blocks.
+pub(super) fn receive(
     cluster: &Cluster,
     files: FileStorage,
-    runtime: &Handle,
-    input: Upload,
-    options: &RestoreOptions,
+    input: impl Read,
+    begin: impl Fn(HubRecord) -> anyhow::Result<HubRestore>,
 ) -> anyhow::Result<(HubRestore, Backup)> {
     // The nodes erase the files of an aborted restore.
     let mut restore = None;
@@ -93,10 +100,8 @@ fn receive(
     let mut files = FileRestore::new(files);
     let visit = |found| {
         match (found, &restore) {
-            (Found::Hub(mut hub), _) => {
-                prepare(&mut hub, options)?;
-                let started = runtime.block_on(HubRestore::begin(cluster, &hub));
-                let started = started.map_err(RecoveryError::from)?;
+            (Found::Hub(hub), _) => {
+                let started = begin(*hub)?;
                 storage.claim(cluster, started.unit())?;
                 restore = Some(started);
             }
@@ -107,8 +112,7 @@ fn receive(
         }
         Ok(())
     };
-    let mut backup = read_frames(input, "cannot use the backup", drop, visit)?;
-    prepare(&mut backup.hub, options)?;
+    let backup = read_frames(input, "cannot use the backup", drop, visit)?;
     Ok((restore.context("the backup holds no hub")?, backup))
 }
 
@@ -120,9 +124,18 @@ fn prepare(hub: &mut HubRecord, options: &RestoreOptions) -> anyhow::Result<()> 
 }
 
 /// A blocking reader of the request body.
-struct Upload {
+pub(super) struct Upload {
     chunks: mpsc::Receiver<Bytes>,
     rest: Bytes,
+}
+
+impl Upload {
+    pub(super) fn new(chunks: mpsc::Receiver<Bytes>) -> Self {
+        Self {
+            chunks,
+            rest: Bytes::new(),
+        }
+    }
 }
 
 impl Read for Upload {

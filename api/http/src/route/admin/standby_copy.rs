@@ -1,0 +1,43 @@
+//! `PUT /admin/hubs/{name}/standby`: the operator creates a standby from a base of its primary.
+
+#[cfg(test)]
+use roost_admin::standby::StandbyCopy;
+use roost_model::HubName;
+
+use super::hub_recovery::stream_body;
+use crate::admin::StandbyOptions;
+use crate::audit::Record;
+use crate::call::Call;
+use crate::error::ApiError;
+use crate::respond::{self, HandlerResult};
+
+/// Makes this cluster the standby site of another cluster's hub, for `roost standby create`. Roost extension.
+///
+/// The body is in an internal format: it describes the primary, and holds a base that was taken after
+/// `PUT /admin/hub/standby` there. Refused with 400 if the base is damaged, and with 409 if the cluster cannot take the
+/// hub. An existing hub is replaced only after the whole base has been checked.
+#[cfg_attr(test, utoipa::path(put, path = "/admin/hubs/{name}/standby", operation_id = "createStandby",
+    params(
+        ("discard" = Option<bool>, Query, description = "Replaces the data of the hub of this name, unless it serves devices"),
+        ("dryRun" = Option<bool>, Query, description = "Only checks that the cluster can take the hub whose record is the body")),
+    request_body(content_type = "application/octet-stream"),
+    responses((status = 200, body = StandbyCopy), (status = 409), (status = 503))))]
+pub(crate) async fn put(mut call: Call) -> HandlerResult {
+    let name = HubName::parse(call.params.get("name"));
+    let options = StandbyOptions {
+        name: name.map_err(|error| ApiError::invalid(format!("name: {error}")))?,
+        discard: call.query.flag("discard")?,
+        is_dry_run: call.query.flag("dryRun")?,
+    };
+    let name = options.name.clone();
+    let is_dry_run = options.is_dry_run;
+    let details = format!("discard={}; dryRun={is_dry_run}", options.discard);
+    Record::set_subject(&call.request, name.as_str());
+    Record::set_details(&call.request, &details);
+    let admin = call.admin()?;
+    let copy = stream_body(&mut call, |body| admin.create_standby(body, options)).await?;
+    if !is_dry_run {
+        Record::set_hub(&call.request, name.as_str());
+    }
+    respond::document(&copy)
+}

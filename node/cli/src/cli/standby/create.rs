@@ -1,0 +1,239 @@
+//! `roost standby create`
+//!
+//! ```text
+//!  check both clusters ─► register at the primary ─► stream its base to the standby ─► wait until that follows
+//! ```
+
+mod addresses;
+mod primary;
+mod wait;
+
+use std::path::PathBuf;
+
+use anyhow::Context as _;
+use roost::backup::{Backup, Output};
+use roost::output::{Paint, outln};
+use roost_admin::ClusterStatus;
+use roost_admin::standby::{NewStandby, PrimarySite, SiteRole, StandbyStatus};
+use roost_cluster::CLUSTER_KEY_NAME;
+use roost_model::HubName;
+
+use self::primary::Primary;
+use super::peer;
+use super::status::format_lag;
+use crate::cli::input;
+use crate::fetch_backup::{Options, fetch};
+use crate::service::{ServiceClient, Target, TargetArgs, body_pipe};
+use crate::style;
+
+const EXAMPLES: &str = "\
+Examples:
+  roost standby create --from owner.key --from-via 10.0.0.1,10.0.0.2,10.0.0.3 --from-ca ca.pem
+  roost standby create --from owner.key --from-via 10.0.0.1,10.0.0.2,10.0.0.3 --discard
+
+The --from options name the primary, and the options under Hub name the standby's cluster. Each site
+dials the other's addresses, and verifies its certificate for the hub's name: the primary's with
+--from-ca, the standby's with --ca. The copy passes through this machine.
+
+--discard replaces a hub of the same name once the new copy is complete: a standby, a demoted
+primary, or a hub without devices. All nodes of its cluster must be up. The hub keeps its nodes, its
+number of replicas, its floating IPs and its ceilings.";
+
+/// Copy a hub from another cluster, and follow it as its standby; needs the cluster key, if there is one
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct Args {
+    /// Connection string of the hub's owner at the primary, or a file with it; `-` is standard input
+    #[arg(long, value_name = "CONNECTION_STRING")]
+    from: String,
+
+    /// The HTTPS listeners of the primary's nodes, each as HOST or HOST:PORT
+    #[arg(long, required = true, value_name = "HOSTS", value_delimiter = ',', value_parser = peer::parse_address)]
+    from_via: Vec<String>,
+
+    /// File of the CA that has issued the primary's certificate [default: the system's]
+    #[arg(long, value_name = "FILE")]
+    from_ca: Option<PathBuf>,
+
+    /// Replace the data of this cluster's hub of the same name
+    #[arg(long)]
+    discard: bool,
+
+    /// The HTTPS listeners at which the primary reaches this cluster [default: the address that this command uses,
+    /// and those of the nodes]
+    #[arg(long, value_name = "HOSTS", value_delimiter = ',', value_parser = peer::parse_address)]
+    own_via: Vec<String>,
+
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl Args {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        let target = self.target.resolve_cluster()?;
+        let client = ServiceClient::new(&target)?;
+        let primary = Primary::connect(&self.from, &self.from_via, self.from_ca.as_deref());
+        let primary = Box::pin(primary).await.context("cannot use the primary")?;
+        let name = primary.name();
+        let checked = Box::pin(self.check_cluster(&target, &client, &primary)).await;
+        let standby = checked.with_context(|| format!("cannot create a standby of {name}"))?;
+
+        let registered = primary.client.register_standby(&standby).await;
+        let registered = registered.context("the primary has not accepted the standby")?;
+        let site = primary.site(&registered);
+        let copied = Box::pin(copy(&primary, &site, &client, self.discard)).await;
+        // Without a cluster key, the hub's owner is the operator, and has the primary's keys once the copy is stored.
+        let client = match target.policy() {
+            Ok(CLUSTER_KEY_NAME) => client,
+            _ => ServiceClient::new(&Target {
+                credential: primary.credential.clone(),
+                ..target.clone()
+            })?,
+        };
+        let (base, has_replaced) = match copied {
+            Ok(copied) => copied,
+            Err(error) => {
+                let status = client.standby_status(name, false).await.ok();
+                input::warn(&describe_leftovers(name, status.map(|status| status.role)));
+                return Err(error.context("the copy was not confirmed"));
+            }
+        };
+        print_copy(&base, has_replaced, &standby);
+        let status = Box::pin(wait::until_following(&client, name, base.hub.at)).await?;
+        print_next_steps(name, &status, registered.is_trusted);
+        Ok(())
+    }
+
+    /// Checks that the cluster can take the standby, and describes it for the primary. Changes nothing.
+    async fn check_cluster(
+        &self,
+        target: &Target,
+        client: &ServiceClient,
+        primary: &Primary,
+    ) -> anyhow::Result<NewStandby> {
+        let status: ClusterStatus = client.get(&["admin", "cluster"], &[]).await?.json().await?;
+        let planned = client.check_standby(&primary.record, self.discard).await?;
+        let mut standby = NewStandby::default();
+        standby.cluster = planned.cluster;
+        standby.ca_certificate = target.ca().map(peer::read_ca).transpose()?;
+        standby.addresses = if self.own_via.is_empty() {
+            let names = Vec::from_iter(primary.record.unit.settings.hosts());
+            addresses::of_cluster(&target.hosts, &status.nodes, &names)
+        } else {
+            self.own_via.clone()
+        };
+        // Any node may receive the copy.
+        if let Some(free_bytes) = status.nodes.iter().filter_map(|node| node.free_bytes).max() {
+            primary.warn_if_larger_than(free_bytes).await?;
+        }
+        Ok(standby)
+    }
+}
+
+/// Streams a base of the primary to the standby's cluster. Returns its summary, and whether it has replaced a hub.
+async fn copy(
+    primary: &Primary,
+    site: &PrimarySite,
+    standby: &ServiceClient,
+    discard: bool,
+) -> anyhow::Result<(Backup, bool)> {
+    let options = Options {
+        events: true,
+        files: true,
+        exact: true,
+        rate: None,
+    };
+    // A base of another epoch would not fit the log that the slot retains.
+    let source = primary.client.at_primary(Some(site.epoch));
+    let first_line = format!("{}\n", serde_json::to_string(site)?);
+    let (writer, body) = body_pipe();
+    let output = Output::to_writer("the standby", first_line.into_bytes(), writer);
+    let fetching = async move {
+        let fetched = Box::pin(fetch(&source, &output, options)).await;
+        (fetched, output.close().await)
+    };
+    let storing = Box::pin(standby.create_standby(primary.name(), discard, body));
+    let ((fetched, sent), stored) = tokio::join!(fetching, storing);
+    match (fetched, stored) {
+        // The standby has only seen a truncated base.
+        (Err(error), _) if sent.is_ok() => Err(error.context("cannot read the primary")),
+        (fetched, stored) => {
+            let stored = stored?;
+            Ok((fetched?.0, stored.replaces_hub))
+        }
+    }
+}
+
+/// Says what a failed copy has left at both sites. `role` is that of the hub in the standby's cluster, if it has one.
+fn describe_leftovers(name: &HubName, role: Option<SiteRole>) -> String {
+    let repeat = match role {
+        Some(SiteRole::Replacing) => {
+            "This cluster has discarded the hub's old data: repeat this command with --discard"
+                .to_owned()
+        }
+        Some(SiteRole::Standby) => format!(
+            "Unless `roost standby status {name}` shows that this site follows, repeat this command with --discard"
+        ),
+        _ => "Repeat this command".to_owned(),
+    };
+    format!(
+        "the primary has registered the standby: it retains its log, and has the policy `standby`. {repeat}, or run \
+         `roost standby remove {name}` at the primary"
+    )
+}
+
+fn print_copy(base: &Backup, has_replaced: bool, standby: &NewStandby) {
+    let settings = &base.hub.unit.settings;
+    let place = if has_replaced {
+        "in place of this cluster's hub of that name"
+    } else {
+        "into this cluster"
+    };
+    let copied = Paint::stdout().good("copied");
+    outln!("{copied} {} {place}", settings.configuration.name);
+    let addresses = standby.addresses.join(", ");
+    outln!("the primary was given this site's addresses: {addresses}");
+    if let (_, missing @ 1..) = base.count_files() {
+        let files = style::quantity(missing, "file", "files");
+        input::warn(&format!(
+            "the copy lacks {files} that the primary could not read: see `roost files status` there"
+        ));
+    }
+}
+
+fn print_next_steps(name: &HubName, status: &StandbyStatus, is_trusted: bool) {
+    let lag = format_lag(status.lag_milliseconds.unwrap_or_default());
+    let following = Paint::stdout().good("following");
+    outln!("{following} the primary, with a lag of {lag}");
+    for warning in &status.warnings {
+        input::warn(warning);
+    }
+    if !is_trusted {
+        outln!(
+            "before a planned failover, the operator of the primary's cluster must run `roost standby set {name}` there"
+        );
+    }
+    outln!("`roost standby status {name}` shows whether a failover would work");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_copy_is_repeated_with_discard_if_it_has_affected_the_hub() {
+        let name = HubName::parse("hub.example").unwrap();
+        for (role, needs_discard) in [
+            (None, false),
+            (Some(SiteRole::Replacing), true),
+            (Some(SiteRole::Standby), true),
+        ] {
+            let text = describe_leftovers(&name, role);
+            assert!(
+                text.contains("`roost standby remove hub.example`"),
+                "{text}"
+            );
+            assert_eq!(text.contains("--discard"), needs_discard, "{text}");
+        }
+    }
+}

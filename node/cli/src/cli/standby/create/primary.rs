@@ -1,0 +1,114 @@
+//! Reads and checks the primary before anything is changed.
+
+use std::path::Path;
+
+use anyhow::{Context as _, ensure};
+use indicatif::HumanBytes;
+use roost::files;
+use roost_admin::standby::{PrimarySite, RegisteredStandby};
+use roost_cluster::HubRecord;
+use roost_model::document::{PeerSite, SiteRecord};
+use roost_model::{ConnectionString, HubName, PartitionId};
+use roost_partition::PartitionBackup;
+
+use crate::cli::input;
+use crate::cli::standby::peer;
+use crate::fetch_backup::Chunks;
+use crate::follow_backup::hub_record;
+use crate::service::{Credential, ServiceClient, Target};
+
+/// A hub that can have a standby, with the rights of its owner.
+pub(super) struct Primary {
+    pub(super) client: ServiceClient,
+    pub(super) credential: Credential,
+    pub(super) record: HubRecord,
+    addresses: Vec<String>,
+    /// The CAs of its certificate, in PEM.
+    ca: Option<String>,
+}
+
+impl Primary {
+    /// # Errors
+    /// The hub is unreachable, is not a primary or is not upgraded, or `key` is not its owner's.
+    pub(super) async fn connect(
+        key: &str,
+        addresses: &[String],
+        ca: Option<&Path>,
+    ) -> anyhow::Result<Self> {
+        let target = Target {
+            credential: Credential::Key(ConnectionString::parse(&files::secret(key)?)?),
+            ca: ca.map(Path::to_owned),
+            hosts: addresses.to_vec(),
+            is_development: false,
+        };
+        ensure!(
+            target.policy()? != SiteRecord::POLICY,
+            "--from has the policy {}, whose keys this command replaces: use that of the hub's owner",
+            SiteRecord::POLICY
+        );
+        let listed = PeerSite {
+            addresses: addresses.to_vec(),
+            ..PeerSite::default()
+        };
+        listed.check().map_err(anyhow::Error::msg)?;
+        let ca = ca.map(peer::read_ca).transpose()?;
+        let client = ServiceClient::new(&target)?.at_primary(None);
+        let record = hub_record(&client).await?;
+        // The record has its lineage from level 8 on.
+        ensure!(
+            record.lineage().is_some(),
+            "its cluster is too old for a standby: upgrade all its nodes, and run `roost cluster upgrade` there"
+        );
+        Ok(Self {
+            client,
+            credential: target.credential,
+            record,
+            addresses: listed.addresses,
+            ca,
+        })
+    }
+
+    pub(super) fn name(&self) -> &HubName {
+        &self.record.unit.settings.configuration.name
+    }
+
+    /// Returns what the standby needs to follow this primary.
+    pub(super) fn site(&self, registered: &RegisteredStandby) -> PrimarySite {
+        PrimarySite {
+            cluster: registered.cluster.clone(),
+            pair: registered.pair.clone(),
+            epoch: registered.epoch,
+            addresses: self.addresses.clone(),
+            ca_certificate: self.ca.clone(),
+        }
+    }
+
+    /// Warns if the events alone exceed `free_bytes`. That is no refusal, because they are compressed on the disk.
+    pub(super) async fn warn_if_larger_than(&self, free_bytes: u64) -> anyhow::Result<()> {
+        let mut bytes = 0;
+        for id in (0..self.record.unit.partitions).map(PartitionId) {
+            let size = self.event_bytes(id).await;
+            bytes += size.with_context(|| format!("cannot read partition {id} of the primary"))?;
+        }
+        if bytes > free_bytes {
+            input::warn(&format!(
+                "the node with the most room has {} free, and the copy may need {}",
+                HumanBytes(free_bytes),
+                HumanBytes(bytes)
+            ));
+        }
+        Ok(())
+    }
+
+    /// Reads only the first chunk of a partition's rows, which holds its counters.
+    async fn event_bytes(&self, id: PartitionId) -> anyhow::Result<u64> {
+        let number = id.to_string();
+        let path = ["admin", "backup", "partitions", &number, "rows"];
+        let mut chunks = Chunks::open(self.client.download(&path, &[])).await?;
+        let mut partition = PartitionBackup::new(id);
+        if let Some(chunk) = chunks.next().await? {
+            partition.read_rows(chunk)?;
+        }
+        Ok(partition.event_bytes())
+    }
+}
