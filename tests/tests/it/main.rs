@@ -41,6 +41,7 @@ mod routes;
 mod sdk;
 mod security;
 mod setup;
+mod standby;
 mod streams;
 
 use roost_house as house;

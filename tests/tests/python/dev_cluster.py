@@ -42,13 +42,20 @@ def has_exited(pid):
 
 
 class DevCluster:
-    """Starts a new cluster with `options`, or without any uses the one that runs in `folder`. Nodes count from 0."""
+    """Starts a new cluster with `options`, or without any uses the one that runs in `folder`. Nodes count from 0.
 
-    def __init__(self, binary, folder, *options):
+    A new cluster has a CA of its own, or shares that of the cluster `ca_of`.
+    """
+
+    def __init__(self, binary, folder, *options, ca_of=None):
         self.binary, self.folder = binary, Path(folder)
         self.process, self.restarted = None, []
         if options:
             shutil.rmtree(folder, ignore_errors=True)
+            if ca_of:
+                self.folder.mkdir()
+                for name in ("ca.pem", "ca-key.pem"):
+                    shutil.copy(ca_of.folder / name, folder)
             command = [binary, "dev", "--until-stdin-closes", "--data", folder, *options]
             self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
             assert any("Roost serves" in line for line in self.process.stdout), "roost dev has not started"

@@ -47,7 +47,8 @@ class Hub(dev_cluster.DevCluster):
         super().__init__(binary, folder, "--plaintext", "--first-address", first_address)
         self.passwords = {}
 
-    def rest(self, method, path, body=None, node=0, status=200, headers=None):
+    def request(self, method, path, body=None, node=0, headers=None):
+        """Returns the status and the body of the response."""
         parts = dict(part.split("=", 1) for part in self.owner.split(";"))
         token = dev_cluster.token(parts["HostName"], parts["SharedAccessKey"], "iothubowner")
         request = urllib.request.Request(
@@ -61,8 +62,11 @@ class Hub(dev_cluster.DevCluster):
             answer = urllib.request.urlopen(request, context=trust, timeout=TIMEOUT)
         except urllib.error.HTTPError as error:
             answer = error
-        text = answer.read().decode()
-        assert answer.status == status, f"{method} {path}: {answer.status} {text}"
+        return answer.status, answer.read().decode()
+
+    def rest(self, method, path, body=None, node=0, status=200, headers=None):
+        found, text = self.request(method, path, body, node, headers)
+        assert found == status, f"{method} {path}: {found} {text}"
         return json.loads(text) if text else None
 
     def profile(self, name, **fields):

@@ -1,0 +1,352 @@
+"""A standby site: following, failovers, restarts and bad input.
+
+Arguments: the `roost` binary, a folder, the first address, and optionally names of stories. Every story begins and
+ends with the primary at `home`, and a standby that follows it.
+"""
+
+import contextlib
+import copy
+import json
+import os
+import re
+import signal
+import socket
+import ssl
+import subprocess
+import sys
+import urllib.request
+from datetime import datetime
+
+from dev_cluster import token
+from forwarder import Forwarder
+from plain.harness import TIMEOUT, equal, run_stories, until
+from point_in_time import MAX_CLOCK_ERROR, catch_up, follow, options_of, send, send_many
+from raw_client import RawClient
+from standby.data import (
+    KEY,
+    OLDEST,
+    PARTITIONS,
+    Webhook,
+    bodies,
+    change,
+    contents,
+    events,
+    fill,
+    kept_session,
+    plain_client,
+    routed,
+    writing,
+)
+from standby.sites import HUB, two_sites
+
+# isort: split
+# Importing `point_in_time` has added this module's folder to the path.
+from follower import COUNTERS, read_backup
+
+WRONG_KEY = "A" * 43 + "="
+WILL = "a failover publishes no will"
+SERVER_UNAVAILABLE = 3
+SASL_SYS_TEMP = 4
+
+
+def backup_of(site):
+    done = subprocess.run([site.binary, "backup", "-", *options_of(site)], capture_output=True, timeout=TIMEOUT)
+    assert done.returncode == 0, done.stderr.decode()
+    return done.stdout
+
+
+def check_same_rows(pair):
+    """Compares backups of both sites. Routes and sessions still write for a while after the last request."""
+    differences = []
+
+    def are_equal():
+        ours, theirs = read_backup(backup_of(pair.primary)), read_backup(backup_of(pair.standby))
+        # The counters have the position and time of each site's own log.
+        rows = [row for partition in PARTITIONS for row in ours[partition].items() ^ theirs[partition].items()]
+        differences[:] = sorted({key for key, _ in rows if key != COUNTERS})
+        return not differences
+
+    try:
+        until("the same rows at both sites", are_equal)
+    except AssertionError as error:
+        error.add_note(f"{len(differences)} rows differ, as (table, key): {differences[:10]}")
+        raise
+
+
+def check_refuses_clients(site):
+    """SDKs give up after being told that a device or its key is wrong, so that must never be the answer."""
+    tls, node = ssl.create_default_context(cafile=site.ca), site.nodes[1]
+
+    def connect(port):
+        return RawClient(tls, node, node, port, sni=HUB)
+
+    for device, key in [("sender", KEY), ("sender", WRONG_KEY), ("unknown", KEY)]:
+        password = token(f"{HUB}/devices/{device}", key)
+        equal(connect(8883).connack(device, f"{HUB}/{device}", password), SERVER_UNAVAILABLE)
+        assert sasl_outcome(connect(5671), device, password) in (SASL_SYS_TEMP, "dropped")
+        path = f"/devices/{device}/messages/events"
+        check_unavailable(*site.request("POST", path, "refused", headers={"Authorization": password}))
+    for password in (site.passwords["app"], "wrong"):
+        equal(connect(8883).connack("kept", f"app@{HUB}", password), SERVER_UNAVAILABLE)
+    for path in ("/twins/stored", "/twins/unknown", "/messages/events/partitions/0?from=earliest"):
+        check_unavailable(*site.request("GET", path))
+    check_unavailable(*site.request("PUT", "/devices/refused", {"deviceId": "refused"}))
+    check_unavailable(*site.request("PATCH", "/admin/hub", {"limits": {"max_dead_letters": 1}}))
+
+
+def sasl_outcome(client, user, password):
+    try:
+        return client.sasl_code(user, password)
+    # The client asserts that it has not reached the end of the stream.
+    except (AssertionError, ConnectionError, ssl.SSLError):
+        return "dropped"
+
+
+def check_unavailable(status, text):
+    assert status == 503 and "503001" in text, f"{status} {text}"
+
+
+def lag_metric(site):
+    metrics = urllib.request.urlopen(f"http://{site.nodes[0]}:9600/metrics", timeout=TIMEOUT).read().decode()
+    found = re.search(rf'^roost_standby_lag_seconds{{[^}}]*hub="{HUB}"[^}}]*}} (\S+)', metrics, re.MULTILINE)
+    return float(found[1]) if found else 0
+
+
+def roles(pair):
+    """Returns what a refused command must not change."""
+    statuses = [site.status() for site in (pair.home, pair.away)]
+    peers = [{name: status["peer"][name] for name in ("cluster", "addresses")} for status in statuses]
+    return [(status["role"], status["epoch"]) for status in statuses], peers
+
+
+def a_standby_follows_every_change_and_refuses_clients(pair):
+    primary, standby = pair.primary, pair.standby
+    change(primary, "followed")
+    pair.catch_up()
+    check_same_rows(pair)
+    equal(standby.rest("GET", "/admin/hub")["limits"], primary.rest("GET", "/admin/hub")["limits"])
+    check_refuses_clients(standby)
+
+    print("only the primary delivers")
+    pair.webhook.wait_for(["followed"])
+    until("a routed file", lambda: "followed" in routed(primary))
+    equal((pair.webhook.received.count("followed"), routed(standby)), (1, set()))
+
+    print("a backup of the standby is complete")
+    standby.as_owner("backup", standby.folder / "standby.backup")
+    standby.run("backup", "verify", standby.folder / "standby.backup")
+
+    print("both sites are healthy, and know each other")
+    for site, role, other in [(primary, "primary", "standby"), (standby, "standby", "primary")]:
+        status = json.loads(site.run("standby", "status", HUB, "--json"))
+        equal((status["role"], status["peer"]["role"]), (role, other))
+        assert status["lagMilliseconds"] is not None, status
+        site.run("cluster", "status", "--wait")
+        site.run("cluster", "verify", "--hub", HUB)
+    assert "standby" in standby.run("cluster", "status", "--hub", HUB)
+
+    print("without the link, the primary goes on and the lag grows")
+    with pair.link_cut():
+        send(primary, "during the cut")
+        until("a lag of two seconds", lambda: lag_metric(standby) > 2)
+        standby.run("standby", "status", HUB, "--max-lag", "1s", fails=True)
+    pair.catch_up()
+    assert b"during the cut" in backup_of(standby)
+    equal(lag_metric(primary), 0)
+
+
+def check_planned_failover(pair, state):
+    old, new = pair.primary, pair.standby
+    change(old, state)
+    with contextlib.closing(plain_client(old)) as publisher:
+        publisher.publish("news/today", state)
+    before, epoch = contents(old), old.status()["epoch"]
+    connected = plain_client(old, client_id="connected", will=("news/will", WILL, 1, False))
+
+    # The new primary inherits what the route has not delivered.
+    pair.webhook.is_available = False
+    with writing(pair, state) as (acknowledged, wait_for_more):
+        earlier = [events(old, partition) for partition in PARTITIONS]
+        pair.fail_over()
+        wait_for_more()
+    pair.webhook.is_available = True
+    connected.closed()
+
+    equal(contents(new), before)
+    equal(set(acknowledged) - bodies(new), set())
+    for partition, kept in zip(PARTITIONS, earlier, strict=True):
+        found = events(new, partition)
+        equal(found[: len(kept)], kept)
+        equal([event["sequenceNumber"] for event in found], list(range(len(found))))
+    with contextlib.closing(kept_session(new)) as resumed:
+        assert resumed.present
+        resumed.publish("news/today", f"after {state}")
+        # The last message of an earlier connection may be delivered again.
+        received = list(iter(lambda: resumed.next().payload.decode(), f"after {state}"))
+        assert state in received and WILL not in received, received
+
+    pair.webhook.wait_for(acknowledged)
+    equal(pair.webhook.received.count(OLDEST), 1)
+    equal([body for body in dict.fromkeys(pair.webhook.received) if body in acknowledged], list(acknowledged))
+    until("the routed files", lambda: set(acknowledged) <= routed(old) | routed(new))
+
+    check_refuses_clients(old)
+    pair.catch_up()
+    equal(roles(pair)[0], [("primary" if site is new else "standby", epoch + 1) for site in (pair.home, pair.away)])
+    check_same_rows(pair)
+
+
+def planned_failovers_there_and_back_keep_everything(pair):
+    check_planned_failover(pair, "there")
+    check_planned_failover(pair, "back")
+
+
+def a_continuous_backup_reports_its_gap_and_goes_on(pair):
+    both_cas = pair.home.folder / "both-cas.pem"
+    both_cas.write_bytes(b"".join((site.folder / "ca.pem").read_bytes() for site in (pair.home, pair.away)))
+    with contextlib.closing(Forwarder(("127.0.0.1", 0), (pair.primary.nodes[0], 443))) as name:
+        named = copy.copy(pair.home)
+        named.nodes, named.ca = [f"localhost:{name.port}"], str(both_cas)
+        with follow(named, "archive") as follower:
+            follower.wait_for(0)
+            for count, body in enumerate(("archived away", "archived at home"), 1):
+                pair.catch_up()
+                pair.fail_over()
+                name.point_to((pair.primary.nodes[0], 443))
+                send(pair.primary, body)
+                catch_up(follower)
+                assert follower.log.read_text().count("gap") >= count, follower.log.read_text()
+                assert body.encode() in follower.restore("latest", "--out", "-")
+    pair.primary.as_owner("backup", "slot", "delete", "archive")
+
+
+def both_sites_restart_node_by_node_while_following(pair):
+    for site in (pair.standby, pair.primary):
+        for node in range(len(site.nodes)):
+            site.kill(node, signal.SIGTERM)
+            other = (node + 1) % len(site.nodes)
+            pair.primary.rest("POST", "/devices/sender/messages/events", f"without {site.nodes[node]}", other, 204)
+            site.start(node)
+            site.await_ready(node)
+    pair.catch_up()
+    check_same_rows(pair)
+
+
+def a_refused_command_changes_neither_site(pair):
+    home, away = pair.home, pair.away
+    before = roles(pair)
+    assert "--discard" in away.create_standby(home, fails=True)
+    assert "certificate" in away.create_standby(home, "--discard", ca=away.ca, fails=True)
+    assert re.search("cluster|device", home.create_standby(home, "--discard", fails=True))
+    # This would replace the primary with a copy of its standby.
+    assert "primary" in home.create_standby(away, "--discard", fails=True)
+    assert "primary" in away.run("standby", "remove", HUB, fails=True)
+    assert "--yes" in away.run("standby", "promote", HUB, "--force", stdin="", fails=True)
+    away.run("standby", "promote", "unknown.local", fails=True)
+    for options in ([], ["--force", "--yes"]):
+        assert "already the primary" in home.run("standby", "promote", HUB, *options)
+    with pair.link_cut():
+        assert "does not answer" in away.run("standby", "promote", HUB, fails=True)
+    send(home, "after the refusals")
+    pair.catch_up()
+    equal(roles(pair), before)
+
+    print("the status names an endpoint that the standby cannot reach")
+    routing = home.rest("GET", "/admin/routing")
+    # A port that is bound, but does not listen, refuses connections.
+    with socket.socket() as closed:
+        closed.bind((home.nodes[0], 0))
+        broken = copy.deepcopy(routing)
+        broken["endpoints"]["http"].append({"name": "closed", "url": "http://{}:{}/".format(*closed.getsockname())})
+        broken["routes"].append({"name": "closed", "endpointNames": ["closed"], "condition": "never = 'true'"})
+        home.rest("PUT", "/admin/routing", broken)
+        away.wait_for_status("a warning", lambda status: "endpoint closed" in str(status["warnings"]))
+        away.run("standby", "status", HUB, fails=True)
+        home.rest("PUT", "/admin/routing", routing)
+
+
+def a_standby_whose_slot_is_lost_needs_a_new_copy(pair):
+    home, away = pair.home, pair.away
+    before = roles(pair)
+    home.as_owner("hub", "set", "backup.max_log_size=1MiB")
+    with pair.link_cut():
+        send_many(home, "x" * 250_000, 6)
+        until("a lost slot", lambda: home.rest("GET", "/admin/backup/slots/standby-site")["lost"])
+    assert "--discard" in away.run("standby", "promote", HUB, fails=True)
+    send(home, "after the lost slot")
+    equal(roles(pair), before)
+    home.as_owner("hub", "set", "backup.max_log_size=default")
+    away.create_standby(home, "--discard")
+    pair.catch_up()
+    check_same_rows(pair)
+
+
+def a_forced_failover_keeps_what_it_promises_and_the_old_primary_keeps_the_rest(pair):
+    home, away = pair.home, pair.away
+    with contextlib.ExitStack() as cut:
+        with writing(pair, "forced") as (acknowledged, wait_for_more):
+            certain = set(acknowledged)
+            pair.catch_up()
+            cut.enter_context(pair.link_cut())
+            wait_for_more()
+        send(home, "never shipped")
+        printed = pair.fail_over("--force", "--yes")
+        replicated = datetime.fromisoformat(re.search(r"replicated time: ([^,\s]+)", printed)[1]).timestamp()
+        promised = {body for body, at in acknowledged.items() if at < replicated - MAX_CLOCK_ERROR}
+        found = bodies(away)
+        assert certain <= promised <= found and "never shipped" not in found, (printed, promised - found)
+        send(away, "after the forced failover")
+        equal(home.status()["role"], "primary")
+
+    print("the old primary stops once the sites reach each other")
+    home.wait_for_status("the demotion", lambda status: status["role"] == "demoted")
+    check_refuses_clients(home)
+    assert b"never shipped" in backup_of(home)
+    assert "--discard" in home.run("standby", "promote", HUB, fails=True)
+    assert "--discard" in home.create_standby(away, fails=True)
+
+    print("a new copy replaces it in place, and it can be the primary again")
+    home.create_standby(away, "--discard")
+    send(away, "after the new copy")
+    pair.catch_up()
+    check_same_rows(pair)
+    pair.fail_over()
+    expected = {"after the forced failover", "after the new copy", *promised}
+    equal(bodies(home) & {"never shipped", *expected}, expected)
+    pair.catch_up()
+    for site in (home, away):
+        site.run("cluster", "verify", "--hub", HUB)
+
+
+def create(pair):
+    home, away = pair.home, pair.away
+    pair.webhook = Webhook(home.nodes[0])
+    fill(home, pair.webhook)
+    assert "certificate" in away.create_standby(home, ca=away.ca, fails=True)
+    assert "cluster" in home.create_standby(home, fails=True)
+    equal((home.status()["peer"], home.rest("GET", "/admin/backup/slots")), (None, []))
+    assert HUB not in away.run("hub", "list")
+    away.create_standby(home)
+    pair.catch_up()
+
+
+def main():
+    binary, folder, first_address, *chosen = sys.argv[1:]
+    # A node notices at a flush that a slot retains too much.
+    os.environ["ROOST_CLUSTER__RAFT__FLUSH_INTERVAL"] = "1s"
+    stories = [
+        a_standby_follows_every_change_and_refuses_clients,
+        planned_failovers_there_and_back_keep_everything,
+        a_continuous_backup_reports_its_gap_and_goes_on,
+        a_refused_command_changes_neither_site,
+        both_sites_restart_node_by_node_while_following,
+        a_standby_whose_slot_is_lost_needs_a_new_copy,
+        a_forced_failover_keeps_what_it_promises_and_the_old_primary_keeps_the_rest,
+    ]
+    with two_sites(binary, folder, first_address) as pair:
+        create(pair)
+        run_stories(pair, [], stories, chosen)
+
+
+if __name__ == "__main__":
+    main()
