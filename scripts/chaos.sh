@@ -14,6 +14,7 @@ chaos=${CARGO_TARGET_DIR:-${ROOST_CACHE:-$HOME/.cache/roost}/target}/release/roo
 [[ " $* " != *" --faults "* ]] || exit 0
 "$chaos" kill
 "$chaos" membership
+"$chaos" standby
 scripts/cargo.sh test --release --ignore-rust-version --workspace --lib -- --ignored stories::restores
 if [ "$(id -u)" -eq 0 ]; then
   "$chaos" moves

@@ -32,6 +32,9 @@ enum Scenario {
     /// Kill the busiest node while back ends and devices use twins, messages and methods, and check every outcome
     /// against what was stored and delivered.
     Mixed(MixedArguments),
+    /// Fail a hub over between two clusters again and again under the workload of `mixed`, while nodes of both are
+    /// killed and the link between them is cut.
+    Standby(StandbyArguments),
     /// Upgrade a cluster node by node from the release in ROOST_OLD_BINARY, roll back and upgrade again, under the
     /// workload of `mixed`.
     Upgrade(UpgradeArguments),
@@ -168,6 +171,28 @@ struct MixedArguments {
 }
 
 #[derive(Debug, clap::Args)]
+struct StandbyArguments {
+    /// Devices, spread evenly over the primary's three nodes.
+    #[arg(long, default_value_t = 3)]
+    devices: usize,
+    /// Additional devices that only send telemetry.
+    #[arg(long, default_value_t = 6)]
+    publishers: usize,
+    /// Planned failovers. An odd number is rounded up, so that the hub ends where it began.
+    #[arg(long, default_value_t = 20)]
+    failovers: usize,
+    /// Seed for the choice and the timing of faults.
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+    /// Folder for keys, configurations and data; its subfolders `a` and `b` are emptied.
+    #[arg(long, default_value_os_t = std::env::temp_dir().join("roost-chaos-standby"))]
+    data: PathBuf,
+    /// The first of nine loopback addresses: three for each site, and three for the hub's name.
+    #[arg(long, default_value = "127.0.29.1")]
+    first_address: Ipv4Addr,
+}
+
+#[derive(Debug, clap::Args)]
 struct UpgradeArguments {
     /// Devices, spread evenly over the three nodes.
     #[arg(long, default_value_t = 6)]
@@ -261,6 +286,11 @@ async fn on_real_clusters(scenario: Scenario) -> anyhow::Result<ExitCode> {
             println!("{report}");
             report.broken_promises().to_vec()
         }
+        Scenario::Standby(arguments) => {
+            let report = Box::pin(mixed::standby::run(&arguments.plan())).await?;
+            println!("{report}");
+            report.broken_promises().to_vec()
+        }
         Scenario::Upgrade(arguments) => {
             let report = upgrade::run(&arguments.plan()?).await?;
             println!("{report}");
@@ -334,6 +364,19 @@ impl MixedArguments {
             publishers: self.publishers,
             rounds: self.rounds,
             hasty: self.hasty,
+            folder: self.data,
+            first_address: self.first_address,
+        }
+    }
+}
+
+impl StandbyArguments {
+    fn plan(self) -> mixed::standby::Plan {
+        mixed::standby::Plan {
+            devices: self.devices,
+            publishers: self.publishers,
+            failovers: self.failovers,
+            seed: self.seed,
             folder: self.data,
             first_address: self.first_address,
         }

@@ -34,6 +34,8 @@ mod report;
 mod sdk;
 mod session;
 mod stage;
+#[doc(hidden)]
+pub mod standby;
 mod topic;
 mod tunnel;
 mod work;

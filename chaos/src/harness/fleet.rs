@@ -1,5 +1,6 @@
 mod node_config;
 mod node_process;
+mod second_site;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -93,6 +94,8 @@ pub struct Place {
 #[derive(Debug)]
 pub struct Fleet {
     plan: FleetPlan,
+    /// The name of the first hub.
+    hub: &'static str,
     /// The release used for CLI commands, and for nodes that have no entry in `releases`.
     release: Release,
     /// Per-node overrides of `release`.
@@ -158,6 +161,7 @@ impl Fleet {
         let ca_pem = fs::read_to_string(plan.folder.join("ca.pem"))?;
         Ok(Self {
             plan,
+            hub: HUB,
             release,
             releases: BTreeMap::new(),
             pki_launcher,
@@ -233,7 +237,7 @@ impl Fleet {
         let release = self.releases.get(&id).unwrap_or(&self.release);
         let config = NodeConfig {
             id,
-            hub: HUB,
+            hub: self.hub,
             address: self.address(id),
             addresses: (1..=self.plan.most)
                 .map(|id| address_of(&self.plan, id))
@@ -362,7 +366,7 @@ impl Fleet {
 
     /// The hub owner's connection string, with the address of node `id` as its host name.
     pub fn owner_connection_string(&self, id: u64) -> String {
-        self.owner.replace(HUB, &self.address(id).to_string())
+        self.owner.replace(self.hub, &self.address(id).to_string())
     }
 
     /// Uses this connection string for all later CLI commands and `/admin/cluster` requests.

@@ -1,0 +1,124 @@
+//! Runs the mixed workload through planned failovers between two sites, while nodes die and the link between the sites
+//! fails.
+//!
+//! ```text
+//!                              ┌─► site a, three nodes ◄─┐
+//! clients ─► the hub's name ───┤        ▲ link ▼         ├── probes, which write to every node
+//!                              └─► site b, three nodes ◄─┘
+//! ```
+//!
+//! The workload's invariants hold as in one cluster. The probes check that the sites never both acknowledge writes.
+
+mod fault;
+mod forwarder;
+mod probe;
+mod sites;
+
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use rand::SeedableRng as _;
+use rand::rngs::StdRng;
+use tokio::time::{Instant, sleep};
+
+use super::alarms::Alarms;
+use super::hit::Exemption;
+use super::report::Report;
+use super::tunnel::Tunnels;
+use super::work::{Work, WorkloadSize};
+use super::{NODES, RATE, WAIT_TIMEOUT};
+use crate::load::Pace;
+use fault::Faults;
+use probe::Probes;
+use sites::Sites;
+
+/// The size of the workload, and the number of failovers.
+#[derive(Debug, Clone)]
+pub struct Plan {
+    /// Devices, each with back ends of its own.
+    pub devices: usize,
+    /// Additional devices that only send telemetry.
+    pub publishers: usize,
+    /// An odd number is rounded up: the final audit needs the hub at the site where it is the first hub.
+    pub failovers: usize,
+    /// Chooses the faults and their times.
+    pub seed: u64,
+    /// Folder for a subfolder of each site, whose contents are deleted.
+    pub folder: PathBuf,
+    /// The first of nine loopback addresses.
+    pub first_address: Ipv4Addr,
+}
+
+/// How long after a round its connections may still break, because a client may notice late.
+const DISCONNECT_GRACE: Duration = Duration::from_secs(2);
+
+/// Runs the scenario on two new clusters.
+///
+/// # Errors
+/// The clusters cannot be started, a failover does not finish, or the workload stalls. A violated guarantee is not an
+/// error here but is recorded in the report.
+pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
+    let mut sites = Box::pin(Sites::start(&plan.folder, plan.first_address)).await?;
+    let size = WorkloadSize {
+        nodes: NODES,
+        devices: plan.devices,
+        sdk_devices: 0,
+        publishers: plan.publishers,
+        pace: Pace::Rate(RATE),
+    };
+    let work = Box::pin(Work::start(&sites.name, size)).await?;
+    let tunnels = Tunnels::start(&sites.name, NODES).await?;
+    let alarms = Alarms::start(&sites.name, NODES).await?;
+    sites.create_standby().await?;
+    let probes = Probes::start(&sites).await?;
+
+    let mut random = StdRng::seed_from_u64(plan.seed);
+    let failovers = plan.failovers.next_multiple_of(2);
+    let mut exemptions = Vec::new();
+    for number in 1..=failovers {
+        let faults = Faults::choose(&mut random);
+        println!("failover {number}: {faults}");
+        let from = Instant::now();
+        let outcome = Box::pin(round(&mut sites, &faults, &work, &probes)).await;
+        outcome.with_context(|| format!("failover {number}"))?;
+        let to = Instant::now() + DISCONNECT_GRACE;
+        exemptions.extend((1..=NODES).map(|node| Exemption { node, from, to }));
+        tunnels.wait_for_progress(WAIT_TIMEOUT).await?;
+    }
+
+    let mut violations = probes.finish(&sites, failovers).await?;
+    violations.extend(alarms.finish().await?);
+    let done = Box::pin(work.finish(&sites.name, 1, Vec::new(), exemptions)).await?;
+    let mut report = done.report;
+    let verified = sites.verify_standby().await;
+    violations.extend(verified.err().map(|error| format!("{error:#}")));
+    report.add_violations(violations);
+    tunnels.add_to(&mut report);
+    Ok(report)
+}
+
+/// Fails over during `faults`, moves the name, and waits until all nodes and clients have recovered.
+async fn round(
+    sites: &mut Sites,
+    faults: &Faults,
+    work: &Work,
+    probes: &Probes,
+) -> anyhow::Result<()> {
+    let promotion = sites.promotion();
+    let promote = async {
+        sleep(faults.promote_after).await;
+        let begin = Instant::now();
+        promotion.run().await?;
+        println!("  promoted after {:.1?}", begin.elapsed());
+        Ok::<_, anyhow::Error>(())
+    };
+    tokio::try_join!(promote, faults.inject(sites))?;
+    sites.until_ready().await?;
+    sites.move_name().await?;
+    work.wait_for_progress(WAIT_TIMEOUT).await?;
+    probes.wait_for_progress(sites.primary()).await?;
+    sites.close_stale_connections();
+    Ok(())
+}
