@@ -2,16 +2,21 @@
 
 import asyncio
 import base64
+import contextlib
 import http.client
+import ipaddress
 import json
 import os
 import signal
 import ssl
 import subprocess
+from collections import defaultdict
+from collections.abc import AsyncIterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from dev_cluster import DevCluster, token
+from dev_cluster import DevCluster, token, until
+from forwarder import Forwarder
 
 # Every client dials this node, which always returns: the Java SDKs do not try a name's other addresses.
 CLIENTS_NODE = 0
@@ -20,6 +25,8 @@ DEVICE_KEY = base64.b64encode(b"the key of every story's device.").decode()
 TRUST_STORE_PASSWORD = "changeit"
 METHOD_TIMEOUT = 10
 REQUEST_TIMEOUT = 30
+HUB_NAME = "roost.local"
+CLIENT_PORTS = (443, 5671, 8883)
 
 
 class Failure(Exception):
@@ -33,6 +40,8 @@ class Hub:
         self.cluster = DevCluster(binary, folder, "--nodes", "3", "--first-address", address)
         manifest = json.loads((folder / "dev.json").read_text())
         self.host = address
+        # The cluster that serves the hub.
+        self.primary = self.cluster
         self.service = manifest["connection_strings"]["service"]
         self.event_hub = manifest["event_hub"]
         self.tls = ssl.create_default_context(cafile=self.cluster.ca)
@@ -76,16 +85,52 @@ class Hub:
     def send_signal(self, node: int, number: signal.Signals) -> None:
         os.kill(self.cluster.pids[node], number)
 
+    @contextlib.asynccontextmanager
+    async def standby(self) -> AsyncIterator[DevCluster]:
+        """Yields a second cluster, of one node, that follows the hub. Its certificate is valid for the clients too."""
+        own, folder = self.cluster, self.cluster.folder.with_name("standby")
+        address = str(ipaddress.ip_address(self.host) + len(own.nodes))
+        options = ["--nodes", "1", "--first-address", address, "--hub", "spare.local", "--hostname", self.host]
+        other = await asyncio.to_thread(DevCluster, own.binary, folder, *options, ca_of=own)
+        with contextlib.closing(other):
+            source = ["--from", own.owner, "--from-via", ",".join(own.nodes[node] for node in OTHER_NODES)]
+            for arguments in [
+                ["cluster", "key"],
+                ["hub", "alias", "remove", HUB_NAME],
+                ["hub", "alias", "remove", self.host],
+                ["standby", "create", *source, "--from-ca", own.ca, "--own-via", address],
+            ]:
+                await asyncio.to_thread(other.run, *arguments)
+            yield other
+
+    async def promote(self, site: DevCluster) -> None:
+        def is_ready() -> bool:
+            return site.command("standby", "status", HUB_NAME).returncode == 0
+
+        await asyncio.to_thread(until, "the standby", is_ready)
+        await asyncio.to_thread(site.run, "standby", "promote", HUB_NAME)
+        self.primary = site
+
+    @contextlib.asynccontextmanager
+    async def name_moved_to(self, site: DevCluster) -> AsyncIterator[None]:
+        """The clients' name for the hub is the address of their node, so forwarders take that node's place."""
+        await asyncio.to_thread(site.run, "hub", "set", f"aliases={self.host}", "--hub", HUB_NAME)
+        await self.stop(CLIENTS_NODE, signal.SIGTERM)
+        with contextlib.ExitStack() as forwarders:
+            for port in CLIENT_PORTS:
+                forwarders.callback(Forwarder((self.host, port), (site.nodes[0], port)).close)
+            yield
+
 
 class Backend:
     """Calls the hub's HTTPS interface at a node that no client dials, with at most four requests at a time."""
 
     def __init__(self, hub: Hub) -> None:
-        self.hub, self.host = hub, hub.cluster.nodes[OTHER_NODES[0]]
+        self.hub = hub
         key = hub.cluster.owner.split("SharedAccessKey=")[1]
-        self.authorization = token(self.host, key, "iothubowner", seconds=24 * 3600)
+        self.authorization = token(HUB_NAME, key, "iothubowner", seconds=24 * 3600)
         self.threads = ThreadPoolExecutor(4)
-        self.idle: list[http.client.HTTPSConnection] = []
+        self.idle: defaultdict[str, list[http.client.HTTPSConnection]] = defaultdict(list)
 
     async def method(self, device: str, text: str) -> None:
         call = {"methodName": "story", "payload": text, "responseTimeoutInSeconds": METHOD_TIMEOUT}
@@ -107,10 +152,12 @@ class Backend:
         await asyncio.get_running_loop().run_in_executor(self.threads, self.exchange, *arguments)
 
     def exchange(self, verb: str, target: str, body: str, headers: dict[str, str]) -> None:
+        primary = self.hub.primary
+        host = primary.nodes[OTHER_NODES[0] if primary is self.hub.cluster else 0]
         try:
-            connection = self.idle.pop()
+            connection = self.idle[host].pop()
         except IndexError:
-            connection = http.client.HTTPSConnection(self.host, timeout=REQUEST_TIMEOUT, context=self.hub.tls)
+            connection = http.client.HTTPSConnection(host, timeout=REQUEST_TIMEOUT, context=self.hub.tls)
         try:
             connection.request(verb, target, body.encode(), headers)
             response = connection.getresponse()
@@ -118,6 +165,6 @@ class Backend:
         except (OSError, http.client.HTTPException) as error:
             connection.close()
             raise Failure(repr(error)) from error
-        self.idle.append(connection)
+        self.idle[host].append(connection)
         if response.status >= 300:
             raise Failure(f"{response.status} {text}")

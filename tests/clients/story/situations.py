@@ -21,6 +21,8 @@ TOKEN_SECONDS = 60
 # The connect rate is set so that the devices need about this long to return.
 THROTTLED_SECONDS = 30
 NEIGHBOUR_OPEN_TIMEOUT = 60
+# How long the hub's name still leads to the former primary, as with the lifetime of a DNS record.
+STALE_NAME_SECONDS = 20
 
 
 async def backlog(shared: Shared, _: list[Client]) -> AsyncIterator[None]:
@@ -110,6 +112,16 @@ async def expiring_tokens(shared: Shared, _: list[Client]) -> AsyncIterator[None
     yield
 
 
+async def planned_failover(shared: Shared, _: list[Client]) -> AsyncIterator[None]:
+    """The hub stays at the second site, so this must be the last situation."""
+    hub = shared.hub
+    async with hub.standby() as standby:
+        await hub.promote(standby)
+        await asyncio.sleep(STALE_NAME_SECONDS)
+        async with hub.name_moved_to(standby):
+            yield
+
+
 @dataclass(frozen=True)
 class Situation:
     name: str
@@ -131,4 +143,5 @@ SITUATIONS = [
     Situation("throttle", "throttled", throttle),
     Situation("neighbour", "disabled neighbour", disabled_neighbour),
     Situation("tokens", "tokens expire", expiring_tokens, TOKEN_SECONDS),
+    Situation("failover", "site failover", planned_failover),
 ]

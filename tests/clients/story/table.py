@@ -44,9 +44,11 @@ ROWS = [
 ]
 
 LEGEND = f"""\
-All clients dial one node, which returns after each failure. **{PASSED}**: the client recovered by itself. After the
-situation, a device sent telemetry and got a method, a patch and a message (over HTTPS, only a message). A back end sent
-these three, and its acknowledged messages arrived. A reader read every acknowledged event. Failed calls are repeated.
+All clients dial one node, which returns after each failure; in a site failover, its address leads to the new primary.
+
+**{PASSED}**: the client recovered by itself. After the situation, a device sent telemetry and got a method, a patch
+and a message (over HTTPS, only a message). A back end sent these three, and its acknowledged messages arrived. A reader
+read every acknowledged event. Failed calls are repeated.
 So is a send that takes 30 s: over AMQP, Java can miss the acknowledgement of its first message after a reconnection.
 
 **{REOPENED}**: the same, but the SDK reported the end of its link and left it to the program to open another. Replace
@@ -56,7 +58,7 @@ in Java or Rust, start a new one after the last sequence number.
 **bug**: the client failed through a bug of its own, listed below. Some are races, so their cells differ between runs.
 
 Options are the defaults, except for the CA, TLS 1.2 in Java 1.x, Java's polling interval over HTTPS, and the lifetime
-of devices' tokens in the last column. [The story's page](../../{README}) describes each situation.
+of devices' tokens where they expire. [The story's page](../../{README}) describes each situation.
 """
 
 # The result of each cell, by row and situation: `PASSED`, `REOPENED`, `FAILED` or the name of a client's bug.
