@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-from side_by_side.systems import Roost
+from side_by_side.systems import Roost, SecondRoost
 
 # The key of all devices and enrollments that benchmarks create.
 KEY = "A" * 43 + "="
@@ -81,8 +81,8 @@ def load(binaries: Path, *words: str) -> dict[str, Any]:
 
 
 @contextmanager
-def new_hub(binaries: Path, nodes: int = 3) -> Iterator[DevHub]:
-    system = Roost(binaries / "roost")
+def new_hub(binaries: Path, nodes: int = 3, is_second: bool = False) -> Iterator[DevHub]:
+    system = SecondRoost(binaries / "roost") if is_second else Roost(binaries / "roost")
     system.nodes = nodes
     try:
         system.start()

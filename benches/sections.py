@@ -55,6 +55,7 @@ SECTIONS = [
     Section("alarms", "alarms", 2.5, script("alarms.py"), "--quick"),
     Section("tokens", "tokens and the IP filter", 1, script("tokens.py"), "--quick"),
     Section("archive", "continuous backup", 3, script("archive.py"), "--quick"),
+    Section("standby", "a standby site", 3.5, script("standby.py"), "--quick"),
     Section("backup", "backup and restore", 6, script("backup.py", "--gigabytes 5"), "--devices 1000 --gigabytes 0"),
     Section("neighbours", "long requests", 3, script("single_node.py", "--part neighbours"), "--quick"),
     Section(

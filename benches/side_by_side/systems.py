@@ -43,14 +43,15 @@ class Roost(System):
 
     nodes = 3
     first_address = "127.0.30.1"
+    folder_name = "roost"
 
     def __init__(self, binary: Path, partitions: int | None = None):
         self.binary = binary
         self.shape = ["--partitions", str(partitions)] if partitions else []
         # Additional variables for the nodes.
         self.environment: dict[str, str] = {}
-        self.folder = DATA / "roost"
-        self.log = DATA / "roost.log"
+        self.folder = DATA / self.folder_name
+        self.log = DATA / f"{self.folder_name}.log"
         self.file = self.folder / "dev.json"
         self.process = None
         super().__init__(
@@ -90,6 +91,16 @@ class Roost(System):
 
     def pids(self) -> list[int]:
         return [node["pid"] for node in json.loads(self.file.read_text())["nodes"]]
+
+
+class SecondRoost(Roost):
+    """Runs beside the first cluster, and has another first hub."""
+
+    first_address = "127.0.30.101"
+    folder_name = "roost-second"
+
+    def start(self) -> None:
+        self.run(["--fresh", "--hub", "spare.local", "--partitions", "1"])
 
 
 class Peer(System):
