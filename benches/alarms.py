@@ -10,6 +10,7 @@ from http.client import HTTPSConnection
 from statistics import median
 
 from dev_hub import KEY, KEYS, DevHub, load, new_hub, parse_arguments, print_head, print_row, token
+from node_counters import metrics
 
 SILENT_FOR = 10
 TIMEOUT = 600
@@ -30,6 +31,7 @@ VALUE_RULES = [
 ]
 HOT = '{"temperature": 9}'
 STEADY_RATE = 10_000
+MESSAGES = "roost_mqtt_messages_total"
 
 
 def create_devices(hub: DevHub, count: int) -> None:
@@ -134,9 +136,11 @@ def publish(hub: DevHub, seconds: int, *shape: str) -> float:
 def delays_beside_steady_load(hub: DevHub, seconds: int, rate: int, numbers: range) -> list[float]:
     delays = []
     with ThreadPoolExecutor(1) as pool:
+        # The generator first connects, and then warms up with a second's messages.
+        warmed_up = metrics(hub)[MESSAGES] + rate
         running = pool.submit(publish, hub, seconds, "--rate", str(rate), "-w", "16")
-        # The generator connects, and warms up for a second.
-        time.sleep(1.5)
+        while metrics(hub)[MESSAGES] < warmed_up and not running.done():
+            time.sleep(0.1)
         for number in numbers:
             delays += alarm_delays(hub, range(number, number + 1))
             if running.done():
