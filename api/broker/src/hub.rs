@@ -73,9 +73,11 @@ impl Hub {
         let retention = client.configuration()?.0.retention.age;
         let mut profiles = BTreeMap::new();
         let mut stale = current.profiles.clone();
+        // A new copy from the other site can reuse an entity tag for other content.
+        let are_etags_unique = client.unit().site().peer.is_none();
         for (name, etag) in profile_versions(client) {
             let mut active = match stale.get(&name) {
-                Some(old) if old.etag == etag => old.clone(),
+                Some(old) if are_etags_unique && old.etag == etag => old.clone(),
                 old => {
                     let Some(named) = get_profile(client, &name)? else {
                         continue;

@@ -14,7 +14,7 @@ impl Hub {
     /// Returns the site's role. Cheap enough for every request.
     #[doc(hidden)]
     pub fn site_role(&self) -> SiteRole {
-        self.shared().meta_state.borrow().site_role(self.id())
+        self.shared().meta_state().site_role(self.id())
     }
 
     /// Waits until `predicate` holds for the role, and returns it. Cancel-safe. Pends forever if the node stops.
@@ -22,7 +22,8 @@ impl Hub {
     pub async fn wait_for_site_role(&self, predicate: impl Fn(SiteRole) -> bool) -> SiteRole {
         let mut meta = self.shared().meta_state.clone();
         loop {
-            let role = meta.borrow_and_update().site_role(self.id());
+            meta.mark_unchanged();
+            let role = self.site_role();
             if predicate(role) {
                 return role;
             }
