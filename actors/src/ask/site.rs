@@ -87,6 +87,10 @@ impl<'a> Peer<'a> {
                 Err(refused) => refusal = Some(refused),
             }
         }
+        if matches!(operation, SiteOperation::HandOver) && !failures.is_empty() {
+            // The call may have taken effect at an address that did not answer.
+            failures.extend(refusal.take().map(|refusal| refusal.to_string()));
+        }
         failures.sort();
         Err(refusal.unwrap_or_else(|| PeerError::Unanswered(failures.join("; "))))
     }

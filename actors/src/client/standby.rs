@@ -36,7 +36,8 @@ impl HubClient {
             cluster: parse_cluster(&new.cluster)?,
             addresses: new.addresses,
             ca: new.ca_certificate.filter(|ca| !ca.is_empty()),
-            is_trusted: context.hub.id() == FIRST_HUB,
+            // Without a cluster key, the first hub's owner is the operator.
+            is_trusted: context.hub.id() == FIRST_HUB && context.meta_state().cluster_key.is_none(),
         };
         requested.check().map_err(invalid)?;
         if requested.cluster == own_cluster {
@@ -77,7 +78,9 @@ impl HubClient {
         registered.cluster = format!("{own_cluster:032x}");
         registered.pair = format!("{:032x}", requested.pair);
         registered.epoch = site.epoch;
-        registered.is_trusted = site.peer.is_some_and(|peer| peer.is_trusted);
+        let stored = site.peer.unwrap_or_default();
+        registered.is_trusted = stored.is_trusted;
+        registered.addresses = stored.addresses;
         Ok(registered)
     }
 
@@ -151,6 +154,7 @@ impl HubClient {
         let demote = |site: &SiteRecord| match site.role {
             SiteRole::Demoted => Ok(None),
             SiteRole::Replacing => Err(being_replaced()),
+            SiteRole::Standby => Ok(Some(site.in_epoch(site.epoch, SiteRole::Demoted))),
             // Both sites may be forced next. With different epochs, they still agree which of them wins.
             _ => Ok(Some(site.in_epoch(site.epoch + 1, SiteRole::Demoted))),
         };

@@ -49,8 +49,10 @@ impl Context {
     /// Demotes this site if the other has become the primary without it.
     pub(crate) async fn observe_peer(&self, peer: &SiteSummary) -> Result<(), HubError> {
         // The local record is at most older than the current one, so this check misses nothing.
-        if demotion(&self.hub.site(), peer).is_some() {
-            self.update_site(|site| Ok(demotion(site, peer))).await?;
+        let cluster = self.meta_state().cluster.unwrap_or_default();
+        if demotion(&self.hub.site(), cluster, peer).is_some() {
+            self.update_site(|site| Ok(demotion(site, cluster, peer)))
+                .await?;
         }
         Ok(())
     }
@@ -75,8 +77,11 @@ impl Context {
 /// Returns the record of a site that `peer` has superseded.
 ///
 /// In a planned failover the old primary enters the new epoch first. So only a forced one puts a primary ahead.
-fn demotion(site: &SiteRecord, peer: &SiteSummary) -> Option<SiteRecord> {
-    let is_superseded = peer.role.claims_primary() && peer.epoch > site.epoch;
+/// Should both claim one epoch, the ids of their clusters decide.
+fn demotion(site: &SiteRecord, cluster: u128, peer: &SiteSummary) -> Option<SiteRecord> {
+    let loses_tie =
+        site.role.claims_primary() && peer.epoch == site.epoch && peer.cluster > cluster;
+    let is_superseded = peer.role.claims_primary() && (peer.epoch > site.epoch || loses_tie);
     (is_superseded && site.role != SiteRole::Replacing)
         .then(|| site.in_epoch(peer.epoch, SiteRole::Demoted))
 }
@@ -112,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_primary_of_a_later_epoch_demotes_a_site() {
+    fn only_a_primary_that_is_ahead_demotes_a_site() {
         use SiteRole::{Demoted, Primary, Promoting, Replacing, Standby};
         let forced = Promoting { is_forced: true };
         for (role, peer_role, peer_epoch, is_demoted) in [
@@ -120,6 +125,7 @@ mod tests {
             (Primary, forced, 6, true),
             (Standby, Primary, 5, true),
             (Demoted, Primary, 6, true),
+            (Primary, Primary, 4, true),
             (Primary, Primary, 3, false),
             (Primary, Demoted, 6, false),
             (Standby, Primary, 4, false),
@@ -136,7 +142,7 @@ mod tests {
                 now: Timestamp(0),
             };
             assert_eq!(
-                demotion(&site, &peer),
+                demotion(&site, 0, &peer),
                 is_demoted.then(|| site.in_epoch(peer_epoch, Demoted)),
                 "{role:?} meets {peer_role:?} of epoch {peer_epoch}"
             );

@@ -108,6 +108,8 @@ pub struct RegisteredStandby {
     pub epoch: u64,
     /// Whether the primary may dial and follow the standby. If not, its cluster's operator must allow that.
     pub is_trusted: bool,
+    /// The standby's addresses as the primary has stored them. It keeps those that its operator has allowed.
+    pub addresses: Vec<String>,
 }
 
 /// The primary of a new standby. It is the first line of the body that holds the standby's base.

@@ -47,11 +47,6 @@ impl HubClient {
     async fn serve_site_request(&self, request: SiteRequest) -> Result<SiteBody, HubError> {
         let context = &self.context;
         let from = &request.from;
-        if context.meta_state().cluster != Some(request.to) {
-            return Err(conflict(
-                "another cluster answers at the other site's address, or that site was restored or rescued",
-            ));
-        }
         // The local record spares a standby's frequent reads a barrier. It is enough, because a log that the caller
         // may not replay ends with a command that stops the replay.
         let mut site = context.hub.site();
@@ -59,11 +54,7 @@ impl HubClient {
         if !is_read || check_follower(&site, from).is_err() {
             site = context.hub.current_site().await.map_err(site_error)?;
         }
-        if site.peer.as_ref().map(|peer| peer.cluster) != Some(from.cluster) {
-            return Err(conflict(
-                "the other site does not know this one: its standby was removed, or its hub was restored",
-            ));
-        }
+        check_sites(&site, context.meta_state().cluster, &request)?;
         let response = match request.operation {
             SiteOperation::Exchange => {
                 context.observe_peer(from).await?;
@@ -257,6 +248,33 @@ impl HubClient {
             };
         }
         Ok(report)
+    }
+}
+
+/// Checks that the caller is this site's peer, and means this site.
+fn check_sites(
+    site: &SiteRecord,
+    own_cluster: Option<u128>,
+    request: &SiteRequest,
+) -> Result<(), HubError> {
+    let from = &request.from;
+    let peer = site.peer.as_ref();
+    // A rescue gives a cluster a new id. The sites must still agree on which of them serves.
+    let is_exchange_in_pair = matches!(request.operation, SiteOperation::Exchange)
+        && peer.is_some_and(|peer| peer.pair == from.pair)
+        && own_cluster != Some(from.cluster);
+    if is_exchange_in_pair {
+        Ok(())
+    } else if own_cluster != Some(request.to) {
+        Err(conflict(
+            "another cluster answers at the other site's address, or that site was restored or rescued",
+        ))
+    } else if peer.map(|peer| peer.cluster) != Some(from.cluster) {
+        Err(conflict(
+            "the other site does not know this one: its standby was removed, or one of them was restored or rescued",
+        ))
+    } else {
+        Ok(())
     }
 }
 

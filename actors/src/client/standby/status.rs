@@ -101,7 +101,7 @@ impl HubClient {
         }
         if let Ok(report) = &report {
             let now = context.cluster.clock().now();
-            status.warnings.extend(link_warnings(report, now));
+            status.warnings.extend(clock_warning(report, now));
         }
         Ok(Survey {
             status,
@@ -140,7 +140,7 @@ impl HubClient {
                 "the other site does not follow, because its role is {}: run `roost standby create --discard` there",
                 report.summary.role.name()
             )),
-            Ok(_) => self.slot_obstacle(site).await?,
+            Ok(report) => self.slot_obstacle(site).await?.or(callback_problem(report)),
         };
         Ok(Vec::from_iter(warning))
     }
@@ -194,7 +194,10 @@ fn obstacles(
             "the other site is not the primary: its role is {}",
             report.summary.role.name()
         )),
-        Ok(report) => obstacles.extend(report.obstacle.clone()),
+        Ok(report) => {
+            obstacles.extend(report.obstacle.clone());
+            obstacles.extend(callback_problem(report));
+        }
     }
     for (partition, mode) in modes.iter().enumerate() {
         match mode {
@@ -220,22 +223,22 @@ fn obstacles(
     obstacles
 }
 
-fn link_warnings(report: &SiteReport, now: Timestamp) -> Vec<String> {
-    let mut warnings = Vec::new();
-    if let Some(error) = &report.callback_error {
-        warnings.push(format!(
-            "the other site cannot connect to this one, which it needs to follow: {error}; `roost standby set` \
-             there changes the addresses and the CA"
-        ));
-    }
+fn callback_problem(report: &SiteReport) -> Option<String> {
+    let error = report.callback_error.as_ref()?;
+    Some(format!(
+        "the other site cannot connect to this one, which it needs to follow: {error}; `roost standby set` there \
+         changes the addresses and the CA"
+    ))
+}
+
+fn clock_warning(report: &SiteReport, now: Timestamp) -> Option<String> {
     let offset = now
         .since(report.summary.now)
         .max(report.summary.now.since(now));
-    if offset > MAX_CLOCK_OFFSET {
-        warnings.push(format!(
+    (offset > MAX_CLOCK_OFFSET).then(|| {
+        format!(
             "the clocks of the two sites differ by {}, which also distorts the lag",
             duration::to_text(Duration::from_secs(offset.as_secs()))
-        ));
-    }
-    warnings
+        )
+    })
 }

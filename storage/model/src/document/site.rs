@@ -50,7 +50,7 @@ pub struct PeerSite {
     pub addresses: Vec<String>,
     /// The CAs of its server certificate in PEM, instead of the system's.
     pub ca: Option<String>,
-    /// Whether this cluster may dial and follow it. The owner of an additional hub cannot grant that, because a
+    /// Whether this cluster may dial and follow it. Only its operator can grant that, because a
     /// primary's log bypasses every check of the cluster that replays it.
     pub is_trusted: bool,
 }
