@@ -57,6 +57,7 @@ impl Hub {
         let change = SiteChange::Replace {
             expected: Box::new(expected.clone()),
             next: Box::new(next),
+            at: self.cluster().clock().now(),
         };
         let Some(MetaOutcome::Revised(revision)) = self.propose_site_change(change).await? else {
             return Ok(false);

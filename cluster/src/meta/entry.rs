@@ -57,6 +57,7 @@ impl From<MetaCommand> for MetaEntry {
 
 #[cfg(test)]
 mod tests {
+    use roost_model::Timestamp;
     use roost_model::document::{SiteRecord, SiteRole};
 
     use super::*;
@@ -75,6 +76,7 @@ mod tests {
         let replace = SiteChange::Replace {
             expected: Box::default(),
             next: Box::new(SiteRecord::default().in_epoch(3, SiteRole::Standby)),
+            at: Timestamp(9),
         };
         let copy = SiteChange::Copy(CopyStep {
             epoch: 3,
@@ -84,7 +86,7 @@ mod tests {
             is_last: true,
         });
         let expected: [&[u8]; 2] = [
-            &[10, 19, 7, 0, 0, 0, 0, 0, 0, 0, 3, 1, 0, 0, 0, 0],
+            &[10, 19, 7, 0, 0, 0, 0, 0, 0, 0, 3, 1, 0, 0, 0, 0, 9],
             &[10, 19, 7, 1, 3, 4, 5, 2, 1, 0, 2, 0, 1],
         ];
         for (change, bytes) in [replace, copy].into_iter().zip(expected) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use roost_model::document::{Ceilings, DocumentKey, PeerSite, SiteRole};
-use roost_model::{ETag, HubConfiguration, HubId, HubName, Level, NodeId};
+use roost_model::{ETag, HubConfiguration, HubId, HubName, Level, NodeId, Timestamp};
 
 use super::{
     HubSettings, MetaCommand, MetaEntry, MetaOutcome, MetaState, NewUnit, SiteChange,
@@ -90,7 +90,9 @@ pub(crate) fn set_role(state: &mut MetaState, hub: HubId, epoch: u64, role: Site
     let expected = Box::new(state.site(hub));
     let mut next = Box::new(expected.in_epoch(epoch, role));
     next.peer = Some(PeerSite::default());
-    let outcome = state.apply(MetaEntry::Site(hub, SiteChange::Replace { expected, next }));
+    let at = Timestamp(epoch);
+    let change = SiteChange::Replace { expected, next, at };
+    let outcome = state.apply(MetaEntry::Site(hub, change));
     assert_eq!(outcome, MetaOutcome::Revised(state.revision));
 }
 

@@ -6,7 +6,7 @@ use bincode::{Decode, Encode};
 use roost_model::codec::Version;
 use roost_model::document::{DocumentKey, SiteRecord, SiteRole, StoredDocument};
 use roost_model::routing::HubRouting;
-use roost_model::{HubId, Level};
+use roost_model::{HubId, Level, Timestamp};
 
 use super::command::RestoredUnit;
 use super::settings::{HubCertificate, HubSettings};
@@ -19,6 +19,8 @@ pub(crate) enum SiteChange {
     Replace {
         expected: Box<SiteRecord>,
         next: Box<SiteRecord>,
+        /// The proposer's time, at which a forced promotion starts a grace period.
+        at: Timestamp,
     },
     Copy(CopyStep),
     /// Closes the hub if it has `role`, so that the copy under the reserved id `staged` can replace its data.

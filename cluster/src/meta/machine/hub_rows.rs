@@ -127,7 +127,7 @@ mod tests {
     use bytes::Bytes;
     use roost_engine::StateOptions;
     use roost_model::document::{AccessSettings, SiteRecord, SiteRole, StoredDocument};
-    use roost_model::{ETag, Level};
+    use roost_model::{ETag, Level, Timestamp};
     use roost_partition::{Payload, Position};
     use tokio::sync::watch;
 
@@ -208,6 +208,7 @@ mod tests {
         let replace = SiteChange::Replace {
             expected: Box::default(),
             next: Box::new(SiteRecord::default().in_epoch(1, SiteRole::Standby)),
+            at: Timestamp(1),
         };
         let document = StoredDocument {
             etag: ETag(3),

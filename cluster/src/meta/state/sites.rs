@@ -7,9 +7,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use roost_model::document::{
-    Document as _, DocumentKey, DocumentKind, SiteRecord, SiteRole, StoredDocument,
+    Document as _, DocumentKey, DocumentKind, RestoreGrace, SiteRecord, SiteRole, StoredDocument,
 };
-use roost_model::{ETag, HubConfiguration, HubId, HubName, codec};
+use roost_model::{ETag, HubConfiguration, HubId, HubName, Timestamp, codec};
 use roost_partition::SiteMode;
 
 use super::MetaState;
@@ -153,7 +153,9 @@ impl MetaState {
     ) -> Result<MetaOutcome, MetaRejection> {
         self.settings(hub)?;
         match change {
-            SiteChange::Replace { expected, next } => self.replace_site(hub, &expected, &next),
+            SiteChange::Replace { expected, next, at } => {
+                self.replace_site(hub, &expected, &next, at)
+            }
             SiteChange::Copy(step) => self.apply_copy_step(hub, step),
             SiteChange::BeginReplacement { staged, role } => {
                 self.begin_replacement(hub, staged, role)
@@ -190,6 +192,7 @@ impl MetaState {
         hub: HubId,
         expected: &SiteRecord,
         next: &SiteRecord,
+        at: Timestamp,
     ) -> Result<MetaOutcome, MetaRejection> {
         if self.site(hub) != *expected {
             return Err(MetaRejection::PreconditionFailed);
@@ -199,8 +202,15 @@ impl MetaState {
             return Err(MetaRejection::NOT_PRIMARY);
         }
         self.store_site(hub, next)?;
-        if next.role == (SiteRole::Promoting { is_forced: true }) && next.epoch != expected.epoch {
+        let forced = SiteRole::Promoting { is_forced: true };
+        if next.role == forced && next.epoch != expected.epoch {
             self.fork_lineage(hub, next.epoch);
+        }
+        // Like a restore, a forced promotion loses the newest records of staged blocks. The grace period marks them as
+        // incomplete for all earlier files, so it starts only when the last entry has been replayed.
+        if expected.role == forced && next.role == SiteRole::Primary {
+            let grace = RestoreGrace::starting_at(at);
+            Arc::make_mut(self.documents.entry(hub).or_default()).set_grace(Some(grace));
         }
         Ok(self.next_revision())
     }

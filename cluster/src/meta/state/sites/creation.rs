@@ -192,7 +192,7 @@ impl Documents {
 #[cfg(test)]
 mod tests {
     use roost_model::document::PeerSite;
-    use roost_model::{Incarnation, Level};
+    use roost_model::{Incarnation, Level, Timestamp};
 
     use super::*;
     use crate::ids::FIRST_HUB;
@@ -356,7 +356,8 @@ mod tests {
 
         let expected = Box::new(state.site(FIRST_HUB));
         let next = Box::new(expected.in_epoch(1, SiteRole::Demoted));
-        let demotion = state.change_site(FIRST_HUB, SiteChange::Replace { expected, next });
+        let at = Timestamp(1);
+        let demotion = state.change_site(FIRST_HUB, SiteChange::Replace { expected, next, at });
         assert_eq!(demotion, Err(MetaRejection::NOT_PRIMARY));
     }
 

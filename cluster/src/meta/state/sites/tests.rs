@@ -42,6 +42,11 @@ fn access_key(id: &str) -> DocumentKey {
     DocumentKey::of::<AccessSettings>(id)
 }
 
+fn grace(state: &MetaState) -> Option<RestoreGrace> {
+    let stored = state.document(HUB, &DocumentKey::of::<RestoreGrace>(""))?;
+    Some(stored.read().unwrap())
+}
+
 fn put_access(id: &str) -> MetaCommand {
     MetaCommand::Document {
         unit: HUB,
@@ -116,6 +121,7 @@ fn a_site_record_is_replaced_only_if_it_is_the_expected_one() {
         let change = SiteChange::Replace {
             expected: Box::new(expected.clone()),
             next: Box::default(),
+            at: Timestamp(1),
         };
         state.change_site(hub, change).map(drop)
     };
@@ -295,6 +301,17 @@ fn only_a_forced_promotion_gives_the_hub_a_new_id() {
         assert_eq!(after.relation_to(&before), relation);
         assert_eq!(ids.contains(&after.id()), relation == Relation::Same);
         ids.push(after.id());
+    }
+}
+
+#[test]
+fn only_a_forced_promotion_starts_a_grace_period() {
+    for is_forced in [false, true] {
+        let mut state = with_role(SiteRole::Standby);
+        set_role(&mut state, HUB, 3, SiteRole::Promoting { is_forced });
+        set_role(&mut state, HUB, 3, SiteRole::Primary);
+        let expected = is_forced.then(|| RestoreGrace::starting_at(Timestamp(3)));
+        assert_eq!(grace(&state), expected);
     }
 }
 
