@@ -228,7 +228,10 @@ impl Hub {
             .await
             .ok()?
             .ok()?;
-        self.record_in(&shared.meta_state())
+        let mut record = self.record_in(&shared.meta_state())?;
+        // Omit the grace period that follows a restore: release 0.3 cannot read it, and each restore starts a new one.
+        Arc::make_mut(&mut record.documents).set_grace(None);
+        Some(record)
     }
 
     /// Returns the hub's record with its lineage, or `None` if `meta` has no such hub.
@@ -236,8 +239,6 @@ impl Hub {
         let mut documents = meta.documents.get(&self.id()).cloned().unwrap_or_default();
         let included = Arc::make_mut(&mut documents);
         included.set(&meta.hub_lineage(self.id())?);
-        // Omit the grace period that follows a restore: release 0.3 cannot read it, and each restore starts a new one.
-        included.set_grace(None);
         included.remove_kind(DocumentKind::SiteRecord);
         Some(HubRecord {
             cluster: meta.cluster?,

@@ -18,11 +18,7 @@ use crate::meta::outcome::{MetaOutcome, MetaRejection};
 use crate::meta::site_change::SiteChange;
 
 /// The kinds of documents that belong to one site. A standby may change them, and never copies them.
-const SITE_LOCAL_KINDS: [DocumentKind; 3] = [
-    DocumentKind::SiteRecord,
-    DocumentKind::Ceilings,
-    DocumentKind::RestoreGrace,
-];
+const SITE_LOCAL_KINDS: [DocumentKind; 2] = [DocumentKind::SiteRecord, DocumentKind::Ceilings];
 
 // `MetaRejection` is released and exhaustive, so these rules reuse two variants that a change of an existing hub cannot
 // otherwise get. `MetaState::describe_rejection` words them.

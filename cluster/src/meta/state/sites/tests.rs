@@ -226,6 +226,25 @@ fn a_copy_keeps_the_versions_of_the_source_and_deletes_what_the_source_lacks() {
 }
 
 #[test]
+fn a_grace_period_outlasts_a_planned_failover() {
+    let mut source = with_role(FORCED);
+    set_role(&mut source, HUB, 1, SiteRole::Primary);
+    let mut standby = with_role(SiteRole::Standby);
+    copy(&mut standby, &source);
+    set_role(
+        &mut standby,
+        HUB,
+        2,
+        SiteRole::Promoting { is_forced: false },
+    );
+    set_role(&mut standby, HUB, 2, SiteRole::Primary);
+    assert_eq!(
+        grace(&standby),
+        Some(RestoreGrace::starting_at(Timestamp(1)))
+    );
+}
+
+#[test]
 fn a_copy_leaves_out_what_is_site_local_or_taken() {
     let mut source = with_role(SiteRole::Primary);
     let names = ["10.0.0.1", "a.local", "localhost", "taken.local"];
