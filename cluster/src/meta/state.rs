@@ -182,7 +182,7 @@ impl MetaState {
             MetaCommand::CreateUnit(hub) => return self.create_hub(*hub, BTreeSet::new()),
             MetaCommand::DeleteUnit(hub) => return self.delete_hub(hub),
             MetaCommand::SetClusterKey(key) => return Ok(self.set_cluster_key(key)),
-            MetaCommand::SetCertificate(hub, own) => return self.set_certificate(hub, own),
+            MetaCommand::SetCertificate(hub, own) => return self.change_certificate(hub, own),
             MetaCommand::Placement(change) => return self.change_placement(change),
             MetaCommand::Address(ip, change) => return self.change_address(ip, change),
             MetaCommand::SetRouting(hub, routing) => return self.set_routing(hub, routing),

@@ -28,7 +28,7 @@ impl Hub {
     #[doc(hidden)]
     pub async fn record_for_standby(&self) -> Result<(u64, HubRecord), SiteError> {
         let meta = self.current_meta().await?;
-        let found = meta.record_revision(self.id()).zip(self.record_in(&meta));
+        let found = meta.standby_revision(self.id()).zip(self.record_in(&meta));
         found.ok_or_else(|| MetaRejection::UnknownUnit.into())
     }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use bytes::Bytes;
 use openraft::EntryPayload;
+use roost_model::document::SiteRecord;
 use roost_model::{NodeId, PartitionId, codec};
 use roost_partition::{LogPage, SlotChange, SlotRefusal};
 use tokio::time::{Instant, timeout};
@@ -77,7 +78,7 @@ impl Hub {
             };
             match response {
                 Some(LogResponse::Page(mut page)) => {
-                    page.revision = Box::pin(record_revision(self))
+                    page.revision = Box::pin(record_revision(self, slot))
                         .await
                         .ok_or(SlotError::NoMetaLeader)?;
                     return Ok(page);
@@ -108,11 +109,16 @@ impl Hub {
 }
 
 /// Returns a revision number for the hub's meta state. It reflects every change acknowledged before the call.
-async fn record_revision(hub: &Hub) -> Option<u64> {
+async fn record_revision(hub: &Hub, slot: &str) -> Option<u64> {
     hub.shared()
         .catch_up_on_meta(Instant::now() + BARRIER_TIMEOUT)
         .await?;
-    hub.shared().meta_state().record_revision(hub.id())
+    let meta = hub.shared().meta_state();
+    if slot == SiteRecord::SLOT {
+        meta.standby_revision(hub.id())
+    } else {
+        meta.record_revision(hub.id())
+    }
 }
 
 /// Returns `None` if this node has no replica that is up to date.

@@ -15,6 +15,7 @@ use roost_partition::SiteMode;
 use super::MetaState;
 use crate::meta::command::MetaCommand;
 use crate::meta::outcome::{MetaOutcome, MetaRejection};
+use crate::meta::settings::HubCertificate;
 use crate::meta::site_change::SiteChange;
 
 /// The kinds of documents that belong to one site. A standby may change them, and never copies them.
@@ -76,9 +77,27 @@ impl MetaState {
         hubs.filter(|hub| self.stored_site(*hub).is_some())
     }
 
-    /// Returns a counter that rises with every change of what a backup or a standby copies from the hub's record.
+    /// Returns a counter that rises with every change of what a backup copies from the hub's record.
     pub(crate) fn record_revision(&self, hub: HubId) -> Option<u64> {
         Some(self.revision + self.units.get(&hub)?.settings.revision)
+    }
+
+    /// Returns a counter that rises with every change of what a standby copies, and with no change of another hub. It
+    /// is never zero, which a standby stores before its first copy.
+    pub(crate) fn standby_revision(&self, hub: HubId) -> Option<u64> {
+        Some(self.units.get(&hub)?.settings.revision + 1)
+    }
+
+    /// Sets a hub's certificate. If the hub has another site, a change raises [`MetaState::standby_revision`].
+    pub(super) fn change_certificate(
+        &mut self,
+        hub: HubId,
+        certificate: Option<HubCertificate>,
+    ) -> Result<MetaOutcome, MetaRejection> {
+        if self.site(hub).peer.is_some() && self.certificates.get(&hub) != certificate.as_ref() {
+            self.settings(hub)?.revision += 1;
+        }
+        self.set_certificate(hub, certificate)
     }
 
     /// Reconciles a hub's role with its rescued partitions, whose survivors may be behind or ahead of the meta group's.

@@ -1,7 +1,4 @@
 //! The rules for copying the primary's settings to a standby.
-//!
-//! A step raises the revision of the meta state only for a certificate. That revision is part of every hub's
-//! [`MetaState::record_revision`], so two clusters that are each other's standby would otherwise copy without end.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

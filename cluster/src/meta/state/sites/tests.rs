@@ -6,7 +6,7 @@ use roost_model::{NodeId, Precondition, Timestamp};
 use super::*;
 use crate::control::hub_admin::new_cluster_key;
 use crate::meta::samples::{put_document, set_role, with_hubs};
-use crate::meta::{AccessCommand, AddressCommand, CopiedItem, CopyStep, HubCertificate, MetaEntry};
+use crate::meta::{AccessCommand, AddressCommand, CopiedItem, CopyStep, MetaEntry};
 
 const HUB: HubId = HubId(1);
 const FORCED: SiteRole = SiteRole::Promoting { is_forced: true };
@@ -102,7 +102,7 @@ fn items(source: &MetaState) -> Vec<CopiedItem> {
 fn copy(standby: &mut MetaState, source: &MetaState) {
     let step = CopyStep {
         epoch: 1,
-        revision: source.record_revision(HUB).unwrap(),
+        revision: source.standby_revision(HUB).unwrap(),
         settings_revision: source.units[&HUB].settings.revision,
         items: standby.differences(HUB, items(source)),
         is_last: true,
@@ -154,9 +154,9 @@ fn an_unreadable_site_record_counts_as_demoted() {
 fn only_a_primary_changes_what_is_copied_and_each_change_raises_the_revision() {
     let mut primary = with_role(SiteRole::Primary);
     for command in copied_changes() {
-        let revision = primary.record_revision(HUB);
+        let revision = primary.standby_revision(HUB);
         primary.try_apply(command).unwrap();
-        assert!(primary.record_revision(HUB) > revision);
+        assert!(primary.standby_revision(HUB) > revision);
     }
     for role in [
         SiteRole::Standby,
@@ -222,7 +222,7 @@ fn a_copy_keeps_the_versions_of_the_source_and_deletes_what_the_source_lacks() {
     assert_eq!(standby.document(HUB, &key), source.document(HUB, &key));
     assert_eq!(standby.document(HUB, &access_key("old")), None);
     let copied = standby.site(HUB).copied_revision;
-    assert_eq!(Some(copied), source.record_revision(HUB));
+    assert_eq!(Some(copied), source.standby_revision(HUB));
 }
 
 #[test]
@@ -269,15 +269,20 @@ fn a_copy_leaves_out_what_is_site_local_or_taken() {
 }
 
 #[test]
-fn a_copy_without_differences_changes_the_revision_of_no_hub() {
-    let mut source = with_role(SiteRole::Primary);
-    let mut standby = with_role(SiteRole::Standby);
-    copy(&mut standby, &source);
-    let revisions = |state: &MetaState| [HubId(0), HUB].map(|hub| state.record_revision(hub));
-    let before = revisions(&standby);
-    source.revision += 1;
-    copy(&mut standby, &source);
-    assert_eq!(revisions(&standby), before);
+fn a_certificate_raises_only_the_revision_of_its_own_hub_and_only_with_another_site() {
+    let mut state = with_role(SiteRole::Primary);
+    let mut set = |hub| {
+        let certificate = HubCertificate {
+            chain_pem: "chain".to_owned(),
+            key_pem: "key".to_owned(),
+        };
+        let command = MetaCommand::SetCertificate(hub, Some(certificate));
+        state.try_apply(command).unwrap();
+        [HubId(0), HUB].map(|hub| state.standby_revision(hub).unwrap())
+    };
+    assert_eq!(set(HubId(0)), [1, 1]);
+    assert_eq!(set(HUB), [1, 2]);
+    assert_eq!(set(HUB), [1, 2]);
 }
 
 #[test]
