@@ -3,6 +3,8 @@
 //! A response is a stream of chunks. The first is a [`SiteResponse`]; a record or a file follows it. Variants and
 //! fields are encoded by position: append only.
 
+pub(crate) mod file;
+
 use bincode::{Decode, Encode};
 use roost_model::document::SiteRole;
 use roost_model::file::FileContent;
@@ -71,10 +73,8 @@ pub(crate) enum SiteResponse {
     Record {
         revision: u64,
     },
-    /// The file's export follows.
+    /// The file's export follows, as written by [`file::encode`].
     File,
-    /// No replica has the file's content.
-    FileLost,
 }
 
 /// What a site has checked for the other site's status.

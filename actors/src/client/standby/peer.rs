@@ -17,7 +17,7 @@ use crate::client::{HubClient, HubError};
 use crate::node::sink::SiteBody;
 use crate::node::site::{conflict, replicated_time, site_error};
 use crate::wire::site::{
-    SiteOperation, SiteReport, SiteRequest, SiteResponse, SiteSummary, VERSION,
+    SiteOperation, SiteReport, SiteRequest, SiteResponse, SiteSummary, VERSION, file,
 };
 
 /// How long a read waits for a new entry. An idle standby's replicated time advances at this interval.
@@ -149,15 +149,11 @@ impl HubClient {
     ) -> Result<SiteBody, HubError> {
         let mut export = self.export_file(partition, content)?;
         match export.next().await {
-            Some(Err(error)) if error.kind() == io::ErrorKind::NotFound => {
-                Ok(respond(&SiteResponse::FileLost))
+            Some(Err(error)) if error.kind() != io::ErrorKind::NotFound => {
+                Err(HubError::unavailable(&error.to_string()))
             }
-            Some(Err(error)) => Err(HubError::unavailable(&error.to_string())),
             first => {
-                let has_bytes = |chunk: &io::Result<Bytes>| {
-                    std::future::ready(!matches!(chunk, Ok(bytes) if bytes.is_empty()))
-                };
-                let chunks = stream::iter(first).chain(export).filter(has_bytes);
+                let chunks = file::encode(stream::iter(first).chain(export));
                 Ok(respond(&SiteResponse::File).chain(chunks).boxed())
             }
         }

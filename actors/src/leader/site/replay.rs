@@ -3,9 +3,12 @@
 //! An entry is proposed only after the settings and the files that it depends on have been stored, so the replicated
 //! time covers those too.
 
+use std::io;
 use std::time::Duration;
 
+use futures::StreamExt as _;
 use roost_cluster::HubRecordReader;
+use roost_files::WriteError;
 use roost_model::Timestamp;
 use roost_model::document::SiteRecord;
 use roost_model::file::FileContent;
@@ -15,7 +18,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use crate::ask::site::{Peer, PeerError, next_chunk};
 use crate::leader::Leadership;
 use crate::wire::error::HubError;
-use crate::wire::site::{SiteOperation, SiteResponse};
+use crate::wire::site::{SiteOperation, SiteResponse, file};
 
 /// The shortest time between two reads of a standby that has caught up. Each read costs the primary two read barriers.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -133,18 +136,20 @@ async fn copy_file(
     let store = store.map_err(|error| failed(error.to_string()))?;
     let read = SiteOperation::ReadFile { partition, content };
     let called = peer.call(read).await;
-    match called.map_err(|error| failed(error.to_string()))? {
-        (SiteResponse::File, body) => {
-            let imported = store.import(partition, content, body).await;
-            imported.map_err(|error| failed(error.to_string()))
-        }
+    let (SiteResponse::File, body) = called.map_err(|error| failed(error.to_string()))? else {
+        return Err(PeerError::unexpected().to_string());
+    };
+    match store
+        .import(partition, content, file::decode(body).boxed())
+        .await
+    {
         // Waiting would stop the whole partition. If the file still exists, health reports it as lost here too.
-        (SiteResponse::FileLost, _) => {
+        Err(WriteError::Body(error)) if error.kind() == io::ErrorKind::NotFound => {
             let hub = context.hub.label();
             tracing::warn!(hub, %partition, %upload, "the primary has lost the content of a file, so the standby lacks it too");
             Ok(())
         }
-        _ => Err(PeerError::unexpected().to_string()),
+        imported => imported.map_err(|error| failed(error.to_string())),
     }
 }
 
