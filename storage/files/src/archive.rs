@@ -25,10 +25,10 @@ use crate::block::UploadKey;
 use crate::disk::{BlockWriter, Disk};
 use crate::error::{ReplicaError, WriteError};
 use crate::options::Options;
-use crate::quorum;
 use crate::read::{ByteStream, Reader};
 use crate::shared::Shared;
 use crate::write::{self, Fanout};
+use crate::{inventory, quorum};
 
 /// The timestamp of imported blocks. Any block that a client sends is newer.
 const IMPORT_STAMP: u64 = 0;
@@ -64,13 +64,22 @@ pub(crate) async fn import(
     let mut export = pin!(export);
     let mut decoder = Decoder::new(content);
     let mut fanout = None;
+    let stored = Box::pin(inventory::fetch(shared, key, &|_| true)).await?;
     while let Some(bytes) = write::next_bytes(shared, &mut export).await? {
         let mut rest = &bytes[..];
-        while let Some(Part { id, chunk, end }) =
-            decoder.next_part(&mut rest).map_err(WriteError::Body)?
+        while let Some(Part {
+            id,
+            digest,
+            chunk,
+            end,
+        }) = decoder.next_part(&mut rest).map_err(WriteError::Body)?
         {
+            // A standby imports each commit of an upload. A block must be newer than the version that it replaces.
+            let stamp = stored.get(&id).map_or(IMPORT_STAMP, |(stamp, known)| {
+                stamp.saturating_add(u64::from(known.digest != digest))
+            });
             let mut current =
-                (fanout.take()).unwrap_or_else(|| Fanout::new(shared, key, id, IMPORT_STAMP, None));
+                (fanout.take()).unwrap_or_else(|| Fanout::new(shared, key, id, stamp, None));
             if let Some(chunk) = chunk {
                 current.send(chunk).await?;
             }
@@ -115,7 +124,7 @@ impl Import {
     /// `InvalidData` if the export is damaged or belongs to another file; `StorageFull` or another I/O error if the
     /// write fails.
     pub fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
-        while let Some(Part { id, chunk, end }) = self.decoder.next_part(&mut bytes)? {
+        while let Some(Part { id, chunk, end, .. }) = self.decoder.next_part(&mut bytes)? {
             let new = || BlockWriter::new(&self.disk, self.key, id, None);
             let mut writer = self.writer.take().unwrap_or_else(new);
             if let Some(chunk) = chunk {
