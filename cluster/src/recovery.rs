@@ -31,7 +31,7 @@ use crate::meta::MetaRejection;
 use crate::storage_error::StorageError;
 
 pub use hub_rescue::{HubRescue, RescuedPartition};
-pub use hub_restore::HubRestore;
+pub use hub_restore::{HubRestore, ReplacedHub};
 pub use rescue::Rescue;
 pub use restore::Restore;
 pub use survivor::{Completeness, StoredReplica};

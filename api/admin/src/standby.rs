@@ -136,6 +136,10 @@ pub struct StandbyCopy {
     pub cluster: String,
     /// Whether it takes the place of a hub of the same name.
     pub replaces_hub: bool,
+    /// The role of that hub.
+    pub replaced_role: Option<SiteRole>,
+    /// Whether that hub may have devices and is no copy of the primary. Replacing it needs `discardUnrelated`.
+    pub has_unrelated_data: bool,
 }
 
 /// Makes a site the primary.

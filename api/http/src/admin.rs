@@ -100,6 +100,8 @@ pub struct StandbyOptions {
     pub name: HubName,
     /// Whether the standby may replace a hub of that name.
     pub discard: bool,
+    /// Whether that hub may be one that has devices and is no copy of the primary.
+    pub discard_unrelated: bool,
     /// Whether to check only.
     pub is_dry_run: bool,
 }

@@ -39,6 +39,7 @@ use crate::meta::{
 };
 use crate::replica::raft::encoding::voters_bytes;
 use crate::shared::{Cluster, Shared};
+pub use standby::ReplacedHub;
 
 /// A restore stops before it leaves the node less free space than this.
 const MIN_FREE_BYTES: u64 = 256 << 20;

@@ -64,7 +64,7 @@ routes! {
     GET    "/admin/hubs/{name}/standby"                Operator       => standby::get
         ["endpoints"] {extension, bounds(Empty, Exempt, Nothing)},
     PUT    "/admin/hubs/{name}/standby"                Operator       => standby_copy::put
-        ["discard" "dryRun"] {extension, audit("create standby"), bounds(Streamed, Exempt, Cluster)},
+        ["discard" "discardUnrelated" "dryRun"] {extension, audit("create standby"), bounds(Streamed, Exempt, Cluster)},
     PATCH  "/admin/hubs/{name}/standby"                Operator       => standby::patch
         {extension, audit("change other site"), bounds(Buffered, Exempt, Nothing)},
     DELETE "/admin/hubs/{name}/standby"                Operator       => standby::delete

@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use roost_model::document::{Document as _, SiteRecord, SiteRole};
+use roost_model::lineage::Relation;
 use roost_model::{HubId, Level, PartitionId};
 use roost_partition::{BackupCounts, PartitionBackup};
 
@@ -20,6 +21,17 @@ use crate::meta::{MetaCommand, MetaRejection, RestoreCommand, RestoredUnit};
 use crate::recovery::RecoveryError;
 use crate::shared::{Cluster, Shared};
 
+/// The hub that a standby would replace.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy)]
+pub struct ReplacedHub {
+    pub role: SiteRole,
+    /// Whether it is known to share an ancestor with the primary, or to be the same hub.
+    pub is_related: bool,
+    /// Whether it is unrelated and may have devices, so that the primary is no substitute for its data.
+    pub has_unrelated_data: bool,
+}
+
 /// How the cluster takes a standby.
 enum Plan {
     NewHub(Box<RestoredUnit>),
@@ -29,7 +41,7 @@ enum Plan {
 #[doc(hidden)]
 impl HubRestore {
     /// Checks that the cluster can take a standby of the hub, and changes nothing. With `discard`, the standby may
-    /// replace a hub of the same name. Returns the role of that hub, if there is one.
+    /// replace a hub of the same name. Returns that hub, if there is one.
     ///
     /// # Errors
     /// [`HubAdminError`], for example if the name is taken, or the hub to replace serves devices.
@@ -37,11 +49,30 @@ impl HubRestore {
         cluster: &Cluster,
         hub: &HubRecord,
         discard: bool,
-    ) -> Result<Option<SiteRole>, HubAdminError> {
-        Ok(match Plan::of(cluster, hub, discard).await? {
-            Plan::NewHub(_) => None,
-            Plan::InPlace(replacement) => Some(replacement.role),
-        })
+    ) -> Result<Option<ReplacedHub>, HubAdminError> {
+        let Plan::InPlace(replacement) = Plan::of(cluster, hub, discard).await? else {
+            return Ok(None);
+        };
+        let (id, role) = (replacement.hub, replacement.role);
+        let own = cluster.hub(id).ok_or(MetaRejection::UnknownUnit)?;
+        let is_related = own
+            .lineage()
+            .zip(hub.lineage())
+            .is_some_and(|(own, source)| {
+                !matches!(
+                    own.relation_to(&source),
+                    Relation::Unrelated | Relation::Unknown
+                )
+            });
+        // A hub that is being replaced has lost its data already.
+        let has_unrelated_data = !is_related
+            && role != SiteRole::Replacing
+            && Box::pin(find_devices(cluster, &own)).await.is_some();
+        Ok(Some(ReplacedHub {
+            role,
+            is_related,
+            has_unrelated_data,
+        }))
     }
 
     /// Reserves an id under which a standby's base is written. `hub` must have been read before the base's rows.
@@ -144,8 +175,12 @@ impl Plan {
         let replacement = Box::new(Replacement::plan(shared, id, hub)?);
         if replacement.role == SiteRole::Primary {
             let own = cluster.hub(id).ok_or(MetaRejection::UnknownUnit)?;
-            let partitions = meta.units.get(&id).map_or(0, |own| own.placement.len());
-            Box::pin(require_no_device(&own, partitions)).await?;
+            if let Some(finding) = Box::pin(find_devices(cluster, &own)).await {
+                return Err(Impossible(format!(
+                    "{name} is a primary in this cluster too, and {finding}: if its data may be discarded, stop it \
+                     first with `roost standby demote`"
+                )));
+            }
         }
         Ok(Self::InPlace(replacement))
     }
@@ -167,21 +202,21 @@ fn plan_new_hub(shared: &Shared, source: &HubRecord) -> Result<RestoredUnit, Hub
     plan(shared, &hub)
 }
 
-/// Refuses to replace a serving hub that has devices, or whose devices cannot be counted.
-async fn require_no_device(hub: &Hub, partitions: usize) -> Result<(), HubAdminError> {
+/// Returns why the hub may have devices, or `None` if it has none.
+async fn find_devices(cluster: &Cluster, hub: &Hub) -> Option<String> {
+    let meta = cluster.shared().meta_state();
+    let partitions = meta
+        .units
+        .get(&hub.id())
+        .map_or(0, |own| own.placement.len());
     for id in (0..partitions as u16).map(PartitionId) {
-        let finding = match count_devices(hub, id).await {
-            Some(0) => continue,
-            Some(_) => "has devices".to_owned(),
-            None => format!("its partition {id} cannot be read"),
-        };
-        return Err(Impossible(format!(
-            "{} is a primary in this cluster too, and {finding}: if its data may be discarded, stop it first with \
-             `roost standby demote`",
-            hub.label()
-        )));
+        match count_devices(hub, id).await {
+            Some(0) => {}
+            Some(_) => return Some("has devices".to_owned()),
+            None => return Some(format!("its partition {id} cannot be read")),
+        }
     }
-    Ok(())
+    None
 }
 
 /// Reads the counters from the first chunk of a partition's backup, which any up-to-date replica serves.

@@ -7,6 +7,7 @@ use anyhow::ensure;
 use clap::Args;
 use roost::output::one_line;
 
+use super::input::confirm_name;
 use crate::service::ServiceClient;
 
 /// The maximum number of names in a question.
@@ -48,6 +49,17 @@ impl Confirm {
             one_line(&items),
             client.host()
         ))
+    }
+
+    /// Prints `warning` and asks for `name`. Unlike [`Self::ask`], a script must confirm too, with `--yes`.
+    ///
+    /// # Errors
+    /// The answer is not `name`, or standard input has ended.
+    pub(crate) fn ask_for_name(self, name: &str, warning: &str) -> anyhow::Result<()> {
+        if self.yes {
+            return Ok(());
+        }
+        confirm_name(name, warning, "--yes")
     }
 
     /// Asks `question`, which ends with a question mark. Prints nothing and succeeds unless [interactive](Self::is_interactive).

@@ -35,15 +35,20 @@ impl ServiceClient {
         self.send(request).await?.json().await
     }
 
-    /// Streams a standby's base to the cluster, without a timeout.
+    /// Streams a standby's base to the cluster, without a timeout. It replaces no more than the dry run has `planned`.
     pub(crate) async fn create_standby(
         &self,
         hub: &HubName,
-        discard: bool,
+        planned: &StandbyCopy,
         body: Body,
     ) -> Result<StandbyCopy, ServiceError> {
-        let discard = discard.to_string();
-        let request = self.request(Method::PUT, &standby_path(hub), &[("discard", &discard)]);
+        let discard = planned.replaces_hub.to_string();
+        let discard_unrelated = planned.has_unrelated_data.to_string();
+        let query = [
+            ("discard", discard.as_str()),
+            ("discardUnrelated", discard_unrelated.as_str()),
+        ];
+        let request = self.request(Method::PUT, &standby_path(hub), &query);
         self.send(request.body(body)).await?.json().await
     }
 

@@ -19,6 +19,7 @@ use crate::respond::{self, HandlerResult};
 #[cfg_attr(test, utoipa::path(put, path = "/admin/hubs/{name}/standby", operation_id = "createStandby",
     params(
         ("discard" = Option<bool>, Query, description = "Replaces the data of the hub of this name, unless it serves devices"),
+        ("discardUnrelated" = Option<bool>, Query, description = "Confirms `discard` for a hub that has devices and is no copy of the primary"),
         ("dryRun" = Option<bool>, Query, description = "Only checks that the cluster can take the hub whose record is the body")),
     request_body(content_type = "application/octet-stream"),
     responses((status = 200, body = StandbyCopy), (status = 409), (status = 503))))]
@@ -27,11 +28,15 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let options = StandbyOptions {
         name: name.map_err(|error| ApiError::invalid(format!("name: {error}")))?,
         discard: call.query.flag("discard")?,
+        discard_unrelated: call.query.flag("discardUnrelated")?,
         is_dry_run: call.query.flag("dryRun")?,
     };
     let name = options.name.clone();
     let is_dry_run = options.is_dry_run;
-    let details = format!("discard={}; dryRun={is_dry_run}", options.discard);
+    let details = format!(
+        "discard={}; discardUnrelated={}; dryRun={is_dry_run}",
+        options.discard, options.discard_unrelated
+    );
     Record::set_subject(&call.request, name.as_str());
     Record::set_details(&call.request, &details);
     let admin = call.admin()?;

@@ -14,13 +14,14 @@ use anyhow::Context as _;
 use roost::backup::{Backup, Output};
 use roost::output::{Paint, outln};
 use roost_admin::ClusterStatus;
-use roost_admin::standby::{NewStandby, PrimarySite, SiteRole, StandbyStatus};
+use roost_admin::standby::{NewStandby, PrimarySite, SiteRole, StandbyCopy, StandbyStatus};
 use roost_cluster::CLUSTER_KEY_NAME;
 use roost_model::HubName;
 
 use self::primary::Primary;
 use super::peer;
 use super::status::format_lag;
+use crate::cli::confirm::Confirm;
 use crate::cli::input;
 use crate::fetch_backup::{Options, fetch};
 use crate::service::{ServiceClient, Target, TargetArgs, body_pipe};
@@ -37,7 +38,8 @@ dials the other's addresses, and verifies its certificate for the hub's name: th
 
 --discard replaces a hub of the same name once the new copy is complete: a standby, a demoted
 primary, or a hub without devices. All nodes of its cluster must be up. The hub keeps its nodes, its
-number of replicas, its floating IPs and its ceilings.";
+number of replicas, its floating IPs and its ceilings. If it has devices and is no copy of the
+primary, the command asks for its name, and a script needs --yes.";
 
 /// Copy a hub from another cluster, and follow it as its standby; needs the cluster key, if there is one
 #[derive(Debug, clap::Args)]
@@ -65,6 +67,9 @@ pub(super) struct Args {
     own_via: Vec<String>,
 
     #[command(flatten)]
+    confirm: Confirm,
+
+    #[command(flatten)]
     target: TargetArgs,
 }
 
@@ -76,12 +81,14 @@ impl Args {
         let primary = Box::pin(primary).await.context("cannot use the primary")?;
         let name = primary.name();
         let checked = Box::pin(self.check_cluster(&target, &client, &primary)).await;
-        let standby = checked.with_context(|| format!("cannot create a standby of {name}"))?;
+        let (standby, planned) =
+            checked.with_context(|| format!("cannot create a standby of {name}"))?;
+        self.confirm_discard(name, &planned)?;
 
         let registered = primary.client.register_standby(&standby).await;
         let registered = registered.context("the primary has not accepted the standby")?;
         let site = primary.site(&registered);
-        let copied = Box::pin(copy(&primary, &site, &client, self.discard)).await;
+        let copied = Box::pin(copy(&primary, &site, &client, &planned)).await;
         // Without a cluster key, the hub's owner is the operator, and has the primary's keys once the copy is stored.
         let client = match target.policy() {
             Ok(CLUSTER_KEY_NAME) => client,
@@ -104,17 +111,37 @@ impl Args {
         Ok(())
     }
 
-    /// Checks that the cluster can take the standby, and describes it for the primary. Changes nothing.
+    /// Asks before data is erased that the primary may lack.
+    fn confirm_discard(&self, name: &HubName, planned: &StandbyCopy) -> anyhow::Result<()> {
+        if planned.has_unrelated_data {
+            let warning = format!(
+                "This cluster's {name} is not a copy of the primary: they only share the name, as after a \
+                 reinstallation. Its devices and events will be erased, and may exist nowhere else; `roost backup` \
+                 saves them."
+            );
+            self.confirm.ask_for_name(name.as_str(), &warning)
+        } else if planned.replaced_role == Some(SiteRole::Demoted) {
+            self.confirm.ask(&format!(
+                "The writes that this demoted site has not shipped to the primary will be lost, unless `roost backup` \
+                 has saved them. Discard its data of {name}?"
+            ))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Checks that the cluster can take the standby. Returns its description for the primary, and what it would replace.
+    /// Changes nothing.
     async fn check_cluster(
         &self,
         target: &Target,
         client: &ServiceClient,
         primary: &Primary,
-    ) -> anyhow::Result<NewStandby> {
+    ) -> anyhow::Result<(NewStandby, StandbyCopy)> {
         let status: ClusterStatus = client.get(&["admin", "cluster"], &[]).await?.json().await?;
         let planned = client.check_standby(&primary.record, self.discard).await?;
         let mut standby = NewStandby::default();
-        standby.cluster = planned.cluster;
+        standby.cluster.clone_from(&planned.cluster);
         standby.ca_certificate = target.ca().map(peer::read_ca).transpose()?;
         standby.addresses = if self.own_via.is_empty() {
             let names = Vec::from_iter(primary.record.unit.settings.hosts());
@@ -126,7 +153,7 @@ impl Args {
         if let Some(free_bytes) = status.nodes.iter().filter_map(|node| node.free_bytes).max() {
             primary.warn_if_larger_than(free_bytes).await?;
         }
-        Ok(standby)
+        Ok((standby, planned))
     }
 }
 
@@ -135,7 +162,7 @@ async fn copy(
     primary: &Primary,
     site: &PrimarySite,
     standby: &ServiceClient,
-    discard: bool,
+    planned: &StandbyCopy,
 ) -> anyhow::Result<(Backup, bool)> {
     let options = Options {
         events: true,
@@ -152,7 +179,7 @@ async fn copy(
         let fetched = Box::pin(fetch(&source, &output, options)).await;
         (fetched, output.close().await)
     };
-    let storing = Box::pin(standby.create_standby(primary.name(), discard, body));
+    let storing = Box::pin(standby.create_standby(primary.name(), planned, body));
     let ((fetched, sent), stored) = tokio::join!(fetching, storing);
     match (fetched, stored) {
         // The standby has only seen a truncated base.

@@ -8,7 +8,7 @@ use anyhow::{Context as _, ensure};
 use bytes::Bytes;
 use roost_actors::FileStorage;
 use roost_admin::standby::{PrimarySite, StandbyCopy};
-use roost_cluster::recovery::{HubRestore, RecoveryError};
+use roost_cluster::recovery::{HubRestore, RecoveryError, ReplacedHub};
 use roost_cluster::{Cluster, HubAdminError, HubRecord};
 use roost_http::{AdminError, StandbyOptions};
 use roost_model::HubName;
@@ -30,6 +30,9 @@ const MAX_EPOCH: u64 = 1 << 62;
 const NO_CLUSTER_KEY: &str = "this cluster has no key of its own, so the owner of the primary would become its \
 operator: run `roost cluster key --out cluster.key`, and repeat this command with `--connection-string cluster.key`";
 
+const UNRELATED_HUB: &str = "this cluster's hub of that name may have devices and is no copy of the primary, so its \
+data may exist nowhere else: save it with `roost backup`, and confirm with --yes (discardUnrelated=true)";
+
 pub(super) async fn create_standby(
     cluster: Cluster,
     files: FileStorage,
@@ -37,7 +40,7 @@ pub(super) async fn create_standby(
     options: StandbyOptions,
 ) -> Result<StandbyCopy, AdminError> {
     let input = Upload::new(chunks);
-    let replaces_hub = if options.is_dry_run {
+    let replaced = if options.is_dry_run {
         Box::pin(dry_run(&cluster, input, &options)).await
     } else {
         let created = Box::pin(create(&cluster, files, input, options)).await;
@@ -46,47 +49,52 @@ pub(super) async fn create_standby(
         })
     };
     let mut copy = StandbyCopy::default();
-    copy.replaces_hub = replaces_hub.map_err(|error| to_admin_error(&cluster, &error))?;
+    if let Some(replaced) = replaced.map_err(|error| to_admin_error(&cluster, &error))? {
+        copy.replaces_hub = true;
+        copy.replaced_role = Some(replaced.role.into());
+        copy.has_unrelated_data = replaced.has_unrelated_data;
+    }
     copy.cluster = format!("{:032x}", cluster.meta_state().cluster.unwrap_or_default());
     Ok(copy)
 }
 
-/// Returns whether the standby would replace a hub.
+/// Returns the hub that the standby would replace.
 async fn dry_run(
     cluster: &Cluster,
     input: Upload,
     options: &StandbyOptions,
-) -> anyhow::Result<bool> {
+) -> anyhow::Result<Option<ReplacedHub>> {
     let hub = spawn_blocking(move || read_record(input)).await?;
     let hub = hub.context("cannot use the hub's record")?;
     check(cluster, &hub, options).await
 }
 
-/// Returns whether the standby has replaced a hub.
+/// Returns the hub that the standby has replaced.
 async fn create(
     cluster: &Cluster,
     files: FileStorage,
     input: Upload,
     options: StandbyOptions,
-) -> anyhow::Result<bool> {
+) -> anyhow::Result<Option<ReplacedHub>> {
     let name = options.name.clone();
     let (node, storage) = (cluster.clone(), files.clone());
     let runtime = Handle::current();
     let receiving = spawn_blocking(move || {
         let mut input = BufReader::new(input);
         let site = read_site(&mut input).context("cannot use the description of the primary")?;
+        let mut replaced = None;
         let received = receive(&node, storage, input, |hub| {
             ensure!(
                 site.peer.iter().all(|peer| peer.cluster == hub.cluster),
                 "the base is from another cluster than the primary: check that all its addresses lead to one site"
             );
-            runtime.block_on(check(&node, &hub, &options))?;
+            replaced = runtime.block_on(check(&node, &hub, &options))?;
             let begun = runtime.block_on(HubRestore::begin_standby(&node, &hub, options.discard));
             Ok(begun.map_err(RecoveryError::from)?)
         })?;
-        anyhow::Ok((site, received))
+        anyhow::Ok((site, replaced, received))
     });
-    let (site, (restore, base)) = receiving.await??;
+    let (site, replaced, (restore, base)) = receiving.await??;
     check_name(&base.hub, &name)?;
     let staged = restore.unit();
     let move_files = move |hub| {
@@ -94,26 +102,32 @@ async fn create(
         staged.move_uploads_to(&files.hub_folder(hub))
     };
     let commit = restore.commit_standby_with_files(base.hub, site, base.partitions, move_files);
-    let hub_id = Box::pin(commit).await?;
+    Box::pin(commit).await?;
     tracing::info!(hub = %name, "this site is the hub's standby");
-    Ok(hub_id != staged)
+    Ok(replaced)
 }
 
-/// Checks that the cluster can take the standby, and returns whether it would replace a hub.
+/// Checks that the cluster can take the standby, and returns the hub that it would replace.
 async fn check(
     cluster: &Cluster,
     hub: &HubRecord,
     options: &StandbyOptions,
-) -> anyhow::Result<bool> {
+) -> anyhow::Result<Option<ReplacedHub>> {
     check_name(hub, &options.name)?;
     let replaced = HubRestore::check_standby(cluster, hub, options.discard).await;
-    let replaced = replaced.map_err(RecoveryError::from)?;
+    let Some(replaced) = replaced.map_err(RecoveryError::from)? else {
+        return Ok(None);
+    };
+    let refuse = |reason: &str| RecoveryError::from(HubAdminError::Impossible(reason.to_owned()));
     // Without a cluster key the first hub's owner is the operator. A former site of the same hub keeps its owner.
-    if replaced == Some(SiteRole::Primary) && cluster.meta_state().cluster_key.is_none() {
-        let refusal = HubAdminError::Impossible(NO_CLUSTER_KEY.to_owned());
-        return Err(RecoveryError::from(refusal).into());
+    if replaced.role == SiteRole::Primary && cluster.meta_state().cluster_key.is_none() {
+        return Err(refuse(NO_CLUSTER_KEY).into());
     }
-    Ok(replaced.is_some())
+    // A dry run reports this instead, so that the command can ask.
+    if replaced.has_unrelated_data && !options.discard_unrelated && !options.is_dry_run {
+        return Err(refuse(UNRELATED_HUB).into());
+    }
+    Ok(Some(replaced))
 }
 
 fn check_name(hub: &HubRecord, expected: &HubName) -> anyhow::Result<()> {
