@@ -120,7 +120,8 @@ async fn check(
     };
     let refuse = |reason: &str| RecoveryError::from(HubAdminError::Impossible(reason.to_owned()));
     // Without a cluster key the first hub's owner is the operator. A former site of the same hub keeps its owner.
-    if replaced.role == SiteRole::Primary && cluster.meta_state().cluster_key.is_none() {
+    let is_former_site = replaced.is_related && replaced.role != SiteRole::Primary;
+    if !is_former_site && cluster.meta_state().cluster_key.is_none() {
         return Err(refuse(NO_CLUSTER_KEY).into());
     }
     // A dry run reports this instead, so that the command can ask.
