@@ -20,6 +20,7 @@ use crate::service::{Credential, ServiceClient, Target};
 /// A hub that can have a standby, with the rights of its owner.
 pub(super) struct Primary {
     pub(super) client: ServiceClient,
+    /// Names the hub itself, because an alias may be local to the primary's site.
     pub(super) credential: Credential,
     pub(super) record: HubRecord,
     addresses: Vec<String>,
@@ -35,8 +36,9 @@ impl Primary {
         addresses: &[String],
         ca: Option<&Path>,
     ) -> anyhow::Result<Self> {
+        let mut key = ConnectionString::parse(&files::secret(key)?)?;
         let target = Target {
-            credential: Credential::Key(ConnectionString::parse(&files::secret(key)?)?),
+            credential: Credential::Key(key.clone()),
             ca: ca.map(Path::to_owned),
             hosts: addresses.to_vec(),
             is_development: false,
@@ -59,9 +61,10 @@ impl Primary {
             record.lineage().is_some(),
             "its cluster is too old for a standby: upgrade all its nodes, and run `roost cluster upgrade` there"
         );
+        key.host = record.unit.settings.configuration.name.clone();
         Ok(Self {
             client,
-            credential: target.credential,
+            credential: Credential::Key(key),
             record,
             addresses: listed.addresses,
             ca,
