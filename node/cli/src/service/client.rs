@@ -4,6 +4,7 @@ mod failover;
 mod query;
 mod stream;
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,16 +45,31 @@ impl ServiceClient {
     /// # Errors
     /// The connection string is a device's, or the CA's file is unusable.
     pub(crate) fn new(target: &Target) -> Result<Self, ServiceError> {
-        let tls = target.ca().map(trust::load_tls_config).transpose()?;
+        let trust = trust_of(target)?;
         if target.credential.is_key() {
             target.policy()?;
         }
-        let ca = target.ca().map(Arc::from);
         Ok(Self {
-            nodes: Arc::new(Nodes::new(&target.hosts, Trust { tls, ca })?),
+            nodes: Arc::new(Nodes::new(&target.hosts, trust)?),
             credential: target.credential.clone(),
             primary_epoch: None,
         })
+    }
+
+    /// Like [`Self::new`], but verifies every host's certificate for the credential's hub name, as the sites of a hub
+    /// do. If that name is an IP address, which TLS cannot ask a server for, the dialed host is verified.
+    ///
+    /// # Errors
+    /// As [`Self::new`].
+    pub(crate) async fn by_hub_name(target: &Target) -> Result<Self, ServiceError> {
+        let mut client = Self::new(target)?;
+        let name = target.credential.hub().as_str();
+        if name.parse::<IpAddr>().is_err()
+            && let Some(nodes) = Nodes::named(name, &target.hosts, trust_of(target)?).await?
+        {
+            client.nodes = Arc::new(nodes);
+        }
+        Ok(client)
     }
 
     /// Returns a client that only the hub's primary site serves, and only during `epoch` if that is given.
@@ -325,6 +341,13 @@ impl ServiceClient {
         let (response, node) = Box::pin(self.execute(request)).await?;
         Ok(HubResponse { response, node })
     }
+}
+
+fn trust_of(target: &Target) -> Result<Trust, ServiceError> {
+    Ok(Trust {
+        tls: target.ca().map(trust::load_tls_config).transpose()?,
+        ca: target.ca().map(Arc::from),
+    })
 }
 
 impl HubResponse {

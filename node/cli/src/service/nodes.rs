@@ -46,7 +46,14 @@ impl Nodes {
     pub(super) fn new(hosts: &[String], trust: Trust) -> Result<Self, ServiceError> {
         let nodes = hosts.iter().map(|host| {
             let host = host.clone();
-            Node::new(Address { host, ip: None }, &trust)
+            Node::new(
+                Address {
+                    host,
+                    ip: None,
+                    is_pinned: false,
+                },
+                &trust,
+            )
         });
         Ok(Self {
             nodes: Mutex::new(nodes.collect::<Result<_, _>>()?),
@@ -54,6 +61,36 @@ impl Nodes {
             trust,
             is_resolved: AtomicBool::new(false),
         })
+    }
+
+    /// Returns the addresses of `hosts` under `name`, which selects and verifies their certificate. They are looked up
+    /// only once. Returns `None` if no lookup succeeds.
+    ///
+    /// # Errors
+    /// The TLS settings are unusable.
+    pub(super) async fn named(
+        name: &str,
+        hosts: &[String],
+        trust: Trust,
+    ) -> Result<Option<Self>, ServiceError> {
+        let mut nodes = Vec::new();
+        for host in hosts {
+            let port = &host[without_port(host).len()..];
+            for ip in ips_of(host).await {
+                let address = Address {
+                    host: format!("{name}{port}"),
+                    ip: Some(ip),
+                    is_pinned: true,
+                };
+                nodes.push(Node::new(address, &trust)?);
+            }
+        }
+        Ok((!nodes.is_empty()).then(|| Self {
+            nodes: Mutex::new(nodes),
+            hosts: Vec::new(),
+            trust,
+            is_resolved: AtomicBool::new(true),
+        }))
     }
 
     /// Returns the node that is tried first.
@@ -182,8 +219,8 @@ impl Nodes {
     }
 }
 
-/// Returns the addresses of `host[:port]`, or none if the lookup fails.
-async fn addresses_of(host: &str) -> Vec<Address> {
+/// Returns the IP addresses of `host[:port]`, or none if the lookup fails.
+async fn ips_of(host: &str) -> Vec<IpAddr> {
     let name = without_port(host).trim_matches(['[', ']']).to_owned();
     let found = timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((name, 0_u16))).await;
     let mut ips: Vec<IpAddr> = Vec::new();
@@ -192,10 +229,17 @@ async fn addresses_of(host: &str) -> Vec<Address> {
             ips.push(address.ip());
         }
     }
+    ips
+}
+
+/// Returns the addresses of `host[:port]`, or none if the lookup fails.
+async fn addresses_of(host: &str) -> Vec<Address> {
+    let ips = ips_of(host).await;
     let has_several = ips.len() > 1;
     let addresses = ips.into_iter().map(|ip| Address {
         host: host.to_owned(),
         ip: has_several.then_some(ip),
+        is_pinned: false,
     });
     addresses.collect()
 }

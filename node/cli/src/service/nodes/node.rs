@@ -23,6 +23,8 @@ pub(in crate::service) struct Address {
     pub(in crate::service) host: String,
     /// The address to connect to, if the host has several.
     pub(in crate::service) ip: Option<IpAddr>,
+    /// Whether `host` may resolve to other addresses than `ip`, so that no proxy must be used.
+    pub(in crate::service) is_pinned: bool,
 }
 
 /// The certificates that connections trust.
@@ -68,6 +70,9 @@ impl Node {
         if let Some(ip) = address.ip {
             // Port 0 stands for the port of the URL.
             builder = builder.resolve(without_port(&address.host), SocketAddr::new(ip, 0));
+        }
+        if address.is_pinned {
+            builder = builder.no_proxy();
         }
         let hosts = std::slice::from_ref(&address.host);
         Ok(Arc::new(Self {

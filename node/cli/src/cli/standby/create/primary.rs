@@ -37,7 +37,7 @@ impl Primary {
         ca: Option<&Path>,
     ) -> anyhow::Result<Self> {
         let mut key = ConnectionString::parse(&files::secret(key)?)?;
-        let target = Target {
+        let mut target = Target {
             credential: Credential::Key(key.clone()),
             ca: ca.map(Path::to_owned),
             hosts: addresses.to_vec(),
@@ -54,17 +54,24 @@ impl Primary {
         };
         listed.check().map_err(anyhow::Error::msg)?;
         let ca = ca.map(peer::read_ca).transpose()?;
-        let client = ServiceClient::new(&target)?.at_primary(None);
+        let mut client = ServiceClient::by_hub_name(&target).await?.at_primary(None);
         let record = hub_record(&client).await?;
         // The record has its lineage from level 8 on.
         ensure!(
             record.lineage().is_some(),
             "its cluster is too old for a standby: upgrade all its nodes, and run `roost cluster upgrade` there"
         );
-        key.host = record.unit.settings.configuration.name.clone();
+        let name = &record.unit.settings.configuration.name;
+        if key.host != *name {
+            // The standby's nodes will verify the certificate for this name, and not for an alias.
+            key.host = name.clone();
+            target.credential = Credential::Key(key);
+            client = ServiceClient::by_hub_name(&target).await?.at_primary(None);
+            client.get(&["admin", "whoami"], &[]).await?;
+        }
         Ok(Self {
             client,
-            credential: Credential::Key(key),
+            credential: target.credential,
             record,
             addresses: listed.addresses,
             ca,
