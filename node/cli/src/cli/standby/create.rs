@@ -34,7 +34,8 @@ Examples:
 
 The --from options name the primary, and the options under Hub name the standby's cluster. Each site
 dials the other's addresses, and verifies its certificate for the hub's name: the primary's with
---from-ca, the standby's with --ca. The copy passes through this machine.
+--from-ca, the standby's with --ca. If the hub has its own certificate, --from-ca applies to both.
+The copy passes through this machine.
 
 --discard replaces a hub of the same name once the new copy is complete: a standby, a demoted
 primary, or a hub without devices. All nodes of its cluster must be up. The hub keeps its nodes, its
@@ -142,7 +143,7 @@ impl Args {
         let planned = client.check_standby(&primary.record, self.discard).await?;
         let mut standby = NewStandby::default();
         standby.cluster.clone_from(&planned.cluster);
-        standby.ca_certificate = target.ca().map(peer::read_ca).transpose()?;
+        standby.ca_certificate = primary.ca_of_standby(target.ca().map(peer::read_ca).transpose()?);
         standby.addresses = if self.own_via.is_empty() {
             let names = Vec::from_iter(primary.record.unit.settings.hosts());
             addresses::of_cluster(&target.hosts, &status.nodes, &names)

@@ -93,6 +93,18 @@ impl Primary {
         }
     }
 
+    /// Returns the CAs with which the primary verifies the standby, given those of the standby's nodes. `None` stands
+    /// for the system's.
+    pub(super) fn ca_of_standby(&self, of_nodes: Option<String>) -> Option<String> {
+        if self.record.certificate.is_none() {
+            return of_nodes;
+        }
+        // Both sites present the hub's own certificate, and their nodes' if that is deleted.
+        let of_hub = self.ca.as_deref()?;
+        let of_nodes = of_nodes.filter(|ca| ca != of_hub).unwrap_or_default();
+        Some(format!("{of_hub}{of_nodes}"))
+    }
+
     /// Warns if the events alone exceed `free_bytes`. That is no refusal, because they are compressed on the disk.
     pub(super) async fn warn_if_larger_than(&self, free_bytes: u64) -> anyhow::Result<()> {
         let mut bytes = 0;
