@@ -84,6 +84,7 @@ def standby_of(primary: DevHub) -> Iterator[Operator]:
             owner = primary.manifest["connection_strings"]["iothubowner"]
             source = ["--from", owner, "--from-via", there, "--from-ca", primary.manifest["ca"]]
             standby.roost("standby", "create", *source, "--own-via", here)
+            primary.roost("standby", "set", HUB)
             operator.catch_up()
             wait_until_idle(primary.system.pids() + standby.system.pids())
             yield operator

@@ -101,6 +101,7 @@ class Hub:
                 ["standby", "create", *source, "--from-ca", own.ca, "--own-via", address],
             ]:
                 await asyncio.to_thread(other.run, *arguments)
+            await asyncio.to_thread(own.run, "standby", "set", HUB_NAME)
             yield other
 
     async def promote(self, site: DevCluster) -> None:

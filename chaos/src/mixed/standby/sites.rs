@@ -120,7 +120,9 @@ impl Sites {
         let mut words = vec!["standby", "create", "--from", self.a.connection_string()];
         words.extend(["--from-ca", &ca, "--from-via", &from_via]);
         words.extend(["--own-via", &own_via]);
-        self.b.operator(1).run(&words).await.map(drop)
+        self.b.operator(1).run(&words).await?;
+        let trust = ["standby", "set", self.a.hub()];
+        self.a.operator(1).run(&trust).await.map(drop)
     }
 
     pub(super) fn primary(&self) -> Site {

@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, ensure};
 use bytes::Bytes;
-use roost_admin::standby::NewStandby;
+use roost_admin::standby::{NewStandby, PeerChange};
 use roost_cluster::recovery::HubRestore;
 use roost_cluster::{BackupPart, Cluster, Hub, HubRecord, new_cluster_key};
 use roost_model::document::{PeerSite, SiteRecord, SiteRole};
@@ -40,6 +40,11 @@ async fn read_base(primary: Services, cluster: u128) -> anyhow::Result<Base> {
     standby.cluster = format!("{cluster:032x}");
     standby.addresses = link::addresses(Site::B);
     let registered = primary.system.hub().register_standby(standby).await?;
+    primary
+        .system
+        .hub()
+        .change_peer(PeerChange::default())
+        .await?;
     let hub = primary.system.unit();
     let (_, record) = hub.record_for_standby().await?;
     let mut partitions = Vec::new();

@@ -106,7 +106,8 @@ impl Args {
                 return Err(error.context("the copy was not confirmed"));
             }
         };
-        print_copy(&base, has_replaced, &standby);
+        print_copy(&base, has_replaced);
+        print_addresses(name, &standby.addresses, &registered.addresses);
         let status = Box::pin(wait::until_following(&client, name, base.hub.at)).await?;
         print_next_steps(name, &status, registered.is_trusted);
         Ok(())
@@ -210,7 +211,7 @@ fn describe_leftovers(name: &HubName, role: Option<SiteRole>) -> String {
     )
 }
 
-fn print_copy(base: &Backup, has_replaced: bool, standby: &NewStandby) {
+fn print_copy(base: &Backup, has_replaced: bool) {
     let settings = &base.hub.unit.settings;
     let place = if has_replaced {
         "in place of this cluster's hub of that name"
@@ -219,12 +220,24 @@ fn print_copy(base: &Backup, has_replaced: bool, standby: &NewStandby) {
     };
     let copied = Paint::stdout().good("copied");
     outln!("{copied} {} {place}", settings.configuration.name);
-    let addresses = standby.addresses.join(", ");
-    outln!("the primary was given this site's addresses: {addresses}");
     if let (_, missing @ 1..) = base.count_files() {
         let files = style::quantity(missing, "file", "files");
         input::warn(&format!(
             "the copy lacks {files} that the primary could not read: see `roost files status` there"
+        ));
+    }
+}
+
+fn print_addresses(name: &HubName, requested: &[String], stored: &[String]) {
+    outln!(
+        "the primary has these addresses of this site: {}",
+        stored.join(", ")
+    );
+    if requested != stored {
+        input::warn(&format!(
+            "the primary has kept the addresses and the CA that its operator has allowed: to change the addresses, \
+             run `roost standby set {name} --peer-via {}` there",
+            requested.join(",")
         ));
     }
 }
@@ -238,7 +251,8 @@ fn print_next_steps(name: &HubName, status: &StandbyStatus, is_trusted: bool) {
     }
     if !is_trusted {
         outln!(
-            "before a planned failover, the operator of the primary's cluster must run `roost standby set {name}` there"
+            "the primary's cluster has a cluster key, so its operator must run `roost standby set {name}` there: until \
+             then, the primary does not dial this site, and refuses a planned failover"
         );
     }
     outln!("`roost standby status {name}` shows whether a failover would work");

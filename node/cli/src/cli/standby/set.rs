@@ -17,7 +17,7 @@ Examples:
   roost standby set b.example.com          only trust the other site
 
 Each site has its own setting. The command also lets this cluster dial the other site and replay
-its log. For any hub but the cluster's first, a planned failover needs that once at the primary.";
+its log. If the primary's cluster has a cluster key, a planned failover needs that once there.";
 
 /// Change how this site reaches the other one, and trust it; needs the cluster key, if there is one
 #[derive(Debug, Args)]
