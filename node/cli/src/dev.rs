@@ -104,7 +104,7 @@ pub(crate) async fn run<T>(
     let startup = tokio::select! {
         biased;
         () = signals.stop() => Err(DevError::Interrupted),
-        manifest = wait_and_populate(&mut supervisor, &settings, &prepared, populate) => manifest,
+        manifest = wait_and_populate(&mut supervisor, &directory, &settings, &prepared, populate) => manifest,
     };
     let announced = startup
         .and_then(|(manifest, clients)| manifest.write(&directory).map(|()| (manifest, clients)));
@@ -212,12 +212,13 @@ fn plan(
 
 async fn wait_and_populate<T>(
     supervisor: &mut Supervisor,
+    directory: &Path,
     settings: &Settings,
     prepared: &Prepared,
     populate: impl AsyncFnOnce(&Manifest) -> Result<T, DevError>,
 ) -> Result<(Manifest, T), DevError> {
     supervisor.wait_until_ready().await?;
-    let manifest = Manifest::new(settings, prepared, supervisor.processes())?;
+    let manifest = Manifest::new(directory, settings, prepared, supervisor.processes())?;
     let clients = populate(&manifest).await?;
     Ok((manifest, clients))
 }

@@ -124,6 +124,13 @@ impl DevArgs {
             if is_new && let Err(error) = Box::pin(owner::set_link_host(manifest)).await {
                 input::warn(&format!("cannot set jobs.link_host: {error:#}"));
             }
+            let changes_hub = self.plaintext || devices.is_some() || self.demo;
+            if changes_hub && !is_new && Box::pin(owner::is_at_standby(manifest)).await {
+                input::warn(
+                    "this site is not the hub's primary, so --plaintext, --devices and --demo do not change the hub",
+                );
+                return Ok(None);
+            }
             if self.plaintext {
                 owner::allow_plaintext(manifest).await?;
             }

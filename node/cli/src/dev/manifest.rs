@@ -56,25 +56,43 @@ pub(crate) struct ManifestNode {
 }
 
 impl Manifest {
+    /// Takes the keys from the running nodes in `directory`, because a standby has its primary's and not those of the
+    /// policy file.
     pub(super) fn new<'a>(
+        directory: &Path,
         settings: &Settings,
         prepared: &Prepared,
         processes: impl Iterator<Item = (&'a DevNode, u32)>,
     ) -> Result<Self, DevError> {
         let host = HubName::parse(&settings.host())?;
-        let connection_string = |name: &str| prepared.policies.connection_string(&host, name);
+        let processes = Vec::from_iter(processes);
+        let connection_string = |name: &str| {
+            let request = KeyRequest {
+                hub: None,
+                policy: Some(name.to_owned()),
+            };
+            let mut folders = processes
+                .iter()
+                .map(|(node, _)| storage_of(directory, node.id));
+            match folders.find_map(|folder| request.send(&folder, KEY_TIMEOUT).ok()) {
+                Some(Ok(stored)) => Ok(ConnectionString::policy(host.clone(), name, stored.key)),
+                Some(Err(_)) | None => prepared.policies.connection_string(&host, name),
+            }
+        };
+        let service = connection_string("service")?;
         Ok(Self {
             ca: prepared.ca.clone(),
             connection_strings: ConnectionStrings {
                 iothubowner: connection_string("iothubowner")?.to_string(),
-                service: connection_string("service")?.to_string(),
+                service: service.to_string(),
                 device: connection_string("device")?.to_string(),
             },
-            event_hub: connection_string("service")?
+            event_hub: service
                 .event_hub(HubName::parse(&settings.hub)?.event_stream())
                 .map(|text| text.to_string())
                 .unwrap_or_default(),
             nodes: processes
+                .into_iter()
                 .map(|(node, pid)| ManifestNode {
                     id: node.id,
                     pid,

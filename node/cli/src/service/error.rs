@@ -178,7 +178,7 @@ impl Refusal {
     }
 
     /// Returns whether the node's site is not the hub's primary, and has not carried the request out.
-    pub(super) fn is_at_standby(&self) -> bool {
+    pub(crate) fn is_at_standby(&self) -> bool {
         self.reason == Some(ReasonCode::NotPrimary)
     }
 

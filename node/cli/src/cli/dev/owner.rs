@@ -21,6 +21,17 @@ pub(super) fn target(manifest: &Manifest) -> anyhow::Result<Target> {
     })
 }
 
+/// Returns whether this site refuses the hub's clients, because it is not the primary.
+pub(super) async fn is_at_standby(manifest: &Manifest) -> bool {
+    let Ok(client) = client(manifest) else {
+        return false;
+    };
+    let Err(error) = client.at_primary(None).get(&["admin", "whoami"], &[]).await else {
+        return false;
+    };
+    matches!(error.refusal(), Some(refusal) if refusal.is_at_standby())
+}
+
 /// Turns on the hub's setting `mqtt.plaintext`, without which the hub refuses devices that connect without TLS.
 pub(super) async fn allow_plaintext(manifest: &Manifest) -> Result<(), DevError> {
     let change = async {
