@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use roost_edge::Edge;
-use roost_model::document::{DocumentKey, DocumentKind};
+use roost_model::document::{DocumentKey, DocumentKind, SiteRole};
 use roost_model::{ErrorCode, HubId, TrustStore};
 
 use crate::enrollment::{Attestation, Certificate, Enrollment};
@@ -115,7 +115,13 @@ pub(crate) fn select_hub(node: &Edge, scope: &str) -> Result<Edge, Error> {
         return Err(Error::unavailable("the node is starting"));
     }
     // A standby may not have copied the scope yet.
-    hubs.iter().try_for_each(Edge::check_primary)?;
+    let is_following = |edge: &&Edge| {
+        let role = edge.unit().site_role();
+        matches!(role, SiteRole::Standby | SiteRole::Promoting { .. })
+    };
+    hubs.iter()
+        .filter(is_following)
+        .try_for_each(Edge::check_primary)?;
     let cause = format!("no hub has the id scope {:?}", excerpt(scope));
     Err(Error::unauthorized(cause))
 }
