@@ -58,7 +58,7 @@ routes! {
     GET    "/admin/hub"                                ManageHub      => hub::get
         {extension, at_standby, bounds(Empty, Exempt, Nothing)},
     PATCH  "/admin/hub"                                ManageHub      => hub::patch ["force"]
-        {extension, audit("change settings"), bounds(Buffered, Exempt, Nothing)},
+        {extension, at_standby, audit("change settings"), bounds(Buffered, Exempt, Nothing)},
     GET    "/admin/hub/certificate"                    ManageHub      => hub_certificate::get
         {extension, bounds(Empty, Exempt, Nothing)},
     GET    "/admin/hub/served-certificate"             ManageHub      => hub_certificate::get_served
