@@ -2,6 +2,7 @@
 //!
 //! The body is a [`PrimarySite`] as one line of JSON, followed by the base. That of a dry run is the hub's record alone.
 
+use std::cell::Cell;
 use std::io::{BufRead, BufReader, Read};
 
 use anyhow::{Context as _, ensure};
@@ -82,17 +83,17 @@ async fn create(
     let receiving = spawn_blocking(move || {
         let mut input = BufReader::new(input);
         let site = read_site(&mut input).context("cannot use the description of the primary")?;
-        let mut replaced = None;
+        let replaced = Cell::new(None);
         let received = receive(&node, storage, input, |hub| {
             ensure!(
                 site.peer.iter().all(|peer| peer.cluster == hub.cluster),
                 "the base is from another cluster than the primary: check that all its addresses lead to one site"
             );
-            replaced = runtime.block_on(check(&node, &hub, &options))?;
+            replaced.set(runtime.block_on(check(&node, &hub, &options))?);
             let begun = runtime.block_on(HubRestore::begin_standby(&node, &hub, options.discard));
             Ok(begun.map_err(RecoveryError::from)?)
         })?;
-        anyhow::Ok((site, replaced, received))
+        anyhow::Ok((site, replaced.get(), received))
     });
     let (site, replaced, (restore, base)) = receiving.await??;
     check_name(&base.hub, &name)?;
