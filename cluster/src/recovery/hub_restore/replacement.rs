@@ -44,9 +44,12 @@ impl Replacement {
     ) -> Result<Self, HubAdminError> {
         let meta = shared.meta_state();
         if let Some(node) = meta.nodes.keys().find(|node| !shared.reaches(**node)) {
+            // The node that has received a copy has its only replicas at first, and then cannot be removed.
             return Err(Impossible(format!(
                 "node {node} is down, and every node must erase the hub's old data: start it, or remove it with \
-                 `roost cluster remove`"
+                 `roost cluster remove {node}`. If the hub has lost its quorum with that node, retire it with `roost \
+                 hub rescue {}` instead, and accept the loss of the data that is to be replaced",
+                meta.hub_label(hub)
             )));
         }
         Ok(Self {
@@ -72,9 +75,12 @@ impl Replacement {
         let Self { hub, role, copy } = self;
         let shared = &base.shared;
         let staged = base.staged;
-        // The base is on the disk twice until the commit, in place of the old data.
-        let old_bytes = local_bytes(shared, hub).await?;
-        check_room(shared, bytes.saturating_sub(old_bytes))?;
+        // A failed attempt has left no data to protect, and its closed replicas cannot be measured.
+        if role != SiteRole::Replacing {
+            // The base is on the disk twice until the commit, in place of the old data.
+            let old_bytes = local_bytes(shared, hub).await?;
+            check_room(shared, bytes.saturating_sub(old_bytes))?;
+        }
 
         let begin = SiteChange::BeginReplacement { staged, role };
         let revision = propose(shared, hub, begin).await?;

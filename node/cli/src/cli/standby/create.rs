@@ -101,8 +101,11 @@ impl Args {
         let (base, has_replaced) = match copied {
             Ok(copied) => copied,
             Err(error) => {
-                let status = client.standby_status(name, false).await.ok();
-                input::warn(&describe_leftovers(name, status.map(|status| status.role)));
+                let role = match client.standby_status(name, false).await {
+                    Ok(status) => Some(status.role),
+                    Err(failure) => failure.is_transient().then_some(SiteRole::Unknown),
+                };
+                input::warn(&describe_leftovers(name, role));
                 return Err(error.context("the copy was not confirmed"));
             }
         };
@@ -203,6 +206,11 @@ fn describe_leftovers(name: &HubName, role: Option<SiteRole>) -> String {
         Some(SiteRole::Standby) => format!(
             "Unless `roost standby status {name}` shows that this site follows, repeat this command with --discard"
         ),
+        Some(SiteRole::Unknown) => format!(
+            "This cluster does not answer, and may have stored the copy. Start any node that is down; if one is lost \
+             with the only replicas of the copy, retire it with `roost hub rescue {name}`. Then repeat this command \
+             with --discard"
+        ),
         _ => "Repeat this command".to_owned(),
     };
     format!(
@@ -269,6 +277,7 @@ mod tests {
             (None, false),
             (Some(SiteRole::Replacing), true),
             (Some(SiteRole::Standby), true),
+            (Some(SiteRole::Unknown), true),
         ] {
             let text = describe_leftovers(&name, role);
             assert!(
