@@ -47,7 +47,7 @@ impl Replacement {
             // The node that has received a copy has its only replicas at first, and then cannot be removed.
             return Err(Impossible(format!(
                 "node {node} is down, and every node must erase the hub's old data: start it, or remove it with \
-                 `roost cluster remove {node}`. If the hub has lost its quorum with that node, retire it with `roost \
+                 `roost cluster remove --id {node}`. If the hub has lost its quorum with that node, retire it with `roost \
                  hub rescue {}` instead, and accept the loss of the data that is to be replaced",
                 meta.hub_label(hub)
             )));
