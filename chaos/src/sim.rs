@@ -13,7 +13,7 @@
 //! its own process, because some dependencies have global counters. The thread's system randomness is also derived from
 //! the seed (see `entropy` in this crate's binary).
 //!
-//! [`run()`] simulates one world, and [`run_with_standby`] two that share the time and the history.
+//! [`run()`] simulates one world, and `run_with_standby` two that share the time and the history.
 
 mod audit;
 mod clock;
@@ -51,5 +51,4 @@ mod world;
 pub use history::{Access, Call, End, History, Operation, Outcome, Register, Value};
 pub use room::Room;
 pub use run::{Plan, Report, run};
-pub use site::Site;
 pub use standby::{Failover, run_with_standby};

@@ -31,14 +31,40 @@ pub struct History {
 struct Inner {
     /// A logical clock, incremented for every record.
     moment: u64,
-    operations: Vec<Operation>,
+    records: Vec<Record>,
+}
+
+/// An entry of the history: an [`Operation`] with its site, or a write that only a hub with two sites gets.
+#[derive(Debug, Clone)]
+pub(super) struct Record {
+    /// The site at which the client acted, if the hub has two.
+    pub(super) site: Option<Site>,
+    node: NodeId,
+    pub(super) action: Action,
+    invoked: u64,
+    pub(super) returned: Option<u64>,
+    pub(super) asked_at: u64,
+    pub(super) answered_at: u64,
+    pub(super) outcome: Outcome,
+}
+
+/// What a client asks for. [`Call`] is public and exhaustive, so it cannot gain variants.
+#[derive(Debug, Clone)]
+pub(super) enum Action {
+    Call(Call),
+    /// An operator creates a consumer group.
+    CreateGroup {
+        group: String,
+    },
+    /// A leader proposes a consumer group's first checkpoint, whatever the role of its site is.
+    SetCheckpoint {
+        group: String,
+    },
 }
 
 /// A client's call and its outcome.
 #[derive(Debug, Clone)]
 pub struct Operation {
-    /// The site at which the client made the call, if the hub has two.
-    pub site: Option<Site>,
     /// The node at which the client made the call.
     pub node: NodeId,
     pub call: Call,
@@ -107,14 +133,19 @@ impl History {
 
     /// Records the start of a call.
     pub fn begin(&self, node: NodeId, call: Call) -> Open {
+        self.begin_action(node, Action::Call(call))
+    }
+
+    /// Records the start of an action.
+    pub(super) fn begin_action(&self, node: NodeId, action: Action) -> Open {
         let mut inner = self.inner.lock();
-        let number = inner.operations.len();
-        self.write(&mut inner, format_args!("n{node} #{number} {call}"));
+        let number = inner.records.len();
+        self.write(&mut inner, format_args!("n{node} #{number} {action}"));
         let invoked = inner.moment;
-        inner.operations.push(Operation {
+        inner.records.push(Record {
             site: self.site,
             node,
-            call,
+            action,
             invoked,
             returned: None,
             asked_at: self.time.now(),
@@ -129,7 +160,13 @@ impl History {
 
     /// Returns all operations, ordered by start time.
     pub fn operations(&self) -> Vec<Operation> {
-        self.inner.lock().operations.clone()
+        let inner = self.inner.lock();
+        inner.records.iter().filter_map(Record::operation).collect()
+    }
+
+    /// Returns all records, ordered by start time.
+    pub(super) fn records(&self) -> Vec<Record> {
+        self.inner.lock().records.clone()
     }
 
     fn write(&self, inner: &mut Inner, line: fmt::Arguments<'_>) {
@@ -151,27 +188,78 @@ impl Operation {
         }
     }
 
-    /// Returns whether the operation changed stored state, and the client was told so.
-    pub fn is_acknowledged_write(&self) -> bool {
-        let is_write = matches!(
-            self.call,
-            Call::Attach { .. }
-                | Call::Send { .. }
-                | Call::Write { .. }
-                | Call::Admit { .. }
-                | Call::Enqueue { .. }
-                | Call::Complete { .. }
-                | Call::CompleteFeedback { .. }
-                | Call::CreateGroup { .. }
-                | Call::SetCheckpoint { .. }
-        );
-        is_write && self.value().is_some()
-    }
-
     /// Returns whether this operation ended before `other` began.
     pub fn precedes(&self, other: &Operation) -> bool {
         self.returned
             .is_some_and(|returned| returned < other.invoked)
+    }
+}
+
+// === impl Record ===
+
+impl Record {
+    /// Returns the record as an operation, if its action is a [`Call`].
+    pub(super) fn operation(&self) -> Option<Operation> {
+        Some(Operation {
+            node: self.node,
+            call: self.call()?.clone(),
+            invoked: self.invoked,
+            returned: self.returned,
+            asked_at: self.asked_at,
+            answered_at: self.answered_at,
+            outcome: self.outcome.clone(),
+        })
+    }
+
+    pub(super) fn call(&self) -> Option<&Call> {
+        match &self.action {
+            Action::Call(call) => Some(call),
+            Action::CreateGroup { .. } | Action::SetCheckpoint { .. } => None,
+        }
+    }
+
+    /// Returns the result if the action is known to have succeeded.
+    pub(super) fn value(&self) -> Option<&Value> {
+        match &self.outcome {
+            Outcome::Done(value) => Some(value),
+            Outcome::Refused(_) | Outcome::Unknown => None,
+        }
+    }
+
+    /// Returns whether the action changed stored state, and the client was told so.
+    pub(super) fn is_acknowledged_write(&self) -> bool {
+        let is_write = match &self.action {
+            Action::Call(call) => matches!(
+                call,
+                Call::Attach { .. }
+                    | Call::Send { .. }
+                    | Call::Write { .. }
+                    | Call::Admit { .. }
+                    | Call::Enqueue { .. }
+                    | Call::Complete { .. }
+                    | Call::CompleteFeedback { .. }
+            ),
+            Action::CreateGroup { .. } | Action::SetCheckpoint { .. } => true,
+        };
+        is_write && self.value().is_some()
+    }
+
+    /// Returns whether this action ended before `other` began.
+    pub(super) fn precedes(&self, other: &Record) -> bool {
+        self.returned
+            .is_some_and(|returned| returned < other.invoked)
+    }
+}
+
+// === impl Action ===
+
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Action::Call(call) => write!(f, "{call}"),
+            Action::CreateGroup { group } => write!(f, "create consumer group {group}"),
+            Action::SetCheckpoint { group } => write!(f, "set the checkpoint of {group}"),
+        }
     }
 }
 
@@ -185,10 +273,10 @@ impl Open {
         self.history
             .write(&mut inner, format_args!("   #{number} = {outcome}"));
         let moment = inner.moment;
-        if let Some(operation) = inner.operations.get_mut(number) {
-            operation.returned = Some(moment);
-            operation.answered_at = self.history.time.now();
-            operation.outcome = outcome;
+        if let Some(record) = inner.records.get_mut(number) {
+            record.returned = Some(moment);
+            record.answered_at = self.history.time.now();
+            record.outcome = outcome;
         }
     }
 }

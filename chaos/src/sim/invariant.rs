@@ -29,7 +29,7 @@ mod upgrade;
 use roost_model::HubId;
 
 use super::audit::Audit;
-use super::history::Operation;
+use super::history::{Operation, Record};
 use super::world::World;
 use messages::Facts;
 
@@ -63,7 +63,6 @@ const CHECKS: &[(&str, Check)] = &[
     ("a method is performed once at most", methods::check),
     ("a disabled or deleted device stays out", revocation::check),
     ("proposals for a stale term are rejected", fence::check),
-    ("consumer groups and checkpoints are stored", groups::check),
     ("events stay until they are old", retention::check),
     ("routed events arrive or are dead-lettered", routes::check),
     ("events carry their arrival time", dates::check),
@@ -74,6 +73,7 @@ const CHECKS: &[(&str, Check)] = &[
     ),
 ];
 
+const GROUPS: &str = "consumer groups and checkpoints are stored";
 const ISOLATION: &str = "no hub sees anything of another";
 /// The names of the invariants that are checked while the simulation runs.
 const TIME: &str = "cluster time is correct while most clocks are";
@@ -97,6 +97,14 @@ pub(super) fn check_hub(hub: HubId, operations: &[Operation], audit: &Audit) -> 
         violations.extend(found.iter().map(|what| format!("{promise}: {what}")));
     }
     violations
+}
+
+/// Returns the acknowledged consumer groups and checkpoints that are lost, as violations.
+pub(super) fn check_groups(records: &[Record], audit: &Audit) -> Vec<String> {
+    let lost = groups::check(records, audit);
+    lost.iter()
+        .map(|what| format!("{GROUPS}: {what}"))
+        .collect()
 }
 
 /// Returns the violations of the invariants about cluster time and event timestamps.

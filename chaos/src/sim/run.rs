@@ -216,6 +216,8 @@ pub(super) fn check_promises(world: &mut World, hubs: &SimHubs) -> anyhow::Resul
             audit.events.len()
         ));
         hub_violations.extend(invariant::check_hub(hub.id, &hub.operations(), &audit));
+        let records = hub.workload.history().records();
+        hub_violations.extend(invariant::check_groups(&records, &audit));
         violations.extend(hub.label(hub_violations));
     }
     if !world.run_until(AUDIT_TIMEOUT, |world| hubs.leftovers(world).is_empty())? {

@@ -4,7 +4,7 @@ use std::fmt;
 
 /// One of two simulated clusters. Their nodes have the same ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Site {
+pub(super) enum Site {
     /// The cluster that was formed with the hub.
     A,
     /// The cluster that got the hub as a standby.

@@ -65,10 +65,6 @@ pub enum Call {
     CompleteFeedback { messages: Vec<u64> },
     /// A leader proposes a command for a stale term.
     Propose { partition: PartitionId, term: u64 },
-    /// An operator creates a consumer group.
-    CreateGroup { group: String },
-    /// A leader proposes a consumer group's first checkpoint, whatever the role of its site is.
-    SetCheckpoint { group: String },
     /// A process serves until it exits, running a release that supports at most `level`.
     Serve { level: Level },
     /// An operator finishes the upgrade.
@@ -252,8 +248,6 @@ impl fmt::Display for Call {
             Call::Complete { device, message } => {
                 write!(f, "complete {device} message {message}")
             }
-            Call::CreateGroup { group } => write!(f, "create consumer group {group}"),
-            Call::SetCheckpoint { group } => write!(f, "set the checkpoint of {group}"),
             Call::Serve { level } => write!(f, "serve, up to level {level}"),
             Call::FinishUpgrade => f.write_str("finish the upgrade"),
             Call::CreateHub => f.write_str("create the second hub"),

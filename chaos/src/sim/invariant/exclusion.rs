@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::sim::history::Operation;
+use crate::sim::history::Record;
 use crate::sim::site::Site;
 
 const PROMISE: &str = "the two sites never both acknowledge";
@@ -18,10 +18,10 @@ pub(in crate::sim) struct Claim {
 }
 
 /// A write belongs to the last epoch that its site had claimed when it was acknowledged.
-pub(in crate::sim) fn check(operations: &[Operation], claims: &[Claim]) -> Vec<String> {
+pub(in crate::sim) fn check(records: &[Record], claims: &[Claim]) -> Vec<String> {
     let mut violations = Vec::new();
-    let mut writes: BTreeMap<(u64, Site), Vec<&Operation>> = BTreeMap::new();
-    for write in operations.iter().filter(|one| one.is_acknowledged_write()) {
+    let mut writes: BTreeMap<(u64, Site), Vec<&Record>> = BTreeMap::new();
+    for write in records.iter().filter(|one| one.is_acknowledged_write()) {
         let Some(site) = write.site else { continue };
         let earlier = claims
             .iter()
@@ -30,7 +30,7 @@ pub(in crate::sim) fn check(operations: &[Operation], claims: &[Claim]) -> Vec<S
             Some(epoch) => writes.entry((epoch, site)).or_default().push(write),
             None => violations.push(format!(
                 "{PROMISE}: {site} acknowledged \"{}\" before its first promotion",
-                write.call
+                write.action
             )),
         }
     }
@@ -46,7 +46,7 @@ pub(in crate::sim) fn check(operations: &[Operation], claims: &[Claim]) -> Vec<S
                 format!(
                     "{PROMISE}: {other} acknowledged \"{}\" in epoch {earlier}; it began at {}, after {site} had \
                      acknowledged \"{}\" in epoch {epoch}",
-                    write.call, write.asked_at, first.call
+                    write.action, write.asked_at, first.action
                 )
             }));
         }
@@ -57,7 +57,7 @@ pub(in crate::sim) fn check(operations: &[Operation], claims: &[Claim]) -> Vec<S
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::history::{Call, Outcome, Value};
+    use crate::sim::history::{Action, Outcome, Value};
     use crate::sim::invariant::testing::Fixture;
 
     /// Site A is the primary from the start, site B from 10 on, and site A again from 20 on.
@@ -67,7 +67,7 @@ mod tests {
             epoch,
             since: 10 * epoch,
         });
-        check(&fixture.operations(), &claims).len()
+        check(&fixture.records(), &claims).len()
     }
 
     #[test]
@@ -76,7 +76,7 @@ mod tests {
         let [a, b] = Site::ALL.map(|site| fixture.at(site));
         fixture.advance_time(10);
         let group = "g".to_owned();
-        let in_flight = a.begin(Call::CreateGroup { group });
+        let in_flight = a.begin_action(Action::CreateGroup { group });
         b.send("d", 1);
         in_flight.end(Outcome::Done(Value::Nothing));
         assert_eq!(violations(&fixture), 0);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::{Check, durable, groups, messages, order};
 use crate::sim::audit::Audit;
-use crate::sim::history::{Call, Operation, Outcome, Register, Value};
+use crate::sim::history::{Call, Operation, Outcome, Record, Register, Value};
 use crate::sim::site::Site;
 
 const REPLICATED: &str = "a forced failover keeps all writes before the replicated time";
@@ -26,36 +26,46 @@ pub(in crate::sim) struct ForcedFailover {
 
 /// Checks the history against the final state of the `new` primary, and the events and groups of the `old` one.
 pub(in crate::sim) fn check(
-    operations: &[Operation],
+    records: &[Record],
     failover: &ForcedFailover,
     new: &Audit,
     old: &Audit,
 ) -> Vec<String> {
-    let is_at_old = |operation: &Operation| operation.site == Some(failover.old_primary);
+    let is_at_old = |record: &Record| record.site == Some(failover.old_primary);
     let is_after_promotion =
-        |operation: &Operation| !is_at_old(operation) && operation.asked_at >= failover.cut_at;
-    let for_new = with_unknown_outcomes(operations, |operation| {
-        if is_at_old(operation) {
-            return operation.answered_at >= failover.replicated_at;
+        |record: &Record| !is_at_old(record) && record.asked_at >= failover.cut_at;
+    let for_new = with_unknown_outcomes(records, |record| {
+        if is_at_old(record) {
+            return record.answered_at >= failover.replicated_at;
         }
         // The old primary never learns of these, and may still deliver the messages that they have removed.
-        is_after_promotion(operation)
-            && matches!(operation.call, Call::Complete { .. } | Call::Admit { .. })
+        is_after_promotion(record)
+            && matches!(
+                record.call(),
+                Some(Call::Complete { .. } | Call::Admit { .. })
+            )
     });
-    let for_old = with_unknown_outcomes(operations, is_after_promotion);
+    let for_old = with_unknown_outcomes(records, is_after_promotion);
+    let [new_operations, old_operations]: [Vec<Operation>; 2] =
+        [&for_new, &for_old].map(|records| records.iter().filter_map(Record::operation).collect());
 
     let mut found = Vec::new();
-    for check in [durable::check as Check, order::check, groups::check] {
-        found.push((REPLICATED, check(&for_new, new)));
-        found.push((KEPT, check(&for_old, old)));
+    for check in [durable::check as Check, order::check] {
+        found.push((REPLICATED, check(&new_operations, new)));
+        found.push((KEPT, check(&old_operations, old)));
     }
-    found.push((REPLICATED, messages::check(&for_new, new)));
-    let stale = stale_reads(operations, failover.replicated_at, is_after_promotion);
+    found.push((REPLICATED, groups::check(&for_new, new)));
+    found.push((KEPT, groups::check(&for_old, old)));
+    found.push((REPLICATED, messages::check(&new_operations, new)));
+    let stale = stale_reads(records, failover.replicated_at, is_after_promotion);
     found.push((REPLICATED, stale));
-    let late = operations.iter().filter(|one| {
+    let late = records.iter().filter(|one| {
         is_at_old(one) && one.asked_at > failover.demoted_at && one.is_acknowledged_write()
     });
-    found.push((DEMOTED, late.map(|write| write.call.to_string()).collect()));
+    found.push((
+        DEMOTED,
+        late.map(|write| write.action.to_string()).collect(),
+    ));
 
     let mut violations = Vec::new();
     for (promise, found) in found {
@@ -64,49 +74,49 @@ pub(in crate::sim) fn check(
     violations
 }
 
-/// Returns the operations without the acknowledgements of the writes that `may_be_missing`. Sessions keep theirs, which
+/// Returns the records without the acknowledgements of the writes that `may_be_missing`. Sessions keep theirs, which
 /// only identify them.
 fn with_unknown_outcomes(
-    operations: &[Operation],
-    may_be_missing: impl Fn(&Operation) -> bool,
-) -> Vec<Operation> {
-    let mut operations = operations.to_vec();
-    for operation in &mut operations {
-        let is_session = matches!(operation.call, Call::Attach { .. });
-        if operation.is_acknowledged_write() && !is_session && may_be_missing(operation) {
-            operation.outcome = Outcome::Unknown;
+    records: &[Record],
+    may_be_missing: impl Fn(&Record) -> bool,
+) -> Vec<Record> {
+    let mut records = records.to_vec();
+    for record in &mut records {
+        let is_session = matches!(record.call(), Some(Call::Attach { .. }));
+        if record.is_acknowledged_write() && !is_session && may_be_missing(record) {
+            record.outcome = Outcome::Unknown;
         }
     }
-    operations
+    records
 }
 
 /// Finds the reads at the new primary that miss a replicated write. The promotion changes versions, so a value counts
 /// with the version that it had before.
 fn stale_reads(
-    operations: &[Operation],
+    records: &[Record],
     replicated_at: u64,
-    is_after_promotion: impl Fn(&Operation) -> bool,
+    is_after_promotion: impl Fn(&Record) -> bool,
 ) -> Vec<String> {
     let mut versions: BTreeMap<u64, u64> = BTreeMap::new();
     let mut replicated: BTreeMap<(Register, &str), u64> = BTreeMap::new();
-    for operation in operations.iter().filter(|one| !is_after_promotion(one)) {
-        let Some(Value::Versioned { version, value }) = operation.value() else {
+    for record in records.iter().filter(|one| !is_after_promotion(one)) {
+        let Some(Value::Versioned { version, value }) = record.value() else {
             continue;
         };
         versions.extend(value.map(|value| (value, *version)));
-        if let Call::Write {
+        if let Some(Call::Write {
             register, device, ..
-        } = &operation.call
-            && operation.answered_at < replicated_at
+        }) = record.call()
+            && record.answered_at < replicated_at
         {
             let newest = replicated.entry((*register, device.as_str())).or_default();
             *newest = (*newest).max(*version);
         }
     }
     let mut violations = Vec::new();
-    for operation in operations.iter().filter(|one| is_after_promotion(one)) {
-        let (Call::Read { register, device }, Some(Value::Versioned { value, .. })) =
-            (&operation.call, operation.value())
+    for record in records.iter().filter(|one| is_after_promotion(one)) {
+        let (Some(Call::Read { register, device }), Some(Value::Versioned { value, .. })) =
+            (record.call(), record.value())
         else {
             continue;
         };
@@ -117,7 +127,7 @@ fn stale_reads(
         if value.is_none_or(is_older) {
             violations.push(format!(
                 "{} returned {value:?}, which is older than version {required}",
-                operation.call
+                record.action
             ));
         }
     }
@@ -139,7 +149,7 @@ mod tests {
     /// Returns the violations if the new and the old primary hold the events up to these numbers.
     fn violations(fixture: &Fixture, new: u64, old: u64) -> Vec<String> {
         let [new, old] = [new, old].map(|last| fixture.stored(last));
-        check(&fixture.operations(), &FAILOVER, &new, &old)
+        check(&fixture.records(), &FAILOVER, &new, &old)
     }
 
     fn assert_breaks(violations: &[String], promise: &str) {

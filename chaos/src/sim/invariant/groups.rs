@@ -1,17 +1,15 @@
 //! Every acknowledged consumer group and checkpoint is stored. The workload deletes none.
 
 use crate::sim::audit::Audit;
-use crate::sim::history::{Call, Operation};
+use crate::sim::history::{Action, Record};
 
-pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
-    let acknowledged = operations
-        .iter()
-        .filter(|operation| operation.value().is_some());
-    let violation = |operation: &Operation| match &operation.call {
-        Call::CreateGroup { group } if !audit.groups.contains(group) => {
+pub(super) fn check(records: &[Record], audit: &Audit) -> Vec<String> {
+    let acknowledged = records.iter().filter(|record| record.value().is_some());
+    let violation = |record: &Record| match &record.action {
+        Action::CreateGroup { group } if !audit.groups.contains(group) => {
             Some(format!("consumer group {group} is lost"))
         }
-        Call::SetCheckpoint { group } if !audit.checkpoints.contains(group) => {
+        Action::SetCheckpoint { group } if !audit.checkpoints.contains(group) => {
             Some(format!("the checkpoint of {group} is lost"))
         }
         _ => None,
@@ -22,22 +20,27 @@ pub(super) fn check(operations: &[Operation], audit: &Audit) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sim::history::{Outcome, Value};
     use crate::sim::invariant::testing::Fixture;
 
     #[test]
     fn only_acknowledged_groups_and_checkpoints_must_be_stored() {
         let fixture = Fixture::new();
         let group = || "g".to_owned();
-        drop(fixture.begin(Call::CreateGroup { group: group() }));
-        assert_eq!(fixture.violations(check), 0);
-        fixture.done(Call::CreateGroup { group: group() });
-        fixture.done(Call::SetCheckpoint { group: group() });
-        assert_eq!(fixture.violations(check), 2);
+        let done = |action: Action| {
+            let open = fixture.begin_action(action);
+            open.end(Outcome::Done(Value::Nothing));
+        };
+        drop(fixture.begin_action(Action::CreateGroup { group: group() }));
+        assert_eq!(check(&fixture.records(), &Audit::default()).len(), 0);
+        done(Action::CreateGroup { group: group() });
+        done(Action::SetCheckpoint { group: group() });
+        assert_eq!(check(&fixture.records(), &Audit::default()).len(), 2);
         let audit = Audit {
             groups: [group()].into(),
             checkpoints: [group()].into(),
             ..Audit::default()
         };
-        assert_eq!(check(&fixture.operations(), &audit), [""; 0]);
+        assert_eq!(check(&fixture.records(), &audit), [""; 0]);
     }
 }

@@ -6,7 +6,7 @@ use super::Check;
 use crate::sim::audit::Audit;
 use crate::sim::clock::{WorldTime, date};
 use crate::sim::event::StoredEvent;
-use crate::sim::history::{Call, History, Open, Operation, Outcome, Value};
+use crate::sim::history::{Action, Call, History, Open, Operation, Outcome, Record, Value};
 use crate::sim::site::Site;
 
 /// A history that a test writes step by step.
@@ -24,6 +24,10 @@ impl Fixture {
 
     pub(super) fn begin(&self, call: Call) -> Open {
         self.0.begin(NodeId(1), call)
+    }
+
+    pub(super) fn begin_action(&self, action: Action) -> Open {
+        self.0.begin_action(NodeId(1), action)
     }
 
     /// Records a call that succeeds.
@@ -58,6 +62,10 @@ impl Fixture {
 
     pub(super) fn operations(&self) -> Vec<Operation> {
         self.0.operations()
+    }
+
+    pub(super) fn records(&self) -> Vec<Record> {
+        self.0.records()
     }
 
     /// Returns an audit in which events 1 to `last` are stored in order, with the current time as their timestamp.

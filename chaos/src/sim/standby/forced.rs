@@ -121,8 +121,8 @@ fn check(scenario: &mut Scenario, failover: &ForcedFailover) -> anyhow::Result<(
     scenario.check_replicas(true);
     let new = audit_new_primary(scenario)?;
     let old = audit_old_primary(scenario, failover.old_primary)?;
-    let operations = scenario.sites.history.operations();
-    let found = invariant::check_forced_failover(&operations, failover, &new, &old);
+    let records = scenario.sites.history.records();
+    let found = invariant::check_forced_failover(&records, failover, &new, &old);
     scenario.violations.extend(found);
     for (site, audit) in [(scenario.primary, &new), (failover.old_primary, &old)] {
         let world = scenario.sites.world(site);

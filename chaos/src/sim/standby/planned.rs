@@ -51,8 +51,8 @@ fn fail_over_under_faults(scenario: &mut Scenario, duration: Duration) -> anyhow
 
 /// Checks the invariants that only a hub with two sites has.
 fn check_both_sites(scenario: &mut Scenario) -> anyhow::Result<()> {
-    let operations = scenario.sites.history.operations();
-    let found = invariant::check_exclusion(&operations, &scenario.sites.steps.claims);
+    let records = scenario.sites.history.records();
+    let found = invariant::check_exclusion(&records, &scenario.sites.steps.claims);
     scenario.violations.extend(found);
 
     let hubs = Site::ALL.map(|site| scenario.workload(site).hub());

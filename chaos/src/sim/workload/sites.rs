@@ -7,7 +7,7 @@ use roost_model::{HubId, SequenceNumber};
 use roost_partition::{Command, SetCheckpoint};
 
 use super::{Client, Workload, fence, messages, registers, telemetry};
-use crate::sim::history::{Call, History, Outcome, Register, Value};
+use crate::sim::history::{Action, History, Outcome, Register, Value};
 use crate::sim::node::SimNode;
 
 impl Workload {
@@ -39,9 +39,10 @@ pub(super) async fn create_groups(mut client: Client) {
     let hub = client.services.system.hub();
     while !client.is_stopping() {
         let group = format!("g{}", client.next_value());
-        let open = client.begin(Call::CreateGroup {
+        let action = Action::CreateGroup {
             group: group.clone(),
-        });
+        };
+        let open = client.history.begin_action(client.node(), action);
         let created = hub.create_consumer_group(&group).await;
         open.end(Outcome::of(created.map(|()| Value::Nothing)));
         client.idle(2_000).await;
@@ -57,9 +58,10 @@ pub(super) async fn propose_checkpoints(mut client: Client) {
             continue;
         };
         let group = format!("c{}", client.next_value());
-        let open = client.begin(Call::SetCheckpoint {
+        let action = Action::SetCheckpoint {
             group: group.clone(),
-        });
+        };
+        let open = client.history.begin_action(client.node(), action);
         let sequence = SequenceNumber::FIRST;
         let command = Command::SetCheckpoint(SetCheckpoint { group, sequence });
         open.end(match partition.propose(term, command).await {
