@@ -9,6 +9,10 @@ requirements=scripts/python-requirements.txt
 version=$(python3 -c 'import sys; print("%d.%d" % sys.version_info[:2])')
 key=$(sha256sum "$requirements" | cut -c1-12)
 environment=$cache/python/$version-$key
+# A second run would delete the environment that the first is making.
+mkdir -p "$cache/python"
+exec 9>"$environment.lock"
+flock 9
 if [ ! -f "$environment/ready" ]; then
   echo "making a Python environment with the SDKs in $environment" >&2
   rm -rf "$environment"
