@@ -51,7 +51,9 @@ impl RemoveArgs {
         }
         client.remove_standby(name).await?;
         outln!("{} the standby of {name}", Paint::stdout().good("removed"));
-        outln!("Its cluster keeps its copy, until you run `roost hub delete {name}` there.");
+        outln!(
+            "Its cluster keeps the copy, with all keys: run `roost hub delete {name}` there, or wipe the nodes if it is their first hub."
+        );
         Ok(())
     }
 }
