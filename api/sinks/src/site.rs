@@ -72,9 +72,17 @@ impl SiteClients {
         let sent = request.send().await;
         let response = sent.map_err(|error| describe_failure(&call.address, &error))?;
         if response.status() != StatusCode::OK {
+            let is_unauthorized = response.status() == StatusCode::UNAUTHORIZED;
+            let mut reason = describe_refusal(response).await;
+            if is_unauthorized {
+                reason.push_str(
+                    " (the standby was removed, or both keys of the policy `standby` were replaced: copy the hub \
+                     again with `roost standby create --discard`)",
+                );
+            }
             return Err(SiteFailure {
-                is_unauthorized: response.status() == StatusCode::UNAUTHORIZED,
-                reason: describe_refusal(response).await,
+                is_unauthorized,
+                reason,
             });
         }
         Ok(chunks::read(response))

@@ -245,6 +245,9 @@ def a_refused_command_changes_neither_site(pair):
     away.run("standby", "promote", "unknown.local", fails=True)
     for options in ([], ["--force", "--yes"]):
         assert "already the primary" in home.run("standby", "promote", HUB, *options)
+    assert "is the standby" in away.as_owner("standby", "demote", "--yes", fails=True)
+    assert "--yes" in home.as_owner("standby", "demote", stdin="", fails=True)
+    assert "standby remove" in home.as_owner("policy", "delete", "standby", "--yes", fails=True)
     with pair.link_cut():
         assert "does not answer" in away.run("standby", "promote", HUB, fails=True)
     send(home, "after the refusals")
@@ -326,6 +329,7 @@ def create(pair):
     assert "cluster" in home.create_standby(home, fails=True)
     equal((home.status()["peer"], home.rest("GET", "/admin/backup/slots")), (None, []))
     assert HUB not in away.run("hub", "list")
+    assert "no standby" in home.run("standby", "promote", HUB, fails=True)
     away.create_standby(home)
     pair.catch_up()
 

@@ -8,6 +8,7 @@ use roost_admin::standby::NewStandby;
 #[cfg(test)]
 use roost_admin::standby::RegisteredStandby;
 use roost_model::ErrorCode;
+use roost_model::document::SiteRole;
 use roost_model::x509::certificates_from;
 
 use super::backup;
@@ -69,6 +70,12 @@ pub(crate) async fn serve_peer(mut call: Call) -> HandlerResult {
     responses((status = 204), (status = 409), (status = 503))))]
 pub(crate) async fn demote(call: Call) -> HandlerResult {
     let hub = call.hub().clone();
+    // Both sites have one name, so the request may have reached the wrong one.
+    if hub.unit().site_role() == SiteRole::Standby {
+        let text =
+            "this site is the standby and serves no client: demote the site that is the primary";
+        return Err(ApiError::new(ErrorCode::GenericConflict, text));
+    }
     let demote = Box::pin(async move { hub.demote_site().await });
     call.on_cluster(|_| demote).await?.map_err(to_api_error)?;
     respond::no_content()

@@ -104,7 +104,11 @@ async fn a_refused_token_is_reported_with_the_status_and_the_message() {
     call.token = Secret::new("revoked");
     let failure = send(&call).await.unwrap_err();
     assert!(failure.is_unauthorized);
-    assert_eq!(failure.reason, "401 Unauthorized: wrong key");
+    let reason = failure.reason;
+    assert!(
+        reason.starts_with("401 Unauthorized: wrong key"),
+        "{reason}"
+    );
 }
 
 #[tokio::test]

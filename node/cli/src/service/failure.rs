@@ -85,7 +85,8 @@ fn certificate(reason: &CertificateError, ca: Option<&Path>) -> Failure {
         },
         _ if message.contains("UnsupportedCertVersion") => Failure::NoNames,
         // A server that presents a CA certificate as its own is self-signed.
-        CertificateError::UnknownIssuer => unknown_issuer(ca),
+        // A bad signature means another CA of the same name, such as that of a second cluster.
+        CertificateError::UnknownIssuer | CertificateError::BadSignature => unknown_issuer(ca),
         _ if message.contains("CaUsedAsEndEntity") => unknown_issuer(ca),
         _ => Failure::Certificate(message),
     }

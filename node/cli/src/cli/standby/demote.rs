@@ -31,9 +31,10 @@ impl DemoteArgs {
         let client = ServiceClient::new(&target)?;
         let name = client.host();
         let hosts = target.hosts.join(", ");
-        self.confirm.ask(&format!(
-            "Disconnect all clients of {name} from the site at {hosts}, and stop serving there?"
-        ))?;
+        let warning = format!(
+            "This disconnects all clients of {name} from the site at {hosts}. Only a forced promotion undoes it."
+        );
+        self.confirm.ask_for_name(name.as_str(), &warning)?;
         client.demote_site().await?;
         outln!(
             "{} {name} at {hosts}: this site refuses clients, and keeps its data",

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use roost::output::{Paint, one_line, outln, pretty_json};
 use roost::signals::Signals;
@@ -63,6 +63,11 @@ impl PromoteArgs {
         let name = &self.name;
         let before = retry(|| client.standby_status(name, false)).await?;
         if before.role == SiteRole::Primary {
+            // An empty hub of the same name must not be mistaken for the result of a failover.
+            ensure!(
+                before.peer.is_some(),
+                "{name} is no standby in this cluster, and has none: `roost standby create` copies a hub"
+            );
             self.say(&format!("this site is already the primary of {name}"));
             self.say(&name_reminder(name));
             return self.finish(&before);
@@ -105,7 +110,9 @@ impl PromoteArgs {
         loop {
             let status = retry(|| client.promote_site(name, self.force)).await;
             let status = status.with_context(|| {
-                format!("the failover has not finished (see `roost standby status {name}`)")
+                format!(
+                    "this site is not the primary (see `roost standby status {name}`; if the primary is lost, use --force)"
+                )
             })?;
             let step = match status.role {
                 SiteRole::Primary => return Ok(status),
@@ -202,6 +209,16 @@ fn consequences(status: &StandbyStatus) -> Vec<String> {
             role_name(role)
         )),
         None => {}
+    }
+    if let Some(error) = status.peer.as_ref().and_then(|peer| peer.error.as_ref()) {
+        lines.push(format!(
+            "This site cannot call the other: {}",
+            one_line(error)
+        ));
+        lines.push(
+            "If the other site is running, stop it with `roost standby demote`: both sites would serve."
+                .to_owned(),
+        );
     }
     lines
 }

@@ -81,10 +81,10 @@ fn table(status: &StandbyStatus) -> Table {
 }
 
 fn describe_peer(peer: &PeerStatus) -> String {
-    match (peer.role, &peer.error) {
-        (Some(role), _) => role_name(role).to_owned(),
-        (None, Some(error)) => format!("does not answer: {error}"),
-        (None, None) => "does not answer".to_owned(),
+    // A warning or an obstacle has the cause.
+    match peer.role {
+        Some(role) => role_name(role).to_owned(),
+        None => "does not answer".to_owned(),
     }
 }
 
