@@ -39,7 +39,7 @@ impl Context {
             let replaced = Box::pin(self.hub.replace_site(&site, next.clone())).await;
             if replaced.map_err(site_error)? {
                 if next.role != site.role {
-                    self.log_role(&next);
+                    self.record_role(&next);
                 }
                 return Ok(next);
             }
@@ -57,18 +57,15 @@ impl Context {
         Ok(())
     }
 
-    fn log_role(&self, site: &SiteRecord) {
-        let hub = self.hub.label();
-        let role = site.role.name();
+    fn record_role(&self, site: &SiteRecord) {
         let operation = Operation::new(Category::Administrative, "siteRoleChanged")
-            .with("role", role)
+            .with("role", site.role.name())
             .with("epoch", site.epoch);
         if site.role == SiteRole::Demoted {
             let reason = "this site no longer serves the hub, and keeps its data until `roost standby create --discard`";
-            tracing::warn!(hub, epoch = site.epoch, "{reason}");
+            tracing::warn!(hub = self.hub.label(), epoch = site.epoch, "{reason}");
             self.record(operation.because(Severity::Warning, reason));
         } else {
-            tracing::info!(hub, role, epoch = site.epoch, "the site has a new role");
             self.record(operation);
         }
     }

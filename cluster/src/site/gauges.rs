@@ -13,7 +13,7 @@ use crate::meta::MetaState;
 use crate::metrics;
 use crate::shared::Shared;
 
-const INTERVAL: Duration = Duration::from_secs(1);
+const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut changes = shared.meta_state.clone();
@@ -29,7 +29,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             metrics::site(hub, Duration::ZERO, false);
         }
         if !published.is_empty() {
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(PUBLISH_INTERVAL).await;
         } else if changes.changed().await.is_err() {
             return;
         }

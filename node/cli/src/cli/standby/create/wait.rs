@@ -11,7 +11,7 @@ use crate::service::ServiceClient;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long the other nodes may take to receive their replicas, and the standby to replay the log since the base.
-const TIMEOUT: Duration = Duration::from_secs(600);
+const FOLLOW_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long the primary may fail to answer the standby.
 const PEER_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -51,7 +51,7 @@ pub(super) async fn until_following(
                 return Err(anyhow::Error::new(error).context(context));
             }
         };
-        if started.elapsed() >= TIMEOUT {
+        if started.elapsed() >= FOLLOW_TIMEOUT {
             bail!("{NOT_FOLLOWING}: {reason}. `roost standby status {name}` shows its progress");
         }
         sleep(POLL_INTERVAL).await;
