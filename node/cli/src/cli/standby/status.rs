@@ -174,7 +174,7 @@ mod tests {
         for (field, value, reason) in [
             ("obstacles", json!(["the slot is lost"]), "the slot is lost"),
             ("peer", Value::Null, "roost standby create"),
-            ("peer", json!({"error": "timed out"}), "answer: timed out"),
+            ("peer", json!({"error": "timed out"}), "does not answer"),
             ("lagMilliseconds", Value::Null, "neither site follows"),
             ("role", json!("promoting"), "in progress"),
             ("warnings", json!(["expired"]), "1 warning"),
