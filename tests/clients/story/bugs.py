@@ -36,7 +36,8 @@ BUGS = [
         "java1-subscriptions",
         clients=r"java1-(device|group)-amqp.*",
         steps=r"method to .*no subscription|patch to .*not received",
-        log=r"ProtonIOException: Connection refused",
+        # An attempt fails at a stopped node, or at a standby site.
+        log=r"ProtonIOException: Connection refused|FramingErrorException: connection aborted",
         description="Java device 1.34.3 over AMQP can forget its subscriptions to methods and patches when an attempt "
         "to reconnect fails, through a race between two threads. Use 2.x, or create a new client after a lost "
         "connection.",
