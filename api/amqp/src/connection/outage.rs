@@ -111,6 +111,18 @@ impl Connection {
         true
     }
 
+    /// Like [`Self::drops_unless_primary`], before a token has named the hub. Does nothing if the token may still name
+    /// a hub that this site serves.
+    ///
+    /// Event Hubs for Rust can keep a dead session for good if one open connection after another is dropped.
+    pub(super) fn drops_before_open(&mut self) -> bool {
+        let is_refused = |edge: &Edge| edge.check_primary().is_err();
+        is_refused(&self.edge)
+            && (self.edge.named_exclusively(&self.host).is_some()
+                || self.edge.all_hubs().iter().all(is_refused))
+            && self.drops_unless_primary()
+    }
+
     /// Drops the connection and returns `true` if the client would not recover from links that end with `refusal`.
     pub(super) fn drops_instead_of_detaching(&mut self, refusal: &Refusal) -> bool {
         let drops = refusal.cause().is_transient() && self.client.needs_drop_instead_of_detach();

@@ -23,6 +23,9 @@ const KEY_LIFETIME: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 impl Connection {
     /// Verifies the client's SASL credentials.
     pub(super) fn authenticate(&mut self, credentials: Credentials) {
+        if matches!(credentials, Credentials::Anonymous) && self.drops_before_open() {
+            return;
+        }
         match credentials {
             // Links are refused until the client puts a token.
             Credentials::Anonymous => self.engine.authenticate(SaslCode::Ok),
