@@ -111,12 +111,12 @@ def following(hub: DevHub, quick: bool) -> bool:
             hub.roost("standby", "remove", HUB, "--yes")
 
     p99 = quantiles(lags, n=100, method="inclusive")[-1]
-    print_head("messages a second", "samples", "p50 of the lag, s", "p99, s", "goal for p99, s")
-    print_row(f"{int(RATE[1]):,}", str(len(lags)), f"{median(lags):.2f}", f"{p99:.2f}", f"{MAX_P99_LAG:g}")
+    print_head("messages a second", "samples", "p50 of the lag, s", "p99, s")
+    print_row(f"{int(RATE[1]):,}", str(len(lags)), f"{median(lags):.2f}", f"{p99:.2f}")
     ratio = median(with_standby / without for with_standby, without in zip(followed, alone, strict=True))
-    print_head("standby", "primary's CPU time for a message, µs", "ratio", "goal")
-    print_row("none", f"{median(alone):.1f}", "1.00", "")
-    print_row("following", f"{median(followed):.1f}", f"{ratio:.2f}", f"{MAX_CPU_RATIO:.2f}")
+    print_head("standby", "primary's CPU time for a message, µs", "ratio")
+    print_row("none", f"{median(alone):.1f}", "1.00")
+    print_row("following", f"{median(followed):.1f}", f"{ratio:.2f}")
     return p99 < MAX_P99_LAG and ratio <= MAX_CPU_RATIO
 
 
@@ -183,10 +183,10 @@ def failover(hub: DevHub, quick: bool) -> bool:
         back = longest_pause(sites, lambda: hub.roost("standby", "promote", HUB))
         operator.catch_up()
         forced = longest_pause(sites, lose_the_primary)
-    print_head(f"failover with {count:,} identities", "pause of writes, s", "goal, s")
-    print_row("planned", f"{there:.1f}", str(MAX_PLANNED_PAUSE))
-    print_row("planned, back", f"{back:.1f}", str(MAX_PLANNED_PAUSE))
-    print_row("forced", f"{forced:.1f}", str(MAX_FORCED_PAUSE))
+    print_head(f"failover with {count:,} identities", "pause of writes, s")
+    print_row("planned", f"{there:.1f}")
+    print_row("planned, back", f"{back:.1f}")
+    print_row("forced", f"{forced:.1f}")
     return max(there, back) < MAX_PLANNED_PAUSE and forced < MAX_FORCED_PAUSE
 
 
