@@ -28,6 +28,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost_cluster::LatencySource;
+use roost_model::document::SiteRole;
 use roost_model::{NodeId, PartitionId};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -189,6 +190,9 @@ impl LinkTask {
     ) -> Option<LinkEvent<Submission>> {
         Some(match action {
             LinkAction::Idle => LinkEvent::Woken(self.collector.next_message().await?),
+            LinkAction::FindLeader if self.context.hub.site_role() != SiteRole::Primary => {
+                LinkEvent::NotPrimary
+            }
             LinkAction::FindLeader => {
                 let leader = self.context.hub.route(self.partition);
                 leader.map_or(LinkEvent::LeaderUnreachable, LinkEvent::LeaderFound)

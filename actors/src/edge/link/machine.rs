@@ -37,6 +37,8 @@ pub(super) enum LinkEvent<R> {
     /// The presumed leader.
     LeaderFound(NodeId),
     LeaderUnreachable,
+    /// This site is not the hub's primary, so no leader here will answer.
+    NotPrimary,
     Reattached(NodeId),
     AttachFailed(AttachFailure),
     PipeOpened,
@@ -57,7 +59,7 @@ pub(super) enum AttachFailure {
 pub(super) enum LinkAction {
     /// Wait for a message. Produces `Woken`.
     Idle,
-    /// Look up the route. Produces `LeaderFound` or `LeaderUnreachable`.
+    /// Look up the route. Produces `LeaderFound`, `LeaderUnreachable` or `NotPrimary`.
     FindLeader,
     /// Send `ConfirmSessions`. Produces `Reattached` or `AttachFailed`.
     Reattach { leader: NodeId, timeout: Duration },
@@ -132,6 +134,11 @@ impl<R: LinkRecord> LinkMachine<R> {
                 timeout: self.attach_timeout,
             },
             LinkEvent::LeaderUnreachable => self.retry_connect(),
+            LinkEvent::NotPrimary => {
+                let cancel = |record| self.effects.push(LinkEffect::Cancel(record));
+                self.unanswered.remove_closed(cancel);
+                LinkAction::Disconnect
+            }
             LinkEvent::Reattached(leader) => {
                 self.attach_timeout = FIRST_ATTACH_TIMEOUT;
                 LinkAction::OpenPipe(leader)
