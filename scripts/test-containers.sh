@@ -55,11 +55,10 @@ assert_device_sends() {
   eventually has_acknowledged $(($(wc -l <"$work/acknowledged") + 5))
 }
 
-# The stream has no end, so the reader is stopped after a while.
 has_all_events() {
   local expected missing
   expected=$(sort "$work/acknowledged")
-  compose run --rm --entrypoint timeout roost 5 roost monitor-events --from earliest --json >"$work/events" || true
+  compose run --rm --entrypoint timeout roost 1m roost monitor-events --since 1d --json >"$work/events" || true
   missing=$(comm -23 - <(jq -rR 'fromjson? | .bodyText | ltrimstr("number ")' "$work/events" | sort -u) <<<"$expected")
   echo "$(wc -w <<<"$missing") of $(wc -w <<<"$expected") acknowledged messages are missing"
   [ -z "$missing" ]

@@ -46,10 +46,10 @@ assert_no_crash() { # machine...
   done
 }
 
-# Messages that were sent twice count once. The stream has no end, so the reader is stopped after a while.
+# Messages that were sent twice count once.
 has_all_events() {
   local found
-  operate 'timeout 5 roost monitor-events --from earliest --json || true' >"$work/events"
+  operate 'timeout 1m roost monitor-events --since 1d --json || true' >"$work/events"
   found=$(jq -cR 'fromjson? | .bodyText | fromjson? | select(.number) | [.device, .number]' "$work/events" |
     sort -u | wc -l)
   echo "$found of $acknowledged acknowledged messages are there"
