@@ -415,6 +415,7 @@ steps_of() { # part
 
 end_part() {
   destroy_machines
+  rm "$work/journals"
   acknowledged=0
 }
 

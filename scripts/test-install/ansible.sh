@@ -149,11 +149,11 @@ assert_no_secret_was_logged() {
     cat "$pki"/{owner.txt,*.key} 2>/dev/null | grep -oP 'SharedAccessKey=\K.*|AGE-SECRET.*' || true
   } >"$work/secrets"
   for machine in "${!supervisor[@]}"; do
-    on "$machine" 'journalctl --all' >>"$work/ansible.log"
+    save_journal "$machine"
     [ "$machine" = "$operator" ] || on "$machine" '! find / -xdev -name ca-key.pem -o -name archive.key | grep .'
   done
-  grep -q 'Invoked with' "$work/ansible.log" || fail "the journals have no record of Ansible"
-  ! grep -Ff "$work/secrets" "$work/ansible.log" || fail "a secret was logged"
+  grep -q 'Invoked with' "$work/journals" || fail "the journals have no record of Ansible"
+  ! grep -Ff "$work/secrets" "$work"/{ansible.log,journals} || fail "a secret was logged"
 }
 
 lint_playbooks() {

@@ -99,7 +99,13 @@ power_off() { # machine
   done
 }
 
+save_journal() { # machine
+  on "$1" 'journalctl --all' >>"$work/journals" 3>/dev/null
+}
+
+# The machine's journal is kept in $work/journals.
 destroy_machine() { # machine
+  save_journal "$1"
   power_off "$1"
   rm -rf --one-file-system "${work:?}/$1"
 }
