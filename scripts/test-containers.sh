@@ -211,6 +211,7 @@ find_every_message() {
   compose run --rm -T --entrypoint tar roost -c pki >pki.tar
   prints pki/ca-key.pem tar -tf pki.tar
   roost backup hub.backup
+  # shellcheck disable=SC2094 # the first file is in the container
   compose run --rm -T --entrypoint cat roost hub.backup >hub.backup
   prints 'is whole' "$binary" backup verify hub.backup
 }

@@ -16,6 +16,7 @@
 # The cluster is formed with OLD_BINARY, an earlier release, and upgraded to BINARY. Without one, both packages hold
 # BINARY. Release 0.1 had no package, and is set up by hand as its manual said.
 # The first run fetches Debian into the cache.
+# shellcheck disable=SC2016 # the machine's shell expands the quoted commands
 set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin
 scripts=$(dirname "$(realpath "$0")")

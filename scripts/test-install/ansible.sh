@@ -1,4 +1,5 @@
 # shellcheck shell=bash
+# shellcheck disable=SC2016,SC2034,SC2154 # quoted commands run on a machine; test-install.sh shares the variables
 # Ansible for test-install.sh. The operator's machine is the control machine: it runs the packaged playbooks, signs in
 # to the others over SSH as `admin`, and uses sudo there. It has two releases of ansible-core.
 

@@ -1,4 +1,5 @@
 # shellcheck shell=bash
+# shellcheck disable=SC2016,SC2154 # apt expands its own format; the caller sets $work
 # Machines for test-install.sh: containers that boot Debian's systemd. Machine N has the address 10.0.0.N, on a bridge
 # that has no route to the host or anywhere else. Their files are in $work/N.
 
