@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
+use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use roost_model::document::{PeerSite, SiteRecord};
 use roost_model::routing::Secret;
-use roost_model::{codec, sas};
+use roost_model::{SymmetricKey, codec, sas};
 use tokio::time::timeout;
 
 use crate::node::Context;
-use crate::node::sink::{SiteBody, SiteCall};
+use crate::node::sink::{SiteBody, SiteCall, SiteFailure};
 use crate::wire::site::{SiteOperation, SiteRequest, SiteResponse, SiteSummary, VERSION};
 
 /// How long a node of the other site may take to begin its response.
@@ -115,17 +116,33 @@ impl<'a> Peer<'a> {
         result
     }
 
-    async fn call_address(
-        self,
-        address: &str,
-        operation: SiteOperation,
-    ) -> Result<(SiteResponse, SiteBody), PeerError> {
+    /// Returns whether a reachable node of the other site refuses a token that is signed with `key`.
+    pub(crate) async fn rejects_key(self, key: &SymmetricKey) -> bool {
+        let request = self.encode(SiteOperation::Exchange);
+        let mut calls = Vec::new();
+        for address in &self.peer.addresses {
+            let call = self.send_signed(address, request.clone(), key);
+            calls.push(timeout(RESPONSE_TIMEOUT, call));
+        }
+        let mut results = join_all(calls).await.into_iter();
+        results.any(|result| matches!(result, Ok(Err(failure)) if failure.is_unauthorized))
+    }
+
+    fn encode(self, operation: SiteOperation) -> Bytes {
         let request = SiteRequest {
             from: self.context.site_summary(self.site),
             to: self.peer.cluster,
             operation,
         };
-        let request = Bytes::from(codec::encode(VERSION, &request));
+        codec::encode(VERSION, &request).into()
+    }
+
+    async fn call_address(
+        self,
+        address: &str,
+        operation: SiteOperation,
+    ) -> Result<(SiteResponse, SiteBody), PeerError> {
+        let request = self.encode(operation);
         let unanswered = |reason: String| PeerError::Unanswered(format!("{address}: {reason}"));
         let mut body = timeout(RESPONSE_TIMEOUT, self.send(address, request))
             .await
@@ -146,31 +163,44 @@ impl<'a> Peer<'a> {
 
     /// Tries both keys of the policy: a standby learns of a replaced key only through a call with the other one.
     async fn send(self, address: &str, body: Bytes) -> Result<SiteBody, String> {
-        let context = self.context;
-        let (Some(connector), Some(settings)) = (&context.node.connector, context.settings())
-        else {
-            return Err("this node cannot call other sites".to_owned());
-        };
-        let Some(policy) = settings.policies.get(SiteRecord::POLICY) else {
+        let settings = self.context.settings();
+        let policies = settings.as_ref().map(|settings| &settings.policies);
+        let Some(policy) = policies.and_then(|policies| policies.get(SiteRecord::POLICY)) else {
             return Err(format!("the hub has no policy {}", SiteRecord::POLICY));
         };
-        let hub = &settings.configuration.name;
-        let resource = sas::encode_resource(hub, &[]);
-        let expires_at = context.cluster.clock().now().saturating_add(TOKEN_LIFETIME);
-        let call_with = |key| SiteCall {
-            hub: hub.clone(),
-            address: address.to_owned(),
-            ca: self.peer.ca.clone(),
-            token: Secret::new(sas::sign(&resource, key, expires_at, Some(&policy.name))),
-            body: body.clone(),
-        };
-        let first = call_with(&policy.primary);
-        let second = call_with(&policy.secondary);
-        let result = match connector.call_site(&first).await {
-            Err(failure) if failure.is_unauthorized => connector.call_site(&second).await,
+        let first = self.send_signed(address, body.clone(), &policy.primary);
+        let result = match first.await {
+            Err(failure) if failure.is_unauthorized => {
+                self.send_signed(address, body, &policy.secondary).await
+            }
             result => result,
         };
         result.map_err(|failure| failure.reason)
+    }
+
+    async fn send_signed(
+        self,
+        address: &str,
+        body: Bytes,
+        key: &SymmetricKey,
+    ) -> Result<SiteBody, SiteFailure> {
+        let context = self.context;
+        let (Some(connector), Some(settings)) = (&context.node.connector, context.settings())
+        else {
+            return Err("this node cannot call other sites".to_owned().into());
+        };
+        let hub = settings.configuration.name.clone();
+        let resource = sas::encode_resource(&hub, &[]);
+        let expires_at = context.cluster.clock().now().saturating_add(TOKEN_LIFETIME);
+        let token = sas::sign(&resource, key, expires_at, Some(SiteRecord::POLICY));
+        let call = SiteCall {
+            hub,
+            address: address.to_owned(),
+            ca: self.peer.ca.clone(),
+            token: Secret::new(token),
+            body,
+        };
+        connector.call_site(&call).await
     }
 }
 

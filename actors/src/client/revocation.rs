@@ -25,8 +25,9 @@ impl HubClient {
     /// Changes the hub's policies or CAs.
     ///
     /// # Errors
-    /// As [`HubClient::commit_revision`].
-    pub(super) async fn change_access(&self, change: AccessCommand) -> Result<(), HubError> {
+    /// As [`HubClient::commit_revision`]. Also fails if the change would cut off the hub's standby.
+    pub(super) async fn change_access(&self, mut change: AccessCommand) -> Result<(), HubError> {
+        Box::pin(self.check_site_policy(&mut change)).await?;
         let hub = self.context.hub.id();
         self.commit_revision(MetaCommand::Access { unit: hub, change })
             .await

@@ -1,12 +1,13 @@
 //! The operations on a hub's two sites: adding a standby, failing over, and removing it.
 
 mod peer;
+mod policy;
 mod status;
 
 use std::time::Duration;
 
 use roost_admin::standby::{NewStandby, PeerChange, RegisteredStandby, StandbyStatus};
-use roost_cluster::{FIRST_HUB, SlotError, SlotRefusal};
+use roost_cluster::{AccessCommand, FIRST_HUB, MetaCommand, SlotError, SlotRefusal};
 use roost_model::document::{PeerSite, SiteRecord, SiteRole};
 use roost_model::{ErrorCode, Level, Permissions, Precondition};
 use tokio::time::timeout;
@@ -203,7 +204,13 @@ impl HubClient {
             return has_slot.then_some(()).ok_or_else(no_peer);
         }
         if self.policy(SiteRecord::POLICY).is_some() {
-            Box::pin(self.delete_policy(SiteRecord::POLICY, Precondition::None)).await?;
+            let change = AccessCommand::DeletePolicy {
+                name: SiteRecord::POLICY.to_owned(),
+                precondition: Precondition::None,
+            };
+            // `delete_policy` refuses this while the hub has a standby.
+            let unit = hub.id();
+            Box::pin(self.commit_revision(MetaCommand::Access { unit, change })).await?;
         }
         // The record goes last, so that the command can be repeated after a failure.
         let forget = |site: &SiteRecord| {

@@ -3,8 +3,7 @@
 use actix_web::http::StatusCode;
 use roost_actors::client::PolicyDraft;
 use roost_admin::{PolicyDocument, PolicyRequest};
-use roost_model::document::SiteRecord;
-use roost_model::{Action, ErrorCode, KeySlot, Precondition, SharedAccessPolicy};
+use roost_model::{Action, KeySlot, Precondition, SharedAccessPolicy};
 
 use crate::audit::Record;
 use crate::call::Call;
@@ -63,11 +62,6 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
 pub(crate) async fn delete(call: Call) -> HandlerResult {
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let policy = existing(&call)?;
-    if policy.name == SiteRecord::POLICY && call.hub().unit().site().peer.is_some() {
-        let text = "the hub's two sites call each other with this policy: regenerate its keys one at a time, or \
-                    delete it with `roost standby remove`";
-        return Err(ApiError::new(ErrorCode::InvalidOperation, text));
-    }
     call.hub().delete_policy(&policy.name, precondition).await?;
     respond::no_content()
 }

@@ -88,8 +88,9 @@ class Pair:
         return done.stdout + done.stderr
 
     @contextlib.contextmanager
-    def link_cut(self):
-        links = [(link, link.target) for site in (self.home, self.away) for link in site.links]
+    def link_cut(self, *targets):
+        """Cuts the links to the given sites, or to both."""
+        links = [(link, link.target) for site in targets or (self.home, self.away) for link in site.links]
         for link, _ in links:
             link.point_to(None)
         try:
