@@ -14,6 +14,7 @@
 //! [`coordinator`] changes the role once all partitions are ready.
 
 pub(super) mod coordinator;
+mod files;
 mod replay;
 
 use std::time::Duration;
@@ -21,11 +22,13 @@ use std::time::Duration;
 use roost_cluster::PartitionHandle;
 use roost_model::DetachReason;
 use roost_model::document::{SiteRecord, SiteRole};
+use roost_model::file::UploadId;
 use roost_partition::{EntryCommand, SiteCommand, SiteMode};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Leadership;
 use super::ending::BATCH;
+use crate::ask::site::Peer;
 use crate::node::Context;
 use crate::wire::error::{HubError, Refused};
 
@@ -42,8 +45,11 @@ enum Step {
     Serve,
     Wait,
     Propose(SiteCommand),
-    /// Replays the entries after this one.
-    Replay(Option<u64>),
+    /// Replays the entries after `applied`. A base first needs the blocks of its uploads.
+    Replay {
+        applied: Option<u64>,
+        is_base: bool,
+    },
     /// Ends the sessions of the former primary, and then the promotion of this epoch.
     EndSessions(u64),
 }
@@ -59,6 +65,7 @@ pub(super) async fn reconcile(leadership: &Leadership) {
     let context = &leadership.context;
     let mut meta = context.meta.clone();
     let mut log_at = None;
+    let mut last_copied_upload = None;
     loop {
         meta.mark_unchanged();
         // Read the role first: the coordinator derives it from the modes, so the mode is then at least as new.
@@ -74,12 +81,15 @@ pub(super) async fn reconcile(leadership: &Leadership) {
                 Ok(())
             }
             Ok(Step::Propose(command)) => propose(leadership, command).await,
-            Ok(Step::Replay(applied)) => tokio::select! {
-                biased;
-                // A forced promotion must not wait for a primary that hangs.
-                _ = context.hub.wait_for_site_role(|role| role != SiteRole::Standby) => Ok(()),
-                result = Box::pin(replay::replay_page(leadership, &site, applied)) => result,
-            },
+            Ok(Step::Replay { applied, is_base }) => {
+                let base = is_base.then_some(&mut last_copied_upload);
+                tokio::select! {
+                    biased;
+                    // A forced promotion must not wait for a primary that hangs.
+                    _ = context.hub.wait_for_site_role(|role| role != SiteRole::Standby) => Ok(()),
+                    result = Box::pin(follow(leadership, &site, applied, base)) => result,
+                }
+            }
             Ok(Step::EndSessions(epoch)) => end_sessions(leadership, epoch).await,
             Err(error) => Err(error.to_string()),
         };
@@ -137,14 +147,32 @@ fn next_step(site: &SiteRecord, mode: &SiteMode) -> Step {
             SiteMode::Following {
                 applied,
                 is_sealed: false,
+                is_base,
                 ..
             },
-        ) if mode.epoch() == epoch => Step::Replay(*applied),
+        ) if mode.epoch() == epoch => Step::Replay {
+            applied: *applied,
+            is_base: *is_base,
+        },
         (SiteRole::Demoted, mode) if !matches!(mode, SiteMode::Stopped { .. }) => {
             Step::Propose(SiteCommand::Stop { epoch })
         }
         _ => Step::Wait,
     }
+}
+
+/// Replays one page. For a base, `base` is the last upload whose blocks this leader has copied.
+async fn follow(
+    leadership: &Leadership,
+    site: &SiteRecord,
+    applied: Option<u64>,
+    base: Option<&mut Option<UploadId>>,
+) -> Result<(), String> {
+    let peer = Peer::of(&leadership.context, site).map_err(|error| error.to_string())?;
+    if let Some(last_copied) = base {
+        Box::pin(files::copy_blocks_of_base(leadership, peer, last_copied)).await?;
+    }
+    Box::pin(replay::replay_page(leadership, site, peer, applied)).await
 }
 
 async fn propose(leadership: &Leadership, command: SiteCommand) -> Result<(), String> {
@@ -182,6 +210,7 @@ mod tests {
             applied: Some(9),
             replicated_at: Timestamp(1),
             is_sealed,
+            is_base: false,
         }
     }
 
@@ -205,7 +234,11 @@ mod tests {
         };
         let standby = |mode| step(SiteRole::Standby, &mode);
         assert_eq!(standby(SiteMode::default()), Step::Propose(seal));
-        assert_eq!(standby(following(4, false)), Step::Replay(Some(9)));
+        let replay = Step::Replay {
+            applied: Some(9),
+            is_base: false,
+        };
+        assert_eq!(standby(following(4, false)), replay);
         assert_eq!(standby(following(4, true)), Step::Wait);
     }
 

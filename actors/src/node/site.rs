@@ -85,12 +85,7 @@ fn demotion(site: &SiteRecord, cluster: u128, peer: &SiteSummary) -> Option<Site
 
 /// Returns the time before which the partitions have all of the primary's writes, if all of them have followed it.
 pub(crate) fn replicated_time(modes: &[SiteMode]) -> Option<Timestamp> {
-    let times = modes.iter().map(|mode| match mode {
-        SiteMode::Following { replicated_at, .. } => Some(*replicated_at),
-        SiteMode::Stopped { replicated_at, .. } => *replicated_at,
-        _ => None,
-    });
-    times.min().flatten()
+    modes.iter().map(SiteMode::replicated_at).min().flatten()
 }
 
 /// Converts to 503001 if a retry may succeed, and to 409000 otherwise.
@@ -153,6 +148,7 @@ mod tests {
             applied: Some(1),
             replicated_at: Timestamp(at),
             is_sealed: false,
+            is_base: false,
         };
         assert_eq!(
             replicated_time(&[following(7), following(5)]),

@@ -6,8 +6,9 @@
 pub(crate) mod file;
 
 use bincode::{Decode, Encode};
+use roost_files::BlockVersion;
 use roost_model::document::SiteRole;
-use roost_model::file::FileContent;
+use roost_model::file::{BlockRecord, FileContent, UploadId};
 use roost_model::{Level, PartitionId, Timestamp};
 use roost_partition::LogPage;
 
@@ -55,6 +56,17 @@ pub(crate) enum SiteOperation {
         partition: PartitionId,
         content: FileContent,
     },
+    /// Asks for an upload's newest block for the id of each record, or for all ids.
+    ListBlocks {
+        partition: PartitionId,
+        upload: UploadId,
+        records: Option<Vec<BlockRecord>>,
+    },
+    ReadBlock {
+        partition: PartitionId,
+        upload: UploadId,
+        block: BlockVersion,
+    },
 }
 
 #[derive(Debug, Encode, Decode)]
@@ -73,8 +85,9 @@ pub(crate) enum SiteResponse {
     Record {
         revision: u64,
     },
-    /// The file's export follows, as written by [`file::encode`].
+    /// The file's export or the block's bytes follow, as written by [`file::encode`].
     File,
+    Blocks(Vec<BlockVersion>),
 }
 
 /// What a site has checked for the other site's status.

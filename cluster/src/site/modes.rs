@@ -98,11 +98,7 @@ pub(crate) fn lag<'a>(
     modes: impl Iterator<Item = &'a SiteMode>,
     now: Timestamp,
 ) -> Option<Duration> {
-    let times = modes.filter_map(|mode| match mode {
-        SiteMode::Following { replicated_at, .. } => Some(*replicated_at),
-        SiteMode::Stopped { replicated_at, .. } => *replicated_at,
-        _ => None,
-    });
+    let times = modes.filter_map(SiteMode::replicated_at);
     times.min().map(|oldest| now.since(oldest))
 }
 

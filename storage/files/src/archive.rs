@@ -24,11 +24,13 @@ pub use self::extract::Extract;
 use crate::block::UploadKey;
 use crate::disk::{BlockWriter, Disk};
 use crate::error::{ReplicaError, WriteError};
+use crate::inventory::{self, Inventory};
+use crate::manifest::Manifest;
 use crate::options::Options;
+use crate::quorum;
 use crate::read::{ByteStream, Reader};
 use crate::shared::Shared;
 use crate::write::{self, Fanout};
-use crate::{inventory, quorum};
 
 /// The timestamp of imported blocks. Any block that a client sends is newer.
 const IMPORT_STAMP: u64 = 0;
@@ -54,32 +56,25 @@ pub(crate) fn export(
     stream::once(open).try_flatten().boxed()
 }
 
+/// With `may_skip`, reads only the manifest if the replicas already have its blocks.
 pub(crate) async fn import(
     shared: &Arc<Shared>,
     partition: PartitionId,
     content: FileContent,
     export: impl Stream<Item = io::Result<Bytes>>,
+    mut may_skip: bool,
 ) -> Result<(), WriteError> {
     let key = UploadKey::new(partition, content.upload);
     let mut export = pin!(export);
     let mut decoder = Decoder::new(content);
     let mut fanout = None;
-    let stored = Box::pin(inventory::fetch(shared, key, &|_| true)).await?;
     while let Some(bytes) = write::next_bytes(shared, &mut export).await? {
         let mut rest = &bytes[..];
-        while let Some(Part {
-            id,
-            digest,
-            chunk,
-            end,
-        }) = decoder.next_part(&mut rest).map_err(WriteError::Body)?
+        while let Some(Part { id, chunk, end }) =
+            decoder.next_part(&mut rest).map_err(WriteError::Body)?
         {
-            // A standby imports each commit of an upload. A block must be newer than the version that it replaces.
-            let stamp = stored.get(&id).map_or(IMPORT_STAMP, |(stamp, known)| {
-                stamp.saturating_add(u64::from(known.digest != digest))
-            });
             let mut current =
-                (fanout.take()).unwrap_or_else(|| Fanout::new(shared, key, id, stamp, None));
+                (fanout.take()).unwrap_or_else(|| Fanout::new(shared, key, id, IMPORT_STAMP, None));
             if let Some(chunk) = chunk {
                 current.send(chunk).await?;
             }
@@ -88,8 +83,24 @@ pub(crate) async fn import(
                 None => fanout = Some(current),
             }
         }
+        if may_skip && let Some(manifest) = decoder.manifest() {
+            may_skip = false;
+            if Box::pin(seal_if_stored(shared, key, manifest)).await {
+                return Ok(());
+            }
+        }
     }
     quorum::seal(shared, key, &decoder.finish().map_err(WriteError::Body)?).await
+}
+
+/// Stores the manifest on a majority if the replicas have all its blocks. Returns whether it has.
+async fn seal_if_stored(shared: &Arc<Shared>, key: UploadKey, manifest: &Manifest) -> bool {
+    let has_all = |stored: Inventory| {
+        let mut blocks = manifest.blocks().iter();
+        blocks.all(|block| stored.get(&block.id).is_some_and(|known| known.1 == *block))
+    };
+    let stored = inventory::fetch(shared, key, &|_| true).await;
+    stored.is_ok_and(has_all) && quorum::seal(shared, key, manifest).await.is_ok()
 }
 
 // === impl Import ===
@@ -124,7 +135,7 @@ impl Import {
     /// `InvalidData` if the export is damaged or belongs to another file; `StorageFull` or another I/O error if the
     /// write fails.
     pub fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
-        while let Some(Part { id, chunk, end, .. }) = self.decoder.next_part(&mut bytes)? {
+        while let Some(Part { id, chunk, end }) = self.decoder.next_part(&mut bytes)? {
             let new = || BlockWriter::new(&self.disk, self.key, id, None);
             let mut writer = self.writer.take().unwrap_or_else(new);
             if let Some(chunk) = chunk {

@@ -94,6 +94,14 @@ impl BlockId {
         &self.0
     }
 
+    /// Returns the hash by which a [`BlockRecord`] names the id.
+    pub(crate) fn record_hash(&self) -> u64 {
+        let mut hasher = new_hasher();
+        hasher.update(&self.0);
+        let digest = finish_digest(hasher);
+        u64::from_be_bytes(std::array::from_fn(|index| digest[index]))
+    }
+
     /// Like [`BlockId::new`], but accepts [`BlockId::WHOLE`].
     pub(crate) fn stored(bytes: Vec<u8>) -> Option<BlockId> {
         (bytes.len() <= MAX_ID_BYTES).then_some(BlockId(bytes))
@@ -118,12 +126,8 @@ impl fmt::Display for BlockId {
 
 impl BlockRef {
     pub(crate) fn record(&self, stamp: u64) -> BlockRecord {
-        let mut hasher = new_hasher();
-        hasher.update(self.id.as_bytes());
-        let id = finish_digest(hasher);
-        let id_hash = u64::from_be_bytes(std::array::from_fn(|index| id[index]));
         let checksum = u32::from_be_bytes(std::array::from_fn(|index| self.digest[index]));
-        BlockRecord::new(id_hash, stamp, checksum)
+        BlockRecord::new(self.id.record_hash(), stamp, checksum)
     }
 }
 

@@ -28,10 +28,19 @@ pub(crate) async fn fetch(
     key: UploadKey,
     is_complete: &(dyn Fn(&Inventory) -> bool + Sync),
 ) -> Result<Inventory, WriteError> {
+    fetch_with(shared, key, &Request::Inventory(key), is_complete).await
+}
+
+/// Like [`fetch`], with a request that may select some of the blocks.
+pub(crate) async fn fetch_with(
+    shared: &Arc<Shared>,
+    key: UploadKey,
+    request: &Request,
+    is_complete: &(dyn Fn(&Inventory) -> bool + Sync),
+) -> Result<Inventory, WriteError> {
     let mut tally = Tally::new(shared.peers.replicas(key.partition));
-    let request = Request::Inventory(key);
     let voters = tally.replicas.all_voters();
-    let mut responses = quorum::broadcast(shared, &voters, &request, Duration::ZERO);
+    let mut responses = quorum::broadcast(shared, &voters, request, Duration::ZERO);
     let mut inventory = Inventory::new();
     while !tally.has_majority()? {
         let (node, response) = responses.recv().await.ok_or_else(|| tally.error())?;
@@ -41,7 +50,7 @@ pub(crate) async fn fetch(
         return Ok(inventory);
     }
     let others = tally.replicas.nodes().split_off(voters.len());
-    let others = quorum::broadcast(shared, &others, &request, Duration::ZERO);
+    let others = quorum::broadcast(shared, &others, request, Duration::ZERO);
     let mut remaining = stream::select_all(
         [responses, others]
             .map(|mut responses| stream::poll_fn(move |context| responses.poll_recv(context))),

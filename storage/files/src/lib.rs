@@ -37,6 +37,7 @@ mod shared;
 mod store;
 #[cfg(test)]
 mod tests;
+mod transfer;
 mod write;
 
 pub use archive::{Extract, Import};
@@ -49,3 +50,5 @@ pub use peers::{MAX_MESSAGE_BYTES, Peers, Pipe, Replicas};
 pub use read::ByteStream;
 pub use repair::{Ensured, Verified};
 pub use store::FileStore;
+#[doc(hidden)]
+pub use transfer::BlockVersion;

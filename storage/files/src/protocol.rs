@@ -10,6 +10,7 @@
 //! `Refused` may replace any response. A message is `[version][kind][payload]`: a chunk, or a part of an encoded
 //! request or reply. The requester closes the pipe. Variants are only appended.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use bincode::{Decode, Encode};
@@ -69,6 +70,11 @@ pub(crate) enum Request {
         key: UploadKey,
         blocks: Vec<(UploadId, BlockRef)>,
         max_bytes: u64,
+    },
+    /// Like `Inventory`, but only for the ids with these hashes. Since level 8.
+    PartialInventory {
+        key: UploadKey,
+        id_hashes: BTreeSet<u64>,
     },
 }
 

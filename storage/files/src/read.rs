@@ -13,7 +13,7 @@ use futures::{StreamExt, stream};
 use roost_model::PartitionId;
 use roost_model::file::FileContent;
 
-use crate::block::UploadKey;
+use crate::block::{BlockRef, UploadKey};
 use crate::chunk::{CHUNK_BYTES, chunk_count, chunk_span};
 use crate::error::{ReadError, ReplicaError};
 use crate::manifest::Manifest;
@@ -85,6 +85,19 @@ impl Reader {
             unread: 0..content.size,
             ready: VecDeque::new(),
         })
+    }
+
+    /// Creates a reader of one block.
+    pub(crate) fn of_block(shared: &Arc<Shared>, key: UploadKey, block: BlockRef) -> Reader {
+        Reader {
+            shared: shared.clone(),
+            key,
+            unread: 0..block.size,
+            manifest: Manifest::new(vec![block]),
+            remote: Remote::new(shared, key),
+            block: (0, 0),
+            ready: VecDeque::new(),
+        }
     }
 
     pub(crate) fn manifest(&self) -> &Manifest {

@@ -79,7 +79,12 @@ async fn handle_request(
         }
         Request::End(_) => return Err(ReplicaError::unexpected()),
         Request::Inventory(key) => {
-            let blocks = shared.on_disk(move |disk| disk.newest_blocks(key));
+            let blocks = shared.on_disk(move |disk| disk.newest_blocks(key, |_| true));
+            Reply::Blocks(with_heartbeat(shared, pipe, blocks).await?)
+        }
+        Request::PartialInventory { key, id_hashes } => {
+            let is_wanted = move |id: &BlockId| id_hashes.contains(&id.record_hash());
+            let blocks = shared.on_disk(move |disk| disk.newest_blocks(key, is_wanted));
             Reply::Blocks(with_heartbeat(shared, pipe, blocks).await?)
         }
         Request::Seal { key, manifest } => {

@@ -20,7 +20,8 @@ use crate::peers::{Peers, Pipe};
 use crate::read::ByteStream;
 use crate::repair::{Ensured, Verified};
 use crate::shared::Shared;
-use crate::{archive, list, quorum, read, repair, server, write};
+use crate::transfer::BlockVersion;
+use crate::{archive, list, quorum, read, repair, server, transfer, write};
 
 /// Stores the bytes of one hub's files on one node. A "content" is one immutable version of a file. Clones refer to the
 /// same store.
@@ -310,7 +311,62 @@ impl FileStore {
         content: FileContent,
         export: impl Stream<Item = io::Result<Bytes>>,
     ) -> Result<(), WriteError> {
-        archive::import(&self.shared, partition, content, export).await
+        archive::import(&self.shared, partition, content, export, false).await
+    }
+}
+
+/// The operations with which a standby site copies uploads. They need level 8.
+#[doc(hidden)]
+impl FileStore {
+    /// Like [`FileStore::import`], but reads only the manifest if the replicas already have all of its blocks.
+    ///
+    /// # Errors
+    /// As [`FileStore::import`].
+    pub async fn import_if_missing(
+        &self,
+        partition: PartitionId,
+        content: FileContent,
+        export: impl Stream<Item = io::Result<Bytes>>,
+    ) -> Result<(), WriteError> {
+        archive::import(&self.shared, partition, content, export, true).await
+    }
+
+    /// Returns an upload's newest block for the id of each record, or for all ids.
+    ///
+    /// # Errors
+    /// [`WriteError`] if no majority answers.
+    pub async fn newest_blocks(
+        &self,
+        partition: PartitionId,
+        upload: UploadId,
+        records: Option<Vec<BlockRecord>>,
+    ) -> Result<Vec<BlockVersion>, WriteError> {
+        transfer::list(&self.shared, UploadKey::new(partition, upload), records).await
+    }
+
+    /// Streams a block's bytes. An error has the kind `NotFound` if no replica has them.
+    pub fn export_block(
+        &self,
+        partition: PartitionId,
+        upload: UploadId,
+        block: BlockVersion,
+    ) -> ByteStream {
+        transfer::export(&self.shared, UploadKey::new(partition, upload), block)
+    }
+
+    /// Checks a block's bytes, and stores them on a majority.
+    ///
+    /// # Errors
+    /// [`WriteError`]. A block with other bytes is not stored.
+    pub async fn import_block(
+        &self,
+        partition: PartitionId,
+        upload: UploadId,
+        block: BlockVersion,
+        bytes: impl Stream<Item = io::Result<Bytes>>,
+    ) -> Result<(), WriteError> {
+        let key = UploadKey::new(partition, upload);
+        transfer::import(&self.shared, key, block, bytes).await
     }
 }
 

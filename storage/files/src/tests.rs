@@ -7,6 +7,7 @@ mod lists;
 mod network;
 mod ownership;
 mod space;
+mod transfers;
 mod writes;
 
 use std::io;

@@ -82,7 +82,7 @@ pub(crate) async fn put_whole(
 }
 
 /// Sends all chunks of a body, checks it against `expect`, and returns the block's reference.
-async fn send_body(
+pub(crate) async fn send_body(
     shared: &Shared,
     fanout: &mut Fanout,
     id: BlockId,

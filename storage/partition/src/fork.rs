@@ -150,6 +150,7 @@ pub fn begin_following(
         applied: Some(row.position.map_or(0, |last| last.index)),
         replicated_at,
         is_sealed: false,
+        is_base: true,
     };
     begin_log(&rows, row, members, min_term, &mode, Batch::default())
 }

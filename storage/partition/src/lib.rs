@@ -135,6 +135,8 @@ pub use scrub::{PendingView, RowCursor, SliceChecksum};
 pub use session::{EndedSession, SessionState};
 pub use session_summary::{BucketDigests, EpochBlock, EpochSet, SessionBucket, SessionSummary};
 pub use settings::{AppendHook, Cadence, HubLabel, PartitionSettings};
+#[doc(hidden)]
+pub use site::FileWrite;
 pub use table::checkpoint::Checkpoint;
 pub use table::route_worker::StoredLane;
 #[doc(hidden)]

@@ -16,6 +16,7 @@ use roost_engine::SeededSiteBug;
 use roost_model::ETag;
 use roost_model::document::SiteRecord;
 
+pub use self::replay::FileWrite;
 use crate::command::{Command, Envelope};
 use crate::context::Context;
 use crate::error::PartitionError;
@@ -147,6 +148,7 @@ impl CurrentEntry {
             applied: None,
             replicated_at: context.at,
             is_sealed: false,
+            is_base: false,
         });
         Ok(true)
     }

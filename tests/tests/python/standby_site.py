@@ -38,6 +38,7 @@ from standby.data import (
     writing,
 )
 from standby.sites import HUB, two_sites
+from standby.uploads import uploads_continue_after_planned_failovers
 
 # isort: split
 # Importing `point_in_time` has added this module's folder to the path.
@@ -232,6 +233,31 @@ def both_sites_restart_node_by_node_while_following(pair):
     check_same_rows(pair)
 
 
+def the_keys_of_the_sites_policy_are_replaced_only_one_at_a_time(pair):
+    home, path = pair.home, "/admin/policies/standby"
+    before = home.rest("GET", path)
+    assert "standby remove" in home.as_owner("policy", "delete", "standby", "--yes", fails=True)
+    home.rest("PUT", path, {"rights": "RegistryRead"}, status=400)
+    home.rest("PUT", path, {"rights": before["rights"], "primaryKey": KEY, "secondaryKey": WRONG_KEY}, status=400)
+    equal(home.rest("GET", path), before)
+
+    def regenerate(key, status=200):
+        home.rest("POST", f"{path}/keys/{key}/regenerate", status=status)
+
+    print("the second key waits for the standby to copy the first")
+    with pair.link_cut(home):
+        regenerate("primary")
+        regenerate("secondary", 409)
+    for key in ("secondary", "primary", "secondary"):
+        regenerate(key)
+    pair.catch_up()
+
+    print("a key can be revoked while the standby is unreachable")
+    with pair.link_cut():
+        regenerate("primary")
+    pair.catch_up()
+
+
 def a_refused_command_changes_neither_site(pair):
     home, away = pair.home, pair.away
     before = roles(pair)
@@ -247,7 +273,6 @@ def a_refused_command_changes_neither_site(pair):
         assert "already the primary" in home.run("standby", "promote", HUB, *options)
     assert "is the standby" in away.as_owner("standby", "demote", "--yes", fails=True)
     assert "--yes" in home.as_owner("standby", "demote", stdin="", fails=True)
-    assert "standby remove" in home.as_owner("policy", "delete", "standby", "--yes", fails=True)
     with pair.link_cut():
         assert "does not answer" in away.run("standby", "promote", HUB, fails=True)
     send(home, "after the refusals")
@@ -341,7 +366,9 @@ def main():
     stories = [
         a_standby_follows_every_change_and_refuses_clients,
         planned_failovers_there_and_back_keep_everything,
+        uploads_continue_after_planned_failovers,
         a_continuous_backup_reports_its_gap_and_goes_on,
+        the_keys_of_the_sites_policy_are_replaced_only_one_at_a_time,
         a_refused_command_changes_neither_site,
         both_sites_restart_node_by_node_while_following,
         a_standby_whose_slot_is_lost_needs_a_new_copy,

@@ -7,7 +7,6 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use roost_cluster::{SlotError, SlotRefusal};
 use roost_model::document::{SiteRecord, SiteRole};
-use roost_model::file::FileContent;
 use roost_model::{ErrorCode, PartitionId, codec};
 use roost_partition::SiteMode;
 use tokio::time::timeout;
@@ -87,7 +86,28 @@ impl HubClient {
             }
             SiteOperation::ReadFile { partition, content } => {
                 check_follower(&site, from)?;
-                return self.read_content(partition, content).await;
+                return respond_with_bytes(self.export_file(partition, content)?).await;
+            }
+            SiteOperation::ListBlocks {
+                partition,
+                upload,
+                records,
+            } => {
+                check_follower(&site, from)?;
+                let store = context.files.store()?;
+                let listed = Box::pin(store.newest_blocks(partition, upload, records)).await;
+                SiteResponse::Blocks(
+                    listed.map_err(|error| HubError::unavailable(&error.to_string()))?,
+                )
+            }
+            SiteOperation::ReadBlock {
+                partition,
+                upload,
+                block,
+            } => {
+                check_follower(&site, from)?;
+                let store = context.files.store()?;
+                return respond_with_bytes(store.export_block(partition, upload, block)).await;
             }
         };
         Ok(respond(&response))
@@ -140,23 +160,6 @@ impl HubClient {
         Ok(respond(&SiteResponse::Record { revision })
             .chain(pieces)
             .boxed())
-    }
-
-    async fn read_content(
-        &self,
-        partition: PartitionId,
-        content: FileContent,
-    ) -> Result<SiteBody, HubError> {
-        let mut export = self.export_file(partition, content)?;
-        match export.next().await {
-            Some(Err(error)) if error.kind() != io::ErrorKind::NotFound => {
-                Err(HubError::unavailable(&error.to_string()))
-            }
-            first => {
-                let chunks = file::encode(stream::iter(first).chain(export));
-                Ok(respond(&SiteResponse::File).chain(chunks).boxed())
-            }
-        }
     }
 
     /// Makes this primary the standby. From then on it refuses clients, and its leaders seal their logs.
@@ -295,6 +298,21 @@ fn check_follower(site: &SiteRecord, follower: &SiteSummary) -> Result<(), HubEr
 
 fn respond(response: &SiteResponse) -> SiteBody {
     stream::iter([Ok(codec::encode(VERSION, response).into())]).boxed()
+}
+
+/// Fails before the response begins if the first bytes are unavailable, so that the caller tries another node.
+async fn respond_with_bytes(mut bytes: SiteBody) -> Result<SiteBody, HubError> {
+    match bytes.next().await {
+        Some(Err(error)) if error.kind() != io::ErrorKind::NotFound => {
+            Err(HubError::unavailable(&error.to_string()))
+        }
+        // An empty block. Its stream has ended, and must not be polled again.
+        None => Ok(respond(&SiteResponse::File)),
+        first => {
+            let chunks = file::encode(stream::iter(first).chain(bytes));
+            Ok(respond(&SiteResponse::File).chain(chunks).boxed())
+        }
+    }
 }
 
 fn slot_error(error: SlotError) -> HubError {

@@ -1,29 +1,29 @@
 //! Fetches the primary's log of one partition, and proposes it at the standby.
 //!
-//! An entry is proposed only after the settings and the files that it depends on have been stored, so the replicated
+//! An entry is proposed only after the settings, files and blocks that it depends on have been stored, so the replicated
 //! time covers those too.
 
-use std::io;
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use roost_cluster::HubRecordReader;
-use roost_files::WriteError;
 use roost_model::Timestamp;
 use roost_model::document::SiteRecord;
-use roost_model::file::FileContent;
-use roost_partition::{EntryCommand, LogEntry, LogPage, SiteCommand};
+use roost_model::file::UploadId;
+use roost_partition::{EntryCommand, FileWrite, LogEntry, LogPage, SiteCommand};
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::files::{self, StagedBlocks};
 use crate::ask::site::{Peer, PeerError, next_chunk};
 use crate::leader::Leadership;
 use crate::wire::error::HubError;
-use crate::wire::site::{SiteOperation, SiteResponse, file};
+use crate::wire::site::{SiteOperation, SiteResponse};
 
 /// The shortest time between two reads of a standby that has caught up. Each read costs the primary two read barriers.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A proposal holds this many bytes of entries, or one larger entry.
 const BATCH_BYTES: usize = 512 << 10;
+/// A proposal ends once its entries stage this many bytes, which limits what is copied again after a failure.
+const BATCH_STAGED_BYTES: u64 = 64 << 20;
 /// The bytes that an entry needs beside its command.
 const ENTRY_OVERHEAD: usize = 32;
 /// How long the other partitions leave the copying of new settings to the first.
@@ -33,10 +33,10 @@ const COPY_DELAY: Duration = Duration::from_millis(1500);
 pub(super) async fn replay_page(
     leadership: &Leadership,
     site: &SiteRecord,
+    peer: Peer<'_>,
     applied: Option<u64>,
 ) -> Result<(), String> {
     let started_at = Instant::now();
-    let peer = Peer::of(&leadership.context, site).map_err(|error| error.to_string())?;
     let read = SiteOperation::ReadLog {
         partition: leadership.partition(),
         from: applied.map(|index| index + 1),
@@ -49,12 +49,15 @@ pub(super) async fn replay_page(
     let has_caught_up = page.replicated_at.is_some();
     let batch = Batch {
         leadership,
+        peer,
         epoch: site.epoch,
         first_index: from,
         entries: Vec::new(),
         bytes: 0,
+        staged: StagedBlocks::new(),
+        staged_bytes: 0,
     };
-    propose_page(batch, peer, page).await?;
+    propose_page(batch, page).await?;
     if has_caught_up {
         sleep_until(started_at + POLL_INTERVAL).await;
     }
@@ -64,35 +67,60 @@ pub(super) async fn replay_page(
 /// Consecutive entries that have not been proposed yet.
 struct Batch<'a> {
     leadership: &'a Leadership,
+    peer: Peer<'a>,
     epoch: u64,
     first_index: u64,
     entries: Vec<LogEntry>,
     bytes: usize,
+    staged: StagedBlocks,
+    staged_bytes: u64,
 }
 
-async fn propose_page(mut batch: Batch<'_>, peer: Peer<'_>, page: LogPage) -> Result<(), String> {
+async fn propose_page(mut batch: Batch<'_>, page: LogPage) -> Result<(), String> {
     let leadership = batch.leadership;
     let level = leadership.context.meta_state().level;
     for entry in page.entries {
-        let files = match entry.check_replayable(level) {
-            Ok(files) => files,
+        let writes = match entry.check_replayable(level) {
+            Ok(writes) => writes,
             Err(reason) => {
                 batch.flush().await?;
                 return Err(reason);
             }
         };
         let bytes = entry.command.len() + ENTRY_OVERHEAD;
-        // The start of an upload must be applied before its content is stored, or the content counts as garbage.
-        if !files.is_empty() || batch.bytes + bytes > BATCH_BYTES {
+        // The start of an upload must be applied before its bytes are stored, or they count as garbage. A commit also
+        // needs the batch's blocks.
+        let needs_flush = writes.iter().any(|write| match write {
+            FileWrite::Stage { upload, .. } => !has_started(leadership, *upload),
+            FileWrite::Commit(_) => true,
+        });
+        let is_full = batch.bytes + bytes > BATCH_BYTES || batch.staged_bytes >= BATCH_STAGED_BYTES;
+        if needs_flush || is_full {
             batch.flush().await?;
         }
-        for content in files {
-            Box::pin(copy_file(leadership, peer, content)).await?;
+        for write in writes {
+            match write {
+                FileWrite::Stage {
+                    upload,
+                    block,
+                    size,
+                } => {
+                    batch.staged_bytes = batch.staged_bytes.saturating_add(size);
+                    batch.staged.entry(upload).or_default().push(block);
+                }
+                FileWrite::Commit(content) => {
+                    Box::pin(files::copy_content(leadership, batch.peer, content)).await?;
+                }
+            }
         }
         batch.bytes += bytes;
         batch.entries.push(entry);
     }
     batch.propose(page.replicated_at).await
+}
+
+fn has_started(leadership: &Leadership, upload: UploadId) -> bool {
+    matches!(leadership.reader().upload(upload), Ok(Some(_)))
 }
 
 impl Batch<'_> {
@@ -104,10 +132,14 @@ impl Batch<'_> {
     }
 
     async fn propose(&mut self, replicated_at: Option<Timestamp>) -> Result<(), String> {
+        let staged = std::mem::take(&mut self.staged);
+        let copy = files::copy_staged_blocks(self.leadership, self.peer, staged);
+        Box::pin(copy).await?;
         let entries = std::mem::take(&mut self.entries);
         let first_index = self.first_index;
         self.first_index += entries.len() as u64;
         self.bytes = 0;
+        self.staged_bytes = 0;
         let replay = EntryCommand::Site(Box::new(SiteCommand::Replay {
             epoch: self.epoch,
             first_index,
@@ -119,37 +151,6 @@ impl Batch<'_> {
             Ok(Err(_)) => Err(format!("the entries from {first_index} were not accepted")),
             Err(refused) => Err(HubError::from(refused).to_string()),
         }
-    }
-}
-
-/// Stores a file's content on a quorum of the standby's replicas.
-async fn copy_file(
-    leadership: &Leadership,
-    peer: Peer<'_>,
-    content: FileContent,
-) -> Result<(), String> {
-    let context = &leadership.context;
-    let partition = leadership.partition();
-    let upload = content.upload;
-    let failed = |reason: String| format!("cannot copy the file of upload {upload}: {reason}");
-    let store = context.files.store();
-    let store = store.map_err(|error| failed(error.to_string()))?;
-    let read = SiteOperation::ReadFile { partition, content };
-    let called = peer.call(read).await;
-    let (SiteResponse::File, body) = called.map_err(|error| failed(error.to_string()))? else {
-        return Err(PeerError::unexpected().to_string());
-    };
-    match store
-        .import(partition, content, file::decode(body).boxed())
-        .await
-    {
-        // Waiting would stop the whole partition. If the file still exists, health reports it as lost here too.
-        Err(WriteError::Body(error)) if error.kind() == io::ErrorKind::NotFound => {
-            let hub = context.hub.label();
-            tracing::warn!(hub, %partition, %upload, "the primary has lost the content of a file, so the standby lacks it too");
-            Ok(())
-        }
-        imported => imported.map_err(|error| failed(error.to_string())),
     }
 }
 

@@ -125,6 +125,7 @@ mod tests {
             applied: Some(1),
             replicated_at: Timestamp(milliseconds),
             is_sealed: false,
+            is_base: false,
         }
     }
 

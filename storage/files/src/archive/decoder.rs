@@ -5,7 +5,7 @@ use std::io;
 use bytes::Bytes;
 use roost_model::file::FileContent;
 
-use crate::block::{BlockId, BlockRef, Digest};
+use crate::block::{BlockId, BlockRef};
 use crate::chunk::{Chunk, Chunker};
 use crate::manifest::{MAX_MANIFEST_BYTES, Manifest};
 
@@ -25,8 +25,6 @@ pub(super) struct Decoder {
 /// The next chunk of a block, its end, or both.
 pub(super) struct Part {
     pub(super) id: BlockId,
-    /// The block's digest in the manifest.
-    pub(super) digest: Digest,
     pub(super) chunk: Option<Chunk>,
     /// The block, once all its bytes have matched its digest.
     pub(super) end: Option<BlockRef>,
@@ -68,11 +66,10 @@ impl Decoder {
         let mut unconsumed = &input[..length];
         let chunk = self.chunker.push(&mut unconsumed);
         *input = &input[length - unconsumed.len()..];
-        let (id, digest) = (block.id.clone(), block.digest);
+        let id = block.id.clone();
         if chunk.is_some() {
             return Ok(Some(Part {
                 id,
-                digest,
                 chunk,
                 end: None,
             }));
@@ -88,10 +85,14 @@ impl Decoder {
         self.block += 1;
         Ok(Some(Part {
             id,
-            digest,
             chunk,
             end: Some(found),
         }))
+    }
+
+    /// Returns the manifest, once the header has been decoded.
+    pub(super) fn manifest(&self) -> Option<&Manifest> {
+        self.manifest.as_ref()
     }
 
     /// Returns the manifest, if all its blocks have been decoded.

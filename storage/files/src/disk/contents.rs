@@ -9,7 +9,7 @@ use roost_model::PartitionId;
 use roost_model::file::FileContent;
 
 use super::{Chunks, Disk, block_file, folders, names, shard_of};
-use crate::block::{BlockRef, UploadKey};
+use crate::block::{BlockId, BlockRef, UploadKey};
 use crate::error::ReplicaError;
 use crate::manifest::Manifest;
 use crate::metrics;
@@ -125,17 +125,23 @@ impl Disk {
         Ok(())
     }
 
-    /// Returns an upload's newest block for each block id, with its timestamp.
+    /// Returns an upload's newest block for each wanted block id, with its timestamp.
     pub(crate) fn newest_blocks(
         &self,
         key: UploadKey,
+        is_wanted: impl Fn(&BlockId) -> bool,
     ) -> Result<Vec<(u64, BlockRef)>, ReplicaError> {
         let mut newest = BTreeMap::new();
-        for (name, metadata) in folders::entries(&self.upload_folder(key))? {
-            let Some(block) = names::parse_block(&name, block_file::data_size(metadata.len()))
-            else {
+        let folder = self.upload_folder(key);
+        for name in folders::names(&folder)? {
+            let parsed = names::parse_block(&name, 0);
+            let Some(mut block) = parsed.filter(|block| is_wanted(&block.id)) else {
                 continue;
             };
+            let Some(length) = folders::length(&folder.join(name))? else {
+                continue;
+            };
+            block.size = block_file::data_size(length);
             let version = match self.read(key, &block, 0..0) {
                 Ok(read) => Some((read.stamp, block.clone())),
                 Err(ReplicaError::Missing | ReplicaError::Damaged) => None,

@@ -1,8 +1,6 @@
-use roost_model::file::StagedUploads;
-
 use super::network::{Network, State};
 use super::*;
-use crate::{BlockSources, Import, Verified};
+use crate::{Import, Verified};
 
 fn import_offline(
     network: &Network,
@@ -97,35 +95,4 @@ async fn a_damaged_export_is_refused() {
 
     let missing = collect(target.store(1).export(PARTITION, content)).await;
     assert_eq!(missing.unwrap_err().kind(), io::ErrorKind::NotFound);
-}
-
-#[tokio::test]
-async fn a_list_after_imports_takes_the_last_committed_block_and_refuses_one_that_was_only_staged()
-{
-    let (source, target) = (Network::new(), Network::new());
-    let (primary, standby) = (source.store(1), target.store(1));
-    // Both orders occur, so that the digests cannot decide.
-    for (stamp, text) in [(10, "one"), (20, "two"), (30, "one")] {
-        let bytes = Bytes::from(text);
-        put_block(&primary, "a", &bytes, expect(UNLIMITED, stamp))
-            .await
-            .unwrap();
-        let content = put_list(&primary, &["a"]).await.unwrap();
-        let export = primary.export(PARTITION, content);
-        standby.import(PARTITION, content, export).await.unwrap();
-        assert_eq!(put_list(&standby, &["a"]).await.unwrap(), content);
-    }
-
-    let (bytes, stamped) = (Bytes::from("staged"), expect(UNLIMITED, 40));
-    let put = primary.stage_block(PARTITION, upload(1), id("a"), body(&bytes), stamped);
-    let mut staged = StagedUploads::default();
-    staged.add(upload(1), true, vec![put.await.unwrap().1]);
-    let sources = BlockSources {
-        staged,
-        committed: Some(put_list(&standby, &["a"]).await.unwrap()),
-        is_staged_complete: true,
-    };
-    let entries = [ListEntry::Latest(id("a"))];
-    let put = standby.put_list_from(PARTITION, upload(1), &entries, &sources, UNLIMITED);
-    assert!(matches!(put.await, Err(ListError::UnknownBlock(_))));
 }

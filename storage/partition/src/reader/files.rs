@@ -1,5 +1,6 @@
 //! Files, uploads and file notifications.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use bincode::Decode;
@@ -86,6 +87,20 @@ impl Reader {
         // Read the upload before its staged blocks: once it is seen to be closed, no more blocks can be staged.
         let is_open = self.upload(id)?.is_some_and(|upload| !upload.is_finished);
         Ok(is_open || self.read(|rows, _| staged(rows, id))?.is_some())
+    }
+
+    /// Returns the uploads of devices that [need all their blocks](Reader::needs_all_blocks), in ascending order.
+    #[doc(hidden)]
+    pub fn uploads_needing_blocks(&self) -> Result<Vec<UploadId>, PartitionError> {
+        self.read(|rows, _| {
+            let mut uploads = BTreeSet::new();
+            for kind in [Kind::OfDevice, Kind::StagedOfDevice] {
+                for row in rows.scan(PARTITION, &kind.suffix(&[]), &kind.end()) {
+                    uploads.insert(file::id_of(&row?.0)?);
+                }
+            }
+            Ok(Vec::from_iter(uploads))
+        })
     }
 
     /// Returns the uploads with staged blocks for the same device and file name as upload `id`, possibly including it.

@@ -1,6 +1,6 @@
 //! Applies entries of the other site's log.
 
-use roost_model::file::FileContent;
+use roost_model::file::{BlockRecord, FileContent, UploadId};
 use roost_model::{Level, Record, Timestamp, codec};
 
 use super::apply_each;
@@ -8,9 +8,21 @@ use crate::command::{Command, Envelope};
 use crate::context::Context;
 use crate::error::PartitionError;
 use crate::log_entry::LogEntry;
-use crate::op::{AppendEvents, SiteCommand};
+use crate::op::{AppendEvents, FileCommand, SiteCommand};
 use crate::outcome::Outcome;
 use crate::table::site::SiteMode;
+
+/// Bytes that a log entry names. They are not in the log, so a standby copies them before it replays the entry.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FileWrite {
+    Stage {
+        upload: UploadId,
+        block: BlockRecord,
+        size: u64,
+    },
+    Commit(FileContent),
+}
 
 /// The entries that a replay applies. All are decoded before the first is applied, so that a refusal changes nothing.
 struct Plan {
@@ -68,6 +80,7 @@ pub(super) fn apply(
         applied: Some(plan.last_index),
         replicated_at: page_time.map_or(replicated_at, |time| time.max(replicated_at)),
         is_sealed: plan.end == Some(LogEnd::Sealed),
+        is_base: false,
     });
     Ok(true)
 }
@@ -145,18 +158,42 @@ impl LogEnd {
     }
 }
 
+// === impl FileWrite ===
+
+impl FileWrite {
+    fn of(command: &Command) -> Option<Self> {
+        let Command::FileCommand(command) = command else {
+            return None;
+        };
+        match **command {
+            FileCommand::Stage {
+                upload,
+                block,
+                size,
+                ..
+            } => Some(Self::Stage {
+                upload,
+                block,
+                size,
+            }),
+            FileCommand::Commit(ref commit) => Some(Self::Commit(commit.content)),
+            _ => None,
+        }
+    }
+}
+
 // === impl LogEntry ===
 
 impl LogEntry {
-    /// Checks that a cluster at `level` can replay the entry, and returns the file contents that it commits.
+    /// Checks that a cluster at `level` can replay the entry, and returns the blocks and contents that it names.
     ///
     /// # Errors
     /// Returns the reason if the entry needs a higher level or is malformed.
     #[doc(hidden)]
-    pub fn check_replayable(&self, level: Level) -> Result<Vec<FileContent>, String> {
+    pub fn check_replayable(&self, level: Level) -> Result<Vec<FileWrite>, String> {
         let decoded = self.decode_for_replay(level)?;
         Ok(decoded.map_or_else(Vec::new, |(_, envelope)| {
-            envelope.committed_files().collect()
+            envelope.commands.iter().filter_map(FileWrite::of).collect()
         }))
     }
 

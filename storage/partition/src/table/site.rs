@@ -36,6 +36,8 @@ pub enum SiteMode {
         replicated_at: Timestamp,
         /// Whether the other site's seal was replayed, after which that site accepted no write.
         is_sealed: bool,
+        /// Whether nothing was replayed since the base was copied. A base lacks the uncommitted blocks of uploads.
+        is_base: bool,
     },
     /// Accepts only a forced promotion.
     Stopped {
@@ -86,16 +88,20 @@ impl SiteMode {
         matches!(self, Self::Forking { .. })
     }
 
-    /// Returns the mode after the partition is stopped in `epoch`.
-    pub(crate) fn stopped(&self, epoch: u64) -> Self {
-        let replicated_at = match self {
+    /// Returns the replicated time of a partition that follows, or followed until it stopped.
+    pub fn replicated_at(&self) -> Option<Timestamp> {
+        match self {
             Self::Following { replicated_at, .. } => Some(*replicated_at),
             Self::Stopped { replicated_at, .. } => *replicated_at,
             Self::Active { .. } | Self::Promoting { .. } | Self::Forking { .. } => None,
-        };
+        }
+    }
+
+    /// Returns the mode after the partition is stopped in `epoch`.
+    pub(crate) fn stopped(&self, epoch: u64) -> Self {
         Self::Stopped {
             epoch,
-            replicated_at,
+            replicated_at: self.replicated_at(),
         }
     }
 

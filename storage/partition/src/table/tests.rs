@@ -128,13 +128,14 @@ fn a_sites_mode_has_a_stable_encoding() {
         applied: Some(5),
         replicated_at: Timestamp(1000),
         is_sealed: true,
+        is_base: false,
     };
     for (mode, golden) in [
         (active, "0100030105"),
         (SiteMode::Promoting { epoch, start: 5 }, "01010305"),
         (SiteMode::Forking { epoch, progress }, "010203020164"),
         (following.stopped(epoch), "01040301fbe803"),
-        (following, "0103030105fbe80301"),
+        (following, "0103030105fbe8030100"),
     ] {
         assert_eq!(hex(&mode.to_row()), golden, "{mode:?}");
     }

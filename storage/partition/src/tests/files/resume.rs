@@ -53,6 +53,21 @@ fn staged_blocks_outlive_their_upload_until_their_name_is_committed() {
 }
 
 #[test]
+fn open_and_interrupted_uploads_need_their_blocks() {
+    let mut replica = Replica::with_camera();
+    interrupt(&mut replica, 1, "cam/a");
+    for upload in 2..=3 {
+        replica.start(upload, "cam/b").unwrap();
+        stage(&mut replica, upload).unwrap();
+    }
+    // This discards the records of upload 2, which can still commit its own blocks.
+    replica.commit_file(commit(3, 5)).unwrap();
+    replica.finish_upload(finish(3)).unwrap();
+    let uploads = replica.reader().uploads_needing_blocks().unwrap();
+    assert_eq!(uploads, [id(1), id(2)]);
+}
+
+#[test]
 fn staged_blocks_expire_after_the_last_upload_of_their_name() {
     let mut replica = Replica::with_camera();
     for upload in 1..=2 {

@@ -166,6 +166,7 @@ fn the_former_primarys_replicated_time_starts_at_its_seal() {
         applied: None,
         replicated_at: primary.now,
         is_sealed: false,
+        is_base: false,
     };
     assert_eq!(mode(&primary), following);
 }

@@ -1,6 +1,9 @@
 //! Which entries a replay applies, skips and refuses.
 
+use std::time::Duration;
+
 use bytes::Bytes;
+use roost_model::file::BlockRecord;
 use roost_model::{Level, Timestamp};
 
 use super::{
@@ -10,8 +13,8 @@ use super::{
 use crate::tests::files::commit;
 use crate::tests::support::{Replica, append, create, id, record};
 use crate::{
-    AppendEvents, Command, Envelope, FileCommand, LogEntry, Outcome, Position, SiteCommand,
-    SiteMode,
+    AppendEvents, Command, Envelope, FileCommand, FileWrite, LogEntry, Outcome, Position,
+    SiteCommand, SiteMode,
 };
 
 fn replay(first_index: u64, entries: Vec<LogEntry>, replicated_at: Timestamp) -> SiteCommand {
@@ -29,6 +32,7 @@ fn following(applied: u64, replicated_at: Timestamp) -> SiteMode {
         applied: Some(applied),
         replicated_at,
         is_sealed: false,
+        is_base: false,
     }
 }
 
@@ -149,18 +153,43 @@ fn an_entry_that_cannot_be_applied_refuses_the_whole_replay_and_stops_no_replica
 }
 
 #[test]
-fn a_replayable_entry_lists_the_files_that_it_commits() {
+fn a_replayable_entry_lists_the_files_and_blocks_that_it_needs() {
     let commit = commit(1, 10);
     let content = commit.content;
     let committing = entry(1, encode(FileCommand::Commit(commit), Level::FIRST));
     assert_eq!(
         committing.check_replayable(Level::NEWEST),
-        Ok(vec![content])
+        Ok(vec![FileWrite::Commit(content)])
+    );
+    let (upload, block, size) = (content.upload, BlockRecord::new(7, 1, 0), 10);
+    let stage = FileCommand::Stage {
+        upload,
+        block,
+        size,
+        retention: Duration::ZERO,
+    };
+    assert_eq!(
+        entry(1, encode(stage, Level::NEWEST)).check_replayable(Level::NEWEST),
+        Ok(vec![FileWrite::Stage {
+            upload,
+            block,
+            size
+        }])
     );
     // The command needs a higher level than its envelope names.
     assert!(committing.check_replayable(Level::FIRST).is_err());
     let blank = entry(1, Bytes::new());
     assert_eq!(blank.check_replayable(Level::FIRST), Ok(Vec::new()));
+}
+
+#[test]
+fn a_standby_is_a_base_until_its_first_replay() {
+    let (mut primary, mut standby) = pair();
+    let is_base = |replica| matches!(replica, SiteMode::Following { is_base: true, .. });
+    assert!(is_base(mode(&standby)));
+    primary.create("new");
+    catch_up(&mut standby, &primary, 10);
+    assert!(!is_base(mode(&standby)));
 }
 
 #[test]
