@@ -73,6 +73,10 @@ impl PointArgs {
             return Ok(None);
         }
         ensure!(
+            is_archive(input) || input.exists() || input == Path::new("-"),
+            "cannot read {name}: there is no such folder"
+        );
+        ensure!(
             is_archive(input),
             "a restore to a point in time needs the folder or bucket of `roost backup --follow`, and {name} is neither"
         );

@@ -51,6 +51,8 @@ pub(crate) enum ServiceError {
     WholeCluster,
     #[error("the connection string is not valid")]
     ConnectionString(#[from] InvalidConnectionString),
+    #[error("the connection string looks like a path, but names no file that this user can read")]
+    NoConnectionStringFile,
     #[error("--via")]
     Via(#[from] InvalidHubName),
     #[error(
@@ -93,7 +95,9 @@ pub(crate) enum ServiceError {
     Client(String),
     #[error("cannot reach {address}: {reason}; is the hub running?")]
     Unreachable { address: String, reason: String },
-    #[error("there is no host {address}: {reason}; check the name")]
+    #[error(
+        "there is no host {address}: {reason}; check the name, or give a node's address with --via"
+    )]
     UnknownHost { address: String, reason: String },
     #[error(
         "{}, the proxy in {}, cannot connect to {address}: {reason}; change the variable, or name the host in NO_PROXY",

@@ -3,6 +3,7 @@
 mod bearer;
 mod context;
 
+use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -120,6 +121,10 @@ impl TargetArgs {
         }
         let explicit = self.explicit_connection_string();
         let explicit = explicit.map(files::secret).transpose()?;
+        if matches!(explicit, Some(Cow::Borrowed(text)) if text.contains('/') && !text.contains('='))
+        {
+            return Err(ServiceError::NoConnectionStringFile);
+        }
         let explicit = explicit.as_deref();
         let data = self.data_folder();
         // A development cluster that cannot be read matters only when it is needed.
@@ -342,6 +347,9 @@ mod tests {
             matches!(error, ServiceError::ConnectionString(_)),
             "{error}"
         );
+        std::fs::remove_file(&file).unwrap();
+        let error = args.resolve().unwrap_err();
+        assert!(error.to_string().contains("names no file"), "{error}");
     }
 
     #[test]

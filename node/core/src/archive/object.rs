@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::read_ahead::ReadAhead;
 use super::store::{Archive, MAX_READ_BYTES};
 use crate::backup::{Frame, FrameWriter, Kind, Recipient, decrypt, encrypt};
+use crate::files::{FileError, is_standard};
 
 const MAGIC: &[u8] = b"roost-archive";
 const FORMAT: u8 = 1;
@@ -239,11 +240,21 @@ pub(super) fn decode(
     body: impl Read + 'static,
     key: Option<&Path>,
 ) -> anyhow::Result<Box<dyn Read>> {
+    key.map_or(Ok(()), check_key_file)?;
+    Ok(Box::new(FrameDecoder::new(decrypt(body, key)?)))
+}
+
+/// Checks that the file with the secret key exists, and can be read more than once.
+pub(super) fn check_key_file(key: &Path) -> anyhow::Result<()> {
+    if !is_standard(key) {
+        key.metadata()
+            .map_err(|error| FileError::new("read", key, error))?;
+    }
     ensure!(
-        key.is_none_or(Path::is_file),
+        key.is_file(),
         "--key must name a regular file, because it is read for each object"
     );
-    Ok(Box::new(FrameDecoder::new(decrypt(body, key)?)))
+    Ok(())
 }
 
 /// Splits the end of an object into the end of its body and its verified footer.

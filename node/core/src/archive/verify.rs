@@ -60,6 +60,7 @@ impl Archive {
         timelines: Vec<Timeline>,
         key: Option<PathBuf>,
     ) -> anyhow::Result<Verification> {
+        key.as_deref().map_or(Ok(()), object::check_key_file)?;
         self.run(move |archive| {
             let mut verifier = Verifier {
                 archive,
