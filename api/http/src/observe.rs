@@ -29,6 +29,9 @@ pub(crate) struct ExpectedErrorStatus;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct FileSize(pub(crate) u64);
 
+/// Marks a request that only the primary of this hub's two sites serves.
+pub(crate) struct PrimaryOnly(pub(crate) Edge);
+
 /// The template of the route that answered a request, for metrics and the log.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RouteLabel(pub(crate) &'static str);
@@ -56,6 +59,7 @@ pub(crate) async fn observe<B: MessageBody + 'static>(
         let head = response.response_mut().head_mut();
         head.set_connection_type(ConnectionType::Close);
     }
+    close_at_failover(response.request());
     if status == StatusCode::RANGE_NOT_SATISFIABLE
         && let Some(range) = unsatisfied_range(response.request())
     {
@@ -97,6 +101,17 @@ pub(crate) async fn observe<B: MessageBody + 'static>(
     Ok(response
         .into_response(error.error_response())
         .map_into_right_body())
+}
+
+/// Closes a client's connection once this site is no longer the primary. Otherwise its next request would be refused
+/// here although the hub's name has moved, and not every SDK repeats that request.
+fn close_at_failover(request: &HttpRequest) {
+    let marker = request.extensions_mut().remove::<PrimaryOnly>();
+    if let Some(PrimaryOnly(edge)) = marker {
+        connection::close_on(Box::pin(async move {
+            edge.left_primary().await;
+        }));
+    }
 }
 
 /// Returns whether this site is not the primary of the request's hub.

@@ -6,6 +6,7 @@ ends with the primary at `home`, and a standby that follows it.
 
 import contextlib
 import copy
+import http.client
 import json
 import os
 import re
@@ -156,6 +157,21 @@ def a_standby_follows_every_change_and_refuses_clients(pair):
     equal(lag_metric(primary), 0)
 
 
+def read_as_owner(connection, site, path):
+    key = site.owner.split("SharedAccessKey=")[1]
+    connection.request("GET", path, headers={"Authorization": token(HUB, key, "iothubowner"), "Host": HUB})
+    with connection.getresponse() as response:
+        assert (response.status, response.will_close) == (200, False), response.read()
+        response.read()
+
+
+def idle_connection(site, path):
+    trust = ssl.create_default_context(cafile=site.ca)
+    connection = http.client.HTTPSConnection(site.nodes[0], context=trust, timeout=TIMEOUT)
+    read_as_owner(connection, site, path)
+    return connection
+
+
 def check_planned_failover(pair, state):
     old, new = pair.primary, pair.standby
     change(old, state)
@@ -163,6 +179,8 @@ def check_planned_failover(pair, state):
         publisher.publish("news/today", state)
     before, epoch = contents(old), old.status()["epoch"]
     connected = plain_client(old, client_id="connected", will=("news/will", WILL, 1, False))
+
+    idle, admin = idle_connection(old, "/twins/stored"), idle_connection(old, "/admin/backup/slots")
 
     # The new primary inherits what the route has not delivered.
     pair.webhook.is_available = False
@@ -172,6 +190,9 @@ def check_planned_failover(pair, state):
         wait_for_more()
     pair.webhook.is_available = True
     connected.closed()
+    with contextlib.closing(idle), contextlib.closing(admin):
+        equal(idle.sock.recv(1), b"")
+        read_as_owner(admin, old, "/admin/backup/slots")
 
     equal(contents(new), before)
     equal(set(acknowledged) - bodies(new), set())

@@ -1,12 +1,13 @@
 //! Refuses requests at a site that is not its hub's primary.
 
-use actix_web::HttpRequest;
 use actix_web::http::header::HeaderValue;
+use actix_web::{HttpMessage as _, HttpRequest};
 use roost_admin::slot::{ANY_EPOCH, PRIMARY_EPOCH_HEADER};
 use roost_edge::Edge;
 use roost_model::ErrorCode;
 
 use crate::error::ApiError;
+use crate::observe::PrimaryOnly;
 use crate::route::Route;
 
 /// Fails with 503001 if only the primary may serve the request and this site is not it. Fails with 412001 if the request
@@ -15,6 +16,9 @@ pub(super) fn check(request: &HttpRequest, route: &Route, edge: &Edge) -> Result
     let epoch = request.headers().get(PRIMARY_EPOCH_HEADER);
     if epoch.is_some() || !route.is_served_at_standby() {
         edge.check_primary()?;
+    }
+    if !route.is_served_at_standby() && edge.unit().site().peer.is_some() {
+        request.extensions_mut().insert(PrimaryOnly(edge.clone()));
     }
     match epoch {
         Some(asked) => check_epoch(asked, edge.unit().site().epoch),

@@ -1,9 +1,11 @@
-//! Counts and logs connections that end before a request is read, since no route sees them.
+//! Serves one connection. Counts and logs those that end before a request is read, since no route sees them.
 
 use std::cell::Cell;
+use std::future::poll_fn;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use actix_http::error::DispatchError;
@@ -33,7 +35,7 @@ pub(crate) struct Accepted {
     pub(crate) is_spare: bool,
 }
 
-/// The state of a connection before its first request is answered.
+/// The state of a connection outside its requests.
 #[derive(Default)]
 struct Connection {
     is_spare: bool,
@@ -41,12 +43,37 @@ struct Connection {
     arrival: Cell<Option<Arrival>>,
     /// Serves the connection after a handler has taken it from the framework.
     successor: Cell<Option<LocalBoxFuture<'static, ()>>>,
+    /// Closes the connection if it resolves before the next request.
+    close_signal: Cell<Option<LocalBoxFuture<'static, ()>>>,
+}
+
+impl Connection {
+    /// Resolves when the current close signal does. It must be polled after the requests, which set the signal.
+    async fn closing(&self) {
+        poll_fn(|context| {
+            let Some(mut signal) = self.close_signal.take() else {
+                return Poll::Pending;
+            };
+            let polled = signal.as_mut().poll(context);
+            self.close_signal.set(Some(signal));
+            polled
+        })
+        .await;
+    }
 }
 
 /// Records that this connection has delivered a request, whose outcome is logged elsewhere.
 pub(crate) fn requested() {
     // Tests call services without a connection.
-    let _ = CONNECTION.try_with(|connection| connection.requested.set(true));
+    let _ = CONNECTION.try_with(|connection| {
+        connection.requested.set(true);
+        connection.close_signal.set(None);
+    });
+}
+
+/// Closes this connection when `signal` resolves, unless another request arrives first.
+pub(crate) fn close_on(signal: LocalBoxFuture<'static, ()>) {
+    let _ = CONNECTION.try_with(|connection| connection.close_signal.set(Some(signal)));
 }
 
 /// Runs `successor` once the framework is done with this connection. Until `successor` finishes, the connection still
@@ -115,7 +142,11 @@ pub(crate) async fn watch(
     };
     let started = Instant::now();
     let connection = Rc::new(connection);
-    let outcome = CONNECTION.scope(Rc::clone(&connection), serving).await;
+    let outcome = tokio::select! {
+        biased;
+        outcome = CONNECTION.scope(Rc::clone(&connection), serving) => outcome,
+        () = connection.closing() => Ok(()),
+    };
     if let Some(successor) = connection.successor.take() {
         successor.await;
         return Ok(());
