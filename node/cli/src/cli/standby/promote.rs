@@ -110,9 +110,12 @@ impl PromoteArgs {
         loop {
             let status = retry(|| client.promote_site(name, self.force)).await;
             let status = status.with_context(|| {
-                format!(
-                    "this site is not the primary (see `roost standby status {name}`; if the primary is lost, use --force)"
-                )
+                let advice = if self.force {
+                    ""
+                } else {
+                    "; if the primary is lost, use --force"
+                };
+                format!("this site is not the primary (see `roost standby status {name}`{advice})")
             })?;
             let step = match status.role {
                 SiteRole::Primary => return Ok(status),
