@@ -62,7 +62,11 @@ fn a_non_regular_file_is_a_stream() {
     let (reader, writer) = io::pipe().unwrap();
     let descriptor = std::os::fd::AsRawFd::as_raw_fd(&writer);
     let path = PathBuf::from(format!("/dev/fd/{descriptor}"));
-    for path in ["-", "/dev/null", "/dev/stdout"].map(Path::new) {
+    // The same link as /dev/stdout, which a machine may lack.
+    let folder = tempfile::tempdir().unwrap();
+    let stdout = folder.path().join("stdout");
+    symlink("/proc/self/fd/1", &stdout).unwrap();
+    for path in [Path::new("-"), Path::new("/dev/null"), &stdout] {
         assert_eq!(target(path).unwrap(), Target::Stream, "{path:?}");
     }
     write(&path, "through", Access::Owner).unwrap();
