@@ -19,6 +19,7 @@ use rustix::fs::OFlags;
 use rustix::io::Errno;
 
 pub use part::PartFile;
+use secret::is_secret;
 pub use secret::secret;
 
 /// The longest chain of symlinks that is followed.
@@ -55,11 +56,17 @@ pub enum Target {
 }
 
 impl FileError {
+    /// Creates the error. If `path` is a secret that was given in place of its file, the error says that instead.
     pub fn new(action: &'static str, path: &Path, reason: impl ToString) -> Self {
+        let reason = if is_secret(path) {
+            "the argument is a secret key, not a path; name the file that holds the key".to_owned()
+        } else {
+            reason.to_string()
+        };
         Self {
             action,
             path: path.to_owned(),
-            reason: reason.to_string(),
+            reason,
         }
     }
 }
@@ -69,10 +76,12 @@ pub fn is_standard(path: &Path) -> bool {
     path.as_os_str() == "-"
 }
 
-/// Formats a path for messages; `direction` is `input` or `output`.
+/// Formats a path for messages; `direction` is `input` or `output`. A secret in place of a path is not quoted.
 pub fn shown(path: &Path, direction: &str) -> String {
     if is_standard(path) {
         format!("standard {direction}")
+    } else if is_secret(path) {
+        format!("the {direction} file")
     } else {
         path.display().to_string()
     }

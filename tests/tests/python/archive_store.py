@@ -167,6 +167,14 @@ def a_restore_falls_back_on_an_older_base(cluster):
     refusal = hub.run(*restore[:-1], other_key, "--out", "-", fails=True)
     assert "falling back" not in refusal, refusal
 
+    print("a mistake in an argument is named, and not taken for damage")
+    secret = Path(key).read_text().split()[-1]
+    for command in ([*restore[:-2], "--out", "-"], ["backup", "verify", follower.target]):
+        for value, reason in ((key + ".missing", "damaged.key.missing: No such file"), (secret, "is a secret key")):
+            refusal = hub.run(*command, "--key", value, fails=True)
+            assert reason in refusal and secret not in refusal and "falling back" not in refusal, refusal
+    assert "no such folder" in hub.run("restore", hub.folder / "missing", "--at", "latest", "--out", "-", fails=True)
+
 
 def a_shorter_or_omitted_keep_prunes_nothing_at_once(cluster):
     hub = new_hub(cluster, "kept")

@@ -7,6 +7,9 @@ use roost_model::text::tidy;
 
 use super::{FileError, is_standard, read};
 
+/// Text that identifies a backup's secret key, a private key in PEM format, or a connection string.
+const SECRET_MARKERS: [&str; 3] = ["AGE-SECRET-KEY-1", "PRIVATE KEY-----", "SharedAccessKey="];
+
 /// Returns an option's value, or the contents of the file that it names: `@FILE`, an existing path, or `-` for standard
 /// input.
 ///
@@ -21,6 +24,12 @@ pub fn secret(value: &str) -> Result<Cow<'_, str>, FileError> {
         None => return Ok(Cow::Borrowed(value)),
     };
     read(Path::new(file_name)).map(Cow::Owned)
+}
+
+/// Returns whether `path` is the content of a key file, as in `--key "$(cat backup.key)"`.
+pub(super) fn is_secret(path: &Path) -> bool {
+    let text = path.to_string_lossy();
+    SECRET_MARKERS.iter().any(|marker| text.contains(marker))
 }
 
 /// Returns whether `path` is a file or a pipe, such as a shell creates for `<(…)`.

@@ -26,6 +26,24 @@ fn a_failure_names_the_file() {
 }
 
 #[test]
+fn a_secret_in_place_of_a_path_is_not_quoted() {
+    let (key_file, _) = crate::backup::generate_key();
+    for secret in [
+        key_file.as_str(),
+        key_file.lines().last().unwrap(),
+        "-----BEGIN EC PRIVATE KEY-----\nMHcC\n-----END EC PRIVATE KEY-----",
+        "HostName=hub.test;SharedAccessKeyName=owner;SharedAccessKey=MDEy",
+    ] {
+        assert_eq!(
+            read(Path::new(secret)).unwrap_err().to_string(),
+            "cannot read the input file: the argument is a secret key, not a path; name the file that holds the key"
+        );
+    }
+    let error = read(Path::new("age-secret-key.txt")).unwrap_err();
+    assert!(error.to_string().contains("age-secret-key.txt"), "{error}");
+}
+
+#[test]
 fn utf16_is_decoded_and_ansi_is_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("text");
