@@ -39,7 +39,7 @@ mod user_files;
 pub(crate) use body::{leave_node, next_chunk};
 pub(crate) use client::ServiceClient;
 pub(crate) use context::{Contexts, SavedContext};
-pub(crate) use credential::Credential;
+pub(crate) use credential::{Credential, read_connection_string};
 pub(crate) use device::{Device, DeviceDraft, KeyKind};
 pub(crate) use error::ServiceError;
 pub(crate) use files::{FileNotification, NewFile};

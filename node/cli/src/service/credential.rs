@@ -1,5 +1,6 @@
 //! The credential with which a command calls a hub.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -36,6 +37,18 @@ pub(crate) enum Credential {
         hub: HubName,
         login: Arc<Mutex<Login>>,
     },
+}
+
+/// Returns the connection string that an option holds, or that is in the file that it names; see [`files::secret`].
+///
+/// # Errors
+/// The value is neither a connection string nor a file with one. The error does not quote it.
+pub(crate) fn read_connection_string(value: &str) -> Result<ConnectionString, ServiceError> {
+    let text = files::secret(value)?;
+    ConnectionString::parse(&text).map_err(|error| match text {
+        Cow::Borrowed(text) if !text.contains('=') => ServiceError::NoConnectionStringFile,
+        _ => error.into(),
+    })
 }
 
 impl Credential {

@@ -51,7 +51,9 @@ pub(crate) enum ServiceError {
     WholeCluster,
     #[error("the connection string is not valid")]
     ConnectionString(#[from] InvalidConnectionString),
-    #[error("the connection string looks like a path, but names no file that this user can read")]
+    #[error(
+        "the connection string is neither name=value pairs joined by ; nor a file that this user can read"
+    )]
     NoConnectionStringFile,
     #[error("--via")]
     Via(#[from] InvalidHubName),

@@ -3,17 +3,15 @@
 mod bearer;
 mod context;
 
-use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
 use roost::daemon::owner_socket::KeyRequest;
-use roost::files;
 use roost_model::text::tidy;
 use roost_model::{ConnectionString, ConnectionSubject, HubName};
 
-use super::{Credential, ServiceError};
+use super::{Credential, ServiceError, read_connection_string};
 use crate::dev::{DEFAULT_DATA, Manifest};
 
 /// Options of every command that talks to a hub.
@@ -120,21 +118,16 @@ impl TargetArgs {
             return Ok(target);
         }
         let explicit = self.explicit_connection_string();
-        let explicit = explicit.map(files::secret).transpose()?;
-        if matches!(explicit, Some(Cow::Borrowed(text)) if text.contains('/') && !text.contains('='))
-        {
-            return Err(ServiceError::NoConnectionStringFile);
-        }
-        let explicit = explicit.as_deref();
+        let explicit = explicit.map(read_connection_string).transpose()?;
         let data = self.data_folder();
         // A development cluster that cannot be read matters only when it is needed.
-        let manifest = match (Manifest::read(&data), explicit) {
+        let manifest = match (Manifest::read(&data), &explicit) {
             (Ok(manifest), _) => manifest,
             (Err(_), Some(_)) => None,
             (Err(problem), None) => return Err(ServiceError::Manifest(problem)),
         };
-        let connection_string = match (explicit, &manifest) {
-            (Some(text), _) => ConnectionString::parse(text)?,
+        let connection_string = match (&explicit, &manifest) {
+            (Some(key), _) => key.clone(),
             (None, Some(manifest)) => development_key(manifest, &data, scope)?,
             (None, None) => return Err(ServiceError::NoTarget(data.join("dev.json"))),
         };
@@ -348,8 +341,11 @@ mod tests {
             "{error}"
         );
         std::fs::remove_file(&file).unwrap();
-        let error = args.resolve().unwrap_err();
-        assert!(error.to_string().contains("names no file"), "{error}");
+        for missing in [file.to_str().unwrap(), "owner.key"] {
+            args.connection_string = Some(missing.to_owned());
+            let error = args.resolve().unwrap_err();
+            assert!(error.to_string().contains("nor a file"), "{error}");
+        }
     }
 
     #[test]

@@ -10,7 +10,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use clap::Args;
 use roost::clock;
 use roost::daemon::config::NodeConfig;
@@ -22,7 +22,7 @@ use roost_model::{ConnectionString, HubName};
 use serde_json::{Value, json};
 
 use crate::dev::Manifest;
-use crate::service::{Credential, Target, TargetArgs};
+use crate::service::{Credential, Target, TargetArgs, read_connection_string};
 use bundle::Bundle;
 
 const EXAMPLES: &str = "\
@@ -96,7 +96,7 @@ impl DiagnoseArgs {
         target.hosts.append(&mut self.node);
         let mut keys = Vec::new();
         for key in &self.hub_key {
-            keys.push(ConnectionString::parse(&files::secret(key)?)?);
+            keys.push(read_connection_string(key).context("--hub-key")?);
         }
         if target.policy()? != CLUSTER_KEY_NAME {
             keys.push(target.credential.key()?.clone());

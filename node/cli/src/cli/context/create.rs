@@ -4,11 +4,12 @@ use std::path;
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
-use roost::files;
 use roost::output::{Paint, outln};
-use roost_model::{ConnectionString, ConnectionSubject};
+use roost_model::ConnectionSubject;
 
-use crate::service::{Contexts, Credential, SavedContext, ServiceClient, TargetArgs};
+use crate::service::{
+    Contexts, Credential, SavedContext, ServiceClient, TargetArgs, read_connection_string,
+};
 
 /// Save the hub and the credential that any other command would use with the same options
 #[derive(Debug, Args)]
@@ -74,7 +75,7 @@ impl CreateArgs {
 }
 
 fn read_policy_key(input: &str) -> anyhow::Result<String> {
-    let key = ConnectionString::parse(&files::secret(input)?)?;
+    let key = read_connection_string(input)?;
     ensure!(
         matches!(key.subject, ConnectionSubject::Policy(_)),
         "this connection string belongs to a device"

@@ -1,12 +1,11 @@
 //! Finds the hub for an access token, which names no hub itself.
 
 use reqwest::Url;
-use roost::files;
-use roost_model::{ConnectionString, HubName};
+use roost_model::HubName;
 
 use super::{Scope, Target, TargetArgs, clean_path, host_in, hosts_of};
 use crate::dev::Manifest;
-use crate::service::{Credential, Login, ServiceError};
+use crate::service::{Credential, Login, ServiceError, read_connection_string};
 
 impl TargetArgs {
     /// Finds the hub, for requests without a credential.
@@ -24,7 +23,7 @@ impl TargetArgs {
             development,
         ) {
             (Some(hub), ..) => hub.clone(),
-            (_, Some(text), ..) => ConnectionString::parse(&files::secret(text)?)?.host,
+            (_, Some(text), ..) => read_connection_string(text)?.host,
             (_, _, Some(via), _) => hub_at(via)?,
             (.., Some(node)) => hub_at(&node.address.to_string())?,
             _ => return Err(ServiceError::NoHubForToken),

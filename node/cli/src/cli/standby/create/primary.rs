@@ -4,18 +4,17 @@ use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use indicatif::HumanBytes;
-use roost::files;
 use roost_admin::standby::{PrimarySite, RegisteredStandby};
 use roost_cluster::HubRecord;
 use roost_model::document::{PeerSite, SiteRecord};
-use roost_model::{ConnectionString, HubName, PartitionId};
+use roost_model::{HubName, PartitionId};
 use roost_partition::PartitionBackup;
 
 use crate::cli::input;
 use crate::cli::standby::peer;
 use crate::fetch_backup::Chunks;
 use crate::follow_backup::hub_record;
-use crate::service::{Credential, ServiceClient, Target};
+use crate::service::{Credential, ServiceClient, Target, read_connection_string};
 
 /// A hub that can have a standby, with the rights of its owner.
 pub(super) struct Primary {
@@ -36,7 +35,7 @@ impl Primary {
         addresses: &[String],
         ca: Option<&Path>,
     ) -> anyhow::Result<Self> {
-        let mut key = ConnectionString::parse(&files::secret(key)?)?;
+        let mut key = read_connection_string(key).context("--from")?;
         let mut target = Target {
             credential: Credential::Key(key.clone()),
             ca: ca.map(Path::to_owned),
