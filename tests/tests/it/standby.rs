@@ -15,7 +15,7 @@ async fn a_standby_follows_and_takes_over_in_planned_and_forced_failovers() {
     let arguments = [
         binary,
         folder.display().to_string(),
-        "127.0.58.1".to_owned(),
+        "127.0.59.1".to_owned(),
     ];
     let output = python::run_with(&ca, "standby_site.py", &arguments).await;
     let output = output.unwrap_or_else(|error| panic!("{error:#}"));
