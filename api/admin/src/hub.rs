@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::hub_move::MovePhase;
+use crate::standby::SiteRole;
 
 /// One hub of the cluster.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
@@ -44,6 +45,17 @@ impl HubStatus {
     pub fn answers_to(&self, host: &HubName) -> bool {
         host.matches(&self.name) || self.aliases.iter().any(|alias| host.matches(alias))
     }
+}
+
+/// A [`HubStatus`] with the role of the responding site.
+#[doc(hidden)]
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct HubReport {
+    #[serde(flatten)]
+    pub status: HubStatus,
+    #[serde(default)]
+    pub site_role: SiteRole,
 }
 
 /// A request to create a hub.

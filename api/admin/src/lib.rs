@@ -46,7 +46,7 @@ pub use cluster::{
 pub use connection_info::{ClientPorts, ConnectionInfo};
 pub use endpoint_test::{CheckOutcome, EndpointCheck, EndpointTestResult};
 pub use file::{File, FileObjectStoreStatus, FilePage, FileReplicaStatus, FileReport, FileStatus};
-pub use hub::{Ceiling, CeilingChanges, Ceilings, CreatedHub, HubStatus, NewHub};
+pub use hub::{Ceiling, CeilingChanges, Ceilings, CreatedHub, HubReport, HubStatus, NewHub};
 pub use hub_move::{AcceptedMove, HubMove, MovePhase, MoveProgress};
 pub use login::MqttLogin;
 pub use policy::{Policy, PolicyDocument, PolicyRequest, PolicyUpdate};

@@ -25,6 +25,21 @@ pub enum SiteRole {
     Unknown,
 }
 
+impl SiteRole {
+    /// Returns the role as it is written in JSON.
+    #[doc(hidden)]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Primary => "primary",
+            Self::Standby => "standby",
+            Self::Promoting => "promoting",
+            Self::Demoted => "demoted",
+            Self::Replacing => "replacing",
+            Self::Unknown => "unknown",
+        }
+    }
+}
+
 impl From<document::SiteRole> for SiteRole {
     fn from(role: document::SiteRole) -> Self {
         match role {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::cluster::Healing;
-use crate::hub::HubStatus;
+use crate::hub::{HubReport, HubStatus};
 
 /// The cluster as one node sees it.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
@@ -22,7 +22,7 @@ pub struct ClusterStatus {
     pub nodes: Vec<NodeStatus>,
     /// All hubs, the oldest first.
     #[serde(default)]
-    #[schema(required)]
+    #[schema(value_type = Vec<HubReport>, required)]
     pub hubs: Vec<HubStatus>,
     /// The hub whose partitions are listed.
     #[serde(default)]

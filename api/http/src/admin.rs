@@ -15,7 +15,7 @@ use serde_json::Value;
 use tokio::sync::mpsc;
 
 pub use roost_admin::RestoredHub;
-pub use status::status_document;
+pub use status::{hub_reports, status_document};
 
 /// The node's side of the admin routes: status, membership, upgrade and backup.
 ///

@@ -58,7 +58,7 @@ mod tunnel;
 
 #[doc(hidden)]
 pub use admin::StandbyOptions;
-pub use admin::{Admin, AdminError, RestoreOptions, RestoredHub, status_document};
+pub use admin::{Admin, AdminError, RestoreOptions, RestoredHub, hub_reports, status_document};
 pub use audit::set_audit_log_full;
 pub use config::HttpConfig;
 pub use dashboard::{DashboardConfig, serve_dashboard};

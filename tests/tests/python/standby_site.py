@@ -114,6 +114,10 @@ def lag_metric(site):
     return float(found[1]) if found else 0
 
 
+def listed_states(site, *command):
+    return dict(re.findall(r"^ *(\w+\.local) {2,}(\w+)", site.run(*command), re.MULTILINE))
+
+
 def roles(pair):
     """Returns what a refused command must not change."""
     statuses = [site.status() for site in (pair.home, pair.away)]
@@ -146,6 +150,9 @@ def a_standby_follows_every_change_and_refuses_clients(pair):
         site.run("cluster", "status", "--wait")
         site.run("cluster", "verify", "--hub", HUB)
     assert "standby" in standby.run("cluster", "status", "--hub", HUB)
+    equal(listed_states(primary, "hub", "list"), {HUB: "serves"})
+    for command in (["hub", "list"], ["cluster", "status"]):
+        equal(listed_states(standby, *command), {HUB: "standby", "spare.local": "serves"})
 
     print("without the link, the primary goes on and the lag grows")
     with pair.link_cut():
@@ -350,6 +357,7 @@ def a_forced_failover_keeps_what_it_promises_and_the_old_primary_keeps_the_rest(
     print("the old primary stops once the sites reach each other")
     home.wait_for_status("the demotion", lambda status: status["role"] == "demoted")
     check_refuses_clients(home)
+    equal(listed_states(home, "hub", "list"), {HUB: "demoted"})
     assert b"never shipped" in backup_of(home)
     assert "--discard" in home.run("standby", "promote", HUB, fails=True)
     assert "--discard" in home.create_standby(away, fails=True)

@@ -1,6 +1,19 @@
 //! Turns the cluster layer's status into the documents of the admin routes.
 
-use roost_admin::{ClusterStatus, Healing, TimeSource};
+use roost_admin::{ClusterStatus, Healing, HubReport, HubStatus, TimeSource};
+use roost_cluster::Cluster;
+use roost_model::HubId;
+
+/// Adds this site's role to each hub.
+#[doc(hidden)]
+pub fn hub_reports(cluster: &Cluster, hubs: Vec<HubStatus>) -> Vec<HubReport> {
+    let meta = cluster.meta_state();
+    let report = |status: HubStatus| HubReport {
+        site_role: meta.site_role(HubId(status.id)).into(),
+        status,
+    };
+    hubs.into_iter().map(report).collect()
+}
 
 /// Builds the document that [`Admin::status`](super::Admin::status) returns.
 pub fn status_document(status: roost_cluster::ClusterStatus) -> ClusterStatus {

@@ -2,7 +2,8 @@
 
 use anyhow::Context;
 use roost::output::Table;
-use roost_admin::HubStatus;
+use roost_admin::standby::SiteRole;
+use roost_admin::{HubReport, HubStatus};
 use roost_model::HubName;
 
 use super::client::ServiceClient;
@@ -22,7 +23,7 @@ impl ServiceClient {
 }
 
 /// Builds a table with a row for each hub.
-pub(crate) fn hub_table(hubs: &[HubStatus]) -> Table {
+pub(crate) fn hub_table(hubs: &[HubReport]) -> Table {
     let mut table = Table::new([
         "hub",
         "state",
@@ -32,10 +33,15 @@ pub(crate) fn hub_table(hubs: &[HubStatus]) -> Table {
         "aliases",
         "addresses",
     ]);
-    for hub in hubs {
+    for report in hubs {
+        let hub = &report.status;
+        let activity = match report.site_role {
+            SiteRole::Primary => "serves",
+            role => role.name(),
+        };
         let state = match hub.partitions.saturating_sub(hub.led) {
-            0 if hub.moving.is_some() => "serves, moving".to_owned(),
-            0 => "serves".to_owned(),
+            0 if hub.moving.is_some() => format!("{activity}, moving"),
+            0 => activity.to_owned(),
             leaderless => format!("{leaderless} without leader"),
         };
         let nodes: Vec<String> = hub.nodes.iter().map(ToString::to_string).collect();

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use actix_web::http::StatusCode;
 #[cfg(test)]
-use roost_admin::HubStatus;
+use roost_admin::HubReport;
 use roost_admin::{CreatedHub, NewHub};
 use roost_model::{HubId, NodeId};
 
-use crate::admin::status_document;
+use crate::admin::hub_reports;
 use crate::audit::Record;
 use crate::call::Call;
 use crate::credentials::{connection_string, new_policies};
@@ -18,10 +18,11 @@ use crate::respond::{self, HandlerResult};
 
 /// Lists the hubs of the cluster. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/hubs", operation_id = "listHubs",
-    responses((status = 200, body = Vec<HubStatus>), (status = 503))))]
+    responses((status = 200, body = Vec<HubReport>), (status = 503))))]
 pub(crate) async fn list(call: Call) -> HandlerResult {
     let survey = call.on_cluster(|cluster| async move { cluster.first_hub().survey().await });
-    respond::document(&status_document(survey.await?).hubs)
+    let hubs = survey.await?.hubs;
+    respond::document(&hub_reports(call.edge().unit().cluster(), hubs))
 }
 
 /// Creates a hub with the default policies and settings. Roost extension.

@@ -4,12 +4,13 @@ import { isOperator, session } from "../core/session";
 import { Card, Empty, Heading } from "../parts/layout";
 import { Table } from "../parts/table";
 import { badge, code, soft } from "../parts/values";
-import type { AddressStatus, HubStatus } from "../schemas";
+import type { AddressStatus, HubReport } from "../schemas";
 import { SignInForm } from "./sign-in";
 
-function state({ led, partitions, moving }: HubStatus): VNode {
+function state({ led, partitions, moving, siteRole = "primary" }: HubReport): VNode {
   if (led < partitions) return badge(`${partitions - led} without a leader`, "bad");
-  return moving ? badge(`moving: ${moving}`, "info") : badge("serving", "good");
+  if (moving) return badge(`moving: ${moving}`, "info");
+  return siteRole === "primary" ? badge("serving", "good") : badge(siteRole, siteRole === "demoted" ? "bad" : "info");
 }
 
 const Lists = (): VNode => (
@@ -17,7 +18,7 @@ const Lists = (): VNode => (
     <Card title="Hubs" note="To open another one, sign in with one of its policies">
       <Table
         label="Hubs"
-        rows={useApi<HubStatus[]>("/admin/hubs")}
+        rows={useApi<HubReport[]>("/admin/hubs")}
         columns={[
           [
             "Hub",

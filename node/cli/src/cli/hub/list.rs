@@ -2,7 +2,7 @@
 
 use clap::Args;
 use roost::output::{out, outln, pretty_json};
-use roost_admin::HubStatus;
+use roost_admin::HubReport;
 
 use crate::service::{Received, ServiceClient, TargetArgs, hub_table};
 
@@ -21,7 +21,7 @@ impl ListArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
         let response = client.get(&["admin", "hubs"], &[]).await?;
-        let hubs: Received<Vec<HubStatus>> = response.json().await?;
+        let hubs: Received<Vec<HubReport>> = response.json().await?;
         if self.json {
             outln!("{}", pretty_json(&hubs)?);
         } else {

@@ -10,7 +10,7 @@ use roost_admin::standby::{SiteRole, StandbyStatus};
 use roost_model::HubName;
 use tokio::time::{Instant, sleep};
 
-use super::status::{format_lag, role_name};
+use super::status::format_lag;
 use crate::cli::input::{confirm_name, warn};
 use crate::service::{ServiceClient, ServiceError, TargetArgs};
 use crate::style;
@@ -126,7 +126,7 @@ impl PromoteArgs {
                 // Repeating a forced promotion would overrule whoever has demoted this site meanwhile.
                 role => bail!(
                     "the failover has stopped, because this site's role is now {}",
-                    role_name(role)
+                    role.name()
                 ),
             };
             self.say(&format!("{}s: {step}", started.elapsed().as_secs()));
@@ -209,7 +209,7 @@ fn consequences(status: &StandbyStatus) -> Vec<String> {
         ),
         Some(role) => lines.push(format!(
             "The other site is reachable, and its role is {}.",
-            role_name(role)
+            role.name()
         )),
         None => {}
     }

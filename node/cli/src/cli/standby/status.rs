@@ -65,7 +65,7 @@ impl StatusArgs {
 fn table(status: &StandbyStatus) -> Table {
     let mut table = Table::new(["hub", status.hub.as_str()]);
     let mut row = |name: &str, value: String| table.row([name.to_owned(), value]);
-    row("this site", role_name(status.role).to_owned());
+    row("this site", status.role.name().to_owned());
     row("epoch", status.epoch.to_string());
     if let Some(peer) = &status.peer {
         row("other site", describe_peer(peer));
@@ -83,7 +83,7 @@ fn table(status: &StandbyStatus) -> Table {
 fn describe_peer(peer: &PeerStatus) -> String {
     // A warning or an obstacle has the cause.
     match peer.role {
-        Some(role) => role_name(role).to_owned(),
+        Some(role) => role.name().to_owned(),
         None => "does not answer".to_owned(),
     }
 }
@@ -122,17 +122,6 @@ fn check_readiness(status: &StandbyStatus, max_lag: Duration) -> anyhow::Result<
         bail!("not ready for a failover, because of {warnings}");
     }
     Ok(())
-}
-
-pub(super) fn role_name(role: SiteRole) -> &'static str {
-    match role {
-        SiteRole::Primary => "primary",
-        SiteRole::Standby => "standby",
-        SiteRole::Promoting => "promoting",
-        SiteRole::Demoted => "demoted",
-        SiteRole::Replacing => "replacing",
-        _ => "unknown",
-    }
 }
 
 /// Formats a lag to a tenth of a second, or in whole seconds from a minute on.

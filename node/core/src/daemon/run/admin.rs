@@ -16,7 +16,9 @@ use roost_cluster::{
     BackupPart, BackupUnavailable, Cluster, Hub, JoinError, MetaRejection, RemovalError,
     UpgradeError,
 };
-use roost_http::{Admin, AdminError, RestoreOptions, RestoredHub, StandbyOptions, status_document};
+use roost_http::{
+    Admin, AdminError, RestoreOptions, RestoredHub, StandbyOptions, hub_reports, status_document,
+};
 use roost_model::x509::certificates_from;
 use roost_model::{NodeId, PartitionId};
 use serde::Serialize;
@@ -132,11 +134,15 @@ impl NodeAdmin {
                 .collect(),
         };
         let status = status_document(status.with_findings(&findings));
-        to_json(StatusResponse {
+        let hubs = hub_reports(cluster, status.hubs.clone());
+        let mut json = to_json(StatusResponse {
             status,
             links,
             findings,
-        })
+        })?;
+        // `ClusterStatus` is a released type, so its hubs cannot get another field.
+        json["hubs"] = to_json(hubs)?;
+        Ok(json)
     }
 }
 

@@ -4,7 +4,8 @@ use std::fmt;
 
 use indicatif::HumanBytes;
 use roost::output::{Paint, Table, one_line};
-use roost_admin::{ClusterStatus, NodeStatus};
+use roost_admin::{ClusterStatus, HubReport, NodeStatus};
+use serde::Deserialize as _;
 
 use super::findings::{missing_links, problems};
 use crate::cli::cluster::healing::healing_line;
@@ -31,7 +32,8 @@ impl fmt::Display for Report<'_> {
         writeln!(f, "{name} as node {} sees it\n", status.answered_by)?;
         write!(f, "{}", nodes(status).indented(2))?;
         if status.hubs.len() > 1 {
-            write!(f, "\n{}", hub_table(&status.hubs).indented(2))?;
+            let hubs = Vec::from_iter(status.list("hubs").iter().flat_map(HubReport::deserialize));
+            write!(f, "\n{}", hub_table(&hubs).indented(2))?;
         }
         if let Some(healing) = status.healing {
             writeln!(f, "\n  {}", healing_line(healing))?;
