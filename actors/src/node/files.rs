@@ -15,7 +15,7 @@ use roost_cluster::Hub;
 use roost_cluster::rpc::Stream;
 use roost_files::{FileStore, HubFolder};
 use roost_model::document::FileStoreSettings;
-use roost_model::file::{FileOverhead, UploadId};
+use roost_model::file::{BlockRecord, FileOverhead, UploadId};
 use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind};
 use roost_model::{ETag, ErrorCode, HubId, NodeId, PartitionId, Timestamp};
 use roost_partition::NotificationLimits;
@@ -133,7 +133,7 @@ impl Files {
     /// Returns a stamp that orders writes of one block: cluster time in microseconds, strictly increasing on this node.
     pub(crate) fn next_stamp(&self, now: Timestamp) -> u64 {
         let mut last = self.last_stamp.lock();
-        *last = now.as_millis().saturating_mul(1000).max(*last + 1);
+        *last = BlockRecord::stamp_at(now).max(*last + 1);
         *last
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_model::file::{FileContent, StagedUploads, UploadId};
+use roost_model::file::{BlockRecord, FileContent, StagedUploads, UploadId};
 use tokio::time::timeout;
 
 use crate::block::{BlockId, BlockRef, ListEntry, MAX_LIST_BLOCKS, UploadKey};
@@ -29,9 +29,16 @@ pub struct BlockSources {
     pub staged: StagedUploads,
     /// The file's current content.
     pub committed: Option<FileContent>,
-    /// Whether `staged` is known to record every block that was written since `committed` was committed.
+    /// Whether `staged` is known to have dropped no record since `committed` was committed.
     #[doc(hidden)]
     pub is_staged_complete: bool,
+    /// The stamp of the hub's last restore or forced failover. A write that was lost then, with its record, may have
+    /// replaced any older block.
+    #[doc(hidden)]
+    pub restore_stamp: u64,
+    /// Whether `committed` is older than that restore.
+    #[doc(hidden)]
+    pub is_committed_before_restore: bool,
 }
 
 /// The ids and sizes of the blocks that a list may name.
@@ -46,6 +53,20 @@ pub struct BlockList {
 
 /// A block, and the upload that holds it.
 type Located = (UploadId, BlockRef);
+
+impl BlockSources {
+    fn allows_own(&self, block: BlockRecord) -> bool {
+        self.staged.allows_own(block) && self.is_after_restore(block)
+    }
+
+    fn allows_other(&self, block: BlockRecord) -> bool {
+        self.staged.allows_other(block) && self.is_after_restore(block)
+    }
+
+    fn is_after_restore(&self, block: BlockRecord) -> bool {
+        self.staged.newest_stamp(block) >= self.restore_stamp
+    }
+}
 
 pub(crate) async fn put_list(
     shared: &Arc<Shared>,
@@ -120,7 +141,7 @@ async fn resolve(
         entries.iter().all(|entry| match entry {
             ListEntry::Latest(id) | ListEntry::Uncommitted(id) => own
                 .get(id)
-                .is_some_and(|(stamp, block)| sources.staged.allows_own(block.record(*stamp))),
+                .is_some_and(|(stamp, block)| sources.allows_own(block.record(*stamp))),
             ListEntry::Committed(_) => true,
         })
     };
@@ -142,7 +163,7 @@ async fn resolve(
         } else {
             sources.is_staged_complete && sources.staged.allows_committed(block.record(0))
         };
-        if is_latest {
+        if is_latest && !sources.is_committed_before_restore {
             uploaded
                 .entry(block.id.clone())
                 .or_insert_with(|| (*upload, block.clone()));
@@ -176,7 +197,7 @@ fn locate(
 ) -> impl Iterator<Item = (BlockId, Located)> {
     inventory
         .into_iter()
-        .filter(move |(_, (stamp, block))| sources.staged.allows_own(block.record(*stamp)))
+        .filter(move |(_, (stamp, block))| sources.allows_own(block.record(*stamp)))
         .map(move |(id, (_, block))| (id, (upload, block)))
 }
 
@@ -193,7 +214,7 @@ async fn staged_elsewhere(
         }
         let other = UploadKey::new(key.partition, upload);
         for (id, (stamp, block)) in inventory::fetch(shared, other, &|_| false).await? {
-            if sources.staged.allows_other(block.record(stamp))
+            if sources.allows_other(block.record(stamp))
                 && newest.get(&id).is_none_or(|(known, _)| *known < stamp)
             {
                 newest.insert(id, (stamp, (upload, block)));

@@ -200,7 +200,7 @@ async fn an_older_version_is_never_substituted_for_a_lost_block() {
     let sources = BlockSources {
         staged: stage(&store, 4, &blocks).await,
         committed: Some(put_list(&store, &["c"]).await.unwrap()),
-        is_staged_complete: false,
+        ..BlockSources::default()
     };
     for (node, number) in [(1, 3), (1, 4), (2, 3), (2, 4)] {
         let replica = network.store(node);
@@ -235,6 +235,7 @@ async fn a_committed_block_is_the_latest_unless_a_lost_block_has_replaced_it() {
         committed: Some(put_list(&store, &["a", "b"]).await.unwrap()),
         staged: stage(&store, 4, &[(3, "b", "lost"), (4, "c", "new")]).await,
         is_staged_complete: true,
+        ..BlockSources::default()
     };
     for node in 1..=3 {
         let replica = network.store(node);

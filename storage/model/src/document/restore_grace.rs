@@ -26,10 +26,10 @@ impl RestoreGrace {
         }
     }
 
-    /// Returns whether the hub was restored at or after `at`.
+    /// Returns when the hub was restored, or the Unix epoch if it never was.
     #[doc(hidden)]
-    pub fn began_since(self, at: Timestamp) -> bool {
-        self.until >= at.saturating_add(GRACE_PERIOD)
+    pub fn began_at(self) -> Timestamp {
+        self.until.saturating_sub(GRACE_PERIOD)
     }
 }
 

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use bincode::{Decode, Encode};
 
 use super::UploadId;
+use crate::time::Timestamp;
 
 /// Maximum number of uncommitted blocks per file name, as in the Blob protocol.
 const MAX_RECORDS: usize = 100_000;
@@ -40,6 +41,12 @@ impl BlockRecord {
             stamp,
             checksum,
         }
+    }
+
+    /// Returns the lowest stamp of a block that is written at `at`.
+    #[doc(hidden)]
+    pub fn stamp_at(at: Timestamp) -> u64 {
+        at.as_millis().saturating_mul(1000)
     }
 
     /// Returns whether this is the acknowledged block or a newer write. A copy of the block may have lost its stamp, so
@@ -75,6 +82,16 @@ impl StagedUploads {
     pub fn allows_own(&self, block: BlockRecord) -> bool {
         let known = self.own.get(&block.id_hash);
         known.is_none_or(|known| block.is_current(*known))
+    }
+
+    /// Returns the stamp of a block's newest write. The records have it even if a copy of the block has lost it.
+    #[doc(hidden)]
+    pub fn newest_stamp(&self, block: BlockRecord) -> u64 {
+        [&self.own, &self.others]
+            .into_iter()
+            .filter_map(|records| records.get(&block.id_hash))
+            .filter(|(_, checksum)| *checksum == block.checksum)
+            .fold(block.stamp, |newest, (stamp, _)| newest.max(*stamp))
     }
 
     /// Returns whether no upload has replaced a block of the stored file with other bytes.

@@ -86,6 +86,14 @@ impl OpenUpload {
                 .ask(self.partition, ListStagedUploads(self.upload.id))
         };
         sources.staged = retry(list, HubError::is_transient).await?;
+        let restored_at = self.hub.context.stored::<RestoreGrace>().began_at();
+        // A restore on a machine whose clock was ahead must not invalidate every new block.
+        if restored_at <= self.hub.context.cluster.clock().now() {
+            sources.restore_stamp = BlockRecord::stamp_at(restored_at);
+        }
+        sources.is_committed_before_restore = self
+            .file()
+            .is_some_and(|file| file.modified_at <= restored_at);
         // Asked after the records, so that records that are dropped in between are not missed.
         if let Some(file) = local.filter(|file| file.content.upload != self.upload.id) {
             sources.is_staged_complete = self.are_staged_blocks_recorded(file).await?;
@@ -93,11 +101,9 @@ impl OpenUpload {
         Ok(sources)
     }
 
-    /// Returns whether every block that was written since the commit of `file` is still recorded.
+    /// Returns whether no record of a block has been dropped since the commit of `file`.
     async fn are_staged_blocks_recorded(&self, file: &StoredFile) -> Result<bool, HubError> {
-        // A restore loses the records that were written after its backup.
-        let restore = self.hub.context.stored::<RestoreGrace>();
-        if self.hub.level() < Level::V0_5 || restore.began_since(file.modified_at) {
+        if self.hub.level() < Level::V0_5 {
             return Ok(false);
         }
         let request = HasDroppedBlocks(file.name.clone());
