@@ -11,7 +11,7 @@
 #   lint        ansible-lint on the packaged playbooks
 #   playbooks   install.yml, add-node.yml and replace-node.yml, and the input that they refuse
 #   upgrade     upgrade.yml on a cluster that was installed by hand, which install.yml then takes over
-#   recovery    install.yml after an interruption, after certificates have expired, and around a restore
+#   recovery    install.yml after an interruption, after certificates have expired, and around a restore and a rescue
 #
 # The cluster is formed with OLD_BINARY, an earlier release, and upgraded to BINARY. Without one, both packages hold
 # BINARY. Release 0.1 had no package, and is set up by hand as its manual said.

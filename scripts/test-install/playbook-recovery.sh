@@ -2,7 +2,7 @@
 # The part "recovery" of test-install.sh, with Debian's ansible-core, and a data folder outside /var/lib/roost.
 
 recovery_steps=(resume_an_interrupted_installation correct_a_bad_setting renew_expired_certificates
-  use_a_certificate_of_another_ca restore_onto_prepared_machines)
+  use_a_certificate_of_another_ca restore_onto_prepared_machines add_nodes_after_a_rescue)
 
 resume_an_interrupted_installation() {
   ansible=$debians_ansible backup_host=
@@ -68,8 +68,8 @@ restore_onto_prepared_machines() {
     destroy_machine "$machine"
   done
   create_hosts 1 2 3
-  play_is_refused 'records a cluster, but no host has its data' install
-  play install -e roost_start=false
+  play_is_refused 'records a cluster, but no host has its data.*roost_start=false' install
+  prints 'Next, run .roost restore' play install -e roost_start=false
   cp "$work/$operator/root/hub.backup" "$work/1/root/"
   on 1 'roost restore hub.backup --config /etc/roost/node.toml'
   operate 'rm pki/cluster.json'
@@ -80,4 +80,23 @@ restore_onto_prepared_machines() {
   assert_voters '[1, 2, 3]'
   assert_nothing_lost
   play_changes_nothing install
+}
+
+add_nodes_after_a_rescue() {
+  operate 'roost cluster verify' # node 3 has everything, so the rescue must lose nothing
+  destroy_machine 1
+  destroy_machine 2
+  create_hosts 1 2
+  eventually on 3 'curl -sS http://127.0.0.1:9600/readyz | grep false'
+  play_is_refused 'node 1 has run before.*roost rescue' install
+  on 3 'systemctl stop roost
+    runuser -u roost -- roost rescue --config /etc/roost/node.toml --lost 1,2 --confirm hub.example.com
+    systemctl start roost'
+  await_ready 3
+  operate 'rm pki/cluster.json'
+  play_is_refused 'node 1 was removed from the cluster' add-node
+  write_inventory 1:4 2:5 3
+  play add-node
+  assert_voters '[3, 4, 5]'
+  assert_nothing_lost
 }

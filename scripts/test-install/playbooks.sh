@@ -35,6 +35,8 @@ refuse_bad_inventories() {
   write_settings 'log: {fromat: json}'
   play_is_refused 'roost_settings is invalid.*fromat' install
   write_settings ''
+  operate 'sed -i s/roost_backup:/roost_backups:/ inventory.yml'
+  play_is_refused 'no group roost_backups; did you mean roost_backup' install
   : >"$work/$operator/root/inventory.yml"
   play_is_refused 'no host in the group roost' install
   write_inventory 1 2 3

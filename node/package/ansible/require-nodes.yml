@@ -6,4 +6,6 @@
   tasks:
     - name: Report the missing group
       ansible.builtin.fail:
-        msg: The inventory has no host in the group roost. Name the inventory with -i.
+        msg: >-
+          The inventory has no host in the group roost. Name the inventory with -i. If a warning above says that it
+          cannot be parsed, correct it, and save it as UTF-8.

@@ -20,9 +20,9 @@ const MAX_ADDRESS_CHARS: usize = 259;
 /// `problems` lists faults, and `notes` lists warnings. `needed` says why a node must not be stopped now, and is null
 /// if it may be.
 ///
-/// Two more fields appear only when they apply. `withdrawn` is true if the responding node has closed its links because
+/// Three more fields appear only when they apply. `withdrawn` is true if the responding node has closed its links because
 /// its disk hangs, so that it cannot tell whether the others run. `otherClusterNodes` lists the ids of the nodes that
-/// answer for another cluster.
+/// answer for another cluster, and `removedNodes` those of former members, which cannot be used again.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/cluster", operation_id = "getCluster",
     params(("hub" = Option<String>, Query, description = "Name or alias of a hub; the first hub when absent")),
     responses((status = 200, body = ClusterStatus), (status = 404), (status = 503))))]

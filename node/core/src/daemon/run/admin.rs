@@ -34,6 +34,7 @@ use crate::daemon::config::NodeConfig;
 
 /// The response of `GET /admin/cluster`.
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 struct StatusResponse {
     #[serde(flatten)]
     status: ClusterStatus,
@@ -41,6 +42,9 @@ struct StatusResponse {
     links: MissingLinks,
     /// The problems and notes, each with its kind.
     findings: Vec<Problem>,
+    /// The ids of former members, which no node can use again.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    removed_nodes: Vec<u64>,
 }
 
 /// The implementation of `/admin/cluster`.
@@ -139,6 +143,7 @@ impl NodeAdmin {
             status,
             links,
             findings,
+            removed_nodes: Vec::from_iter(cluster.meta_state().retired.iter().map(|id| id.get())),
         })?;
         // `ClusterStatus` is a released type, so its hubs cannot get another field.
         json["hubs"] = to_json(hubs)?;

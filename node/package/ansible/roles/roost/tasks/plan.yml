@@ -12,6 +12,7 @@
       vars:
         _roost_request:
           options: "{{ _roost_specification.argument_specs.main.options }}"
+          groups: "{{ groups }}"
           hosts: "{{ _roost_hosts | map('extract', hostvars, '_roost_inventory') | list }}"
           machines: "{{ _roost_hosts | map('extract', hostvars, '_roost_machine') | list }}"
       register: _roost_planned
@@ -20,9 +21,11 @@
       check_mode: false
       no_log: true
 
+    # Unlike fail, debug prints each reason on its own line.
     - name: Stop before any machine is changed
-      ansible.builtin.fail:
+      ansible.builtin.debug:
         msg: "{{ _roost_planned.stderr_lines | default([], true) or _roost_planned.msg }}"
+      failed_when: true
       when: _roost_planned.rc | default(1) != 0
 
 - name: Keep the plan

@@ -51,6 +51,10 @@ class Cluster:
         self.status, self.via = json.loads(result.stdout), via
         return ""
 
+    def was_removed(self, node: int) -> bool:
+        """Returns whether an id is that of a former member. Releases before 0.5 do not report these."""
+        return node not in self.members and node in [*self.status.get("removedNodes", []), *self.pki.used_ids]
+
     def lasting_problems(self) -> list[str]:
         """Returns the problems that do not pass within some seconds, as the lag of a busy replica does."""
         if self.status.get("problems"):

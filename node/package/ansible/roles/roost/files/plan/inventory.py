@@ -126,6 +126,7 @@ class Inventory:
         report.stop_if_refused()
         self.check_variables(report)
         self.check_duplicates(report)
+        check_groups(request["groups"], report)
 
     def path(self, variable: str) -> Path:
         return self.folder / Path(self.variables[variable]).expanduser()
@@ -166,6 +167,15 @@ class Inventory:
         for ip in self.floating_ips:
             if addresses.count(ip) > 1:
                 report.refuse(f"the floating IP {ip} is a node's address, or is listed twice")
+
+
+def check_groups(groups: dict[str, list[str]], report: Report) -> None:
+    """Refuses a misspelled backup group, which would leave the hub without a backup."""
+    if "roost_backup" in groups:
+        return
+    for name in groups:
+        if difflib.SequenceMatcher(None, name.lower(), "roost_backup").ratio() >= 0.8:
+            report.refuse(f"the role has no group {name}; did you mean roost_backup?")
 
 
 def parse_variables(entry: dict[str, Any], options: dict[str, Any], report: Report) -> dict[str, Any]:

@@ -6,6 +6,8 @@ from report import Report
 
 from cluster import Cluster
 
+REGAIN_QUORUM = "first regain the quorum: start the nodes that have data, and if they are too few, run `roost rescue`"
+
 
 def check_data(inventory: Inventory, pki: Pki, report: Report) -> None:
     if not pki.cas:
@@ -28,7 +30,10 @@ def check_data(inventory: Inventory, pki: Pki, report: Report) -> None:
                 + "; check the host and its mounts, or move the data away"
             )
         elif (found := machine.node or configured) not in (0, node.id):
-            report.refuse(f"{node.name}: {machine.data} holds the data of node {found}, but roost_node_id is {node.id}")
+            report.refuse(
+                f"{node.name}: {machine.data} holds the data of node {found}, but roost_node_id is {node.id}; correct "
+                "the id. If that node was removed, stop it and move its data away"
+            )
 
 
 def joining(inventory: Inventory, cluster: Cluster) -> list[Host]:
@@ -42,7 +47,13 @@ def check_members(inventory: Inventory, pki: Pki, cluster: Cluster, report: Repo
         elif pki.is_recorded and inventory.variables["roost_start"]:
             report.refuse(
                 f"{pki.record_path} records a cluster, but no host has its data; check the inventory and the mounts. "
-                "To create an empty cluster under the same name, delete that file"
+                "To restore a backup, add -e roost_start=false. To create an empty cluster under the same name, delete "
+                "that file"
+            )
+        elif not inventory.variables["roost_start"]:
+            report.warnings.append(
+                "no node will be started. Next, run `roost restore` on one node and start it. Then delete "
+                f"{pki.record_path} if it exists, and run install.yml without roost_start"
             )
         return
     if not inventory.variables["roost_start"]:
@@ -53,14 +64,14 @@ def check_members(inventory: Inventory, pki: Pki, cluster: Cluster, report: Repo
     for node in inventory.nodes:
         member = cluster.members.get(node.id)
         if member and not node.machine.data and member["incarnation"] > 0:
+            replace = f"give the host a new roost_node_id, and run replace-node.yml with -e roost_replaces={node.id}"
             report.refuse(
                 f"{node.name}: node {node.id} has run before, but this host has none of its data; check the mount. "
-                f"If the data is lost, give the host a new roost_node_id, and run replace-node.yml with "
-                f"-e roost_replaces={node.id}"
+                f"If the data is lost, {replace if cluster.status.get('metaLeader') else REGAIN_QUORUM}"
             )
         elif member and not node.machine.data and inventory.operation != "install":
             report.refuse(f"{node.name}: node {node.id} has never started; run install.yml first")
-        elif not member and (node.machine.cluster or node.id in pki.used_ids):
+        elif not member and (node.machine.cluster or cluster.was_removed(node.id)):
             report.refuse(
                 f"{node.name}: node {node.id} was removed from the cluster; take the host out of the inventory, "
                 "or give it a new roost_node_id and an empty data folder"
@@ -89,7 +100,7 @@ def check_absent(inventory: Inventory, pki: Pki, cluster: Cluster, report: Repor
             report.stop("name the node to remove: -e roost_replaces=ID")
         if replaced in listed:
             report.stop(f"node {replaced} is still in the inventory; put its successor there, with a new roost_node_id")
-        if replaced not in cluster.members and replaced not in pki.used_ids:
+        if replaced not in cluster.members and not cluster.was_removed(replaced):
             report.refuse(f"roost_replaces: the cluster has no node {replaced}")
         # The successor may have joined in an interrupted run, which has not recorded it.
         has_successor = joining(inventory, cluster) or (listed - set(pki.used_ids) if pki.used_ids else len(listed) > 2)
@@ -101,4 +112,4 @@ def check_absent(inventory: Inventory, pki: Pki, cluster: Cluster, report: Repor
             "inventory; list it, replace it with replace-node.yml, or run `roost cluster remove`"
         )
     if joining(inventory, cluster) and not cluster.status.get("metaLeader"):
-        report.refuse("the cluster has no quorum, so no node can join it")
+        report.refuse(f"the cluster has no quorum, so no node can join it; {REGAIN_QUORUM}")
