@@ -56,6 +56,9 @@ pub struct HubReport {
     pub status: HubStatus,
     #[serde(default)]
     pub site_role: SiteRole,
+    /// Whether another cluster has a copy of the hub, as its primary or standby.
+    #[serde(default)]
+    pub has_other_site: bool,
 }
 
 /// A request to create a hub.

@@ -137,6 +137,14 @@ impl Rescue {
             .map(|hub| &hub.settings.configuration.name)
     }
 
+    /// Returns the hubs that have a copy at another site.
+    #[doc(hidden)]
+    pub fn hubs_with_other_site(&self) -> impl Iterator<Item = &HubName> {
+        let hubs = self.state.units.iter();
+        hubs.filter(|(id, _)| self.state.site(**id).peer.is_some())
+            .map(|(_, hub)| &hub.settings.configuration.name)
+    }
+
     /// Lists the replicas of the meta group (`None`) and of each partition, with the one that a rescue would use first.
     pub fn replicas(
         &self,

@@ -39,7 +39,7 @@ from standby.data import (
     writing,
 )
 from standby.sites import HUB, two_sites
-from standby.uploads import uploads_continue_after_planned_failovers
+from standby.uploads import begin_overwrites, check_lost_block_is_not_substituted, uploads_continue_after_planned_failovers
 
 # isort: split
 # Importing `point_in_time` has added this module's folder to the path.
@@ -105,7 +105,7 @@ def sasl_outcome(client, user, password):
 
 
 def check_unavailable(status, text):
-    assert status == 503 and "503001" in text, f"{status} {text}"
+    assert status == 503 and "503001" in text and "the primary site" in text, f"{status} {text}"
 
 
 def lag_metric(site):
@@ -290,6 +290,8 @@ def a_refused_command_changes_neither_site(pair):
     home, away = pair.home, pair.away
     before = roles(pair)
     assert "--discard" in away.create_standby(home, fails=True)
+    assert "--yes" in away.create_standby(home, "--discard", fails=True)
+    assert "another site" in away.run("hub", "delete", HUB, stdin="", fails=True)
     assert "certificate" in away.create_standby(home, "--discard", ca=away.ca, fails=True)
     assert re.search("cluster|device", home.create_standby(home, "--discard", fails=True))
     # This would replace the primary with a copy of its standby.
@@ -332,13 +334,14 @@ def a_standby_whose_slot_is_lost_needs_a_new_copy(pair):
     send(home, "after the lost slot")
     equal(roles(pair), before)
     home.as_owner("hub", "set", "backup.max_log_size=default")
-    away.create_standby(home, "--discard")
+    away.create_standby(home, "--discard", "--yes")
     pair.catch_up()
     check_same_rows(pair)
 
 
 def a_forced_failover_keeps_what_it_promises_and_the_old_primary_keeps_the_rest(pair):
     home, away = pair.home, pair.away
+    overwrites = begin_overwrites(pair)
     with contextlib.ExitStack() as cut:
         with writing(pair, "forced") as (acknowledged, wait_for_more):
             certain = set(acknowledged)
@@ -346,24 +349,29 @@ def a_forced_failover_keeps_what_it_promises_and_the_old_primary_keeps_the_rest(
             cut.enter_context(pair.link_cut())
             wait_for_more()
         send(home, "never shipped")
+        for upload in overwrites:
+            upload.stage(a=b"lost ")
         printed = pair.fail_over("--force", "--yes")
         replicated = datetime.fromisoformat(re.search(r"replicated time: ([^,\s]+)", printed)[1]).timestamp()
         promised = {body for body, at in acknowledged.items() if at < replicated - MAX_CLOCK_ERROR}
         found = bodies(away)
         assert certain <= promised <= found and "never shipped" not in found, (printed, promised - found)
         send(away, "after the forced failover")
+        for upload in overwrites:
+            check_lost_block_is_not_substituted(upload)
         equal(home.status()["role"], "primary")
 
     print("the old primary stops once the sites reach each other")
     home.wait_for_status("the demotion", lambda status: status["role"] == "demoted")
     check_refuses_clients(home)
     equal(listed_states(home, "hub", "list"), {HUB: "demoted"})
+    assert "--yes" in home.create_standby(away, "--discard", fails=True)
     assert b"never shipped" in backup_of(home)
     assert "--discard" in home.run("standby", "promote", HUB, fails=True)
     assert "--discard" in home.create_standby(away, fails=True)
 
     print("a new copy replaces it in place, and it can be the primary again")
-    home.create_standby(away, "--discard")
+    home.create_standby(away, "--discard", "--yes")
     send(away, "after the new copy")
     pair.catch_up()
     check_same_rows(pair)

@@ -205,7 +205,8 @@ fn obstacles(
                 applied: Some(_), ..
             } => {}
             SiteMode::Stopped { .. } => obstacles.push(format!(
-                "partition {partition} was rescued and cannot follow: run `roost standby create --discard`"
+                "partition {partition} was rescued and cannot follow: run `roost standby remove` at the primary, and \
+                 then `roost standby create --discard`"
             )),
             _ if obstacles.is_empty() => {
                 obstacles.push("this site has not begun to follow the primary yet".to_owned());

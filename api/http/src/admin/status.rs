@@ -8,9 +8,13 @@ use roost_model::HubId;
 #[doc(hidden)]
 pub fn hub_reports(cluster: &Cluster, hubs: Vec<HubStatus>) -> Vec<HubReport> {
     let meta = cluster.meta_state();
-    let report = |status: HubStatus| HubReport {
-        site_role: meta.site_role(HubId(status.id)).into(),
-        status,
+    let report = |status: HubStatus| {
+        let site = meta.site(HubId(status.id));
+        HubReport {
+            status,
+            site_role: site.role.into(),
+            has_other_site: site.peer.is_some(),
+        }
     };
     hubs.into_iter().map(report).collect()
 }

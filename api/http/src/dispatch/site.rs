@@ -5,17 +5,24 @@ use actix_web::{HttpMessage as _, HttpRequest};
 use roost_admin::slot::{ANY_EPOCH, PRIMARY_EPOCH_HEADER};
 use roost_edge::Edge;
 use roost_model::ErrorCode;
+use roost_model::document::SiteRole;
 
 use crate::error::ApiError;
 use crate::observe::PrimaryOnly;
 use crate::route::Route;
 
 /// Fails with 503001 if only the primary may serve the request and this site is not it. Fails with 412001 if the request
-/// is for the primary of another epoch.
+/// is for the primary of another epoch, and with 409000 if it is for a backup of data that is being replaced.
 pub(super) fn check(request: &HttpRequest, route: &Route, edge: &Edge) -> Result<(), ApiError> {
     let epoch = request.headers().get(PRIMARY_EPOCH_HEADER);
     if epoch.is_some() || !route.is_served_at_standby() {
         edge.check_primary()?;
+    }
+    if route.template.starts_with("/admin/backup/")
+        && edge.unit().site_role() == SiteRole::Replacing
+    {
+        let text = "this site's data is being replaced by a new copy: back up the primary site";
+        return Err(ApiError::new(ErrorCode::GenericConflict, text));
     }
     if !route.is_served_at_standby() && edge.unit().site().peer.is_some() {
         request.extensions_mut().insert(PrimaryOnly(edge.clone()));

@@ -38,6 +38,10 @@ pub(crate) async fn patch(mut call: Call) -> HandlerResult {
     let (current, _) = call.hub().settings()?;
     let changes = normalize_names(changes, &current, "")?;
     Record::set_details(&call.request, &assignments(&changes, "").join("; "));
+    // Only aliases can differ between a hub's sites.
+    if changes.keys().any(|name| name != "aliases") {
+        call.edge().check_primary()?;
+    }
     check_new_name(&call, &changes)?;
     if !call.query.flag("force")?
         && let Some(access) = changes.get("access")

@@ -42,8 +42,8 @@ fn of_role(meta: &MetaState, hub: HubId, modes: &Modes, now: Timestamp) -> Optio
              standby demote`, and then `roost standby promote {name} --force` at one of the sites"
         ))),
         (SiteRole::Standby, Some(partitions)) => Some(error(format!(
-            "standby of {name}: replication has stopped in {partitions}, as after a rescue: run `roost standby create \
-             --discard`"
+            "standby of {name}: replication has stopped in {partitions}, as after a rescue: run `roost standby remove` \
+             at the primary, and then `roost standby create --discard`"
         ))),
         (SiteRole::Standby, None) => Some(of_lag(&name, modes, now)),
         (SiteRole::Promoting { .. }, _) => Some(note(format!(

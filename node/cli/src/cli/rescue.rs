@@ -20,7 +20,7 @@ use roost_cluster::transport::tcp::TcpTransport;
 use roost_model::text::tidy;
 use roost_model::{HubName, NodeId, PartitionId};
 
-use super::input::confirm_name;
+use super::input::{confirm_name, warn};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -99,6 +99,7 @@ impl RescueArgs {
             rescue.is_needed(),
             "the nodes whose data is here are a quorum of every group: start them, and nothing is lost"
         );
+        rescue.hubs_with_other_site().for_each(warn_of_other_site);
         let lost = list(rescue.lost());
         if self.lost.is_empty() {
             outln!(
@@ -183,6 +184,14 @@ impl RescueArgs {
         );
         Ok(())
     }
+}
+
+/// Warns that the other site of a hub may be a better source than a rescue.
+pub(super) fn warn_of_other_site(hub: &HubName) {
+    warn(&format!(
+        "{hub} has another site, which may have newer writes: run `roost standby status {hub}` there, and consider \
+         promoting it by force instead. After a rescue, the standby must be set up again"
+    ));
 }
 
 /// Refuses a folder that is named twice. Locking it again would fail with a misleading error about a running node.

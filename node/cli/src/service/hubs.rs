@@ -14,8 +14,13 @@ impl ServiceClient {
     /// # Errors
     /// The hub does not exist, or the request fails.
     pub(crate) async fn hub_status(&self, name: &HubName) -> anyhow::Result<HubStatus> {
-        let hubs: Vec<HubStatus> = self.get(&["admin", "hubs"], &[]).await?.json().await?;
-        let hub = hubs.into_iter().find(|hub| hub.answers_to(name));
+        Ok(self.hub_report(name).await?.status)
+    }
+
+    /// Like [`Self::hub_status`], with the hub's sites.
+    pub(crate) async fn hub_report(&self, name: &HubName) -> anyhow::Result<HubReport> {
+        let hubs: Vec<HubReport> = self.get(&["admin", "hubs"], &[]).await?.json().await?;
+        let hub = hubs.into_iter().find(|hub| hub.status.answers_to(name));
         hub.with_context(|| {
             format!("the cluster has no hub {name}; `roost hub list` shows its hubs")
         })

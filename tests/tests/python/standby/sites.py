@@ -52,7 +52,7 @@ class Site(Hub):
 
     def create_standby(self, source, *options, ca=None, fails=False):
         origin = ["--from", source.owner, "--from-via", source.via, "--from-ca", ca or source.ca]
-        printed = self.run("standby", "create", *origin, "--own-via", self.via, *options, fails=fails)
+        printed = self.run("standby", "create", *origin, "--own-via", self.via, *options, stdin="", fails=fails)
         if not fails:
             source.run("standby", "set", HUB)
         return printed

@@ -3,6 +3,7 @@
 import base64
 import random
 import ssl
+import urllib.error
 import urllib.request
 
 from dev_cluster import token
@@ -72,9 +73,29 @@ def begin_uploads(pair, prefix):
     return finish
 
 
+def begin_overwrites(pair):
+    """Returns uploads that each find an outdated block `a`: committed, uncommitted, and of an abandoned upload."""
+    committed = Upload(pair, "forced-committed").stage(a=b"old ")
+    committed.commit("a")
+    Upload(pair, "forced-abandoned").stage(a=b"old ").report(False)
+    return [committed, Upload(pair, "forced-open").stage(a=b"old "), Upload(pair, "forced-abandoned")]
+
+
+def check_lost_block_is_not_substituted(upload):
+    upload.stage(b=b"end")
+    try:
+        raise AssertionError(f"{upload.info['blobName']} was committed as {upload.commit('ab')}")
+    except urllib.error.HTTPError as error:
+        assert b"InvalidBlockList" in error.read(), error
+    # Writing the block again helps, also with the same bytes. A repeated list succeeds too.
+    upload.stage(a=b"old ")
+    equal([upload.commit("ab"), upload.commit("ab")], [b"old end"] * 2)
+    upload.report(True)
+
+
 def uploads_continue_after_planned_failovers(pair):
     finish_copied = begin_uploads(pair, "copied")
-    pair.away.create_standby(pair.home, "--discard")
+    pair.away.create_standby(pair.home, "--discard", "--yes")
     pair.catch_up()
     finish_followed = begin_uploads(pair, "followed")
     pair.fail_over()

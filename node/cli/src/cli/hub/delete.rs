@@ -6,7 +6,7 @@ use roost::output::{Paint, one_line, outln};
 use roost_cluster::{FIRST_HUB, MetaRejection};
 use roost_model::HubName;
 
-use crate::cli::input::confirm_name;
+use crate::cli::input::{confirm_name, warn};
 use crate::service::{ServiceClient, TargetArgs};
 
 /// Permanently delete a hub with its devices, twins, messages and events; needs the cluster key
@@ -27,13 +27,19 @@ impl DeleteArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
         let name = &self.name;
-        let hub = client.hub_status(name).await?;
+        let report = client.hub_report(name).await?;
+        let hub = &report.status;
         ensure!(hub.id != FIRST_HUB.0, MetaRejection::FirstHub);
         ensure!(
             name.matches(&hub.name),
             "{name} is an alias of {}: give that name to delete the hub, or remove the alias with `roost hub set`",
             one_line(&hub.name)
         );
+        if report.has_other_site {
+            warn(&format!(
+                "{name} has another site, which keeps its copy with all keys until you delete it there too"
+            ));
+        }
         if !self.yes {
             let warning = format!(
                 "This disconnects the clients of {name} and deletes its devices, twins, messages, events and keys.\n\

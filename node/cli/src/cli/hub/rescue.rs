@@ -9,6 +9,7 @@ use roost_admin::{HubRescue, RescuePlan};
 use roost_model::HubName;
 
 use crate::cli::input::confirm_name;
+use crate::cli::rescue::warn_of_other_site;
 use crate::service::{ServiceClient, TargetArgs};
 
 const EXAMPLES: &str = "\
@@ -59,6 +60,9 @@ impl RescueArgs {
                 "{} has also lost its quorum, and must be rescued separately.",
                 one_line(other)
             );
+        }
+        if client.hub_report(name).await?.has_other_site {
+            warn_of_other_site(name);
         }
         let lost = Vec::from_iter(plan.lost.iter().map(u64::to_string)).join(",");
         if self.lost.is_empty() {

@@ -39,8 +39,8 @@ The copy passes through this machine.
 
 --discard replaces a hub of the same name once the new copy is complete: a standby, a demoted
 primary, or a hub without devices. All nodes of its cluster must be up. The hub keeps its nodes, its
-number of replicas, its floating IPs and its ceilings. If it has devices and is no copy of the
-primary, the command asks for its name, and a script needs --yes.";
+number of replicas, its floating IPs and its ceilings. A standby or a demoted primary may have writes
+that the primary lacks, so the command asks for the hub's name, and a script needs --yes.";
 
 /// Copy a hub from another cluster, and follow it as its standby; needs the cluster key, if there is one
 #[derive(Debug, clap::Args)]
@@ -118,21 +118,21 @@ impl Args {
 
     /// Asks before data is erased that the primary may lack.
     fn confirm_discard(&self, name: &HubName, planned: &StandbyCopy) -> anyhow::Result<()> {
-        if planned.has_unrelated_data {
-            let warning = format!(
-                "This cluster's {name} is not a copy of the primary: they only share the name, as after a \
-                 reinstallation. Its devices and events will be erased, and may exist nowhere else; `roost backup` \
-                 saves them."
-            );
-            self.confirm.ask_for_name(name.as_str(), &warning)
-        } else if planned.replaced_role == Some(SiteRole::Demoted) {
-            self.confirm.ask(&format!(
-                "The writes that this demoted site has not shipped to the primary will be lost, unless `roost backup` \
-                 has saved them. Discard its data of {name}?"
-            ))
-        } else {
-            Ok(())
-        }
+        let risk = match planned.replaced_role {
+            _ if planned.has_unrelated_data => {
+                "is not a copy of the primary: they only share the name, as after a reinstallation"
+            }
+            Some(SiteRole::Demoted) => "is demoted, and may have writes that the primary lacks",
+            // Equal ids prove nothing here, because `roost hub rescue` keeps the hub's id.
+            Some(SiteRole::Standby) => {
+                "is a standby. If its primary was rescued or restored, it may have writes that the primary has lost"
+            }
+            _ => return Ok(()),
+        };
+        let warning = format!(
+            "This cluster's {name} {risk}.\nIts devices and events will be erased; `roost backup` saves them."
+        );
+        self.confirm.ask_for_name(name.as_str(), &warning)
     }
 
     /// Checks that the cluster can take the standby. Returns its description for the primary, and what it would replace.

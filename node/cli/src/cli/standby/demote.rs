@@ -14,7 +14,7 @@ After a forced promotion, the former primary serves its clients until the two si
 other. This command stops it at once. Both sites have the hub's name and keys, so name a node of
 the former primary with --via: the name may already lead to the new one.";
 
-/// Stop serving the hub at this site, and keep its data; needs the rights of the hub's owner
+/// Stop serving the hub at this site, and keep its data; needs the permissions of the hub's owner
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct DemoteArgs {
