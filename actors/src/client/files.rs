@@ -193,10 +193,15 @@ impl HubClient {
         self.context.require_documents("stores files")?;
         let may_repeat = command.is_idempotent();
         let change = || self.ask(partition, ChangeFiles(command.clone()));
-        match retry(change, |error| may_repeat && error.is_transient()).await? {
+        match retry(change, |error| may_repeat && self.may_succeed_later(error)).await? {
             FileOutcome::Refused(refusal) => Err(refusal.into()),
             outcome => Ok(outcome),
         }
+    }
+
+    /// Returns whether a retry at this site can help. After a failover, the client must turn to the other site.
+    fn may_succeed_later(&self, error: &HubError) -> bool {
+        error.is_transient() && self.context.hub.site_role().claims_primary()
     }
 }
 

@@ -39,7 +39,12 @@ from standby.data import (
     writing,
 )
 from standby.sites import HUB, two_sites
-from standby.uploads import begin_overwrites, check_lost_block_is_not_substituted, uploads_continue_after_planned_failovers
+from standby.uploads import (
+    begin_overwrites,
+    check_lost_block_is_not_substituted,
+    check_uploads_after_a_restore,
+    uploads_continue_after_planned_failovers,
+)
 
 # isort: split
 # Importing `point_in_time` has added this module's folder to the path.
@@ -387,6 +392,7 @@ def create(pair):
     home, away = pair.home, pair.away
     pair.webhook = Webhook(home.nodes[0])
     fill(home, pair.webhook)
+    check_uploads_after_a_restore(pair)
     assert "certificate" in away.create_standby(home, ca=away.ca, fails=True)
     assert "cluster" in home.create_standby(home, fails=True)
     equal((home.status()["peer"], home.rest("GET", "/admin/backup/slots")), (None, []))

@@ -189,8 +189,8 @@ impl RescueArgs {
 /// Warns that the other site of a hub may be a better source than a rescue.
 pub(super) fn warn_of_other_site(hub: &HubName) {
     warn(&format!(
-        "{hub} has another site, which may have newer writes: run `roost standby status {hub}` there, and consider \
-         promoting it by force instead. After a rescue, the standby must be set up again"
+        "{hub} has another site, which may have newer writes. If `roost standby status {hub}` shows that it is the \
+         standby, consider promoting it by force instead. After a rescue, remove the standby and create it again"
     ));
 }
 

@@ -5,6 +5,7 @@ import random
 import ssl
 import urllib.error
 import urllib.request
+from types import SimpleNamespace
 
 from dev_cluster import token
 from plain.harness import TIMEOUT, equal
@@ -91,6 +92,21 @@ def check_lost_block_is_not_substituted(upload):
     upload.stage(a=b"old ")
     equal([upload.commit("ab"), upload.commit("ab")], [b"old end"] * 2)
     upload.report(True)
+
+
+def check_uploads_after_a_restore(pair):
+    """Unlike a forced failover, a restore leaves an upload the blocks that it has committed, as in release 0.4."""
+    own, other = (Upload(pair, name).stage(a=b"old ") for name in ("restored-own", "restored-other"))
+    equal([own.commit("a"), other.commit("a")], [b"old "] * 2)
+    backup = pair.home.folder / "uploads.backup"
+    pair.home.as_owner("backup", backup)
+    own.report(True)
+    other.report(True)
+    pair.away.run("restore", backup, "--cluster", "--name", HUB, "--pause-routes")
+    own.pair = restored = SimpleNamespace(primary=pair.away)
+    equal([own.commit("a"), own.stage(b=b"end").commit("ab")], [b"old ", b"old end"])
+    check_lost_block_is_not_substituted(Upload(restored, "restored-other"))
+    pair.away.run("hub", "delete", HUB, "--yes")
 
 
 def uploads_continue_after_planned_failovers(pair):

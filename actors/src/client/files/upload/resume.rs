@@ -85,20 +85,35 @@ impl OpenUpload {
             self.hub
                 .ask(self.partition, ListStagedUploads(self.upload.id))
         };
-        sources.staged = retry(list, HubError::is_transient).await?;
-        let restored_at = self.hub.context.stored::<RestoreGrace>().began_at();
-        // A restore on a machine whose clock was ahead must not invalidate every new block.
-        if restored_at <= self.hub.context.cluster.clock().now() {
-            sources.restore_stamp = BlockRecord::stamp_at(restored_at);
-        }
-        sources.is_committed_before_restore = self
-            .file()
-            .is_some_and(|file| file.modified_at <= restored_at);
+        sources.staged = retry(list, |error| self.hub.may_succeed_later(error)).await?;
+        self.exclude_blocks_before_restore(&mut sources);
         // Asked after the records, so that records that are dropped in between are not missed.
         if let Some(file) = local.filter(|file| file.content.upload != self.upload.id) {
             sources.is_staged_complete = self.are_staged_blocks_recorded(file).await?;
         }
         Ok(sources)
+    }
+
+    /// Excludes the blocks that a write may have replaced, if a restore or a forced failover has lost that write.
+    fn exclude_blocks_before_restore(&self, sources: &mut BlockSources) {
+        let context = &self.hub.context;
+        // After a restore, release 0.4 lets an upload continue with the blocks that it has committed itself. A backup
+        // has no uncommitted ones.
+        let is_own = sources
+            .committed
+            .is_some_and(|content| content.upload == self.upload.id);
+        let has_failed_over = context.hub.site().epoch > 0;
+        if is_own && !has_failed_over {
+            return;
+        }
+        let restored_at = context.stored::<RestoreGrace>().began_at();
+        // A restore on a machine whose clock was ahead must not invalidate every new block.
+        if has_failed_over && restored_at <= context.cluster.clock().now() {
+            sources.restore_stamp = BlockRecord::stamp_at(restored_at);
+        }
+        sources.is_committed_before_restore = self
+            .file()
+            .is_some_and(|file| file.modified_at <= restored_at);
     }
 
     /// Returns whether no record of a block has been dropped since the commit of `file`.
@@ -108,7 +123,7 @@ impl OpenUpload {
         }
         let request = HasDroppedBlocks(file.name.clone());
         let read = || self.hub.ask(self.partition, request.clone());
-        Ok(!retry(read, HubError::is_transient).await?)
+        Ok(!retry(read, |error| self.hub.may_succeed_later(error)).await?)
     }
 
     async fn extend_until_refused(&self) {
