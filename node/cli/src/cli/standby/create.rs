@@ -39,8 +39,8 @@ The copy passes through this machine.
 
 --discard replaces a hub of the same name once the new copy is complete: a standby, a demoted
 primary, or a hub without devices. All nodes of its cluster must be up. The hub keeps its nodes, its
-number of replicas, its floating IPs and its ceilings. A standby or a demoted primary may have writes
-that the primary lacks, so the command asks for the hub's name, and a script needs --yes.";
+number of replicas, its floating IPs and its ceilings. A standby or a demoted primary may have
+writes that the primary lacks, so the command asks for the hub's name, and a script needs --yes.";
 
 /// Copy a hub from another cluster, and follow it as its standby; needs the cluster key, if there is one
 #[derive(Debug, clap::Args)]
