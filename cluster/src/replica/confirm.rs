@@ -1,8 +1,6 @@
 //! Confirms leadership with a majority, for linearizable reads.
 //!
-//! openraft's ReadIndex relies on the send times of acknowledged requests, and treats a response as acknowledging the
-//! next request too if that request has no entries. A process that resumed after a pause could thus confirm an expired
-//! leadership from an old response in its socket, and serve stale reads. This module uses a dedicated request instead.
+//! openraft's ReadIndex sends heartbeats for each group. This module uses one dedicated request for all groups instead.
 //! A response counts only for reads that began before its request was sent, however late it is read.
 //!
 //! ```text

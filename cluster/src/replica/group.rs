@@ -130,8 +130,7 @@ impl Group {
         let storage = host.storage;
         let log = LogStore::new(storage.log.group(id).map_err(io::Error::other)?);
         let prior_log_end = log.prior_log_end()?;
-        let is_complete = log.last_log_id()? >= prior_log_end;
-        config.enable_elect = is_complete;
+        config.enable_elect = log.last_log_id()? >= prior_log_end;
         // A failing disk may lose acknowledged entries, and without this its replicas could never catch up. Stale
         // copies of a data folder are refused at startup.
         config.allow_log_reversion = Some(!host.config.trusts_disks);
@@ -161,9 +160,6 @@ impl Group {
         )
         .await
         .map_err(io::Error::other)?;
-        if !is_complete {
-            spawn_boxed(enable_elections_when_complete(raft.clone(), prior_log_end));
-        }
         let stop = CancellationToken::new();
         let (publish, role) = watch::channel(Role::Follower { leader: None });
         spawn_boxed(watch_role(raft.clone(), publish, stop.clone()));
@@ -328,17 +324,6 @@ pub struct NotLeading {
     pub leader: Option<NodeId>,
 }
 
-/// Lets a replica stand for election once it [is complete](Group::is_complete).
-async fn enable_elections_when_complete(raft: Raft, prior_log_end: Option<LogId>) {
-    let mut metrics = raft.data_metrics();
-    while metrics.borrow_watched().last_log < prior_log_end {
-        if metrics.changed().await.is_err() {
-            return;
-        }
-    }
-    raft.runtime_config().elect(true);
-}
-
 /// Publishes the role while the replica runs, and a follower without a leader once it stops.
 async fn watch_role(raft: Raft, publish: watch::Sender<Role>, stop: CancellationToken) {
     follow_role(raft, &publish, stop).await;
@@ -411,6 +396,8 @@ fn raft_config(timings: &RaftTimings) -> Result<Config, openraft::ConfigError> {
     let heartbeat = timings.heartbeat.as_millis() as u64;
     Config {
         cluster_name: "roost".into(),
+        // The node's pacemaker sends the heartbeats of all groups.
+        enable_tick: false,
         heartbeat_interval: heartbeat,
         heartbeat_min_interval: Some(heartbeat * 4 / 5),
         election_timeout_min: timings.election_min.as_millis() as u64,

@@ -21,6 +21,7 @@ use std::fmt;
 /// | 6 | hub documents, and a row for each hub; restore and rescue of one hub; replicas compare their logs and rows |
 /// | 7 | health reports of stores; blocks rebuilt from damaged replicas; the grace period and suspended jobs of a restored hub; imports reapply configurations; roles of policies |
 /// | 8 | restored and imported identities keep their generations; provisioning settings are one document, and can require `If-Match`; handshakes say whether a cluster is established; restored hubs and backups record their ancestry; hubs remember that they had a continuous backup; imports keep the fields that a line omits; files record that staged blocks were dropped; nodes can be drained; events are indexed by topic; retained messages of many filters are read together; profiles can have long lists of permissions, and parts of user names in them; QoS 2 receipts have a digest of their message; profiles can set `maxQos2InFlight`; job records store the code of a refused step; leaders check connections when the soak of a rollout ends; issuers can allow ID tokens; hubs remember the users who sign in; alarms on values, and the severity, acknowledgement and history of alarms; relayed messages count as a gateway's, and its notices not as a child's; profiles can set `notices`; series keep 64-bit integers; hubs record outages and elections; routes can lead to an Alertmanager; a hub can have a standby site |
+/// | 9 | log entries can be compressed; nodes report the use of their disks; hubs can delete events when disks are full |
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, bincode::Encode, bincode::Decode,
 )]
@@ -44,8 +45,11 @@ impl Level {
     /// The level of release 0.5.
     #[doc(hidden)]
     pub const V0_5: Self = Self(8);
+    /// The level of release 0.6.
+    #[doc(hidden)]
+    pub const V0_6: Self = Self(9);
     /// The highest level that this release supports.
-    pub const NEWEST: Self = Self::V0_5;
+    pub const NEWEST: Self = Self::V0_6;
 }
 
 impl Default for Level {

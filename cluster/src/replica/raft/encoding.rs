@@ -10,8 +10,8 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use openraft::entry::RaftEntry as _;
 use openraft::impls::leader_id_std;
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest,
+    VoteResponse,
 };
 use openraft::vote::RaftLeaderId as _;
 use openraft::{EmptyNode, EntryPayload};
@@ -248,18 +248,18 @@ pub(crate) fn append_request_from(
     })
 }
 
-pub(crate) fn append_result_bytes(result: &StreamAppendResult<TypeConfig>) -> Bytes {
+pub(crate) fn append_result_bytes(result: &AppendResult<TypeConfig>) -> Bytes {
     let mut out = BytesMut::with_capacity(18);
     match result {
         Ok(matched) => {
             out.put_u8(0);
             put_log_id(&mut out, matched.as_ref());
         }
-        Err(StreamAppendError::Conflict(id)) => {
+        Err(AppendError::Conflict { log_id, .. }) => {
             out.put_u8(1);
-            put_log_id(&mut out, Some(id));
+            put_log_id(&mut out, Some(log_id));
         }
-        Err(StreamAppendError::HigherVote(vote)) => {
+        Err(AppendError::HigherVote(vote)) => {
             out.put_u8(2);
             put_vote(&mut out, vote);
         }
@@ -267,16 +267,14 @@ pub(crate) fn append_result_bytes(result: &StreamAppendResult<TypeConfig>) -> By
     out.freeze()
 }
 
-pub(crate) fn append_result_from(
-    mut bytes: Bytes,
-) -> Result<StreamAppendResult<TypeConfig>, Malformed> {
+pub(crate) fn append_result_from(mut bytes: Bytes) -> Result<AppendResult<TypeConfig>, Malformed> {
     Ok(match bytes.try_get_u8()? {
         0 => Ok(get_log_id(&mut bytes)?),
         1 => {
-            let id = get_log_id(&mut bytes)?.ok_or(Malformed("conflict without a log id"))?;
-            Err(StreamAppendError::Conflict(id))
+            let log_id = get_log_id(&mut bytes)?.ok_or(Malformed("conflict without a log id"))?;
+            Err(AppendError::Conflict { log_id, hint: None })
         }
-        2 => Err(StreamAppendError::HigherVote(get_vote(&mut bytes)?)),
+        2 => Err(AppendError::HigherVote(get_vote(&mut bytes)?)),
         _ => return Err(Malformed("append result tag")),
     })
 }
@@ -287,13 +285,20 @@ pub(crate) fn vote_request_bytes(request: &VoteRequest<TypeConfig>) -> Bytes {
     let mut out = BytesMut::with_capacity(36);
     put_vote(&mut out, &request.vote);
     put_log_id(&mut out, request.last_log_id.as_ref());
-    out.put_u8(u8::from(request.leadership_transfer));
+    out.put_u8(u8::from(request.leadership_transfer_from.is_some()));
     out.freeze()
 }
 
-pub(crate) fn vote_request_from(bytes: &mut Bytes) -> Result<VoteRequest<TypeConfig>, Malformed> {
+/// Decodes a request to the replica whose vote is `own`. The bytes do not name the leader that started a transfer, so
+/// it is assumed to be this replica's.
+pub(crate) fn vote_request_from(
+    bytes: &mut Bytes,
+    own: Option<Vote>,
+) -> Result<VoteRequest<TypeConfig>, Malformed> {
     let mut request = VoteRequest::new(get_vote(bytes)?, get_log_id(bytes)?);
-    request.leadership_transfer = bytes.try_get_u8()? != 0;
+    if bytes.try_get_u8()? != 0 {
+        request.leadership_transfer_from = own;
+    }
     Ok(request)
 }
 

@@ -231,12 +231,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         start: u64,
         end: u64,
     ) -> Result<Vec<Entry>, io::Error> {
-        let entries = self.read(start..end)?;
-        // Entries that were purged meanwhile must not become a gap in a follower's log.
-        let is_contiguous = entries
-            .first()
-            .is_some_and(|first| first.log_id().index == start);
-        Ok(if is_contiguous { entries } else { Vec::new() })
+        self.read(start..end)
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {

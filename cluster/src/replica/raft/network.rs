@@ -13,8 +13,8 @@ use openraft::entry::RaftEntry as _;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{EmptyNode, OptionalSend};
 use roost_engine::GroupId;
@@ -48,7 +48,7 @@ const PROBE_ENTRIES: u64 = 2 * STANDBY_BATCH_ENTRIES;
 const PROBE_BYTES: usize = 256 << 10;
 
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
-type AppendStream<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
+type AppendStream<'s> = BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
 /// Makes the clients of one group.
 #[derive(Debug, Clone)]
@@ -295,11 +295,11 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         self.admit(&request.vote).await?;
         let message = append_request_bytes(&request);
         let response = self.call(message_kinds::APPEND, message, option).await?;
-        Ok(append_result_from(response).map_err(malformed)?.into())
+        append_result_from(response).map_err(malformed)
     }
 
     /// Sends without waiting for responses; the RPC stream keeps both directions in order.
@@ -315,8 +315,6 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             // Meta group updates are never deferred, because every node reads its own replica.
             let deferral = (self.group != META_GROUP).then(|| self.deferral.clone());
             let mut input = Feeder::new(input, self.target, deferral);
-            // Take the first request before opening the stream, because openraft applies its backoff in `input`. In the
-            // other order, this would spin for as long as the peer is down.
             let Some(first) = input.next().await else {
                 return Ok(futures::stream::empty().boxed());
             };

@@ -1,16 +1,17 @@
 //! One timer for the heartbeats and election timeouts of all replicas of a node.
 //!
-//! openraft wakes each group five times per heartbeat, each on its own timer, which is most of the cost of an idle
-//! group. Here a replica's own ticks run only while it may have to start an election, and all leaders send their
-//! heartbeats at once, so that they share flushes.
+//! All leaders send their heartbeats at once, so that they share flushes. A replica's own election timer runs only while
+//! no leader contacts it, and waits longer after the node itself has stalled.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 use futures::FutureExt as _;
+use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::task::unconstrained;
 
 use super::Raft;
+use super::types::LogId;
 
 /// The number of heartbeat intervals ("beats") without leader contact after which a replica's election timer resumes.
 /// Leaders beat at the same rate, so one missed beat is normal.
@@ -37,16 +38,19 @@ impl Pacemaker {
         self.0.may_extend.store(true, Ordering::Relaxed);
     }
 
-    /// Sends a leader's heartbeat, or enables a follower's ticks if its leader is silent. Call it once per heartbeat
-    /// interval. Never blocks.
-    pub(super) fn beat(&self, raft: &Raft, was_late: bool) {
+    /// Sends a leader's heartbeat. Enables the election timer if no leader is in contact, and the log has reached
+    /// `prior_log_end`. Call it once per heartbeat interval. Never blocks.
+    pub(super) fn beat(&self, raft: &Raft, prior_log_end: Option<LogId>, was_late: bool) {
         if was_late {
             self.extend_after_stall();
         }
-        let leads = raft.is_leader();
-        let has_leader_contact = self.count_beat();
-        raft.runtime_config().tick(!leads && !has_leader_contact);
-        if leads {
+        let may_campaign =
+            !self.count_beat() && raft.data_metrics().borrow_watched().last_log >= prior_log_end;
+        // Setting the switch wakes the Raft core.
+        if raft.runtime_config().is_elect_enabled() != may_campaign {
+            raft.runtime_config().elect(may_campaign);
+        }
+        if raft.is_leader() {
             // A replica whose queue is full misses this beat, and holds up no other.
             let _ = unconstrained(raft.trigger().heartbeat()).now_or_never();
         }
@@ -75,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ticks_pause_for_two_beats_after_leader_contact() {
+    fn elections_pause_for_two_beats_after_leader_contact() {
         let pacemaker = Pacemaker::default();
         assert!(
             !pacemaker.count_beat(),

@@ -8,7 +8,7 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use dashmap::DashMap;
 use futures::StreamExt as _;
 use openraft::EntryPayload;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, AppendResult, VoteRequest};
 use roost_engine::GroupId;
 use roost_model::NodeId;
 use roost_partition::Envelope;
@@ -127,7 +127,9 @@ impl RaftServer {
             tokio::time::sleep(heartbeat).await;
             let was_late = lateness.total() >= late_before + heartbeat;
             for replica in self.groups.iter() {
-                replica.pacemaker.beat(&replica.raft, was_late);
+                replica
+                    .pacemaker
+                    .beat(&replica.raft, replica.prior_log_end, was_late);
             }
         }
     }
@@ -171,14 +173,21 @@ impl RaftServer {
         let raft = &replica.raft;
         match kind {
             message_kinds::VOTE => {
-                let mut request = vote_request_from(&mut message).map_err(malformed)?;
+                let own = replica.log.vote().map_err(stopped)?;
+                let mut request = vote_request_from(&mut message, own).map_err(malformed)?;
                 replica.check_prior_log(&request)?;
-                let leader = raft.current_leader().await.map(NodeId);
-                request.leadership_transfer |= leader.is_some_and(leader_lost);
+                if raft
+                    .current_leader()
+                    .await
+                    .map(NodeId)
+                    .is_some_and(leader_lost)
+                {
+                    request.leadership_transfer_from = own;
+                }
                 vote(raft, request).await
             }
             message_kinds::PRE_VOTE => {
-                let request = vote_request_from(&mut message).map_err(malformed)?;
+                let request = vote_request_from(&mut message, None).map_err(malformed)?;
                 replica.check_prior_log(&request)?;
                 let response = raft.pre_vote(request).await.map_err(stopped)?;
                 Ok(vote_response_bytes(&response))
@@ -228,7 +237,7 @@ impl RaftServer {
             tokio::select! {
                 biased;
                 Some(result) = results.next_in_order() => {
-                    let Ok(result): Result<StreamAppendResult<TypeConfig>, Refused> = result else {
+                    let Ok(result): Result<AppendResult<TypeConfig>, Refused> = result else {
                         break;
                     };
                     if result.is_ok() {
@@ -259,7 +268,7 @@ impl RaftServer {
         raft: &Raft,
         request: AppendEntriesRequest<TypeConfig>,
         is_timed: bool,
-    ) -> Result<StreamAppendResult<TypeConfig>, Refused> {
+    ) -> Result<AppendResult<TypeConfig>, Refused> {
         let started = is_timed.then(Instant::now);
         let result = append(raft, request).await;
         if let Some(started) = started {
@@ -406,12 +415,8 @@ async fn vote(raft: &Raft, request: VoteRequest<TypeConfig>) -> Result<Bytes, Re
 async fn append(
     raft: &Raft,
     request: AppendEntriesRequest<TypeConfig>,
-) -> Result<StreamAppendResult<TypeConfig>, Refused> {
-    use openraft::entry::RaftEntry as _;
-    let prev = request.prev_log_id;
-    let last = request.entries.last().map(|entry| entry.log_id()).or(prev);
-    let response = raft.append_entries(request).await.map_err(stopped)?;
-    Ok(response.into_stream_result(prev, last))
+) -> Result<AppendResult<TypeConfig>, Refused> {
+    raft.append_entries(request).await.map_err(stopped)
 }
 
 fn malformed(error: Malformed) -> Refused {

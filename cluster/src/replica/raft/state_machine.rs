@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use super::encoding::{get_membership, log_id, position, put_membership};
 use super::machine::{Export, Flusher, Import, Machine};
 use super::snapshot::SnapshotData;
-use super::types::{LogId, Proposal, SnapshotMeta, StoredMembership, TypeConfig};
+use super::types::{LogId, Membership, Proposal, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::blocking;
 use crate::replica::busy::{BusyTime, Step};
 
@@ -129,7 +129,7 @@ fn applied_ids(applied: &Applied) -> Result<(Option<LogId>, StoredMembership), i
     Ok((last, membership))
 }
 
-pub(crate) fn payload(payload: EntryPayload<Proposal, u64, openraft::EmptyNode>) -> Payload {
+pub(crate) fn payload(payload: EntryPayload<Proposal, Membership>) -> Payload {
     match payload {
         EntryPayload::Blank => Payload::Blank,
         EntryPayload::Normal(Proposal(bytes)) => Payload::Command(bytes),

@@ -65,11 +65,14 @@ fn an_append_request_round_trips() {
 
 #[test]
 fn append_results_round_trip() {
-    let results: [StreamAppendResult<TypeConfig>; 4] = [
+    let results: [AppendResult<TypeConfig>; 4] = [
         Ok(None),
         Ok(Some(log_id(2, 7))),
-        Err(StreamAppendError::Conflict(log_id(1, 3))),
-        Err(StreamAppendError::HigherVote(vote(9, 1, false))),
+        Err(AppendError::Conflict {
+            log_id: log_id(1, 3),
+            hint: None,
+        }),
+        Err(AppendError::HigherVote(vote(9, 1, false))),
     ];
     for result in results {
         assert_eq!(
@@ -97,7 +100,7 @@ proptest! {
         let _ = entry_from(1, bytes.clone());
         let _ = append_request_from(bytes.clone());
         let _ = append_result_from(bytes.clone());
-        let _ = vote_request_from(&mut bytes.clone());
+        let _ = vote_request_from(&mut bytes.clone(), None);
         let _ = vote_response_from(bytes.clone());
         let _ = transfer_request_from(&mut bytes.clone());
         let _ = get_snapshot_meta(&mut bytes.clone());
