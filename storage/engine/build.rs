@@ -15,9 +15,5 @@ fn main() {
     // scripts/build-rocksdb.sh leaves the corrected sources beside the library.
     if !library.is_some_and(|library| Path::new(&library).join("corrected").is_dir()) {
         println!("cargo::rustc-cfg=uncorrected_rocksdb");
-        println!(
-            "cargo::warning=this RocksDB lacks the corrections that scripts/cargo.sh builds it with; compactions \
-             would fail if they wrote large values to files of their own, so all values are rewritten by each of them"
-        );
     }
 }

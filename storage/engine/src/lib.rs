@@ -28,7 +28,9 @@ pub use batch::Batch;
 pub use error::EngineError;
 pub use failure::Failed;
 #[doc(hidden)]
-pub use log::AppendGroup;
+pub use files::MissingFile;
+#[doc(hidden)]
+pub use log::{AppendGroup, find_lost_wal};
 pub use log::{Completion, GroupId, GroupLog, LogDrive, LogStore, Step as LogStep};
 pub use metrics::describe;
 pub use options::{LogOptions, StateOptions, max_open_files};

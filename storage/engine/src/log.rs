@@ -16,10 +16,12 @@ mod group;
 mod handle;
 mod layout;
 mod memory;
+mod missing_files;
 mod queue;
 mod recovery;
 mod tail;
 mod tidy;
+mod wal_watch;
 
 use std::collections::HashMap;
 use std::io;
@@ -48,6 +50,8 @@ pub use handle::GroupLog;
 pub use queue::{AppendGroup, Completion};
 use queue::{Operation, Queue};
 use tail::{Change, Tail};
+use wal_watch::WalWatch;
+pub use wal_watch::find_lost_wal;
 
 /// A Raft group within the node's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -66,6 +70,7 @@ pub(crate) struct Inner {
     cache: Arc<CacheShare>,
     groups: Mutex<HashMap<GroupId, Arc<Group>>>,
     writer: Mutex<Writer>,
+    wal: Arc<Mutex<Option<WalWatch>>>,
 }
 
 /// The consumer of the write queue.
@@ -127,8 +132,10 @@ impl LogStore {
         start_writer: impl FnOnce(Flusher) -> Result<(Writer, T), EngineError>,
     ) -> Result<(LogStore, T), EngineError> {
         records::recover(path)?;
-        let families = [layout::ENTRIES, layout::MARKS]
-            .map(|name| ColumnFamilyDescriptor::new(name, options.family()));
+        let families = [
+            ColumnFamilyDescriptor::new(layout::ENTRIES, options.entries()),
+            ColumnFamilyDescriptor::new(layout::MARKS, options.family()),
+        ];
         let db = Arc::new(DB::open_cf_descriptors(
             &options.database()?,
             path,
@@ -138,11 +145,13 @@ impl LogStore {
         let cache = Arc::new(CacheShare::new(options.cache_bytes, groups.len()));
         let queue = Arc::new(Queue::new(options.queue_bytes));
         let failure = Arc::new(Failure::default());
+        let wal = Arc::default();
         let (writer, output) = start_writer(Flusher {
             db: Arc::clone(&db),
             queue: Arc::clone(&queue),
             failure: Arc::clone(&failure),
             cache: Arc::clone(&cache),
+            wal: Arc::clone(&wal),
             syncs: AtomicU64::default(),
             metrics: LogMetrics::register(),
         })?;
@@ -153,6 +162,7 @@ impl LogStore {
             cache,
             groups: Mutex::new(groups),
             writer: Mutex::new(writer),
+            wal,
         };
         let inner = Arc::new(inner);
         Ok((LogStore { inner }, output))

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use rocksdb::{
-    BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, Env, Options, WriteBufferManager,
+    BlockBasedOptions, Cache, CompactionPri, DBCompressionType, DBRecoveryMode, Env, Options,
+    WriteBufferManager,
 };
 use rustix::process::{Resource, getrlimit};
 
@@ -44,6 +45,15 @@ const DISPOSABLE: &str = "allow_fallocate=false;avoid_flush_during_shutdown=true
 const LOG_PREFIX_BYTES: usize = 5;
 /// The length of the key prefix that the rows of a replica share.
 const STATE_PREFIX_BYTES: usize = 8;
+
+/// The size of the first level of a log's or an event table's files. Each compaction of flushed files rewrites that
+/// level. Most log entries are purged before they reach it; events leave it in files of a few megabytes or more.
+const LOG_LEVEL_BYTES: u64 = 256 << 20;
+const EVENT_LEVEL_BYTES: u64 = 64 << 20;
+/// The size of the blocks in which events are compressed together.
+const EVENT_BLOCK_BYTES: usize = 32 << 10;
+/// The manifest is rewritten at this size, or at six times that of its live content. RocksDB's default is 1 GiB.
+const MANIFEST_BYTES: usize = 8 << 20;
 
 /// Options of the log database. Sizes are in bytes.
 #[derive(Debug, Clone)]
@@ -90,7 +100,8 @@ impl LogOptions {
     pub(crate) fn database(&self) -> Result<Options, rocksdb::Error> {
         let slowed = format!("delayed_write_rate={DELAYED_WRITE_RATE}");
         let mut options = base(self.disposable)?.get_options_from_string(slowed)?;
-        options.set_max_total_wal_size(4 * self.write_buffer_bytes as u64);
+        // Flushes the votes together with the entries, so that they keep no old WAL files alive.
+        options.set_max_total_wal_size(self.write_buffer_bytes as u64);
         options.set_enable_pipelined_write(false);
         // `records` truncates a torn write before the database opens. Any other corruption must be an error, because a
         // log that silently ends early could lose acknowledged entries. Torn writes and corruption are distinguishable
@@ -99,6 +110,10 @@ impl LogOptions {
         // Detects a log file that is missing or truncated, other than the newest one.
         options.set_track_and_verify_wals_in_manifest(true);
         Ok(options)
+    }
+
+    pub(crate) fn entries(&self) -> Options {
+        append_only(self.family(), LOG_PREFIX_BYTES, LOG_LEVEL_BYTES)
     }
 
     pub(crate) fn family(&self) -> Options {
@@ -131,7 +146,9 @@ impl Default for StateOptions {
 
 impl StateOptions {
     pub(crate) fn database(&self) -> Result<Options, rocksdb::Error> {
-        let mut options = base(self.disposable)?;
+        // Preallocating a file of the largest size would take the last space of a nearly full disk.
+        let mut options =
+            base(self.disposable)?.get_options_from_string("allow_fallocate=false")?;
         // Without a write-ahead log, atomic flushes keep the tables consistent after a crash.
         options.set_atomic_flush(true);
         Ok(options)
@@ -148,22 +165,19 @@ impl StateOptions {
         blocks.set_block_cache(cache);
         blocks.set_cache_index_and_filter_blocks(true);
         blocks.set_pin_l0_filter_and_index_blocks_in_cache(true);
-        blocks.set_bloom_filter(10.0, false);
         let mut options = with_insert_hints(STATE_PREFIX_BYTES);
+        if spec.large_values {
+            options = append_only(options, STATE_PREFIX_BYTES, EVENT_LEVEL_BYTES);
+            blocks.set_block_size(EVENT_BLOCK_BYTES);
+            // Releases up to 0.5 wrote blob files. Each is deleted once no row refers to it.
+            options.set_blob_cache(cache);
+        } else {
+            blocks.set_bloom_filter(10.0, false);
+        }
         options.set_block_based_table_factory(&blocks);
         options.set_write_buffer_size(self.write_buffer_bytes);
         options.set_max_write_buffer_number(4);
         options.set_compression_type(DBCompressionType::Lz4);
-        if spec.large_values {
-            // Values stay where they were first written: compaction moves keys only, and a blob file is deleted once
-            // nothing refers to it. Values that are in blob files already stay readable even if this is disabled.
-            options.set_enable_blob_files(!cfg!(uncorrected_rocksdb));
-            options.set_min_blob_size(256);
-            options.set_blob_file_size(256 << 20);
-            options.set_blob_compression_type(DBCompressionType::Lz4);
-            options.set_enable_blob_gc(false);
-            options.set_blob_cache(cache);
-        }
         options
     }
 
@@ -194,6 +208,27 @@ fn with_insert_hints(prefix_bytes: usize) -> Options {
         .unwrap_or_default()
 }
 
+/// Tunes a column family in which each key prefix grows at its end and is deleted from its start.
+///
+/// Compaction cuts its files at each prefix. They then overlap no older ones, and move down without being rewritten.
+fn append_only(mut options: Options, prefix_bytes: usize, level_bytes: u64) -> Options {
+    let cuts = format!(
+        "sst_partitioner_factory={{id=SstPartitionerFixedPrefixFactory;length={prefix_bytes}}}"
+    );
+    let mut options = options.get_options_from_string(cuts).unwrap_or(options);
+    options.set_max_bytes_for_level_base(level_bytes);
+    // Moves the largest files and the widest range deletes first, so that a quiet prefix makes no small files.
+    options.set_compaction_pri(CompactionPri::ByCompensatedSize);
+    // These bound the disk space that a compaction needs.
+    options.set_target_file_size_base(level_bytes / 4);
+    options.set_max_compaction_bytes(2 * level_bytes);
+    // Such tables are read by scans, which many flushed files hardly slow down.
+    options.set_level_zero_file_num_compaction_trigger(12);
+    options.set_level_zero_slowdown_writes_trigger(64);
+    options.set_level_zero_stop_writes_trigger(96);
+    options
+}
+
 fn base(disposable: bool) -> Result<Options, rocksdb::Error> {
     let mut options = Options::default();
     if disposable {
@@ -216,6 +251,7 @@ fn base(disposable: bool) -> Result<Options, rocksdb::Error> {
     // Each shard of the table cache rounds its share up, so RocksDB's 64 shards would exceed a small limit.
     options.set_table_cache_num_shard_bits((open_files / 8).ilog2() as i32);
     options.set_bytes_per_sync(SYNC_STEP_BYTES);
+    options.set_max_manifest_file_size(MANIFEST_BYTES);
     options.set_keep_log_file_num(4);
     options.set_max_log_file_size(4 << 20);
     options.set_stats_dump_period_sec(0);

@@ -23,6 +23,7 @@ mod fragment;
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, fcntl_lock};
@@ -59,25 +60,35 @@ pub(crate) fn recover(database: &Path) -> Result<(), EngineError> {
 /// Finds torn writes: at most one in the write-ahead log and one in the manifest.
 fn find_torn_writes(database: &Path) -> Result<Vec<TornWrite>, EngineError> {
     let Some(manifest) = current_manifest(database)? else {
-        return Ok(Vec::new());
+        // RocksDB would create a new database, and delete the files of this one.
+        if numbered_files(database, "sst")?.is_empty()
+            && numbered_files(database, "log")?.is_empty()
+        {
+            return Ok(Vec::new());
+        }
+        let current = database.join("CURRENT");
+        return Err(EngineError::damaged(format!(
+            "{} is missing",
+            current.display()
+        )));
     };
     let mut torn = Vec::new();
     torn.extend(find_torn_write(manifest, Contents::Edits)?);
-    let mut logs = logs(database)?;
+    let mut logs = numbered_files(database, "log")?;
     let newest = logs.pop();
-    for log in logs {
+    for (_, log) in logs {
         // Older files were fully synced, so only check them for corruption. RocksDB decides whether an early end
         // matters.
         find_torn_write(log, Contents::Changes)?;
     }
-    if let Some(newest) = newest {
+    if let Some((_, newest)) = newest {
         torn.extend(find_torn_write(newest, Contents::Changes)?);
     }
     Ok(torn)
 }
 
 /// The manifest that the file `CURRENT` names; `None` for a database that does not exist yet.
-fn current_manifest(database: &Path) -> Result<Option<PathBuf>, EngineError> {
+pub(crate) fn current_manifest(database: &Path) -> Result<Option<PathBuf>, EngineError> {
     let current = database.join("CURRENT");
     let content = match fs::read(&current) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
@@ -100,25 +111,40 @@ fn current_manifest(database: &Path) -> Result<Option<PathBuf>, EngineError> {
             "{current} names {name} as the list of the database's files, and that file is missing"
         )));
     }
+    if !starts_with_record(&File::open(&manifest)?) {
+        return Err(EngineError::damaged(format!(
+            "{} is empty or damaged",
+            manifest.display()
+        )));
+    }
     Ok(Some(manifest))
 }
 
-/// The files of the write-ahead log, oldest first.
-fn logs(database: &Path) -> io::Result<Vec<PathBuf>> {
-    let mut logs = Vec::new();
+/// Returns `false` for a file that was emptied. A later write at the old offset leaves zeros at its start.
+pub(crate) fn starts_with_record(file: &File) -> bool {
+    let mut header = [0; 7];
+    file.read_exact_at(&mut header, 0).is_ok() && header != [0; 7]
+}
+
+/// Returns the files such as `000012.log` with their numbers, oldest first. A missing folder has none.
+pub(crate) fn numbered_files(database: &Path, extension: &str) -> io::Result<Vec<(u64, PathBuf)>> {
+    let mut files = Vec::new();
+    if !database.try_exists()? {
+        return Ok(files);
+    }
     for file in fs::read_dir(database)? {
         let path = file?.path();
         let number = path
             .file_stem()
             .and_then(|stem| stem.to_str()?.parse::<u64>().ok());
         if let Some(number) = number
-            && path.extension().is_some_and(|extension| extension == "log")
+            && path.extension().is_some_and(|found| found == extension)
         {
-            logs.push((number, path));
+            files.push((number, path));
         }
     }
-    logs.sort_unstable();
-    Ok(logs.into_iter().map(|(_, path)| path).collect())
+    files.sort_unstable();
+    Ok(files)
 }
 
 fn find_torn_write(file: PathBuf, contents: Contents) -> Result<Option<TornWrite>, EngineError> {

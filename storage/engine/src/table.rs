@@ -9,8 +9,8 @@ pub struct TableId(pub usize);
 pub struct TableSpec {
     /// Name of the column family; never given to another kind of row.
     pub name: &'static str,
-    /// Whether the table has values of several kilobytes that are written once and read in order. Such values are kept
-    /// in files of their own, which compaction does not rewrite.
+    /// Whether the table's rows are appended, read in order and deleted from the start, for each key prefix of eight
+    /// bytes. They are compressed in large blocks, and old rows share no file with another prefix.
     pub large_values: bool,
 }
 

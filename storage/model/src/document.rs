@@ -12,6 +12,7 @@ mod backup;
 mod ceilings;
 mod continuous_backup;
 mod device_configuration;
+mod disks;
 mod files;
 mod former_partitions;
 mod history;
@@ -44,6 +45,8 @@ pub use self::device_configuration::{
     AppliedConfiguration, ConfigurationCounts, ConfigurationRemovals, ConfigurationStatus,
     ContentKind, Deployment, DeviceConfiguration, Layer, Layering, ModulesContent, PathOwner,
 };
+#[doc(hidden)]
+pub use self::disks::{DiskSettings, WhenFull};
 pub use self::files::FileStoreSettings;
 pub use self::former_partitions::FormerPartitions;
 pub use self::history::HistorySettings;
@@ -230,4 +233,5 @@ kinds! {
     ContinuousBackup "continuous backup", since Level::V0_5;
     KnownUsers "known users", since Level::V0_5;
     SiteRecord "role of the site", since Level::V0_5;
+    DiskSettings "settings of disks", since Level::V0_6;
 }

@@ -69,6 +69,18 @@ pub fn to_text(duration: Duration) -> String {
     format_duration(duration).to_string()
 }
 
+/// Formats an estimate in one unit, such as `16 hours`.
+#[doc(hidden)]
+pub fn to_rough_text(duration: Duration) -> String {
+    match duration.as_secs() {
+        1 => "1 second".to_owned(),
+        seconds @ ..120 => format!("{seconds} seconds"),
+        seconds @ ..7200 => format!("{} minutes", seconds / 60),
+        seconds @ ..172_800 => format!("{} hours", seconds / 3600),
+        seconds => format!("{} days", seconds / 86_400),
+    }
+}
+
 /// Replaces each unit `M` in `text` with `unit`. Returns `None` if there is none.
 fn replace_ambiguous_unit(text: &str, unit: &str) -> Option<String> {
     let mut output = String::new();

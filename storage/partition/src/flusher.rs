@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use roost_engine::StateStore;
-use roost_model::SequenceNumber;
 
 use crate::error::PartitionError;
 use crate::position::Position;
+use crate::reclaim::TrimmedRange;
 use crate::shared::Shared;
-use crate::table::{self, EVENT};
 
 /// Flushes the store for a partition. Cheap to clone; blocks while it works.
 #[derive(Debug, Clone)]
@@ -24,20 +23,18 @@ impl Flusher {
 
     /// Makes all applied entries durable and returns the last one, up to which the log may be purged.
     ///
-    /// Also compacts trimmed events if there are many: only compaction frees their files, and an idle hub never
-    /// triggers one.
+    /// Also frees the disk space of trimmed events, if there are many.
     ///
     /// # Errors
     /// Fails on a database error.
     pub fn flush(&self) -> Result<Option<Position>, PartitionError> {
         let before = self.shared.published();
+        let trimmed = TrimmedRange::find(&self.store, &self.shared)?;
         self.store.flush()?;
-        if self.shared.needs_compaction(&before.row) {
-            let key = |at| before.prefix.key(&table::event::suffix(at));
-            let from = key(SequenceNumber::FIRST);
-            let to = key(before.row.begin);
-            self.store.compact(EVENT, &from, &to)?;
-            self.shared.record_reclaimed(&before.row);
+        if let Some(trimmed) = trimmed
+            && trimmed.drop_files()?
+        {
+            trimmed.compact(false)?;
         }
         Ok(before.row.position)
     }

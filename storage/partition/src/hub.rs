@@ -1,8 +1,8 @@
 //! The data of a whole hub in a node's store.
 //!
 //! A partition's group is `(hub + 1) << 16 | partition`, so all keys of a hub share a two-byte prefix. The events
-//! of every hub but the first are a [`Shard`]: a RocksDB blob file is deleted only after all of its events are, and
-//! must therefore not mix hubs. All other tables are shared, since compaction frees their rows one by one.
+//! of every hub but the first are a [`Shard`], whose files are deleted with the hub.
+//! All other tables are shared, since compaction frees their rows one by one.
 
 use std::collections::BTreeSet;
 

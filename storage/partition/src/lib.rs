@@ -58,6 +58,7 @@ mod query;
 mod queue_limits;
 mod read_view;
 mod reader;
+mod reclaim;
 mod rejection;
 mod released;
 mod repartition;
@@ -122,10 +123,14 @@ pub use query::{
     TwinRow,
 };
 pub use queue_limits::QueueLimits;
+#[doc(hidden)]
+pub use reader::usage::EventUsage;
 pub use reader::{
     DeadLetterView, EventBounds, FileMarks, QueueStatistics, Reader, RegistryRow, RegistryView,
     Statistics, TargetPage, WaitingMessage,
 };
+#[doc(hidden)]
+pub use reclaim::TrimmedRange;
 pub use rejection::{AppendRejection, Rejection};
 #[expect(deprecated, reason = "released names stay available")]
 pub use released::KeptLetter;

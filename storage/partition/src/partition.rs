@@ -74,6 +74,7 @@ impl Partition {
             prefix: Prefix::new(group, copy),
         };
         let loaded = recovery::load(&rows, id)?;
+        recovery::clear_trimmed_events(&rows, &loaded.row)?;
         let published = Published {
             prefix: rows.prefix,
             row: loaded.row,

@@ -22,6 +22,7 @@ mod selection;
 mod sessions;
 mod telemetry;
 mod twins;
+pub(crate) mod usage;
 
 pub use events::EventBounds;
 pub use files::FileMarks;

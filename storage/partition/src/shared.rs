@@ -14,9 +14,6 @@ use crate::table::partition_row::PartitionRow;
 use crate::table::prefix::Prefix;
 use crate::table::window::OpenWindow;
 
-/// Minimum size of trimmed events that triggers a compaction.
-const MIN_RECLAIMED_BYTES: u64 = 16 << 20;
-
 /// The in-memory state that readers see. `published` is updated after each write to the store, never before.
 #[derive(Debug)]
 pub(crate) struct Shared {
@@ -32,8 +29,8 @@ pub(crate) struct Shared {
     /// The size of the file content that was recorded since the replica was opened. It is ahead of the store too.
     pub(crate) file_bytes_written: AtomicU64,
     exports: AtomicUsize,
-    /// The value of `trimmed_bytes` at the last compaction.
-    reclaimed: AtomicU64,
+    /// The key below which the files of trimmed events were last dropped.
+    pub(crate) reclaimed_to: RwLock<Vec<u8>>,
 }
 
 /// The replica's current key prefix and partition row, as readers see them.
@@ -65,7 +62,7 @@ impl Shared {
             expired_messages: AtomicU64::new(0),
             file_bytes_written: AtomicU64::new(0),
             exports: AtomicUsize::new(0),
-            reclaimed: AtomicU64::new(published.row.trimmed_bytes),
+            reclaimed_to: RwLock::default(),
         });
         Buffer::DesiredChanges.track(&shared, |shared| shared.desired_changes.read().bytes());
         shared
@@ -73,17 +70,6 @@ impl Shared {
 
     pub(crate) fn published(&self) -> Published {
         *self.published.read()
-    }
-
-    /// Returns whether the trimmed events still on disk are worth a compaction: at least as many bytes as are retained.
-    pub(crate) fn needs_compaction(&self, row: &PartitionRow) -> bool {
-        let trimmed = row.trimmed_bytes;
-        let dead = trimmed.saturating_sub(self.reclaimed.load(Ordering::Relaxed));
-        dead >= MIN_RECLAIMED_BYTES.max(row.appended_bytes - trimmed)
-    }
-
-    pub(crate) fn record_reclaimed(&self, row: &PartitionRow) {
-        self.reclaimed.store(row.trimmed_bytes, Ordering::Relaxed);
     }
 
     /// Returns a guard, which must be acquired before opening the view that it protects.

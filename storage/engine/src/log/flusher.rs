@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
+use parking_lot::Mutex;
 use rocksdb::{ColumnFamily, DB, WriteBatch, WriteOptions};
 
 use super::GroupId;
@@ -14,6 +15,7 @@ use super::group::CacheShare;
 use super::layout::{self, Mark, end_of, entry_key, mark_key};
 use super::queue::{Operation, Queue};
 use super::tail::Change;
+use super::wal_watch::WalWatch;
 use crate::error::EngineError;
 use crate::failure::Failure;
 use crate::metrics::LogMetrics;
@@ -27,6 +29,7 @@ pub(super) struct Flusher {
     pub(super) queue: Arc<Queue>,
     pub(super) failure: Arc<Failure>,
     pub(super) cache: Arc<CacheShare>,
+    pub(super) wal: Arc<Mutex<Option<WalWatch>>>,
     /// The number of fsyncs that `step` has performed.
     pub(super) syncs: AtomicU64,
     pub(super) metrics: LogMetrics,
@@ -121,6 +124,9 @@ impl Flusher {
         options.set_sync(true);
         let started = Instant::now();
         self.db.write_opt(batch, &options)?;
+        if let Some(wal) = &mut *self.wal.lock() {
+            wal.note_write(self.db.path())?;
+        }
         let count = operations.iter().map(Operation::entry_count).sum();
         self.metrics.synced(started.elapsed(), to_sync, count);
         self.metrics

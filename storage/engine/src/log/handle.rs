@@ -199,8 +199,9 @@ impl GroupLog {
         }
     }
 
-    #[cfg(test)]
-    pub(super) fn group_memory_start(&self) -> u64 {
+    /// Returns the index of the oldest entry that can be read without the disk.
+    #[doc(hidden)]
+    pub fn memory_start(&self) -> u64 {
         self.group.tail.lock().memory_start()
     }
 

@@ -1,5 +1,6 @@
 mod damage;
 mod durability;
+mod missing_files;
 mod order;
 mod random;
 mod tidy;
@@ -189,7 +190,7 @@ fn reads_cross_from_disk_into_memory_within_their_byte_limit() {
     let store = LogStore::open(dir.path(), options).unwrap();
     let log = store.group(GroupId(1)).unwrap();
     append(&log, 1, &["aaaa", "bbbb", "cccc", "dddd", "eeee"]);
-    assert_eq!(log.group_memory_start(), 4);
+    assert_eq!(log.memory_start(), 4);
     assert_eq!(texts(&log, 1..6), ["aaaa", "bbbb", "cccc", "dddd", "eeee"]);
     assert_eq!(texts(&log, 2..5), ["bbbb", "cccc", "dddd"]);
     assert_eq!(log.read(1..6, 9).unwrap().len(), 2);

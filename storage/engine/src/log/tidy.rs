@@ -15,15 +15,22 @@ impl LogStore {
         self.compact_groups(GroupId(0), GroupId(u32::MAX))
     }
 
-    /// Rewrites the files that hold entries of the groups from `first` to `last`.
-    pub(super) fn compact_groups(&self, first: GroupId, last: GroupId) -> Result<(), EngineError> {
+    /// Writes all memtables to table files.
+    pub(super) fn flush_memtables(&self) -> Result<(), EngineError> {
         let db = &self.inner.db;
         let entries = layout::family(db, layout::ENTRIES)?;
         let marks = layout::family(db, layout::MARKS)?;
         // WAL files are deleted only after both column families are flushed.
         let mut flush = FlushOptions::default();
         flush.set_wait(true);
-        db.flush_cfs_opt(&[entries, marks], &flush)?;
+        Ok(db.flush_cfs_opt(&[entries, marks], &flush)?)
+    }
+
+    /// Rewrites the files that hold entries of the groups from `first` to `last`.
+    pub(super) fn compact_groups(&self, first: GroupId, last: GroupId) -> Result<(), EngineError> {
+        self.flush_memtables()?;
+        let db = &self.inner.db;
+        let entries = layout::family(db, layout::ENTRIES)?;
         let mut compact = CompactOptions::default();
         compact.set_exclusive_manual_compaction(false);
         let from = layout::entry_key(first, 0);

@@ -6,8 +6,9 @@ use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{CompactOptions, IngestExternalFileOptions, Range, properties};
 
 use super::{BulkWriter, StateStore};
+use crate::batch::Batch;
 use crate::error::EngineError;
-use crate::files;
+use crate::files::{self, MissingFile};
 use crate::table::TableId;
 
 const LIVE_BLOB_BYTES: &str = "rocksdb.live-blob-file-size";
@@ -76,14 +77,17 @@ impl StateStore {
         from: &[u8],
         to: &[u8],
     ) -> Result<(), EngineError> {
+        let drop_files = || self.drop_files(table, from, to);
+        self.inner.views.run_if_none_open(drop_files).map(drop)
+    }
+
+    fn drop_files(&self, table: TableId, from: &[u8], to: &[u8]) -> Result<(), EngineError> {
         self.inner.failure.check()?;
         let family = &self.family(table, from)?;
         let Some(last) = last_before(to).filter(|last| from <= &last[..]) else {
             return Ok(());
         };
-        self.inner.views.run_if_none_open(|| {
-            self.poison_on_error(self.db().delete_file_in_range_cf(family, from, &last))
-        })
+        self.poison_on_error(self.db().delete_file_in_range_cf(family, from, &last))
     }
 
     /// Rewrites the files that have rows of a range (`to` is exclusive), without the deleted ones. Blocks while it
@@ -149,6 +153,40 @@ impl StateStore {
     pub fn copy_files(&self, dir: &Path) -> Result<(), EngineError> {
         let _family_set = self.freeze_family_set();
         files::copy(self.db(), dir)
+    }
+}
+
+#[doc(hidden)]
+impl StateStore {
+    /// Like [`StateStore::drop_files_in_range`], and then deletes the range again, because a dropped file may have held
+    /// the range delete for rows in another one. Returns `false` if a view is open.
+    ///
+    /// # Errors
+    /// [`EngineError`] when a file could not be dropped.
+    pub fn drop_range(&self, table: TableId, from: &[u8], to: &[u8]) -> Result<bool, EngineError> {
+        self.inner.views.run_if_none_open(|| {
+            self.drop_files(table, from, to)?;
+            let mut batch = Batch::default();
+            batch.delete_range(table, from, to);
+            self.write(batch)
+        })
+    }
+
+    /// Returns the size of the files of all tables.
+    pub fn file_bytes(&self) -> u64 {
+        let sizes = self.inner.families.all().into_iter().flat_map(|family| {
+            [properties::LIVE_SST_FILES_SIZE.as_str(), LIVE_BLOB_BYTES]
+                .map(|name| self.db().property_int_value_cf(&family, name).ok()?)
+        });
+        sizes.flatten().sum()
+    }
+
+    /// Like [`LogStore::check_files`](crate::LogStore::check_files).
+    ///
+    /// # Errors
+    /// A database error.
+    pub fn check_files(&self) -> Result<Option<MissingFile>, EngineError> {
+        files::check(self.db())
     }
 }
 

@@ -49,13 +49,17 @@ impl std::fmt::Debug for View {
 // === impl Views ===
 
 impl Views {
-    /// Runs `action` if no view is open; none opens until it has run.
+    /// Runs `action` if no view is open; none opens until it has run. Returns whether it ran.
     pub(super) fn run_if_none_open(
         &self,
         action: impl FnOnce() -> Result<(), EngineError>,
-    ) -> Result<(), EngineError> {
+    ) -> Result<bool, EngineError> {
         let open = self.open.lock();
-        if *open == 0 { action() } else { Ok(()) }
+        if *open == 0 {
+            action().map(|()| true)
+        } else {
+            Ok(false)
+        }
     }
 }
 

@@ -67,6 +67,19 @@ pub(super) fn load(rows: &Rows, id: PartitionId) -> Result<Loaded, PartitionErro
     })
 }
 
+/// Deletes events before the start of the stream. They reappear after a crash, if the file with their range delete was
+/// dropped just before it.
+pub(super) fn clear_trimmed_events(rows: &Rows, row: &PartitionRow) -> Result<(), EngineError> {
+    let from = rows.prefix.start();
+    let to = rows.prefix.key(&table::event::suffix(row.begin));
+    if rows.store.first_from(table::EVENT, &from, &to)?.is_none() {
+        return Ok(());
+    }
+    let mut batch = Batch::default();
+    batch.delete_range(table::EVENT, &from, &to);
+    rows.store.write(batch)
+}
+
 /// Removes every copy of the group's rows except the current one. Each installed snapshot creates a new copy.
 pub(super) fn clear_other_copies(
     store: &StateStore,

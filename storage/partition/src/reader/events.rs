@@ -44,7 +44,7 @@ impl Reader {
 
     /// Returns whether trimmed events take up enough disk space for the next flush to compact them.
     pub fn needs_compaction(&self) -> bool {
-        self.shared.needs_compaction(&self.row())
+        matches!(self.trimmed_range(), Ok(Some(_)))
     }
 
     /// Returns up to `max_events` events, starting at `from` or the oldest retained one, and splitting batches as

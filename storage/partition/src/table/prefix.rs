@@ -18,6 +18,12 @@ impl Prefix {
         }
     }
 
+    /// Returns the prefix of the same group's copy 0.
+    pub(crate) fn first_copy(mut self) -> Self {
+        self.bytes[4..].fill(0);
+        self
+    }
+
     /// Returns the first key of this copy.
     pub(crate) fn start(&self) -> [u8; Self::LEN] {
         self.bytes

@@ -1,4 +1,4 @@
-//! Blob files for large values, and related RocksDB bugs.
+//! The files of large values, and the blob files of releases up to 0.5.
 
 use super::files::random_bytes;
 use super::*;
@@ -15,50 +15,36 @@ fn ingest(store: &StateStore, dir: &Path, groups: &[u8], rows: u8) {
     store.ingest(writer.finish().unwrap()).unwrap();
 }
 
-/// Fails on RocksDB 11.8 without scripts/correct-rocksdb.py: the compaction's last table file holds only an obsolete
-/// range delete, so it ends up empty and is deleted.
 #[test]
-fn a_compaction_writes_values_and_ends_with_an_empty_table() {
+fn a_quiet_prefix_does_not_keep_the_files_of_a_busy_one() {
     let dir = TempDir::new().unwrap();
-    let store = open(&dir.path().join("db"));
-    let staging = dir.path().join("staging");
-    let db = store.db();
-    let family = &store.family(LARGE, b"").unwrap();
-    let property = |name| db.property_int_value_cf(family, name).unwrap().unwrap();
-    // Small sizes, so that the lowest level is full, the one above it is used, and each flush is compacted.
-    let levels = [
-        ("target_file_size_base", "65536"),
-        ("max_bytes_for_level_base", "262144"),
-        ("level0_file_num_compaction_trigger", "1"),
-    ];
-    db.set_options_cf(family, &levels).unwrap();
-    for groups in [&[2, 4][..], &[5], &[6]] {
-        ingest(&store, &staging, groups, 50);
+    let store = open(dir.path());
+    let key = |prefix: u64, row: u64| [prefix.to_be_bytes(), row.to_be_bytes()].concat();
+    for row in 0..4 {
+        let mut batch = Batch::default();
+        batch.put(LARGE, &key(1, row), &random_bytes(row, 1 << 20));
+        batch.put(LARGE, &key(2, row), &random_bytes(row, 300));
+        store.write(batch).unwrap();
+        store.flush().unwrap();
     }
-    // This falls within another file's key range, so it lands one level higher.
-    ingest(&store, &staging, &[3], 10);
-    let mut batch = Batch::default();
-    batch.put(LARGE, &[1], b"row");
-    batch.delete_range(LARGE, &[8], &[9]);
-    store.write(batch).unwrap();
-    store.flush().unwrap();
-    while property("rocksdb.num-files-at-level0") > 0 {
-        put(&store, &[(SMALL, "a", "the store still works")]);
-    }
-    let blobs = property("rocksdb.live-blob-file-size");
-    assert_eq!(blobs > 0, !cfg!(uncorrected_rocksdb));
-    let rows = store.scan(LARGE, b"", &[9]).map(Result::unwrap);
-    assert_eq!(rows.count(), 4 * 50 + 10 + 1);
+    store.compact(LARGE, &key(0, 0), &key(3, 0)).unwrap();
+    let drop_busy = || store.drop_range(LARGE, &key(1, 0), &key(1, 4)).unwrap();
+    let view = store.view();
+    assert!(!drop_busy() && store.file_bytes() > 4 << 20);
+    drop(view);
+    assert!(drop_busy() && store.file_bytes() < 10_000);
+    assert_eq!(store.scan(LARGE, &key(0, 0), &key(3, 0)).count(), 4);
 }
 
-/// Simulates a node that switches from a patched RocksDB to an unpatched one.
 #[test]
-fn existing_blobs_stay_readable_after_blob_files_are_disabled() {
+fn existing_blobs_stay_readable_until_their_rows_are_dropped() {
     let dir = TempDir::new().unwrap();
     let store = open(&dir.path().join("db"));
     let staging = dir.path().join("staging");
     let db = store.db();
     let family = &store.family(LARGE, b"").unwrap();
+    db.set_options_cf(family, &[("enable_blob_files", "true")])
+        .unwrap();
     let mut batch = Batch::default();
     for row in 0..10 {
         batch.put(LARGE, &[1, row], &random_bytes(row.into(), 4000));
@@ -75,6 +61,13 @@ fn existing_blobs_stay_readable_after_blob_files_are_disabled() {
             assert!(value[..] == random_bytes(row.into(), 4000)[..]);
         }
     }
+    let blobs = || {
+        db.property_int_value_cf(family, "rocksdb.num-blob-files")
+            .unwrap()
+    };
+    assert_eq!(blobs(), Some(1));
+    assert!(store.drop_range(LARGE, &[1], &[2]).unwrap());
+    assert_eq!(blobs(), Some(0));
 }
 
 /// Unpatched RocksDB 11.8 never deletes this file.
