@@ -15,6 +15,8 @@
 //! With a [`ConsensusRuntime`], these tasks run on its threads, except those that call the layer above or read many
 //! rows.
 
+mod options;
+
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -28,33 +30,33 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+pub use self::options::LaunchOptions;
 use crate::blocking;
 use crate::budget::BackgroundBudget;
 use crate::clock::Clock;
-use crate::config::{ClusterSettings, NodeSettings, StorageConfig};
+use crate::config::{ClusterSettings, StorageConfig};
 use crate::control::{
-    addresses, bootstrap, clock_sync, disk_probe, divergence, drain, failover, healing, hosting,
-    maintenance, membership, moves, other_cluster, watchdog,
+    addresses, bootstrap, clock_sync, disk_probe, disk_space, divergence, drain, failover, healing,
+    hosting, maintenance, membership, missing_files, moves, other_cluster, reclaim, watchdog,
 };
+use crate::disk::Disks;
 use crate::ids::{FIRST_HUB, META_GROUP};
 use crate::inbound::Inbound;
 use crate::lateness::{Lateness, SAMPLE_INTERVAL};
 use crate::meta::{MetaMachine, MetaState, NewUnit};
 use crate::net::rpc::{Network, NetworkOptions};
 use crate::net::transport::Transport;
-use crate::observe::{health, redundancy, scrub};
+use crate::observe::{disks, health, redundancy, scrub};
 use crate::replica::confirm::Confirmer;
 use crate::replica::hosted_hub::HostedHub;
 use crate::replica::raft::machine::Machine;
 use crate::replica::raft::server::RaftServer;
 use crate::replica::storage::Storage;
 use crate::replica::storage::origin::Origin;
-use crate::runtime::ConsensusRuntime;
 use crate::shared::{Cluster, Shared, identity};
 use crate::storage_error::StorageError;
-use crate::store::{DiskTimeouts, Stores};
+use crate::store::Stores;
 use crate::time::{Clocks, ClusterClock};
-use crate::zone::Zone;
 
 /// Why a node failed to start.
 #[derive(Debug, thiserror::Error)]
@@ -71,58 +73,6 @@ pub enum StartError {
     /// The meta group's replica did not open.
     #[error("cannot open the meta group: {0}")]
     Meta(std::io::Error),
-}
-
-/// The optional parts of [`Cluster::launch_with`].
-#[derive(Debug, Clone, Default)]
-pub struct LaunchOptions {
-    runtime: Option<ConsensusRuntime>,
-    zone: Option<Zone>,
-    disk_timeouts: DiskTimeouts,
-    placement_reserve_bytes: Option<u64>,
-    background_yield_latency: Option<Duration>,
-}
-
-// === impl LaunchOptions ===
-
-impl LaunchOptions {
-    /// Sets the runtime for Raft and the links between nodes. Defaults to the caller's runtime.
-    #[must_use]
-    pub fn runtime(mut self, runtime: ConsensusRuntime) -> LaunchOptions {
-        self.runtime = Some(runtime);
-        self
-    }
-
-    /// Names this node's rack or site.
-    #[must_use]
-    pub fn zone(mut self, zone: Option<Zone>) -> LaunchOptions {
-        self.zone = zone;
-        self
-    }
-
-    /// Takes the timeouts for a hung disk from the node's settings.
-    #[must_use]
-    pub fn disk_timeouts(mut self, settings: &NodeSettings) -> LaunchOptions {
-        let timeouts = &mut self.disk_timeouts;
-        timeouts.stall = settings.disk_stall_timeout.unwrap_or(timeouts.stall);
-        timeouts.exit = settings.disk_exit_timeout.unwrap_or(timeouts.exit);
-        self
-    }
-
-    /// Sets [`NodeSettings::placement_reserve_bytes`](crate::NodeSettings::placement_reserve_bytes).
-    #[must_use]
-    pub fn placement_reserve_bytes(mut self, bytes: Option<u64>) -> LaunchOptions {
-        self.placement_reserve_bytes = bytes;
-        self
-    }
-
-    /// Sets [`NodeSettings::background_yield_latency`](crate::NodeSettings::background_yield_latency).
-    #[doc(hidden)]
-    #[must_use]
-    pub fn background_yield_latency(mut self, latency: Option<Duration>) -> LaunchOptions {
-        self.background_yield_latency = latency;
-        self
-    }
 }
 
 // === impl Cluster ===
@@ -273,8 +223,9 @@ impl Cluster {
         for group in self.shared.groups() {
             group.shutdown().await;
         }
-        let state = self.shared.storage.state.clone();
-        let flushed = blocking::run(move || state.flush()).await;
+        let Storage { log, state, .. } = self.shared.storage.clone();
+        let flushed =
+            blocking::run(move || state.flush().and_then(|()| log.flush_and_close())).await;
         if let Ok(Err(error)) = flushed {
             tracing::warn!(%error, "the last flush failed; the log will be replayed");
         }
@@ -316,6 +267,7 @@ impl Shared {
         let serving = Handle::current();
         Box::pin(async move {
             let origin = Origin::read(&storage.state)?;
+            let reserve = options.disk_reserve_bytes;
             let shared = Shared::open(
                 storage,
                 config,
@@ -328,6 +280,10 @@ impl Shared {
             .await?;
             shared.spawn(other_cluster::run(shared.clone(), origin));
             shared.spawn_tasks(first_hub);
+            // A simulation must not depend on the real disk.
+            if !blocking::is_simulated() {
+                shared.spawn_disk_tasks(reserve);
+            }
             Ok(Cluster { shared })
         })
     }
@@ -362,13 +318,15 @@ impl Shared {
             let budget = options
                 .background_yield_latency
                 .map_or_else(BackgroundBudget::default, BackgroundBudget::new);
+            let disks = Arc::<Disks>::default();
             Shared {
                 me,
                 time: clock.clone(),
                 clock,
                 confirmer: Arc::new(Confirmer::new(network.clone(), me)),
                 network,
-                server: RaftServer::new(budget.clone()),
+                server: RaftServer::new(budget.clone(), disks.clone()),
+                disks,
                 budget,
                 meta: OnceLock::new(),
                 meta_state,
@@ -419,6 +377,14 @@ impl Shared {
         // Cannot fail: nothing else sets it.
         let _ = self.meta.set(group);
         Ok(())
+    }
+
+    fn spawn_disk_tasks(self: &Arc<Shared>, reserve: Option<u64>) {
+        self.spawn(disk_space::run(self.clone(), reserve));
+        self.spawn(disk_space::give_up_leaderships(self.clone()));
+        self.spawn(reclaim::run(self.clone()));
+        self.spawn_on(&self.serving, disks::run(self.clone()));
+        missing_files::watch(self);
     }
 
     fn spawn_tasks(self: &Arc<Shared>, first_hub: NewUnit) {

@@ -72,6 +72,11 @@ pub struct NodeSettings {
     /// this many bytes free; 10 GiB when absent. Use the same value on all nodes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement_reserve_bytes: Option<u64>,
+    /// The free space on the data disk that events may not use; 0 turns the protection off. When absent, it grows with
+    /// the node's data from 128 MiB to 1 GiB plus 1 % of that data, and is at most a quarter of the disk.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub disk_reserve_bytes: Option<u64>,
     /// Jobs, imports and transfers are slowed only while devices' writes take longer than this, and more than twice as
     /// long as without that work; 25 ms when absent, and at most 10 s. Use the same value on all nodes.
     #[serde(with = "humantime_serde", skip_serializing_if = "Option::is_none")]
@@ -110,7 +115,7 @@ pub struct RaftTimings {
     pub log_entries_kept: u64,
     /// If this node's logs exceed this size or the free disk space, each keeps at most 64 entries after a flush.
     pub log_bytes_kept: u64,
-    /// While a replica is down and for two minutes afterwards, the whole log is retained for it, unless this node's
+    /// While a replica is down or behind, the log that it lacks is retained for it, unless this node's
     /// logs exceed this size or the free disk space. The replica then needs a snapshot.
     pub log_bytes_for_absent: u64,
 }

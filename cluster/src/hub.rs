@@ -16,6 +16,7 @@ use futures::future::BoxFuture;
 use roost_model::{HubId, HubName, NodeId, PartitionId};
 use tokio::sync::watch;
 
+use crate::disk::HubSpace;
 use crate::ids::FIRST_HUB;
 use crate::net::message_kinds;
 use crate::net::refusal::{MALFORMED, NOT_READY, refused};
@@ -79,6 +80,20 @@ impl Cluster {
 // === impl Hub ===
 
 impl Hub {
+    /// Returns whether the hub's nodes have enough disk space.
+    #[doc(hidden)]
+    pub fn space(&self) -> HubSpace {
+        *self.local.space.borrow()
+    }
+
+    /// Waits until the hub has disk space for events.
+    #[doc(hidden)]
+    pub async fn wait_for_space(&self) {
+        let mut space = self.local.space.subscribe();
+        // The sender is part of `self`, so this cannot fail.
+        let _ = space.wait_for(|space| !space.refuses_events).await;
+    }
+
     /// Returns the hub's id, which the cluster never reuses.
     pub fn id(&self) -> HubId {
         self.local.id

@@ -5,7 +5,7 @@ mod hub_queue;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use roost_engine::GroupId;
 use roost_model::{Level, NodeId};
 use tokio::runtime::Handle;
@@ -13,15 +13,15 @@ use tokio::runtime::Handle;
 use self::hub_queue::{HubQueue, catch_panic};
 use crate::backup;
 use crate::control::{
-    addresses, bootstrap, clock_sync, divergence, drain, failover, hosting, hub_admin, membership,
-    moves, removal, report, server_certificates, store_reports, usage,
+    addresses, bootstrap, clock_sync, disk_space, divergence, drain, failover, hosting, hub_admin,
+    membership, moves, removal, report, server_certificates, store_reports, usage,
 };
 use crate::hub::reading::barrier;
 use crate::net::message_kinds;
 use crate::net::peer_call::serve;
 use crate::net::refusal::{MALFORMED, NOT_READY, refused};
 use crate::net::rpc::{Acceptor, Refused, Responder, Stream};
-use crate::observe::{comparing, scrub};
+use crate::observe::{comparing, disks, scrub};
 use crate::recovery::hub_rescue;
 use crate::replica::confirm;
 use crate::shared::{Cluster, Shared};
@@ -128,7 +128,12 @@ impl Acceptor for Inbound {
             }
             message_kinds::SNAPSHOT => {
                 let rate_of = rate_of(&shared);
-                spawn_boxed(async move { server.snapshot(header, stream, rate_of).await });
+                spawn_boxed(async move {
+                    let group = header.clone().try_get_u32_le().unwrap_or_default();
+                    let disk_bytes = disks::replica_bytes(&shared, from, group).await;
+                    drop(shared);
+                    server.snapshot(header, stream, disk_bytes, rate_of).await;
+                });
             }
             message_kinds::CONNECTIONS => {
                 spawn_boxed(addresses::receive_connections(shared, header, stream));
@@ -221,6 +226,15 @@ async fn handle_slow_call(
         }
         message_kinds::DRAIN => {
             serve(payload, |call| drain::handle_request(shared, from, call)).await
+        }
+        message_kinds::DISK_NOTICE => {
+            serve(payload, |call| {
+                disk_space::handle_notice(shared, from, call)
+            })
+            .await
+        }
+        message_kinds::DISK_REPORT => {
+            serve(payload, |call| disks::handle_request(shared, call)).await
         }
         message_kinds::SCRUB => serve(payload, |call| scrub::handle_request(shared, call)).await,
         message_kinds::FORK => {

@@ -34,6 +34,7 @@ mod clock;
 mod cluster;
 mod config;
 mod control;
+mod disk;
 mod drains;
 mod hub;
 mod ids;
@@ -74,6 +75,8 @@ pub use control::moves::{DEFAULT_MOVE_RATE, MoveProgress};
 pub use control::propose::MetaUnavailable;
 pub use control::removal::RemovalError;
 pub use control::upgrade::UpgradeError;
+#[doc(hidden)]
+pub use disk::HubSpace;
 #[doc(hidden)]
 pub use drains::ListenerState;
 pub use hub::Hub;

@@ -1,5 +1,7 @@
 //! The metrics of the cluster layer.
 
+pub(crate) mod disks;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -47,11 +49,7 @@ pub(crate) fn describe() {
         Unit::Seconds,
         "when this node's certificate for links to other nodes expires"
     );
-    describe_gauge!(
-        "roost_storage_free_bytes",
-        Unit::Bytes,
-        "free space on the file system of the data folder"
-    );
+    disks::describe();
     describe_gauge!(
         "roost_partitions_led",
         Unit::Count,
@@ -310,6 +308,7 @@ pub(crate) fn forget_hub(hub: &HubName, partition_count: u16) {
     identities(hub, 0, 0);
     addresses(hub, Vec::new());
     moving(hub, false);
+    disks::forget_hub(hub.to_string());
     (0..partition_count).for_each(|number| dated_ahead(hub, PartitionId(number), Duration::ZERO));
 }
 
@@ -332,10 +331,6 @@ pub(crate) fn dated_ahead(hub: &HubName, partition: PartitionId, ahead: Duration
 /// Records the expiry of the node's certificate, in seconds since the Unix epoch.
 pub(crate) fn certificate_not_after(at: Timestamp) {
     gauge!("roost_rpc_certificate_not_after_seconds").set(at.as_secs() as f64);
-}
-
-pub(crate) fn storage_free(bytes: u64) {
-    gauge!("roost_storage_free_bytes").set(bytes as f64);
 }
 
 fn describe_slots() {

@@ -1,7 +1,9 @@
 //! Status, health and comparisons of replicas. Nothing here changes replicated state.
 
 pub(crate) mod comparing;
+pub(crate) mod disks;
 pub(crate) mod finding;
+mod forecast;
 pub(crate) mod health;
 pub(crate) mod redundancy;
 pub(crate) mod scrub;

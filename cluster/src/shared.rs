@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use crate::budget::BackgroundBudget;
 use crate::clock::Clock;
 use crate::config::ClusterSettings;
+use crate::disk::{DiskPressure, Disks};
 use crate::drains::Drains;
 use crate::ids::partition_of_group;
 use crate::lateness::Lateness;
@@ -87,6 +88,7 @@ pub(crate) struct Shared {
     pub(crate) time: Arc<dyn Clock>,
     pub(crate) storage: Storage,
     pub(crate) stores: Stores,
+    pub(crate) disks: Arc<Disks>,
     pub(crate) network: Network,
     pub(crate) server: RaftServer,
     /// Asks the other nodes whether this one still leads.
@@ -144,6 +146,14 @@ impl Shared {
     /// Whether a node is this one, or has a link to it.
     pub(crate) fn reaches(&self, node: NodeId) -> bool {
         node == self.me || self.network.is_up(node)
+    }
+
+    /// Returns how full the disk of `node` is, which may be this one.
+    pub(crate) fn disk_pressure(&self, node: NodeId) -> DiskPressure {
+        if node == self.me {
+            return self.disks.own().pressure;
+        }
+        self.disks.pressure_of_peer(node)
     }
 
     pub(crate) fn is_withheld(&self) -> bool {

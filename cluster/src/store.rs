@@ -15,6 +15,8 @@ use parking_lot::Mutex;
 use roost_model::{HubId, PartitionId};
 use tokio::sync::watch;
 
+use crate::disk::FreeSpace;
+
 /// A database's disk counts as full if its free space is below both of these limits, because the next flush may not
 /// fit.
 const FULL_BYTES: f64 = (128u64 << 20) as f64;
@@ -221,9 +223,8 @@ impl MonitoredStore {
     /// Records the free space. Blocks.
     pub(crate) fn measure_space(&self) -> io::Result<()> {
         let folder = self.store.folder();
-        let disk = rustix::fs::statvfs(folder)?;
-        let free = disk.f_bavail.saturating_mul(disk.f_frsize) as f64;
-        let size = disk.f_blocks.saturating_mul(disk.f_frsize) as f64;
+        let disk = FreeSpace::of(folder)?;
+        let (free, size) = (disk.free as f64, disk.size as f64);
         let is_on_log_disk = folder.metadata()?.dev() == self.log_folder.metadata()?.dev();
         let space = match (self.store.reserve_bytes(), Space::of_database(free, size)) {
             (Some(reserve), _) if free < reserve as f64 || free == 0.0 => {

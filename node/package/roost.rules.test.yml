@@ -378,6 +378,49 @@ tests:
           - exp_labels: { severity: warning, instance: n1, store: files }
             exp_annotations:
               summary: "the disk of the files store of n1 is almost full"
+  - name: events outgrow their disks and their retention, and a file is removed
+    interval: 15s
+    input_series:
+      - { series: 'roost_storage_full_in_seconds{instance="n1"}', values: 172800+0x200 }
+      - { series: 'roost_storage_full_in_seconds{instance="n2"}', values: 999999+0x200 }
+      - { series: 'roost_hub_refusing_events{instance="n1",hub="h"}', values: 1+0x200 }
+      - { series: 'roost_hub_refusing_events{instance="n1",hub="brief"}', values: 0+0x158 1 0+0x40 }
+      - { series: 'roost_early_trims_total{instance="n1",hub="h"}', values: 1+1x200 }
+      - { series: 'roost_hub_retention_limited{instance="n1",hub="h"}', values: 1+0x200 }
+      - { series: 'roost_storage_file_removed{instance="n1"}', values: 1+0x200 }
+      - { series: 'roost_storage_file_removed{instance="n2"}', values: 0+0x200 }
+    alert_rule_test:
+      - { alertname: RoostDiskFillingUp, eval_time: 10m }
+      - alertname: RoostDiskFillingUp
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: n1 }
+            exp_annotations:
+              summary: "events will fill the disk of n1 in 2d 0h 0m 0s"
+      - alertname: RoostEventsRefused
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: { severity: critical, hub: h }
+            exp_annotations:
+              summary: "h refuses events, because disks are full: add space, or shorten its retention"
+      - alertname: RoostEventsDeletedEarly
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: h }
+            exp_annotations:
+              summary: "h deletes its oldest events early, because disks are nearly full"
+      - alertname: RoostRetentionLimited
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: h }
+            exp_annotations:
+              summary: "retention.partition_size of h is too small for its retention.age; `roost cluster status` suggests a size"
+      - alertname: RoostDataFileRemoved
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: n1 }
+            exp_annotations:
+              summary: "another program has removed a database file of n1; `roost cluster status` names it"
   - name: an archive falls behind and loses its slot
     interval: 1m
     input_series:

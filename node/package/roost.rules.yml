@@ -58,7 +58,35 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left; a node that cannot write exits"
+          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left; events are refused before it runs out"
+      - alert: RoostDiskFillingUp
+        expr: roost_storage_full_in_seconds < 7 * 86400
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "events will fill the disk of {{ $labels.instance }} in {{ $value | humanizeDuration }}"
+      - alert: RoostEventsRefused
+        expr: max by (hub) (max_over_time(roost_hub_refusing_events[1m])) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.hub }} refuses events, because disks are full: add space, or shorten its retention"
+      - alert: RoostEventsDeletedEarly
+        expr: max by (hub) (increase(roost_early_trims_total[1h])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.hub }} deletes its oldest events early, because disks are nearly full"
+      - alert: RoostRetentionLimited
+        expr: max by (hub) (roost_hub_retention_limited) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "retention.partition_size of {{ $labels.hub }} is too small for its retention.age; `roost cluster status` suggests a size"
+      - alert: RoostDataFileRemoved
+        expr: roost_storage_file_removed > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "another program has removed a database file of {{ $labels.instance }}; `roost cluster status` names it"
       - alert: RoostOpenFilesNearLimit
         expr: roost_connection_files > 0.9 * roost_connection_files_allowed
         for: 5m
@@ -221,31 +249,31 @@ groups:
         annotations:
           summary: "the slot {{ $labels.slot }} of {{ $labels.hub }} is lost; `roost backup slot list` says why"
       - alert: RoostBackupStopped
-        expr: max by (job, hub) (roost_slot_missing) > 0
+        expr: max by (hub) (roost_slot_missing) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: "the continuous backup of {{ $labels.hub }} has stopped: run `roost backup --follow`, or `roost backup slot dismiss`"
       - alert: RoostStandbyBehind
-        expr: max by (job, hub) (roost_standby_lag_seconds) > 30
+        expr: max by (hub) (roost_standby_lag_seconds) > 30
         for: 2m
         labels: { severity: warning }
         annotations:
           summary: "the standby of {{ $labels.hub }} is {{ $value }} s behind; `roost standby status` says why"
       - alert: RoostStandbySilent
         # Measured at the primary, so it also fires when the whole standby site is down.
-        expr: max by (job, hub) (roost_slot_lag_seconds{slot="standby-site"}) > 300
+        expr: max by (hub) (roost_slot_lag_seconds{slot="standby-site"}) > 300
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "the standby of {{ $labels.hub }} has not confirmed the writes of the last {{ $value }} s: check its site"
       - alert: RoostStandbySlotLost
-        expr: max by (job, hub) (roost_slot_lost{slot="standby-site"}) > 0
+        expr: max by (hub) (roost_slot_lost{slot="standby-site"}) > 0
         labels: { severity: critical }
         annotations:
           summary: "the standby of {{ $labels.hub }} cannot catch up: run `roost standby create --discard`, or `roost standby remove`"
       - alert: RoostSiteDemoted
-        expr: max by (job, hub) (roost_site_demoted) > 0
+        expr: max by (hub) (roost_site_demoted) > 0
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -4,8 +4,9 @@ use std::marker::PhantomData;
 
 use futures::future::BoxFuture;
 use roost_model::document::{
-    AccessSettings, AlarmSettings, BackupSettings, FileStoreSettings, HistorySettings, JobSettings,
-    MqttLimits, MqttSettings, SettingsSection, ThrottleSettings, TunnelSettings,
+    AccessSettings, AlarmSettings, BackupSettings, DiskSettings, FileStoreSettings,
+    HistorySettings, JobSettings, MqttLimits, MqttSettings, SettingsSection, ThrottleSettings,
+    TunnelSettings,
 };
 use roost_model::{ETag, ErrorCode, InvalidConfiguration, Precondition};
 use serde::Serialize;
@@ -27,6 +28,7 @@ const SECTIONS: &[&dyn Section] = &[
     &SectionOf::<AccessSettings>(PhantomData),
     &SectionOf::<AlarmSettings>(PhantomData),
     &SectionOf::<BackupSettings>(PhantomData),
+    &SectionOf::<DiskSettings>(PhantomData),
 ];
 
 /// A type-erased [`SettingsSection`].

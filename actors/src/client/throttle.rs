@@ -53,6 +53,21 @@ impl HubClient {
         Ok(self.context.throttle(demand, max_wait).await?)
     }
 
+    /// Returns whether events have to wait for disk space.
+    #[doc(hidden)]
+    pub fn is_out_of_space(&self) -> bool {
+        self.context.hub.space().refuses_events
+    }
+
+    /// Checks that the disks have space for a bulk write.
+    ///
+    /// # Errors
+    /// 429001 if they are nearly full.
+    #[doc(hidden)]
+    pub fn check_space(&self, class: OperationClass) -> Result<(), HubError> {
+        Ok(self.context.check_space(&Demand::one(class, None))?)
+    }
+
     /// Returns each limit that is set: its setting, its value, and whether it is enforced.
     pub fn throttle_limits(&self) -> Vec<(String, u64, bool)> {
         self.context.throttle_limits()

@@ -158,14 +158,14 @@ impl DeviceClient {
 
     /// Starts a batch of events that follow the session's earlier ones, and returns it with the receipt that they share.
     ///
-    /// Returns `None` if [`DeviceClient::send`] might wait or fail: the hub has rate limits, an earlier event is
+    /// Returns `None` if [`DeviceClient::send`] might wait or fail: the hub has rate limits or full disks, an earlier event is
     /// waiting, the queue is full, or the session is closed.
     #[doc(hidden)]
     pub fn open_batch<'a>(
         &self,
         session: &'a Arc<EdgeSession>,
     ) -> Option<(OpenBatch<'a>, Receipt)> {
-        if self.context.is_throttling() {
+        if self.context.may_delay_events() {
             return None;
         }
         OpenBatch::new(
@@ -192,7 +192,7 @@ impl DeviceClient {
         let admitted = match throttling {
             Throttling::Admitted => Ok(()),
             // Boxed, so that the future of a send without limits stays small.
-            Throttling::Wait if self.context.is_throttling() => {
+            Throttling::Wait if self.context.may_delay_events() => {
                 Box::pin(self.context.throttle(demand, THROTTLE_TIMEOUT)).await
             }
             Throttling::Wait | Throttling::Refuse => self.context.try_throttle(demand),

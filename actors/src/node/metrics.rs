@@ -28,6 +28,11 @@ pub(super) fn describe_metrics() {
         "times that this node's edge connected to a partition's leader"
     );
     describe_counter!(
+        "roost_early_trims_total",
+        Unit::Count,
+        "times that a partition's oldest events were deleted for disk space"
+    );
+    describe_counter!(
         "roost_link_retries_total",
         Unit::Count,
         "times that no leader of a partition could be reached"
@@ -264,6 +269,10 @@ pub(crate) fn sessions_confirmed(hub: &Hub, count: usize) {
 
 pub(crate) fn buckets_differed(hub: &Hub, count: usize) {
     counter!("roost_link_buckets_differed_total", "hub" => hub.label()).increment(count as u64);
+}
+
+pub(crate) fn deleted_early(hub: &Hub) {
+    counter!("roost_early_trims_total", "hub" => hub.label()).increment(1);
 }
 
 pub(crate) fn link_retried(hub: &Hub) {

@@ -4,6 +4,7 @@
 //! node: four times a second the nodes exchange their demand, and each computes the same shares.
 
 mod bucket;
+mod expected;
 pub(crate) mod shares;
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,6 +28,8 @@ const DEVICE_TELEMETRY: &str = "device_telemetry_per_second";
 const DEVICE_TWINS: &str = "device_twins_per_second";
 const CONNECTIONS: &str = "max_connections";
 const DAILY_MESSAGES: &str = "daily_messages";
+/// Not a setting: the limit that full disks impose.
+const DISK_SPACE: &str = "disk_space";
 /// This node's rates change whenever the nodes exchange their demand, so a waiting caller rechecks at least this often.
 const MAX_SLEEP: Duration = Duration::from_millis(50);
 
@@ -37,6 +40,8 @@ pub(crate) struct Throttle {
     state: Mutex<State>,
     /// Callers that wait for a token, first come, first served.
     queues: [(tokio::sync::Mutex<()>, InstanceCounter); CLASSES],
+    /// Devices that are about to connect, each with the time until which it counts.
+    expected: Mutex<Vec<(Identity, Instant)>>,
     pub(super) started_at: Instant,
 }
 
@@ -87,6 +92,13 @@ impl<'a> Demand<'a> {
         Self::one(OperationClass::Telemetry, Some(identity))
     }
 
+    fn stores_messages(&self) -> bool {
+        matches!(
+            self.class,
+            OperationClass::Telemetry | OperationClass::Message
+        )
+    }
+
     fn is_from_back_end(&self) -> bool {
         self.identity.is_none() && self.class != OperationClass::Connect
     }
@@ -98,6 +110,7 @@ impl Default for Throttle {
             is_enabled: AtomicBool::new(false),
             state: Mutex::default(),
             queues: Default::default(),
+            expected: Mutex::default(),
             started_at: Instant::now(),
         }
     }
@@ -108,8 +121,31 @@ impl Context {
         self.throttle.is_enabled.load(Ordering::Relaxed)
     }
 
+    /// Returns whether an event may have to wait, for a rate limit or for disk space.
+    pub(crate) fn may_delay_events(&self) -> bool {
+        self.is_throttling() || self.hub.space().refuses_events
+    }
+
+    /// Fails while the hub's disks have no space for bulk writes.
+    pub(crate) fn check_space(&self, demand: &Demand<'_>) -> Result<(), Throttled> {
+        if !self.hub.space().refuses_events {
+            return Ok(());
+        }
+        self.exceeded(
+            demand,
+            DISK_SPACE,
+            Limit {
+                value: 0,
+                is_enforced: true,
+            },
+        )
+    }
+
     /// Admits or refuses the operations without waiting.
     pub(crate) fn try_throttle(&self, demand: Demand<'_>) -> Result<(), Throttled> {
+        if demand.stores_messages() {
+            self.check_space(&demand)?;
+        }
         if !self.is_throttling() {
             return Ok(());
         }
@@ -130,6 +166,13 @@ impl Context {
         demand: Demand<'_>,
         max_wait: Duration,
     ) -> Result<(), Throttled> {
+        if demand.stores_messages()
+            && let Err(throttled) = self.check_space(&demand)
+        {
+            timeout(max_wait, self.hub.wait_for_space())
+                .await
+                .map_err(|_| throttled)?;
+        }
         if !self.is_throttling() {
             return Ok(());
         }
@@ -204,6 +247,11 @@ impl Context {
     }
 
     pub(crate) fn check_quota(&self, demand: &Demand<'_>) -> Result<(), Throttled> {
+        self.check_quota_beside(demand, 0)
+    }
+
+    /// Checks the quota as if `expected` more of it were used.
+    fn check_quota_beside(&self, demand: &Demand<'_>, expected: u64) -> Result<(), Throttled> {
         let state = self.throttle.state.lock();
         let (setting, limit, used) = match (demand.class, state.connections, state.daily_messages) {
             (OperationClass::Connect, ..)
@@ -222,7 +270,7 @@ impl Context {
             _ => return Ok(()),
         };
         drop(state);
-        if used + u64::from(demand.count.max(1)) <= limit.value {
+        if used + expected + u64::from(demand.count.max(1)) <= limit.value {
             Ok(())
         } else {
             self.exceeded(demand, setting, limit)
@@ -364,6 +412,10 @@ fn category(demand: &Demand<'_>) -> Category {
 impl From<Throttled> for HubError {
     fn from(Throttled { setting, limit }: Throttled) -> HubError {
         let (code, subject, advice) = match setting {
+            DISK_SPACE => {
+                let reason = "the hub's disks are nearly full: try again later";
+                return HubError::new(ErrorCode::ThrottlingException, reason);
+            }
             DEVICE_TELEMETRY | DEVICE_TWINS => (
                 ErrorCode::DeviceThrottlingLimitExceeded,
                 "device",

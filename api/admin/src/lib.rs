@@ -32,6 +32,8 @@ mod routing_health;
 pub mod slot;
 pub mod standby;
 mod status;
+#[doc(hidden)]
+pub mod storage;
 mod stream;
 pub mod telemetry;
 mod whoami;

@@ -38,6 +38,8 @@ pub(crate) struct IotHub {
     /// The ids of the SUBSCRIBE and UNSUBSCRIBE packets that wait for the hub.
     subscribing: Vec<NonZeroU16>,
     features: FeatureState,
+    /// The number of telemetry messages that the hub has not queued yet.
+    waiting_events: u32,
     /// Whether the user name identifies the Node.js SDK.
     is_node_sdk: bool,
 }
@@ -122,10 +124,23 @@ impl Dialect for IotHub {
     fn on_event(&mut self, link: &mut Link, event: Event) -> Result<(), Ending> {
         match event {
             Event::Delivery(delivery) => feature::deliver(self, link, delivery),
-            Event::Queued(queued) => telemetry::on_queued(link, queued)?,
+            Event::Queued(queued) => telemetry::on_queued(self, link, queued)?,
             Event::Twin(answered) => twin::on_answered(self, link, *answered)?,
             Event::Subscribed(changed) => self.on_changed(link, *changed)?,
             Event::Ping => link.pong(),
+        }
+        Ok(())
+    }
+
+    /// Messages that wait for disk space must not block twins and methods. The SDKs reconnect and send them again; the
+    /// connection lingers first, so they cannot do that in a tight loop.
+    fn write(&mut self, link: &Link) -> Result<(), Ending> {
+        if self.waiting_events > 0 && self.session.is_out_of_space() && link.is_blocked() {
+            let reason =
+                "the hub's disks are nearly full, and waiting messages block other requests";
+            return Err(
+                PacketError::Hub(Refusal::new(ErrorCode::ThrottlingException, reason)).into(),
+            );
         }
         Ok(())
     }

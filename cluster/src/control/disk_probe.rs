@@ -71,7 +71,7 @@ impl StorageConfig {
 pub(crate) fn monitor_databases(shared: &Arc<Shared>) {
     let log = shared.meta_group().map(|group| group.log.clone());
     for (name, folder, log) in [("log", LOG, log), ("tables", STATE, None)] {
-        let folder = shared.storage.staging.with_file_name(folder);
+        let folder = shared.storage.folder(folder);
         monitor(shared, Box::new(Database { name, folder, log }));
     }
 }

@@ -3,29 +3,32 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use roost_engine::GroupId;
 use roost_model::{NodeId, Timestamp};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 use crate::blocking;
 use crate::clock::Clock as _;
 use crate::config::RaftTimings;
 use crate::control::membership;
+use crate::control::report::Reports;
+use crate::disk::DiskPressure;
 use crate::ids::partition_of_group;
-use crate::metrics;
 use crate::replica::group::Group;
 use crate::replica::node_jitter;
 use crate::shared::Shared;
 
-/// How long to retain the log after a replica reconnects. Only the leader knows its progress, and any replica may
-/// become leader.
-const CATCH_UP_PERIOD: Duration = Duration::from_secs(120);
-/// A warning is logged when free disk space falls below this.
-const LOW_DISK_BYTES: u64 = 1 << 30;
+/// The tables are flushed early once they have this many unflushed bytes, shortly before RocksDB would flush them. Most
+/// log entries are then purged while they are still in the log's memtable, and are written only once.
+const EARLY_FLUSH_BYTES: usize = 48 << 20;
+/// How often the unflushed bytes are checked.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How long a purge waits for the flush before it.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Entries retained per group even when the logs are over budget. A replica within this lag counts as caught up.
 const MIN_ENTRIES_KEPT: u64 = membership::MAX_TRANSFER_LAG;
-/// The lower minimum for an idle node, where replicas catch up at once.
+/// The lower minimum for an idle node, where replicas catch up at once, and for a nearly full disk.
 const MIN_ENTRIES_KEPT_IDLE: u64 = 8;
 /// Minimum interval between compactions of the log files.
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(60);
@@ -37,89 +40,143 @@ const IDLE_LOG_BYTES: u64 = 32 << 20;
 /// The results of the last checks of the logs.
 #[derive(Debug, Default)]
 struct LogChecks {
-    /// The low disk space warning has been logged.
-    warned: bool,
     /// Sum of the last indexes of all logs.
     end: u64,
-    /// The last pass could purge nearly all entries. Compaction reclaims their space later.
-    purged: bool,
-    /// Time of the last compaction, and the value of `end` then.
-    last_compaction: Option<(Instant, u64)>,
+    /// The purges since the last compaction.
+    purge: Purge,
+    last_compaction: Option<Instant>,
 }
 
-/// Flushes and purges periodically. Concurrent snapshot builders share one flush.
+#[derive(Debug, Default, Clone, Copy)]
+struct Purge {
+    has_purged: bool,
+    /// Entries are retained for another replica or a backup slot, and a compaction would rewrite them.
+    is_held_back: bool,
+}
+
+/// Flushes and purges periodically, and earlier under heavy load.
 pub(crate) async fn run(shared: Arc<Shared>) {
-    let interval = shared.config.raft.flush_interval;
     let mut checks = LogChecks::default();
     loop {
         let groups = shared.groups();
         let budget = checks.measure_budget(&shared, &groups);
-        let timings = budget.timings(&shared.config.raft);
-        let mut needed = false;
-        for group in &groups {
-            let is_needed = (budget.can_retain_for_down && was_any_replica_down(&shared, group))
-                || (budget.can_retain_for_lagging && has_lagging_replica(&shared, group));
-            needed |= is_needed;
-            if !is_needed
-                && let Some(upto) = purge_index(&shared, group, &timings)
-                && let Err(error) = group.raft.trigger().purge_log(upto).await
-            {
-                tracing::warn!(group = group.id.0, %error, "cannot purge the log");
-            }
-        }
-        let reclaimable = needing_compaction(&shared);
-        let due = |group: &&Group| is_flush_due(group, &timings) || reclaimable.contains(&group.id);
-        for group in groups.iter().filter(due) {
-            if let Err(error) = group.raft.trigger().snapshot().await {
-                tracing::warn!(group = group.id.0, %error, "cannot take a snapshot");
-            }
-        }
         if checks.should_compact(budget) {
             compact_log(&shared).await;
         }
-        checks.purged = budget.is_over_budget && !needed;
-        tokio::time::sleep(time_until_flush(shared.me, shared.clock.now(), interval)).await;
+        let timings = budget.timings(&shared.config.raft);
+        flush(&groups, &timings).await;
+        checks.note_purge(purge(&shared, &groups, budget, &timings).await);
+        drop(groups);
+        wait_for_next_flush(&shared).await;
     }
+}
+
+/// Snapshots the groups that are due. Concurrent snapshot builders share one flush.
+async fn flush(groups: &[Group], timings: &RaftTimings) {
+    let due = groups.iter().filter(|group| is_flush_due(group, timings));
+    let flushes = due.map(async |group| {
+        let applied = group.applied_index();
+        if let Err(error) = group.raft.trigger().snapshot().await {
+            return tracing::warn!(group = group.id.0, %error, "cannot take a snapshot");
+        }
+        let wait = group.raft.wait(Some(FLUSH_TIMEOUT));
+        // After a timeout, the next pass purges these entries.
+        let _ = wait
+            .metrics(|now| now.snapshot.map(|id| id.index) >= applied, "a flush")
+            .await;
+    });
+    join_all(Vec::from_iter(flushes)).await;
+}
+
+/// Purges the flushed entries that no replica needs, or that the budget cannot keep.
+async fn purge(
+    shared: &Shared,
+    groups: &[Group],
+    budget: LogBudget,
+    timings: &RaftTimings,
+) -> Purge {
+    let mut purge = Purge::default();
+    let is_due = |group: &Group, upto: &u64| *upto >= purged_index(group) + timings.snapshot_after;
+    let candidates = Vec::from_iter(groups.iter().filter_map(|group| {
+        let upto = purge_index(shared, group, timings)?;
+        purge.is_held_back |=
+            Some(upto + timings.log_entries_kept + MIN_ENTRIES_KEPT) < group.flushed.get();
+        is_due(group, &upto).then_some((group, upto))
+    }));
+    if candidates.is_empty() {
+        return purge;
+    }
+    // Followers ask too, because any of them may become the leader.
+    let reports = shared.query_reports().await;
+    for (group, flushed) in candidates {
+        let served =
+            other_members(shared, group).filter(|node| budget.retains_for(shared, group, *node));
+        let upto = served
+            .map(|node| last_index(&reports, group, node).saturating_sub(timings.log_entries_kept))
+            .fold(flushed, u64::min);
+        purge.is_held_back |= upto + MIN_ENTRIES_KEPT < flushed;
+        if is_due(group, &upto) {
+            purge.has_purged = true;
+            group.deferral.note_purge(upto);
+            if let Err(error) = group.raft.trigger().purge_log(upto).await {
+                tracing::warn!(group = group.id.0, %error, "cannot purge the log");
+            }
+        }
+    }
+    purge
+}
+
+async fn wait_for_next_flush(shared: &Shared) {
+    let interval = shared.config.raft.flush_interval;
+    let deadline = Instant::now() + time_until_flush(shared.me, shared.clock.now(), interval);
+    let pressure = shared.disks.own().pressure;
+    loop {
+        sleep_until(deadline.min(Instant::now() + POLL_INTERVAL)).await;
+        if Instant::now() >= deadline
+            || is_buffer_full(shared)
+            || shared.disks.own().pressure > pressure
+        {
+            return;
+        }
+    }
+}
+
+fn is_buffer_full(shared: &Shared) -> bool {
+    shared.storage.state.memtable_bytes() >= EARLY_FLUSH_BYTES
 }
 
 // === impl LogChecks ===
 
 impl LogChecks {
     fn measure_budget(&mut self, shared: &Shared, groups: &[Group]) -> LogBudget {
-        let free = match shared.storage.log.free_bytes() {
-            Ok(free) => free,
-            Err(error) => {
-                tracing::warn!(%error, "cannot read the free disk space");
-                return LogBudget::default();
-            }
-        };
-        metrics::storage_free(free);
-        if free < LOW_DISK_BYTES && !self.warned {
-            tracing::warn!(
-                free,
-                "the disk is nearly full; a node that cannot write exits"
-            );
-        }
-        self.warned = free < LOW_DISK_BYTES;
         let ends = groups.iter().map(|group| {
             let metrics = group.raft.data_metrics();
             metrics.borrow_watched().last_log.map_or(0, |id| id.index)
         });
         let end = ends.sum::<u64>();
-        let is_idle =
-            end.saturating_sub(std::mem::replace(&mut self.end, end)) < IDLE_ENTRY_THRESHOLD;
-        budget(shared, free, is_idle)
+        let growth = end.saturating_sub(std::mem::replace(&mut self.end, end));
+        budget(
+            shared,
+            growth < IDLE_ENTRY_THRESHOLD && !is_buffer_full(shared),
+        )
+    }
+
+    fn note_purge(&mut self, purge: Purge) {
+        self.purge.has_purged |= purge.has_purged;
+        self.purge.is_held_back = purge.is_held_back;
     }
 
     /// Returns whether to compact the log files now. On a busy node, new writes trigger compaction anyway.
     fn should_compact(&mut self, budget: LogBudget) -> bool {
-        let has_grown = self.last_compaction.is_none_or(|(at, end)| {
-            at.elapsed() >= COMPACTION_INTERVAL
-                && self.end.saturating_sub(end) >= IDLE_ENTRY_THRESHOLD
-        });
-        let is_due = budget.is_over_budget && budget.is_idle && self.purged && has_grown;
+        let is_due = budget.wants_compaction
+            && self.purge.has_purged
+            && !self.purge.is_held_back
+            && self
+                .last_compaction
+                .is_none_or(|at| at.elapsed() >= COMPACTION_INTERVAL);
         if is_due {
-            self.last_compaction = Some((Instant::now(), self.end));
+            self.last_compaction = Some(Instant::now());
+            self.purge = Purge::default();
         }
         is_due
     }
@@ -149,39 +206,56 @@ pub(crate) async fn watch_storage(shared: Arc<Shared>) {
 }
 
 /// The log retention that the free disk space allows.
-#[derive(Debug, Default, Clone, Copy)]
+#[derive(Debug, Clone, Copy)]
 struct LogBudget {
-    /// Logs may grow for replicas that are down or have just reconnected.
-    can_retain_for_down: bool,
-    /// Logs may grow for connected replicas that lag. If the entries after a snapshot were purged during its transfer,
-    /// the replica would need one snapshot after another.
+    /// Logs may grow for replicas that are down or behind.
+    can_retain_for_absent: bool,
+    /// Logs may grow for replicas that this node is bringing up to date. If the entries after a snapshot were purged
+    /// during its transfer, the replica would need one snapshot after another.
     can_retain_for_lagging: bool,
-    /// The logs exceed the size that they may have while no replica is behind.
+    /// The tables are smaller than the logs, so a snapshot takes less space than catching up.
+    is_snapshot_smaller: bool,
+    /// The logs exceed the size that they may have while no replica is behind, or grow fast enough to do so.
     is_over_budget: bool,
-    /// The logs have hardly grown since the last check.
-    is_idle: bool,
+    /// The log files are too large for an idle node or a nearly full disk.
+    wants_compaction: bool,
 }
 
-fn budget(shared: &Shared, free: u64, is_idle: bool) -> LogBudget {
+fn budget(shared: &Shared, is_idle: bool) -> LogBudget {
     let timings = &shared.config.raft;
     let log_bytes = shared.storage.log.file_bytes().unwrap_or(u64::MAX);
-    let limit = if is_idle {
-        IDLE_LOG_BYTES.min(timings.log_bytes_kept)
-    } else {
-        timings.log_bytes_kept
-    };
+    let disk = shared.disks.own();
+    // Even a full disk keeps a short log: without it, each restart of a peer would need snapshots.
+    let free = disk.headroom().max(disk.reserve / 4);
+    let wants_compaction = (is_idle || disk.pressure >= DiskPressure::Low)
+        && log_bytes > IDLE_LOG_BYTES.min(timings.log_bytes_kept);
     LogBudget {
-        can_retain_for_down: log_bytes < free.min(timings.log_bytes_for_absent),
+        can_retain_for_absent: log_bytes < free.min(timings.log_bytes_for_absent),
         can_retain_for_lagging: log_bytes < free,
-        is_over_budget: log_bytes > free.min(limit),
-        is_idle,
+        is_snapshot_smaller: shared.storage.state.file_bytes() < log_bytes,
+        is_over_budget: wants_compaction
+            || is_buffer_full(shared)
+            || log_bytes > free.min(timings.log_bytes_kept),
+        wants_compaction,
     }
 }
 
 impl LogBudget {
+    /// Returns whether to keep the entries that the replica at `node` lacks.
+    fn retains_for(self, shared: &Shared, group: &Group, node: NodeId) -> bool {
+        if shared.disk_pressure(node) == DiskPressure::Full {
+            // Its old events are freed only by a trim at the end of the log, or by a snapshot.
+            return self.can_retain_for_absent && !self.is_snapshot_smaller;
+        }
+        self.can_retain_for_absent
+            || (self.can_retain_for_lagging
+                && membership::leads(group)
+                && shared.network.is_up(node))
+    }
+
     /// Returns the settings to use. Over budget, everything is flushed so that all but a few entries can be purged.
     fn timings(self, configured: &RaftTimings) -> RaftTimings {
-        let min_kept = match (self.is_over_budget, self.is_idle) {
+        let min_kept = match (self.is_over_budget, self.wants_compaction) {
             (false, _) => return configured.clone(),
             (true, false) => MIN_ENTRIES_KEPT,
             (true, true) => MIN_ENTRIES_KEPT_IDLE,
@@ -201,23 +275,18 @@ fn other_members(shared: &Shared, group: &Group) -> impl Iterator<Item = NodeId>
     members.map(NodeId).filter(move |node| *node != me)
 }
 
-/// Whether some replica may have missed entries while its node was down.
-fn was_any_replica_down(shared: &Shared, group: &Group) -> bool {
-    other_members(shared, group).any(|node| {
-        let up = shared.network.up_since(node);
-        up.is_none_or(|since| since.elapsed() < CATCH_UP_PERIOD)
-    })
+/// Returns the index of the last entry that `node` has reported, or zero.
+fn last_index(reports: &Reports, group: &Group, node: NodeId) -> u64 {
+    let replica = reports
+        .0
+        .get(&node)
+        .and_then(|report| report.replicas.get(&group.id.0));
+    replica
+        .and_then(|replica| replica.last)
+        .map_or(0, |last| last.index)
 }
 
-/// Returns whether this node leads and a reachable replica lags.
-fn has_lagging_replica(shared: &Shared, group: &Group) -> bool {
-    let lags = |node: NodeId| !membership::caught_up(group, node.get());
-    membership::leads(group)
-        && other_members(shared, group).any(|node| shared.network.is_up(node) && lags(node))
-}
-
-/// Returns the index to purge up to: the flushed index minus the retained entries. `None` if too little would be
-/// purged. Entries that a backup slot still needs are kept.
+/// Returns the flushed index minus the retained entries. Entries that a backup slot still needs are kept.
 fn purge_index(shared: &Shared, group: &Group, timings: &RaftTimings) -> Option<u64> {
     let mut upto = group.flushed.get()?.checked_sub(timings.log_entries_kept)?;
     // Read the slots after the flushed index: a slot created concurrently starts at or after that index.
@@ -230,20 +299,12 @@ fn purge_index(shared: &Shared, group: &Group, timings: &RaftTimings) -> Option<
             .ok()?;
         upto = upto.min(slots.lowest_index().unwrap_or(u64::MAX));
     }
-    let purged = group.raft.metrics().borrow_watched().purged;
-    let purged = purged.map_or(0, |id| id.index);
-    (upto >= purged + timings.snapshot_after).then_some(upto)
+    Some(upto)
 }
 
-/// Returns the partitions that have trimmed enough events for a flush to reclaim significant disk space.
-fn needing_compaction(shared: &Shared) -> Vec<GroupId> {
-    let partitions = shared.partitions();
-    let reclaimable = partitions
-        .iter()
-        .filter(|partition| partition.reader().needs_compaction());
-    reclaimable
-        .map(|partition| partition.inner.group.id)
-        .collect()
+fn purged_index(group: &Group) -> u64 {
+    let purged = group.raft.metrics().borrow_watched().purged;
+    purged.map_or(0, |id| id.index)
 }
 
 /// Returns whether enough entries were applied since the last flush. After a restart, the flushed index is estimated

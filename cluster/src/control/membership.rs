@@ -12,6 +12,7 @@ use roost_model::{Incarnation, NodeId};
 use tokio::time::timeout;
 
 use crate::control::bootstrap;
+use crate::disk::DiskPressure;
 use crate::ids::META_GROUP;
 use crate::meta::{MetaState, NodeRecord};
 use crate::net::message_kinds;
@@ -271,6 +272,7 @@ fn could_lead(shared: &Shared, group: &Group, voter: NodeId) -> bool {
         && caught_up(group, voter.get())
         && !is_leaving(shared, voter)
         && !shared.is_drained(voter)
+        && shared.disk_pressure(voter) < DiskPressure::Full
 }
 
 /// Returns whether the node's current incarnation has announced its shutdown.

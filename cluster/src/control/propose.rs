@@ -165,7 +165,7 @@ impl Shared {
         if !entry.is_allowed_at(self.meta_state().level) {
             return Err(refused(NOT_READY, "the cluster's upgrade is not finished"));
         }
-        match group.raft.client_write(Proposal(payload)).await {
+        match group.raft.client_write(Proposal::Plain(payload)).await {
             Ok(response) => match response.data {
                 Reply::Meta(outcome) => Ok(codec::encode(VERSION, &outcome).into()),
                 _ => Err(refused(UNCERTAIN, "the entry was not a command")),

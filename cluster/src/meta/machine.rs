@@ -84,10 +84,6 @@ impl MetaMachine {
         self.persist(None, state)
     }
 
-    pub(crate) fn store(&self) -> &StateStore {
-        &self.store
-    }
-
     pub(crate) fn applied(&self) -> &Applied {
         &self.applied
     }

@@ -60,6 +60,10 @@ pub(crate) const DRAIN: u8 = 40;
 pub(crate) const SITE_MODES: u8 = 41;
 /// Call: tells the peer to erase its replicas of a hub whose data is being replaced. Since level 8.
 pub(crate) const ERASE_REPLICAS: u8 = 42;
+/// Call: tells the peer how full the caller's disk is. Since level 9.
+pub(crate) const DISK_NOTICE: u8 = 43;
+/// Call: fetches the use of the peer's disk. Since level 9.
+pub(crate) const DISK_REPORT: u8 = 44;
 
 /// Stream: append requests of a group and their responses, in order.
 pub(crate) const APPEND_STREAM: u8 = 1;
@@ -92,5 +96,6 @@ pub(crate) fn is_urgent_call(kind: u8) -> bool {
             | ADDRESSES
             | HISTORY
             | STORES
+            | DISK_NOTICE
     )
 }

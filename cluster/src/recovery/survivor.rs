@@ -81,6 +81,7 @@ impl Survivor {
         )?;
         storage::check_release(&state, dir)?;
         let (node, _) = storage::owner(&state)?.ok_or_else(no_data)?;
+        storage::lost_log::remember(dir).map_err(|error| storage::io_error(dir, error))?;
         let logs = roost_engine::LogStore::open(&dir.join(LOG), LogOptions::default())?;
         Ok(Survivor { node, state, logs })
     }
@@ -142,8 +143,8 @@ impl Survivor {
             let from = applied.map_or(0, |applied| applied.index + 1);
             let entries = log.read(from..last.index + 1)?.into_iter();
             let entries: Vec<_> = entries
-                .map(|entry| (position(&entry.log_id()), payload(entry.payload)))
-                .collect();
+                .map(|entry| Ok((position(&entry.log_id()), payload(&entry)?)))
+                .collect::<io::Result<_>>()?;
             if entries
                 .first()
                 .is_none_or(|(first, _)| first.index > from.max(1))
@@ -209,7 +210,7 @@ impl Survivor {
         let log = LogStore::new(self.logs.group(group)?);
         for index in (last.saturating_sub(MAX_SEARCHED_ENTRIES)..=last).rev() {
             let entry = log.read(index..index + 1)?.pop();
-            if let Some(Payload::Command(bytes)) = entry.map(|entry| payload(entry.payload)) {
+            if let Some(Payload::Command(bytes)) = entry.as_ref().map(payload).transpose()? {
                 return Ok(Some(Envelope::decode(&bytes).map_err(io::Error::other)?.at));
             }
         }

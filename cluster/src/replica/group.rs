@@ -129,13 +129,22 @@ impl Group {
         let mut config = raft_config(&host.config.raft).map_err(io::Error::other)?;
         let storage = host.storage;
         let log = LogStore::new(storage.log.group(id).map_err(io::Error::other)?);
+        if let Some(applied) = machine.applied().position {
+            log.replace_lost_vote(applied.term, host.config.me(), storage.had_wal)
+                .await?;
+        }
         let prior_log_end = log.prior_log_end()?;
         config.enable_elect = log.last_log_id()? >= prior_log_end;
         // A failing disk may lose acknowledged entries, and without this its replicas could never catch up. Stale
         // copies of a data folder are refused at startup.
         config.allow_log_reversion = Some(!host.config.trusts_disks);
         let flushed = Flushed::default();
-        let state_machine = StateMachine::new(machine, storage.staging.clone(), flushed.clone());
+        let state_machine = StateMachine::new(
+            machine,
+            storage.state.clone(),
+            storage.staging.clone(),
+            flushed.clone(),
+        );
         let machine_dropped = state_machine.dropped.clone();
         let guard = HistoryGuard::new(
             id,

@@ -10,6 +10,7 @@ use roost_model::{HubId, NodeId, PartitionId};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::disk::HubSpace;
 use crate::net::service::Service;
 use crate::replica::partition::PartitionHandle;
 
@@ -20,6 +21,7 @@ pub(crate) struct HostedHub {
     pub(crate) leader_hints: DashMap<PartitionId, NodeId>,
     /// Counts the replicas that were opened or closed.
     pub(crate) changes: watch::Sender<u64>,
+    pub(crate) space: watch::Sender<HubSpace>,
     pub(crate) deleted: CancellationToken,
     replicas: RwLock<BTreeMap<PartitionId, PartitionHandle>>,
     service: RwLock<Option<Arc<dyn Service>>>,
@@ -33,6 +35,7 @@ impl HostedHub {
             id,
             leader_hints: DashMap::new(),
             changes: watch::Sender::new(0),
+            space: watch::Sender::default(),
             deleted: CancellationToken::new(),
             replicas: RwLock::default(),
             service: RwLock::default(),

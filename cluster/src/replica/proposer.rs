@@ -12,6 +12,7 @@ mod batching;
 mod entry;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::FutureExt as _;
 use openraft::errors::ClientWriteError;
@@ -32,13 +33,17 @@ use crate::lateness::Lateness;
 use crate::meta::MetaState;
 use crate::metrics;
 use crate::replica::busy::{BusyTime, Step};
+use crate::replica::group::{Group, Role};
 use crate::replica::pipeline::Pipeline;
 use crate::replica::raft::Raft;
 use crate::replica::raft::encoding::log_id;
+use crate::replica::raft::log_store::LogStore;
 use crate::replica::raft::types::{Proposal, Reply, TypeConfig};
 
 /// Callers wait when this many proposals are queued.
 const QUEUE: usize = 4096;
+/// How long a former leader waits for the outcomes of its entries.
+const OUTCOME_GRACE: Duration = Duration::from_secs(1);
 
 /// Proposes to one partition. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -47,12 +52,19 @@ pub(crate) struct Proposer {
     meta: watch::Receiver<Arc<MetaState>>,
 }
 
+/// The replica that entries are proposed to.
+struct Target {
+    raft: Raft,
+    log: LogStore,
+    role: watch::Receiver<Role>,
+}
+
 // === impl Proposer ===
 
 impl Proposer {
     /// Starts the partition's proposing task; it ends when the last handle is dropped.
     pub(crate) fn start(
-        raft: Raft,
+        group: &Group,
         hub: HubId,
         clock: Arc<dyn Clock>,
         meta: watch::Receiver<Arc<MetaState>>,
@@ -61,7 +73,11 @@ impl Proposer {
     ) -> Proposer {
         let (queue, waiting) = mpsc::channel(QUEUE);
         let task = Box::pin(run(
-            raft,
+            Target {
+                raft: group.raft.clone(),
+                log: group.log.clone(),
+                role: group.role.clone(),
+            },
             hub,
             clock,
             meta.clone(),
@@ -173,7 +189,7 @@ fn check(
 }
 
 async fn run(
-    raft: Raft,
+    target: Target,
     hub: HubId,
     clock: Arc<dyn Clock>,
     meta: watch::Receiver<Arc<MetaState>>,
@@ -203,7 +219,7 @@ async fn run(
                     batching.note_queued(work.writes(), work.bytes(), now);
                 }
             }
-            () = wait_until(deadline) => {
+            () = wait_until(deadline).then(|()| target.log.wait_for_room()) => {
                 let events = items.iter().map(|item| item.work.events()).sum();
                 batching.note_load(events, lateness.batching_delay());
                 for entry in build_entries(items.drain(..)) {
@@ -211,7 +227,7 @@ async fn run(
                     let writes = entry.writes;
                     let is_for_device = has_device_write(&entry.commands);
                     batching.note_proposed(writes);
-                    let delivered = submit(&raft, hub, clock.as_ref(), &meta, entry).await;
+                    let delivered = submit(&target, hub, clock.as_ref(), &meta, entry).await;
                     in_flight.push(delivered.map(move |()| (writes, started.elapsed(), is_for_device)));
                 }
             }
@@ -231,7 +247,7 @@ async fn wait_until(deadline: Option<Instant>) {
 
 /// Hands the entry to the Raft core; the returned future ends when its outcomes are delivered.
 async fn submit(
-    raft: &Raft,
+    target: &Target,
     hub: HubId,
     clock: &dyn Clock,
     meta: &watch::Receiver<Arc<MetaState>>,
@@ -247,17 +263,26 @@ async fn submit(
     let bytes = envelope.encode_at(meta.level);
     metrics::entry_proposed(bytes.len(), entry.waiting.len());
     let (responder, receiver) = OneshotResponder::<TypeConfig, _>::new_pair();
-    let mut write = raft.write(Proposal(bytes)).responder(responder);
+    let mut write = target
+        .raft
+        .write(Proposal::compress(bytes, meta.level))
+        .responder(responder);
     if !SeededBug::UnfencedProposal.is_in() {
         write = write.with_leader(log_id(entry.term, 0).leader_id);
     }
     let submitted = write.await;
     let waiting = entry.waiting;
+    let deposed = wait_until_deposed(target.role.clone(), entry.term);
     async move {
         if submitted.is_err() {
             return fail(waiting, &ProposeError::Stopped);
         }
-        match receiver.await {
+        let response = tokio::select! {
+            biased;
+            response = receiver => response,
+            () = deposed => return fail(waiting, &ProposeError::Unknown),
+        };
+        match response {
             Ok(Ok(response)) => match response.data {
                 Reply::Partition(outcomes) => deliver(waiting, outcomes),
                 _ => fail(waiting, &ProposeError::Unknown),
@@ -267,6 +292,13 @@ async fn submit(
             Err(_) => fail(waiting, &ProposeError::Unknown),
         }
     }
+}
+
+/// Resolves shortly after the leadership of `term` has ended. A former leader learns an entry's outcome only once it has
+/// caught up with its successor, which a slow or full disk can delay for long.
+async fn wait_until_deposed(mut role: watch::Receiver<Role>, term: u64) {
+    let _ = role.wait_for(|role| *role != Role::Leader { term }).await;
+    tokio::time::sleep(OUTCOME_GRACE).await;
 }
 
 /// Returns which hub-generated events, such as twin changes, these commands may add to the stream. Telemetry adds none.

@@ -1,5 +1,7 @@
 //! The two databases of a node, and the row that identifies their owner.
 
+pub(crate) mod ballast;
+pub(crate) mod lost_log;
 pub(crate) mod origin;
 pub(crate) mod switch;
 
@@ -7,7 +9,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use bincode::{Decode, Encode};
-use roost_engine::{Batch, EngineError, LogDrive, LogOptions, LogStore, StateOptions, StateStore};
+use roost_engine::{
+    Batch, EngineError, LogDrive, LogOptions, LogStore, MissingFile, StateOptions, StateStore,
+};
 use roost_model::{Incarnation, NodeId, codec};
 
 use crate::config::StorageConfig;
@@ -24,6 +28,8 @@ const DIVERGED_ROW: &[u8] = b"diverged";
 pub(crate) const LOG: &str = "log";
 pub(crate) const STATE: &str = "state";
 const STAGING: &str = "staging";
+/// The size of the log's memtable. Up to four of them wait for a slow disk.
+const LOG_BUFFER_BYTES: usize = 48 << 20;
 
 /// Everything on this node's disk. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -34,6 +40,8 @@ pub struct Storage {
     pub(crate) staging: PathBuf,
     /// Identifies this start of the node.
     pub(crate) start: Start,
+    /// Whether the log had a write-ahead log file at this start, or was new.
+    pub(crate) had_wal: bool,
 }
 
 #[derive(Debug, Encode, Decode)]
@@ -52,7 +60,7 @@ impl Storage {
     pub fn open(config: &StorageConfig, me: NodeId) -> Result<Storage, StorageError> {
         // Vary the buffer size per node. Replicas log the same data, so equal buffers would make a majority flush at
         // once.
-        let largest = LogOptions::default().write_buffer_bytes;
+        let largest = LOG_BUFFER_BYTES;
         let log = LogOptions {
             write_buffer_bytes: largest - node_jitter::offset(me, largest as u64 / 3) as usize,
             // Raft's appends wait asynchronously instead. Blocking would let a hung disk stop the links' threads.
@@ -61,7 +69,9 @@ impl Storage {
         };
         let open = |path: &Path| Ok((LogStore::open(path, log)?, ()));
         let options = StateOptions::default();
-        Storage::open_with(config, me, open, options).map(|(storage, ())| storage)
+        let (storage, ()) = Storage::open_with(config, me, open, options)?;
+        storage.log.watch_wal(lost_log::marker(&config.dir));
+        Ok(storage)
     }
 
     /// Like [`Storage::open`], for simulations: the caller performs the log's writes through the returned [`LogDrive`],
@@ -91,6 +101,11 @@ impl Storage {
         &self.state
     }
 
+    /// Returns the path of a database's folder.
+    pub(crate) fn folder(&self, name: &str) -> PathBuf {
+        self.staging.with_file_name(name)
+    }
+
     /// Resolves when one of the databases is out of service: a write has failed, or a read has found corruption.
     pub(crate) async fn failed(&self) -> EngineError {
         tokio::select! {
@@ -118,6 +133,18 @@ impl Storage {
         let dir = &config.dir;
         make_dir(dir)?;
         switch::before_start(dir).map_err(|error| io_error(dir, error))?;
+        lost_log::check(dir, me)?;
+        ballast::release_for_start(&dir.join(LOG));
+        let had_wal = LogStore::has_wal(&dir.join(LOG))
+            || !dir.join(STATE).join("CURRENT").exists()
+            || options.disposable;
+        if !had_wal {
+            tracing::warn!(
+                "{} has no *.log file; continuing from the tables, which are complete if the node stopped normally. \
+                 Never remove these files, or leave them out of a copy",
+                dir.join(LOG).display()
+            );
+        }
         let (log, log_drive) = open_log(&dir.join(LOG))?;
         let options = StateOptions {
             cache_bytes: config.cache_bytes,
@@ -127,6 +154,11 @@ impl Storage {
         // Short entries are applied on the runtime's threads. If all of them stalled, peers would consider the node
         // dead.
         state.wrap_stalled_writes(|write| crate::blocking::block_in_place(write));
+        for missing in [log.check_files()?, state.check_files()?] {
+            if let Some(MissingFile::Lost(finding)) = missing {
+                return Err(lost_log::error(&finding, me).into());
+            }
+        }
         check_release(&state, dir)?;
         check_not_diverged(&state)?;
         let incarnation = next_incarnation(&state, dir, me)?;
@@ -142,6 +174,7 @@ impl Storage {
             state,
             staging,
             start,
+            had_wal,
         };
         Ok((storage, log_drive))
     }

@@ -165,7 +165,7 @@ pub(super) async fn read_page(replica: &PartitionHandle, range: Range<u64>) -> O
     let read = blocking::run(move || -> io::Result<LogPage> {
         for entry in log.read(range)? {
             let command = match entry.payload {
-                EntryPayload::Normal(proposal) => proposal.0,
+                EntryPayload::Normal(proposal) => proposal.command()?,
                 _ => Bytes::new(),
             };
             page.push(position(&entry.log_id), command)

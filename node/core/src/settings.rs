@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use roost_model::document::{
-    AccessSettings, AlarmSettings, BackupSettings, FileStoreSettings, HistorySettings, JobSettings,
-    MqttLimits, MqttSettings, SettingsSection, ThrottleSettings, TunnelSettings,
+    AccessSettings, AlarmSettings, BackupSettings, DiskSettings, FileStoreSettings,
+    HistorySettings, JobSettings, MqttLimits, MqttSettings, SettingsSection, ThrottleSettings,
+    TunnelSettings,
 };
 use roost_model::{HubConfiguration, HubName};
 use serde_json::{Value, json};
@@ -43,6 +44,7 @@ pub fn section_defaults() -> Settings {
         AccessSettings::NAME: AccessSettings::default(),
         AlarmSettings::NAME: AlarmSettings::default(),
         BackupSettings::NAME: BackupSettings::default(),
+        DiskSettings::NAME: DiskSettings::default(),
     }));
     defaults.extend(each(&json!({MqttLimits::NAME: MqttLimits::default()})));
     defaults

@@ -29,6 +29,15 @@ impl DeviceClient {
         Ok(proved.expires_at)
     }
 
+    /// Announces that an authenticated device is about to connect.
+    ///
+    /// # Errors
+    /// 429001 if the hub's limits have no room for it beside the other announced devices.
+    #[doc(hidden)]
+    pub fn expect_connect(&self, identity: &Identity) -> Result<(), HubError> {
+        Ok(self.context.expect_connect(identity)?)
+    }
+
     /// Replaces a session's credential, and returns the new one's expiry. Nothing else changes.
     ///
     /// # Errors

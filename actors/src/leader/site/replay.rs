@@ -36,6 +36,9 @@ pub(super) async fn replay_page(
     peer: Peer<'_>,
     applied: Option<u64>,
 ) -> Result<(), String> {
+    if leadership.context.hub.space().refuses_events {
+        return Err("the standby's disks are nearly full".to_owned());
+    }
     let started_at = Instant::now();
     let read = SiteOperation::ReadLog {
         partition: leadership.partition(),

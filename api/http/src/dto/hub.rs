@@ -2,8 +2,8 @@
 
 use roost_model::Limits;
 use roost_model::document::{
-    AccessSettings, AlarmSettings, BackupSettings, FileStoreSettings, HistorySettings, JobSettings,
-    MqttLimits, MqttSettings, ThrottleSettings, TunnelSettings,
+    AccessSettings, AlarmSettings, BackupSettings, DiskSettings, FileStoreSettings,
+    HistorySettings, JobSettings, MqttLimits, MqttSettings, ThrottleSettings, TunnelSettings,
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -47,6 +47,8 @@ pub(crate) struct HubSchema {
     alarms: (),
     #[schema(schema_with = section::<BackupSettings>, required = false)]
     backup: (),
+    #[schema(schema_with = section::<DiskSettings>, required = false)]
+    disks: (),
 }
 
 /// The two documents of the section `mqtt`.

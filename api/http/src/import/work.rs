@@ -7,8 +7,9 @@ use roost_actors::PutMode;
 use roost_actors::client::{BulkOperation, HubClient, ImportProgress, Importer, OmittedFields};
 use roost_broker::LoginChange;
 use roost_edge::TimeSlice;
+use roost_model::throttle::OperationClass;
 use roost_model::twin::check_object_count;
-use roost_model::{Action, Generation, Limits};
+use roost_model::{Action, Generation, Limits, Status};
 use tokio::sync::mpsc;
 
 use super::authentication::{change_thumbprints, check_has_keys};
@@ -160,6 +161,12 @@ pub(crate) async fn resolve_line(
     line: Result<ParsedLine, ApiError>,
 ) -> Result<(BulkOperation, Option<LoginChange>), ApiError> {
     let mut line = line?;
+    match &line.operation {
+        // Revocation goes on while the disks are full.
+        BulkOperation::Delete { .. } => {}
+        BulkOperation::Put { draft, .. } if draft.status == Status::Disabled => {}
+        _ => hub.check_space(OperationClass::Registry)?,
+    }
     if let Some(change) = line.thumbprint_change {
         Box::pin(change_thumbprints(hub, &mut line.operation, change)).await?;
     } else if line.has_chosen_type {

@@ -50,6 +50,11 @@ impl<D: Dialect> Link<D> {
             && self.publishes.bytes + request_bytes < D::RULES.max_pending_bytes
     }
 
+    /// Returns whether running requests keep packets from being read, or a finished one from being acknowledged.
+    pub(crate) fn is_blocked(&self) -> bool {
+        !self.has_room() || self.publishes.has_delayed_acknowledgement()
+    }
+
     /// Returns the next packet if it is a QoS 1 PUBLISH that has arrived in full, and the window has room for it. Call it
     /// only while handling a PUBLISH, which has restarted the keep-alive.
     pub(crate) fn take_buffered_publish(&self) -> Result<Option<Inbound>, Ending> {

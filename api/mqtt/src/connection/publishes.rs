@@ -57,6 +57,14 @@ impl<R: Future<Output = Result<(), Refusal>> + Unpin> Publishes<R> {
         self.queue.iter().any(|entry| entry.packet_id == Some(id))
     }
 
+    /// Returns whether a finished publish waits behind a running request.
+    pub(super) fn has_delayed_acknowledgement(&self) -> bool {
+        let outcomes = self.queue.iter().map(|entry| &entry.outcome);
+        outcomes
+            .skip_while(|outcome| !matches!(outcome, Outcome::Requested))
+            .any(|outcome| matches!(outcome, Outcome::Done))
+    }
+
     /// Appends a publish whose topic, payload and properties have `size` bytes.
     pub(crate) fn push(
         &mut self,

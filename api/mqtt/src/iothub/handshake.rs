@@ -63,6 +63,7 @@ pub(crate) async fn accept(
         subscriptions: Subscriptions::new(session.resumed().unwrap_or_default()),
         session: Arc::new(session),
         subscribing: Vec::new(),
+        waiting_events: 0,
         features: FeatureState::default(),
         is_node_sdk: is_node_sdk(packet.username.as_deref().unwrap_or_default()),
     };

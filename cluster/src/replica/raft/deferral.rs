@@ -34,6 +34,7 @@ struct State {
     first_ack: Option<(u64, NodeId)>,
     standby: Option<NodeId>,
     period_end: Option<Instant>,
+    purge_index: u64,
 }
 
 impl Deferral {
@@ -65,6 +66,16 @@ impl Deferral {
             state.standby = Some(follower);
             state.period_end = Some(now + STANDBY_PERIOD);
         }
+    }
+
+    /// Records that the log is to be purged up to `index`.
+    pub(crate) fn note_purge(&self, index: u64) {
+        self.state.lock().purge_index = index;
+    }
+
+    /// Returns whether a follower that has acknowledged `index` needs entries that are to be purged.
+    pub(super) fn blocks_purge(&self, index: u64) -> bool {
+        index < self.state.lock().purge_index
     }
 
     /// Sends entries to all followers at once for a period, because a commit has waited for the standby.

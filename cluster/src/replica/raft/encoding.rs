@@ -26,6 +26,7 @@ const ENTRY_VERSION: u8 = 1;
 const BLANK: u8 = 0;
 const COMMAND: u8 = 1;
 const MEMBERSHIP: u8 = 2;
+const COMPRESSED_COMMAND: u8 = 3;
 
 /// Invalid bytes from a peer or the disk.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -161,7 +162,7 @@ pub(crate) fn get_stored_membership(from: &mut Bytes) -> Result<StoredMembership
 /// Returns the approximate encoded size of an entry.
 fn size_hint(entry: &Entry) -> usize {
     let payload = match &entry.payload {
-        EntryPayload::Normal(Proposal(bytes)) => bytes.len(),
+        EntryPayload::Normal(proposal) => proposal.stored().len(),
         _ => 64,
     };
     payload + 10
@@ -176,7 +177,8 @@ pub(crate) fn entry_bytes(entry: &Entry) -> Bytes {
 fn put_entry(out: &mut BytesMut, entry: &Entry) {
     let kind = match &entry.payload {
         EntryPayload::Blank => BLANK,
-        EntryPayload::Normal(_) => COMMAND,
+        EntryPayload::Normal(Proposal::Plain(_)) => COMMAND,
+        EntryPayload::Normal(Proposal::Compressed(_)) => COMPRESSED_COMMAND,
         EntryPayload::Membership(_) => MEMBERSHIP,
     };
     out.put_u8(ENTRY_VERSION);
@@ -184,7 +186,7 @@ fn put_entry(out: &mut BytesMut, entry: &Entry) {
     out.put_u64_le(term_of(&entry.log_id().leader_id));
     match &entry.payload {
         EntryPayload::Blank => {}
-        EntryPayload::Normal(Proposal(bytes)) => out.put_slice(bytes),
+        EntryPayload::Normal(proposal) => out.put_slice(proposal.stored()),
         EntryPayload::Membership(membership) => put_membership(out, membership),
     }
 }
@@ -197,7 +199,8 @@ pub(crate) fn entry_from(index: u64, mut bytes: Bytes) -> Result<Entry, Malforme
     let id = log_id(bytes.try_get_u64_le()?, index);
     let payload = match kind {
         BLANK => EntryPayload::Blank,
-        COMMAND => EntryPayload::Normal(Proposal(bytes)),
+        COMMAND => EntryPayload::Normal(Proposal::Plain(bytes)),
+        COMPRESSED_COMMAND => EntryPayload::Normal(Proposal::Compressed(bytes)),
         MEMBERSHIP => EntryPayload::Membership(get_membership(&mut bytes)?),
         _ => return Err(Malformed("unknown entry kind")),
     };

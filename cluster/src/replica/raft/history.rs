@@ -239,7 +239,7 @@ mod tests {
                 last = log_id(term.parse().unwrap(), last.index + 1);
                 let payload = match command {
                     "" => EntryPayload::Blank,
-                    command => EntryPayload::Normal(Proposal(command.to_owned().into())),
+                    command => EntryPayload::Normal(Proposal::Plain(command.to_owned().into())),
                 };
                 log.blocking_append([Entry::new(last, payload)])
                     .await

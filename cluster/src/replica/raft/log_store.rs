@@ -20,11 +20,15 @@ use super::encoding::{
     entry_bytes, entry_from, get_log_id, get_vote, log_id, log_id_bytes, vote_bytes,
 };
 use super::types::{Entry, LogId, Membership, TypeConfig, Vote, proposal_bytes};
+use crate::blocking;
 
-/// Maximum bytes per read for replicating or applying entries.
-const READ_BYTES: usize = 4 << 20;
-/// Appends wait while this many bytes of all groups are not on disk yet.
-const MAX_QUEUED_BYTES: usize = 64 << 20;
+/// Maximum bytes per read for replicating or applying entries: as they are stored, and uncompressed.
+const READ_BYTES: usize = 1 << 20;
+const READ_COMMAND_BYTES: usize = 4 << 20;
+/// New entries wait while this many bytes of all groups are not on disk yet. A vote waits behind them.
+const MAX_QUEUED_BYTES: usize = 8 << 20;
+/// Far more elections than can fail in a row, since each needs a quorum of pre-votes.
+const SKIPPED_TERMS: u64 = 10_000;
 
 /// The log of one group. Appends return at once; the shared flusher thread completes them.
 #[derive(Clone, Debug)]
@@ -54,9 +58,25 @@ impl LogStore {
             return Ok(Vec::new());
         }
         let raw = self.log.read(range, READ_BYTES).map_err(io_error)?;
-        raw.into_iter()
-            .map(|(index, bytes)| Ok(entry_from(index, bytes)?))
-            .collect()
+        let mut entries = Vec::with_capacity(raw.len());
+        let mut command_bytes = 0;
+        for (index, bytes) in raw {
+            let entry = entry_from(index, bytes)?;
+            command_bytes += proposal_bytes(&entry);
+            if command_bytes > READ_COMMAND_BYTES && !entries.is_empty() {
+                break;
+            }
+            entries.push(entry);
+        }
+        Ok(entries)
+    }
+
+    /// Like [`LogStore::read`], but first moves the thread's other tasks elsewhere if it needs the disk.
+    fn read_on_runtime(&self, range: Range<u64>) -> Result<Vec<Entry>, io::Error> {
+        if range.start < self.log.memory_start() {
+            return blocking::block_in_place(|| self.read(range));
+        }
+        self.read(range)
     }
 
     fn entry(&self, index: u64) -> Result<Entry, io::Error> {
@@ -147,7 +167,36 @@ impl LogStore {
         // openraft demands a vote that is no older than the log.
         self.save_vote(&Vote::new_committed(fork.term, me.get()))
             .await?;
-        self.purge(log_id(fork.term, fork.index)).await
+        let marker = log_id_bytes(Some(&log_id(fork.term, fork.index)));
+        self.flushed(|log, done| log.purge_to(fork.index, marker, done))
+            .await
+    }
+
+    /// Replaces a vote that may be outdated, because the log's newest file was missing or the vote is older than an
+    /// applied entry. The replica cannot know in which later terms it has voted, so it skips them.
+    pub(crate) async fn replace_lost_vote(
+        &self,
+        applied_term: u64,
+        me: NodeId,
+        had_wal: bool,
+    ) -> Result<(), io::Error> {
+        let term = self.vote()?.map_or(0, |vote| vote.leader_id.term);
+        if had_wal && term >= applied_term {
+            return Ok(());
+        }
+        let term = term.max(applied_term) + SKIPPED_TERMS;
+        tracing::info!(
+            group = self.log.id().0,
+            term,
+            "the last vote may be lost; continuing in a later term"
+        );
+        self.clone().save_vote(&Vote::new(term, me.get())).await
+    }
+
+    /// Waits until the write queue has room. Call it before passing entries to Raft: if `append` waited instead, the
+    /// Raft core would stop sending and answering heartbeats.
+    pub(crate) async fn wait_for_room(&self) {
+        while self.log.queued_bytes() > MAX_QUEUED_BYTES && self.next_write().await.is_ok() {}
     }
 
     /// Waits until the log's next write has returned, unless nothing is queued.
@@ -218,7 +267,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
             .min(self.log.last_index().map_or(0, |last| last + 1));
         let mut entries: Vec<Entry> = Vec::new();
         while range.start < range.end {
-            let more = self.read(range.clone())?;
+            let more = self.read_on_runtime(range.clone())?;
             let Some(last) = more.last() else { break };
             range.start = last.log_id().index + 1;
             entries.extend(more);
@@ -231,7 +280,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         start: u64,
         end: u64,
     ) -> Result<Vec<Entry>, io::Error> {
-        self.read(start..end)
+        self.read_on_runtime(start..end)
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
@@ -276,9 +325,6 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        while self.log.queued_bytes() > MAX_QUEUED_BYTES {
-            self.next_write().await?;
-        }
         let mut first = None;
         let mut encoded: Vec<Bytes> = Vec::new();
         for entry in entries {
@@ -311,7 +357,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
         let marker = log_id_bytes(Some(&log_id(upto.leader_id.term, upto.index)));
-        self.flushed(|log, done| log.purge_to(upto.index, marker, done))
-            .await
+        // The Raft core must not wait for the disk. Later changes are written after this one, and fail if it does.
+        self.log.purge_to(upto.index, marker, Box::new(drop));
+        Ok(())
     }
 }

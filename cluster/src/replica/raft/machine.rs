@@ -4,7 +4,6 @@ use std::io;
 use std::path::Path;
 
 use bytes::Bytes;
-use roost_engine::StateStore;
 use roost_partition::{Applied, Partition, Payload, Position};
 
 use super::types::Reply;
@@ -34,24 +33,6 @@ pub(crate) enum Import {
     Partition(Box<roost_partition::Import>),
 }
 
-/// Flushes a machine's applied state to disk. Blocking.
-#[derive(Debug)]
-pub(crate) enum Flusher {
-    Meta(StateStore),
-    Partition(roost_partition::Flusher),
-}
-
-// === impl Flusher ===
-
-impl Flusher {
-    pub(crate) fn flush(&self) -> Result<(), io::Error> {
-        match self {
-            Flusher::Meta(store) => store.flush().map_err(io::Error::other),
-            Flusher::Partition(flusher) => flusher.flush().map(drop).map_err(io::Error::other),
-        }
-    }
-}
-
 // === impl Machine ===
 
 impl Machine {
@@ -79,13 +60,6 @@ impl Machine {
                 let responses = machine.apply(entries).map_err(io::Error::other)?;
                 Ok(responses.into_iter().map(Reply::Partition).collect())
             }
-        }
-    }
-
-    pub(crate) fn flusher(&self) -> Flusher {
-        match self {
-            Machine::Meta(machine) => Flusher::Meta(machine.store().clone()),
-            Machine::Partition(machine) => Flusher::Partition(machine.flusher()),
         }
     }
 

@@ -47,6 +47,9 @@ const MAX_MATCH_AGE: Duration = Duration::from_millis(500);
 const PROBE_ENTRIES: u64 = 2 * STANDBY_BATCH_ENTRIES;
 const PROBE_BYTES: usize = 256 << 10;
 
+/// The wait after a peer has refused a snapshot. Each attempt opens a view, during which no files can be dropped.
+const SNAPSHOT_RETRY_DELAY: Duration = Duration::from_secs(1);
+
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
 type AppendStream<'s> = BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
@@ -216,6 +219,9 @@ impl PeerClient {
             .await
             .map_err(|error| StreamingError::from(rpc_error(error)))?;
         let response = stream_export(stream, export).await;
+        if response.is_err() {
+            tokio::time::sleep(SNAPSHOT_RETRY_DELAY).await;
+        }
         let mut response =
             response.map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))?;
         let vote = get_vote(&mut response)
@@ -338,6 +344,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
                 .map_err(rpc_error)?;
             let (mut sender, receiver) = stream.split();
             sender.make_urgent();
+            let start = first.prev_log_id;
             let feeder = tokio::spawn(async move {
                 let mut next = Some(first);
                 while let Some(request) = next {
@@ -349,10 +356,16 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
                 // The receiving half reports why a stream ended early.
                 let _ = sender.finish().await;
             });
-            let responses = responses(receiver, AbortOnDrop(feeder)).inspect(move |response| {
+            let responses = responses(receiver, AbortOnDrop(feeder)).map(move |response| {
                 if let Ok(Ok(Some(matched))) = response {
                     self.deferral.note_ack(self.target, matched.index);
+                    // openraft purges no entries that a stream has yet to send, so a slow follower could fill the disk.
+                    if Some(matched) != start && self.deferral.blocks_purge(matched.index) {
+                        let error = io::Error::other("the follower is too far behind");
+                        return Err(RPCError::Network(NetworkError::new(&error)));
+                    }
                 }
+                response
             });
             Ok(responses.boxed())
         })

@@ -22,28 +22,27 @@ use super::encoding::{
     transfer_request_from, vote_request_from, vote_response_bytes,
 };
 use super::guard::HistoryGuard;
+use super::intake::{ApplyStep, CATCH_UP_BYTES, Intake};
 use super::log_store::LogStore;
 use super::pacemaker::Pacemaker;
 use super::snapshot::SnapshotData;
 use super::throttle::Throttle;
-use super::types::{LogId, Proposal, TypeConfig};
+use super::types::{LogId, TypeConfig};
 use crate::blocking;
 use crate::budget::{BackgroundBudget, LatencySource, has_device_write};
+use crate::disk::Disks;
 use crate::ids::META_GROUP;
 use crate::lateness::Lateness;
 use crate::metrics;
 use crate::net::message_kinds;
 use crate::net::refusal::{BEHIND, MALFORMED, NO_SUCH_GROUP, STOPPED, refused};
-use crate::net::rpc::{Refused, Stream, StreamReceiver};
+use crate::net::rpc::{Refused, Stream};
 use crate::replica::pipeline::Pipeline;
 
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
 
 /// How long a snapshot waits for another import to finish. After that, its sender retries.
 const IMPORT_LOCK_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Smaller append requests count as live traffic and are not rate-limited.
-const CATCH_UP_BYTES: usize = 64 << 10;
 
 /// Maximum requests per append stream that may wait for the disk.
 const MAX_PIPELINED: usize = 64;
@@ -61,6 +60,7 @@ pub(crate) struct RaftServer {
     throttled_import_lock: Arc<Mutex<()>>,
     throttle: Throttle,
     budget: BackgroundBudget,
+    disks: Arc<Disks>,
     /// Bytes received so far of each incoming snapshot.
     received: Arc<DashMap<GroupId, u64>>,
 }
@@ -85,9 +85,10 @@ impl std::fmt::Debug for RaftServer {
 // === impl RaftServer ===
 
 impl RaftServer {
-    pub(crate) fn new(budget: BackgroundBudget) -> Self {
+    pub(crate) fn new(budget: BackgroundBudget, disks: Arc<Disks>) -> Self {
         Self {
             budget,
+            disks,
             ..Self::default()
         }
     }
@@ -219,13 +220,29 @@ impl RaftServer {
             return;
         };
         let Ok(Replica {
-            raft, pacemaker, ..
+            raft,
+            log,
+            pacemaker,
+            ..
         }) = self.replica(&mut header)
         else {
             return; // dropping the stream resets it: the leader backs off
         };
         let (mut sender, receiver) = stream.split();
-        let requests = requests(receiver, self.throttle.clone(), move || rate_of(group));
+        let intake = Box::new(Intake {
+            receiver,
+            group,
+            raft: raft.clone(),
+            log,
+            disks: self.disks.clone(),
+            throttle: self.throttle.clone(),
+            rate_of,
+            step: ApplyStep::default(),
+        });
+        // The stream keeps a pending call across the turns of the loop.
+        let requests = futures::stream::unfold(intake, |mut intake| async move {
+            Some((intake.next().await?, intake))
+        });
         let mut requests = std::pin::pin!(requests);
         sender.make_urgent();
         // `Raft::stream_append` does this in two tasks and wakes both for each request, which costs a second thread's
@@ -284,11 +301,12 @@ impl RaftServer {
     }
 
     /// Receives and installs a snapshot, and responds with this replica's vote. `rate_of` returns a group's rate limit
-    /// in bytes per second, if any.
+    /// in bytes per second, if any. `disk_bytes` is the space that the snapshot is expected to take.
     pub(crate) async fn snapshot(
         &self,
         header: Bytes,
         stream: Stream,
+        disk_bytes: u64,
         rate_of: impl Fn(GroupId) -> Option<u64>,
     ) {
         let Ok(group) = header.clone().try_get_u32_le().map(GroupId) else {
@@ -300,6 +318,9 @@ impl RaftServer {
         let Ok(_guard) = tokio::time::timeout(IMPORT_LOCK_TIMEOUT, import_lock.lock()).await else {
             return tracing::debug!("a snapshot is postponed: others are still being installed");
         };
+        if !self.disks.has_room_for_snapshot(group, disk_bytes) {
+            return self.disks.note_refused_snapshot(disk_bytes);
+        }
         if let Err(error) = self.try_snapshot(group, header, stream, rate_of).await {
             tracing::warn!(%error, "a snapshot was not installed");
         }
@@ -326,6 +347,9 @@ impl RaftServer {
         let (mut sender, mut receiver) = stream.split();
         let mut meter = self.budget.meter();
         while let Some(chunk) = receiver.recv().await.map_err(io::Error::other)? {
+            if !self.disks.has_room_for_snapshot(group, 0) {
+                return Err(io::ErrorKind::StorageFull.into());
+            }
             let bytes = chunk.len();
             let since = Instant::now();
             *self.received.entry(group).or_default() += bytes as u64;
@@ -370,41 +394,19 @@ impl Replica {
     }
 }
 
-/// The append requests of a stream; a malformed one ends it.
-fn requests(
-    receiver: StreamReceiver,
-    throttle: Throttle,
-    rate: impl Fn() -> Option<u64> + Send + 'static,
-) -> impl futures::Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static {
-    futures::stream::unfold(
-        (receiver, throttle, rate),
-        |(mut receiver, throttle, rate)| async move {
-            let bytes = receiver.recv().await.ok()??;
-            if let Some(rate) = (bytes.len() >= CATCH_UP_BYTES).then(&rate).flatten() {
-                throttle.admit(bytes.len(), rate, Instant::now()).await;
-            }
-            match append_request_from(bytes) {
-                Ok(request) => Some((request, (receiver, throttle, rate))),
-                Err(error) => {
-                    tracing::error!(%error, "closing an append stream after a malformed request");
-                    None
-                }
-            }
-        },
-    )
-}
-
 /// Returns whether a partition's request is due for sampling and ends with a device's write. `unsampled` counts the
 /// stream's requests since the last one that was due.
 fn is_sample(request: &AppendEntriesRequest<TypeConfig>, unsampled: &mut u32) -> bool {
     let last = request.entries.last().map(|entry| &entry.payload);
-    let Some(EntryPayload::Normal(Proposal(bytes))) = last else {
+    let Some(EntryPayload::Normal(proposal)) = last else {
         return false;
     };
     *unsampled = (*unsampled + 1) % REQUESTS_PER_SAMPLE;
     *unsampled == 0
-        && bytes.len() < CATCH_UP_BYTES
-        && Envelope::decode(bytes).is_ok_and(|envelope| has_device_write(&envelope.commands))
+        && proposal.command_bytes() < CATCH_UP_BYTES
+        && proposal.command().is_ok_and(|bytes| {
+            Envelope::decode(&bytes).is_ok_and(|envelope| has_device_write(&envelope.commands))
+        })
 }
 
 async fn vote(raft: &Raft, request: VoteRequest<TypeConfig>) -> Result<Bytes, Refused> {

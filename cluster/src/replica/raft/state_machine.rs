@@ -1,7 +1,8 @@
-//! Implements openraft's state machine for a [`Machine`]. Each apply writes one batch, and snapshots are streamed from
+//! Implements openraft's state machine for a [`Machine`]. Entries are applied in batches, and snapshots are streamed from
 //! a consistent view of the database.
 
 use std::io;
+use std::mem::take;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,14 +12,14 @@ use futures::{Stream, TryStreamExt as _};
 use openraft::entry::RaftEntry as _;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
-use roost_engine::SeededBug;
-use roost_partition::{Applied, Payload, Position};
+use roost_engine::{SeededBug, StateStore};
+use roost_partition::{Applied, Payload};
 use tokio_util::sync::CancellationToken;
 
 use super::encoding::{get_membership, log_id, position, put_membership};
-use super::machine::{Export, Flusher, Import, Machine};
+use super::machine::{Export, Import, Machine};
 use super::snapshot::SnapshotData;
-use super::types::{LogId, Membership, Proposal, SnapshotMeta, StoredMembership, TypeConfig};
+use super::types::{Entry, LogId, SnapshotMeta, StoredMembership, TypeConfig, proposal_bytes};
 use crate::blocking;
 use crate::replica::busy::{BusyTime, Step};
 
@@ -26,11 +27,14 @@ type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
 
 /// A larger batch may take milliseconds to apply, so the thread first hands its other tasks to another worker.
 const LONG_BATCH_BYTES: usize = 128 << 10;
+/// A batch is closed once it reaches this size.
+const MAX_BATCH_BYTES: usize = 1 << 20;
 
 /// The adapter that openraft's state machine worker owns.
 #[derive(Debug)]
 pub(crate) struct StateMachine {
     machine: Machine,
+    store: StateStore,
     staging: PathBuf,
     flushed: Flushed,
     busy: BusyTime,
@@ -46,7 +50,7 @@ pub(crate) struct Flushed(Arc<AtomicU64>);
 /// Flushes the applied state, so that openraft can purge the log up to it.
 #[derive(Debug)]
 pub(crate) struct SnapshotBuilder {
-    flusher: Arc<Flusher>,
+    store: StateStore,
     flushed: Flushed,
     applied: Applied,
     view: Option<Export>,
@@ -71,14 +75,48 @@ impl Flushed {
 // === impl StateMachine ===
 
 impl StateMachine {
-    pub(crate) fn new(machine: Machine, staging: PathBuf, flushed: Flushed) -> StateMachine {
+    pub(crate) fn new(
+        machine: Machine,
+        store: StateStore,
+        staging: PathBuf,
+        flushed: Flushed,
+    ) -> StateMachine {
         StateMachine {
             machine,
+            store,
             staging,
             flushed,
             busy: BusyTime::new(Step::Apply),
             dropped: CancellationToken::new(),
         }
+    }
+
+    /// Applies entries whose commands have `bytes` bytes, and sends their replies.
+    fn apply_batch(
+        &mut self,
+        batch: Vec<EntryResponder<TypeConfig>>,
+        bytes: usize,
+    ) -> io::Result<()> {
+        let mut apply = || {
+            let entries = batch
+                .iter()
+                .map(|(entry, _)| Ok((position(&entry.log_id()), payload(entry)?)));
+            self.machine.apply(entries.collect::<io::Result<_>>()?)
+        };
+        let replies = self.busy.measure(|| {
+            if bytes > LONG_BATCH_BYTES {
+                blocking::block_in_place(apply)
+            } else {
+                apply()
+            }
+        })?;
+        debug_assert_eq!(replies.len(), batch.len());
+        for ((_, responder), reply) in batch.into_iter().zip(replies) {
+            if let Some(responder) = responder {
+                responder.send(reply);
+            }
+        }
+        Ok(())
     }
 
     /// Begins to receive a snapshot beside the live state.
@@ -91,14 +129,6 @@ impl Drop for StateMachine {
     fn drop(&mut self) {
         self.dropped.cancel();
     }
-}
-
-fn command_bytes(batch: &[(Position, Payload)]) -> usize {
-    let lengths = batch.iter().map(|(_, payload)| match payload {
-        Payload::Command(bytes) => bytes.len(),
-        Payload::Blank | Payload::Membership(_) => 0,
-    });
-    lengths.sum()
 }
 
 fn copy(mut view: Export, mut import: Import) -> Result<Import, io::Error> {
@@ -129,16 +159,16 @@ fn applied_ids(applied: &Applied) -> Result<(Option<LogId>, StoredMembership), i
     Ok((last, membership))
 }
 
-pub(crate) fn payload(payload: EntryPayload<Proposal, Membership>) -> Payload {
-    match payload {
+pub(crate) fn payload(entry: &Entry) -> io::Result<Payload> {
+    Ok(match &entry.payload {
         EntryPayload::Blank => Payload::Blank,
-        EntryPayload::Normal(Proposal(bytes)) => Payload::Command(bytes),
+        EntryPayload::Normal(proposal) => Payload::Command(proposal.command()?),
         EntryPayload::Membership(membership) => {
             let mut out = BytesMut::new();
-            put_membership(&mut out, &membership);
+            put_membership(&mut out, membership);
             Payload::Membership(Bytes::from(out))
         }
-    }
+    })
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
@@ -154,25 +184,15 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
         let mut batch = Vec::new();
-        let mut responders = Vec::new();
+        let mut bytes = 0;
         while let Some((entry, responder)) = entries.try_next().await? {
-            batch.push((position(&entry.log_id()), payload(entry.payload)));
-            responders.push(responder);
-        }
-        let replies = self.busy.measure(|| {
-            if command_bytes(&batch) > LONG_BATCH_BYTES {
-                blocking::block_in_place(|| self.machine.apply(batch))
-            } else {
-                self.machine.apply(batch)
+            if bytes >= MAX_BATCH_BYTES {
+                self.apply_batch(take(&mut batch), take(&mut bytes))?;
             }
-        })?;
-        debug_assert_eq!(replies.len(), responders.len());
-        for (responder, reply) in responders.into_iter().zip(replies) {
-            if let Some(responder) = responder {
-                responder.send(reply);
-            }
+            bytes += proposal_bytes(&entry);
+            batch.push((entry, responder));
         }
-        Ok(())
+        self.apply_batch(batch, bytes)
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
@@ -185,7 +205,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             }
         };
         SnapshotBuilder {
-            flusher: Arc::new(self.machine.flusher()),
+            store: self.store.clone(),
             flushed: self.flushed.clone(),
             applied,
             view,
@@ -237,9 +257,11 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         let view = self.view.take().ok_or_else(|| {
             io::Error::other("cannot build a snapshot: no view of the state is open")
         })?;
-        let flusher = Arc::clone(&self.flusher);
+        let store = self.store.clone();
         if !SeededBug::LostPurgeBound.is_in() {
-            blocking::run(move || flusher.flush()).await??;
+            blocking::run(move || store.flush())
+                .await?
+                .map_err(io::Error::other)?;
         }
         if let Some(position) = self.applied.position {
             self.flushed.advance(position.index);

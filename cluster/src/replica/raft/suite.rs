@@ -42,7 +42,8 @@ fn build(
     let group = GroupId(1);
     let store = LogStore::new(log.group(group).unwrap());
     let state_machine = StateMachine::new(
-        machine(state, group),
+        machine(state.clone(), group),
+        state,
         dir.path().join("staging"),
         Flushed::default(),
     );

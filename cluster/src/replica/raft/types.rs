@@ -2,13 +2,13 @@
 
 use std::fmt;
 
-use bytes::Bytes;
 use openraft::impls::{
     BoxedErrorSource, EmptyNode, InlineBatch, OneshotResponder, Vote as RaftVote, leader_id_std,
 };
 use openraft::{Entry as RaftEntry, EntryPayload, OptionalSend, RaftTypeConfig};
 use roost_partition::Answer;
 
+pub(crate) use super::proposal::Proposal;
 use super::runtime::MeasuredRuntime;
 use crate::meta::MetaOutcome;
 
@@ -49,10 +49,6 @@ pub(crate) type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfi
 pub(crate) type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 pub(crate) type CommittedLeaderId = openraft::alias::CommittedLeaderIdOf<TypeConfig>;
 
-/// An encoded command, opaque to everything but the group's state machine.
-#[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Proposal(pub(crate) Bytes);
-
 /// The state machine's reply to one log entry.
 #[derive(Debug, Clone)]
 pub(crate) enum Reply {
@@ -64,25 +60,11 @@ pub(crate) enum Reply {
     Meta(MetaOutcome),
 }
 
-/// Returns the size of an entry's command, or zero if it has none.
+/// Returns the uncompressed size of an entry's command, or zero if it has none.
 pub(super) fn proposal_bytes(entry: &Entry) -> usize {
     match &entry.payload {
-        EntryPayload::Normal(Proposal(bytes)) => bytes.len(),
+        EntryPayload::Normal(proposal) => proposal.command_bytes(),
         EntryPayload::Blank | EntryPayload::Membership(_) => 0,
-    }
-}
-
-// === impl Proposal ===
-
-impl fmt::Debug for Proposal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Proposal({} bytes)", self.0.len())
-    }
-}
-
-impl fmt::Display for Proposal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(self, f)
     }
 }
 

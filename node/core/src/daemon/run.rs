@@ -170,6 +170,7 @@ async fn start_cluster(config: &NodeConfig) -> anyhow::Result<Cluster> {
             .disk_timeouts(&config.node)
             .background_yield_latency(config.node.background_yield_latency)
             .zone(config.node.zone.clone())
+            .disk_reserve_bytes(config.node.disk_reserve_bytes)
             .placement_reserve_bytes(config.node.placement_reserve_bytes),
     );
     Ok(cluster.await?)

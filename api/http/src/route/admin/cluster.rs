@@ -23,6 +23,9 @@ const MAX_ADDRESS_CHARS: usize = 259;
 /// Three more fields appear only when they apply. `withdrawn` is true if the responding node has closed its links because
 /// its disk hangs, so that it cannot tell whether the others run. `otherClusterNodes` lists the ids of the nodes that
 /// answer for another cluster, and `removedNodes` those of former members, which cannot be used again.
+///
+/// `disks` has each `node` with its `reserveBytes` and `fullInSeconds`. `events` has each `hub` with its `historySeconds`,
+/// `diskBytes`, `diskBytesPerDay` and `retentionWarning`.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/cluster", operation_id = "getCluster",
     params(("hub" = Option<String>, Query, description = "Name or alias of a hub; the first hub when absent")),
     responses((status = 200, body = ClusterStatus), (status = 404), (status = 503))))]

@@ -19,6 +19,7 @@ import type {
   Problem,
 } from "../schemas";
 import { Changes } from "./cluster/changes";
+import { type StorageStatus, StoredEvents } from "./cluster/events";
 import { Sites } from "./cluster/sites";
 
 /** What the hub's overview and the operator's status say of a node. Either may be out of the session's reach. */
@@ -82,7 +83,7 @@ const nodeCard = (node: Node, outages?: NodeOutage[]): VNode => (
 export function Cluster(): VNode {
   health.use();
   const overview = vitals.use().data;
-  const { data: status, error } = useApi<ClusterStatus & { findings?: Problem[] }>(
+  const { data: status, error } = useApi<ClusterStatus & StorageStatus & { findings?: Problem[] }>(
     isOperator() && withParams("/admin/cluster", { hub: session.value?.hub?.name }),
     2000,
   );
@@ -120,6 +121,7 @@ export function Cluster(): VNode {
         </Card>
         {overview && <Changes history={history} />}
       </div>
+      {status?.events && <StoredEvents status={status} />}
     </>
   );
 }

@@ -54,6 +54,7 @@ pub(super) fn publish(
         Pushed::First(receipt) => Outcome::Queued(receipt, bytes),
         Pushed::Joined => Outcome::Joined(bytes),
         Pushed::Declined(event) => {
+            client.waiting_events += 1;
             let request = send(Arc::clone(&client.session), packet_id, event);
             return link.start(client, packet_id, size, true, request);
         }
@@ -84,7 +85,12 @@ async fn send(
 }
 
 /// A message of QoS 1 now waits until it is durable. One of QoS 0 is done, so that a burst does not fill the window.
-pub(crate) fn on_queued(link: &mut Link, queued: Queued) -> Result<(), PacketError> {
+pub(crate) fn on_queued(
+    client: &mut IotHub,
+    link: &mut Link,
+    queued: Queued,
+) -> Result<(), PacketError> {
+    client.waiting_events -= 1;
     let receipt = queued.receipt?;
     match queued.packet_id {
         Some(id) => link

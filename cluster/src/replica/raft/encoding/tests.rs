@@ -23,7 +23,7 @@ fn membership() -> Membership {
 fn entries_read_back_as_they_were_written() {
     let payloads = [
         EntryPayload::Blank,
-        EntryPayload::Normal(Proposal(Bytes::from_static(b"command"))),
+        EntryPayload::Normal(Proposal::Plain(Bytes::from_static(b"command"))),
         EntryPayload::Membership(membership()),
     ];
     for payload in payloads {
@@ -34,11 +34,21 @@ fn entries_read_back_as_they_were_written() {
 
 #[test]
 fn the_stored_form_of_a_command_does_not_change() {
-    let command = EntryPayload::Normal(Proposal(Bytes::from_static(b"xy")));
+    let command = EntryPayload::Normal(Proposal::Plain(Bytes::from_static(b"xy")));
     let entry = Entry::new(log_id(0x0102, 9), command);
     assert_eq!(
         &entry_bytes(&entry)[..],
         [1, 1, 2, 1, 0, 0, 0, 0, 0, 0, b'x', b'y']
+    );
+}
+
+#[test]
+fn the_stored_form_of_a_compressed_command_does_not_change() {
+    let stored = Bytes::from_static(&[1, 3, 7, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0x20, b'x', b'y']);
+    let entry = entry_from(9, stored.clone()).unwrap();
+    assert_eq!(entry_bytes(&entry), stored);
+    assert!(
+        matches!(entry.payload, EntryPayload::Normal(proposal) if proposal.command().unwrap() == "xy")
     );
 }
 
@@ -51,7 +61,7 @@ fn an_append_request_round_trips() {
             Entry::new(log_id(5, 11), EntryPayload::Blank),
             Entry::new(
                 log_id(5, 12),
-                EntryPayload::Normal(Proposal(Bytes::from_static(b"c"))),
+                EntryPayload::Normal(Proposal::Plain(Bytes::from_static(b"c"))),
             ),
         ],
         leader_commit: Some(log_id(4, 9)),

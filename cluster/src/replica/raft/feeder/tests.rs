@@ -19,7 +19,7 @@ struct Leader {
 }
 
 fn request(indexes: Range<u64>, committed: u64, bytes: usize) -> Request {
-    let payload = || EntryPayload::Normal(Proposal(Bytes::from(vec![0; bytes])));
+    let payload = || EntryPayload::Normal(Proposal::Plain(Bytes::from(vec![0; bytes])));
     Request {
         vote: Vote::new_committed(1, 1),
         prev_log_id: Some(log_id(1, indexes.start - 1)),

@@ -5,6 +5,7 @@ use clap::Args;
 use reqwest::Method;
 use roost::output::{Paint, Table, one_line, out, outln};
 use roost::settings::{self, Settings};
+use roost_admin::storage::StorageStatus;
 use roost_model::{HubName, duration};
 use serde_json::{Map, Value};
 
@@ -68,12 +69,29 @@ impl SetArgs {
         } else {
             outln!("nothing changed");
         }
+        if changes.contains_key("retention")
+            && let Some(warning) = retention_warning(&client, &current).await
+        {
+            input::warn(&warning);
+        }
         if let Some(name) = replacement_host(&current, client.host()) {
             let uses_dev_key = target.is_development && self.target.connection_string.is_none();
             warn_of_lockout(client.host(), &one_line(name), uses_dev_key);
         }
         Ok(())
     }
+}
+
+/// Returns the cluster's warning that the size limit deletes events before their age, if the caller may read its status.
+async fn retention_warning(client: &ServiceClient, settings: &Settings) -> Option<String> {
+    let name = settings.get("name")?.as_str()?;
+    let response = client.get(&["admin", "cluster"], &[]).await.ok()?;
+    let storage: StorageStatus = response.json().await.ok()?;
+    storage
+        .events
+        .into_iter()
+        .find(|events| events.hub == name)?
+        .retention_warning
 }
 
 /// Returns the settings that the patch `changes` assigns, with the default in place of each `null`.

@@ -9,6 +9,7 @@ use futures::future::BoxFuture;
 use roost_actors::FileStorage;
 use roost_admin::monitor::{Problem, ProblemKind};
 use roost_admin::standby::StandbyCopy;
+use roost_admin::storage::StorageStatus;
 use roost_admin::{
     ClientPorts, ClusterLevel, ClusterStatus, MissingLinks, ReplicaChecksums, Verification,
 };
@@ -40,6 +41,8 @@ struct StatusResponse {
     status: ClusterStatus,
     #[serde(flatten)]
     links: MissingLinks,
+    #[serde(flatten)]
+    storage: StorageStatus,
     /// The problems and notes, each with its kind.
     findings: Vec<Problem>,
     /// The ids of former members, which no node can use again.
@@ -113,8 +116,16 @@ impl NodeAdmin {
     async fn status_json(&self) -> Result<Value, AdminError> {
         let hub = self.hub.clone();
         let certificates = self.certificates.clone();
-        let surveys = async move { tokio::join!(hub.survey_findings(), certificates.survey()) };
-        let ((mut status, mut findings), expiring) = self.run(surveys).await?;
+        let surveys = async move {
+            tokio::join!(
+                hub.survey_findings(),
+                hub.cluster().survey_disks(),
+                certificates.survey()
+            )
+        };
+        let ((mut status, mut findings), (storage, disk_findings), expiring) =
+            self.run(surveys).await?;
+        findings.extend(disk_findings);
         for expiry in expiring {
             findings.push(if expiry.has_node_or_server_certificate_expired() {
                 Problem::error(ProblemKind::Cluster, expiry.to_string())
@@ -142,6 +153,7 @@ impl NodeAdmin {
         let mut json = to_json(StatusResponse {
             status,
             links,
+            storage,
             findings,
             removed_nodes: Vec::from_iter(cluster.meta_state().retired.iter().map(|id| id.get())),
         })?;

@@ -1,10 +1,13 @@
 //! Formats the cluster status as text.
 
 use std::fmt;
+use std::time::Duration;
 
 use indicatif::HumanBytes;
 use roost::output::{Paint, Table, one_line};
+use roost_admin::storage::StorageStatus;
 use roost_admin::{ClusterStatus, HubReport, NodeStatus};
+use roost_model::duration::to_rough_text;
 use serde::Deserialize as _;
 
 use super::findings::{missing_links, problems};
@@ -35,6 +38,17 @@ impl fmt::Display for Report<'_> {
             let hubs = Vec::from_iter(status.list("hubs").iter().flat_map(HubReport::deserialize));
             write!(f, "\n{}", hub_table(&hubs).indented(2))?;
         }
+        let storage =
+            serde_json::to_value(status).and_then(serde_json::from_value::<StorageStatus>);
+        let storage = storage.unwrap_or_default();
+        if storage.events.iter().any(|hub| hub.history_seconds > 0) {
+            write!(
+                f,
+                "\n{}\n  {}\n",
+                events(&storage).indented(2),
+                forecast(&storage)
+            )?;
+        }
         if let Some(healing) = status.healing {
             writeln!(f, "\n  {}", healing_line(healing))?;
         }
@@ -61,6 +75,35 @@ impl fmt::Display for PartitionReport<'_> {
             write!(f, "\n{}", Paint::stdout().strong(&status.hub))?;
         }
         write!(f, "\n{}", partitions(status).indented(2))
+    }
+}
+
+fn events(storage: &StorageStatus) -> Table {
+    let mut table = Table::new(["events of", "reach back", "on disk", "new each day"]);
+    for hub in &storage.events {
+        table.row([
+            hub.hub.clone(),
+            to_rough_text(Duration::from_secs(hub.history_seconds)),
+            HumanBytes(hub.disk_bytes).to_string(),
+            HumanBytes(hub.disk_bytes_per_day).to_string(),
+        ]);
+    }
+    table
+}
+
+fn forecast(storage: &StorageStatus) -> String {
+    match storage
+        .disks
+        .iter()
+        .filter_map(|disk| disk.full_in_seconds)
+        .min()
+    {
+        Some(0) => "a disk has no space left for events".to_owned(),
+        Some(seconds) => format!(
+            "at this rate, the first disk is full in {}",
+            to_rough_text(Duration::from_secs(seconds))
+        ),
+        None => "at this rate, no disk fills up".to_owned(),
     }
 }
 

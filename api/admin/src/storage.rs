@@ -1,0 +1,36 @@
+//! The part of the cluster's status that describes disk space.
+
+use serde::{Deserialize, Serialize};
+
+/// The use of the disks. Nodes before release 0.6 report nothing.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StorageStatus {
+    pub disks: Vec<DiskStatus>,
+    pub events: Vec<EventStorage>,
+}
+
+/// The data disk of one node.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DiskStatus {
+    pub node: u64,
+    /// The free space that events may not use.
+    pub reserve_bytes: u64,
+    /// When events will reach the reserve at their recent rate; `None` if retention stops their growth before that.
+    pub full_in_seconds: Option<u64>,
+}
+
+/// The stored events of one hub. Sizes are those of one replica of each partition.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct EventStorage {
+    pub hub: String,
+    /// How far back the hub has all its events.
+    pub history_seconds: u64,
+    pub disk_bytes: u64,
+    /// The disk space that a day's events take at the recent rate.
+    pub disk_bytes_per_day: u64,
+    /// Says that `retention.partition_size` deletes events before `retention.age`, and which size would not.
+    pub retention_warning: Option<String>,
+}
