@@ -20,6 +20,7 @@ mod deliver;
 mod devices;
 mod disabled;
 mod done;
+mod dropping;
 mod feature;
 mod finish;
 mod hub;
@@ -48,7 +49,7 @@ use futures::{FutureExt as _, StreamExt as _};
 use roost_edge::client_exceptions::amqp::AmqpClient;
 use roost_edge::client_exceptions::readers::ReaderClient;
 use roost_edge::{Edge, Protocol, Session, TimeSlice};
-use roost_model::{CertificateChain, Identity};
+use roost_model::{CertificateChain, ErrorCode, Identity};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::oneshot;
 use tokio::task::coop::unconstrained;
@@ -60,12 +61,11 @@ use crate::codec::Value;
 use crate::context::Context;
 use crate::engine::{Engine, Event, LinkId, Progress};
 use crate::grants::{Grants, Renewals};
-use crate::limits;
 use crate::link::device::Device;
 use crate::link::replies::ReplyLinks;
 use crate::link::{Link, Service};
-use crate::metrics;
 use crate::request::ReplyTo;
+use crate::{error, limits, metrics};
 pub(crate) use done::{Done, Work};
 
 /// Buffered output, in bytes, at which event handling pauses.
@@ -139,8 +139,8 @@ pub(crate) struct Connection {
     /// The revision of the hub's settings against which the service links were last checked.
     revalidated_revision: Option<u64>,
     token_waits: outage::TokenWaits,
-    /// Whether the connection is to end without a closing handshake.
-    is_dropped: bool,
+    /// Set if the connection is to end without a closing handshake.
+    pending_drop: Option<dropping::PendingDrop>,
     /// Whether the client closed the connection without an error.
     is_clean: bool,
 }
@@ -163,7 +163,7 @@ impl Connection {
     fn new(context: Arc<Context>, peer: Peer) -> Connection {
         let now = Instant::now();
         Connection {
-            engine: Engine::new(Arc::clone(&context.engine), now),
+            engine: Engine::new(Arc::clone(&context.engine), now).with_deferred_sessions(),
             edge: context
                 .edge
                 .pinned()
@@ -197,7 +197,7 @@ impl Connection {
             last_revalidation: now,
             revalidated_revision: None,
             token_waits: outage::TokenWaits::default(),
-            is_dropped: false,
+            pending_drop: None,
             is_clean: false,
         }
     }
@@ -233,12 +233,14 @@ impl Connection {
             if self.engine.is_finished() {
                 return close(reader, writer, &output, self.protocol).await;
             }
-            if self.is_dropped {
+            let drop_time = self.drop_time();
+            if drop_time.is_some_and(|time| time <= Instant::now()) {
                 return flush(writer, &output).await;
             }
             let budget_deadline = self.share.update(Instant::now());
             let deadline = budget_deadline
                 .into_iter()
+                .chain(drop_time)
                 .fold(self.deadline(), Instant::min);
             let may_read = input.len() < MAX_INPUT
                 && output.len() < HIGH_WATER
@@ -259,7 +261,7 @@ impl Connection {
                 read = read(&mut reader, &mut input), if may_read => match read {
                     Err(error) if error.kind() == io::ErrorKind::InvalidData => return self.set_close_cause(error),
                     Ok(0) | Err(_) => return,
-                    Ok(_) => {}
+                    Ok(_) => self.postpone_drop(),
                 },
                 // Once Tokio's cooperative budget is spent, ready futures would be polled without progress. The time
                 // slice yields instead.
@@ -269,7 +271,7 @@ impl Connection {
                     self.handle_done(done, &mut slice).await;
                 }
                 () = tokio::time::sleep_until(deadline.into()) => self.on_deadline(),
-                () = &mut stopping => self.drop_connection("the node is stopping"),
+                () = &mut stopping, if drop_time.is_none() => self.drop_connection("the node is stopping"),
             }
         }
     }
@@ -293,7 +295,6 @@ impl Connection {
         let mut burst = None;
         while !is_blocked && self.engine.buffered() + self.unwritten < HIGH_WATER {
             let started = Instant::now();
-            self.limit_sessions();
             self.pump_readers();
             match self.engine.poll_frame(started, input) {
                 Progress::Event(event) => self.on_event(event),
@@ -354,10 +355,13 @@ impl Connection {
             Event::Detached { link, error, .. } => {
                 if let Some(error) = error {
                     self.note_link_error(link, &error);
-                    let peer = &self.peer;
+                    let peer = Arc::clone(&self.peer);
                     let condition = &error.condition;
                     if self.engine.is_detaching(link) {
                         let reason = error.description.as_deref().unwrap_or_default();
+                        if *condition == error::condition_of(ErrorCode::MessageTooLarge) {
+                            self.warn_of_oversized_telemetry(link, reason);
+                        }
                         tracing::info!(hub = self.hub_label(), %peer, %condition, "link detached by the hub: {reason}");
                     } else {
                         tracing::info!(hub = self.hub_label(), %peer, %condition, "link detached by the client");

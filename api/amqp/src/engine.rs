@@ -53,10 +53,12 @@ pub struct Engine {
     output: Output,
     events: Events,
     sessions: BTreeMap<u16, Box<Session>>,
-    /// The number of sessions from which a `begin` is not answered at once.
-    session_limit: usize,
-    /// The unanswered `begin` frames, by channel.
-    deferred_sessions: BTreeMap<u16, PeerBegin>,
+    /// Whether a session's state is allocated only when the client first uses it.
+    defers_sessions: bool,
+    /// The sessions that have begun but have no state yet, by channel.
+    deferred_sessions: BTreeMap<u16, (SessionId, PeerBegin)>,
+    /// The serial number of the first link, which is the number of sessions that began before it.
+    first_link_serial: Option<u32>,
     /// Highest channel that the client accepts.
     peer_channel_max: u16,
     /// The number of links in all sessions.
@@ -80,8 +82,9 @@ impl Engine {
             output: Output::new(),
             events: VecDeque::new(),
             sessions: BTreeMap::new(),
-            session_limit: usize::MAX,
+            defers_sessions: false,
             deferred_sessions: BTreeMap::new(),
+            first_link_serial: None,
             peer_channel_max: 0,
             links: 0,
             partial_bytes: 0,

@@ -32,8 +32,7 @@ pub const MAX_LINK_NAME: usize = 1_024;
 /// Maximum number of links per connection.
 pub const MAX_LINKS: usize = 8_192;
 
-/// Maximum number of sessions that are begun at once before authentication. Further ones wait for it, except that as
-/// many again are begun if the client uses them.
+/// Half the number of sessions that a client may use before authentication. Sessions that have only begun do not count.
 pub const MAX_UNPROVEN_SESSIONS: usize = 32;
 
 /// Maximum number of links before authentication. A device with a certificate attaches all seven of its links at once.

@@ -1,5 +1,6 @@
 //! The state of a connection's links. Submodules hold the state that is specific to each kind of link.
 
+pub(crate) mod desired;
 pub(crate) mod device;
 pub(crate) mod reader;
 pub(crate) mod replies;

@@ -3,6 +3,7 @@
 mod addresses;
 mod backlog;
 mod credentials;
+mod csharp;
 mod deaf;
 mod deliveries;
 mod disabled;

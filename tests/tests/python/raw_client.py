@@ -86,6 +86,33 @@ class RawClient:
         self.frame(1, amqp_list(0x41, amqp_text(0xB3, "PLAIN"), amqp_text(0xB0, f"\0{user}\0{password}")))
         return self.expect(rb"\0\x53\x44.*?\x50(.)")[1][0]
 
+    def csharp_token_status(self, password):
+        """Opens without SASL and puts a token, as the C# device SDK does."""
+        null, zero, one, true, false, window = b"\x40", b"\x43", b"\x52\x01", b"\x41", b"\x42", b"\x52\x10"
+        self.send(b"AMQP\0\1\0\0")
+        self.frame(0, amqp_list(0x10, amqp_text(0xB1, "test")))
+        self.expect(rb"\0\x53\x10")
+        self.frame(0, amqp_list(0x11, null, zero, window, window))
+        cbs = amqp_text(0xB1, "$cbs")
+        ends = amqp_list(0x28, cbs), amqp_list(0x29, cbs)
+        for handle, role in [(zero, false), (one, true)]:
+            self.frame(0, amqp_list(0x12, cbs, handle, role, null, null, *ends, null, null, zero))
+        self.frame(0, amqp_list(0x13, zero, window, zero, window, one, zero, window))
+        texts = ["operation", "put-token", "type", "azure-devices.net:sastoken"]
+        properties = amqp_list(0x74, *(amqp_text(0xB1, text) for text in texts)).replace(b"\xd0", b"\xd1", 1)
+        message = properties + b"\0\x53\x77" + amqp_text(0xB1, password)
+        self.frame(0, amqp_list(0x14, zero, zero, amqp_text(0xB0, ""), zero, true) + message)
+        return int.from_bytes(self.expect(rb"status-code\x71(....)")[1])
+
+    def anonymous_sasl(self, host):
+        """Returns the hub's answer, which is empty if it ends the connection instead."""
+        self.send(b"AMQP\3\1\0\0")
+        self.expect(rb"\0\x53\x40")
+        self.frame(1, amqp_list(0x41, amqp_text(0xB3, "ANONYMOUS"), b"\x40", amqp_text(0xB1, host)))
+        with contextlib.suppress(ConnectionError, ssl.SSLError):
+            return self.socket.recv(65536)
+        return b""
+
     def attach(self, password, address):
         """Returns whether a sending link gets credit."""
         if not self.sasl("user", password):

@@ -15,6 +15,7 @@ import socket
 import ssl
 import subprocess
 import sys
+import time
 import urllib.request
 from datetime import datetime
 
@@ -91,8 +92,12 @@ def check_refuses_clients(site):
         password = token(f"{HUB}/devices/{device}", key)
         equal(connect(8883).connack(device, f"{HUB}/{device}", password), SERVER_UNAVAILABLE)
         assert sasl_outcome(connect(5671), device, password) in (SASL_SYS_TEMP, "dropped")
+        equal(connect(5671).csharp_token_status(password), 403)
         path = f"/devices/{device}/messages/events"
         check_unavailable(*site.request("POST", path, "refused", headers={"Authorization": password}))
+    started = time.monotonic()
+    equal(connect(5671).anonymous_sasl(HUB), b"")
+    assert time.monotonic() - started >= 2, "a client without backoff must be slowed down"
     for password in (site.passwords["app"], "wrong"):
         equal(connect(8883).connack("kept", f"app@{HUB}", password), SERVER_UNAVAILABLE)
     for path in ("/twins/stored", "/twins/unknown", "/messages/events/partitions/0?from=earliest"):

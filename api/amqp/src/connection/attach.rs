@@ -221,7 +221,7 @@ impl Connection {
                 Answer::Condition(condition) => error::with_condition(refusal, condition),
                 Answer::DetachLater(condition) => {
                     let error = error::with_condition(refusal, condition);
-                    return self.detach_later(attaching.clone(), error);
+                    return self.refuse_disabled(attaching.clone(), error);
                 }
                 _ => return self.give_up_waiting(refusal),
             },

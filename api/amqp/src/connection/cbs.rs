@@ -6,10 +6,11 @@ pub(super) mod verify;
 
 use std::time::{Duration, Instant};
 
+use roost_edge::client_exceptions::amqp::{RETRY_TOKEN_STATUS, retries_only_tokens};
 use roost_edge::{Answer, Place, Refusal};
 use roost_model::{ErrorCode, Identity, SasToken};
 
-use super::done::CheckedToken;
+use super::done::{CheckedToken, TokenReply};
 use super::outage::{MIN_DELAY, within_leader_timeout};
 use super::{Connection, Done};
 use crate::backlog::DeliveryGuard;
@@ -23,7 +24,7 @@ use crate::link::Service;
 use crate::link::device::Device;
 use crate::metrics;
 use crate::request::{ReplyTo, property};
-use verify::{Attempts, Candidate, check_signer, verify_candidates};
+use verify::{Attempts, Candidate, check_signer, verify_candidates, wait_until_connectable};
 
 /// The lifetime that a first token needs to have left after a wait, so that the device can attach with it.
 const MIN_REMAINING_LIFETIME: Duration = Duration::from_secs(2);
@@ -42,40 +43,41 @@ impl Connection {
         }
     }
 
-    /// Verifies and stores the token of a `put-token` request. The request's `type` is ignored: Node's service SDK
-    /// labels a JWT as a shared access signature.
+    /// Verifies and stores the token of a `put-token` request. The request's `type` says nothing about the token:
+    /// Node's service SDK labels a JWT as a shared access signature.
     pub(super) fn serve_put_token(&mut self, to: ReplyTo, message: &Message) {
-        let success_status = success_status_for(property(message, "name").unwrap_or_default());
-        match self.subject_of(message) {
+        let mut reply = TokenReply {
+            to,
+            success_status: success_status_for(property(message, "name").unwrap_or_default()),
+            is_retriable: false,
+        };
+        let admitted = subject_of(message).and_then(|(subject, token)| {
+            if property(message, "type").is_some_and(retries_only_tokens) {
+                self.token_waits.retries_only_tokens = true;
+                reply.is_retriable = self.is_new_device(&subject);
+            }
+            self.bind_by_token(&token)?;
+            self.check_token_limit(&subject)?;
+            Ok((subject, token))
+        });
+        let stored = match admitted {
             Ok((Subject::Device(token_identity), token)) => {
-                self.check_token(to, success_status, token_identity, token)
+                return self.check_token(reply, token_identity, token);
             }
-            Ok((Subject::Policy(scope), token)) => {
-                let stored = self.put_policy_token(scope, token);
-                let stored = stored.map_err(|refusal| self.edge.unless_outdated(refusal));
-                self.send_token_response(to, success_status, stored);
-            }
-            Err(refusal) => {
-                let refusal = self.edge.unless_outdated(refusal);
-                self.send_token_response(to, success_status, Err(refusal));
-            }
-        }
+            Ok((Subject::Policy(scope), token)) => self.put_policy_token(scope, token),
+            Err(refusal) => Err(refusal),
+        };
+        let stored = stored.map_err(|refusal| self.edge.unless_outdated(refusal));
+        self.send_token_response(reply, stored);
     }
 
-    /// Returns a request's token and its subject, and binds the connection to the token's hub.
-    fn subject_of(&mut self, message: &Message) -> Result<(Subject, String), Refusal> {
-        let invalid = |reason: &str| Refusal::new(ErrorCode::ArgumentInvalid, reason);
-        if property(message, "operation") != Some("put-token") {
-            return Err(invalid("the operation must be put-token"));
-        }
-        let token = token_of(&message.body).ok_or_else(|| invalid("the body must be a token"))?;
-        let subject = match on_behalf_of(&token, property(message, "name").unwrap_or_default()) {
-            Some(child) => Subject::Device(child),
-            None => Subject::of(&token)?,
+    /// Returns whether `subject` is a device without links on this connection.
+    fn is_new_device(&self, subject: &Subject) -> bool {
+        let Subject::Device(token_identity) = subject else {
+            return false;
         };
-        self.bind_by_token(&token)?;
-        self.check_token_limit(&subject)?;
-        Ok((subject, token))
+        let has_links = |identity: &Identity| self.devices.contains_key(identity);
+        !has_links(&token_identity.clone().candidates(has_links).0)
     }
 
     /// Fails if a token for `subject` would exceed `max_tokens`. A renewal replaces its predecessor.
@@ -101,13 +103,7 @@ impl Connection {
     }
 
     /// Starts verifying a device token. Renews the device's session on this connection, if any.
-    fn check_token(
-        &mut self,
-        to: ReplyTo,
-        success_status: i32,
-        token_identity: TokenIdentity,
-        token: String,
-    ) {
+    fn check_token(&mut self, reply: TokenReply, token_identity: TokenIdentity, token: String) {
         let edge = self.edge.clone();
         let candidates = self.candidates(token_identity, &token);
         let claimed = candidates.0.identity.clone();
@@ -115,15 +111,31 @@ impl Connection {
         let was_paused = self.was_paused();
         let arrived_at = Instant::now();
         let is_queued = self.is_queued_beside_others(&claimed);
+        self.token_waits.retriable += usize::from(reply.is_retriable);
+        let interrupt = self.token_waits.interrupt.clone();
         self.start_work(async move {
-            let verifying = verify_candidates(&edge, candidates, &token, Attempts::UntilAnswered);
-            let verifying = Box::pin(async { Ok(verifying.await) });
+            let verifying = Box::pin(async {
+                let verifying =
+                    verify_candidates(&edge, candidates, &token, Attempts::UntilAnswered);
+                if !reply.is_retriable {
+                    return Ok(verifying.await);
+                }
+                let admitting = interrupt.run_until_cancelled(async {
+                    let (identity, result) = verifying.await;
+                    if result.is_ok() {
+                        wait_until_connectable(&edge, &identity).await?;
+                    }
+                    Ok((identity, result))
+                });
+                let ending =
+                    || Refusal::new(ErrorCode::ServiceUnavailable, "the connection is ending");
+                admitting.await.ok_or_else(ending)?
+            });
             let (identity, result) = within_leader_timeout(Duration::ZERO, is_queued, verifying)
                 .await
                 .unwrap_or_else(|refusal| (claimed.clone(), Err(refusal)));
             Done::Token(Box::new(CheckedToken {
-                to,
-                success_status,
+                reply,
                 claimed,
                 identity,
                 token,
@@ -184,14 +196,14 @@ impl Connection {
 
     pub(super) fn on_token_checked(&mut self, checked: CheckedToken) {
         self.token_waits.end(&checked.claimed);
+        self.token_waits.retriable -= usize::from(checked.reply.is_retriable);
         let device = self.devices.get(&checked.identity);
         let is_renewal = device.is_some_and(|device| device.session.is_some());
         if self.expired_during_wait(&checked, is_renewal) {
-            return self.give_up_waiting(&Refusal::expired_while_waiting());
+            return self.send_token_response(checked.reply, Err(Refusal::expired_while_waiting()));
         }
         let CheckedToken {
-            to,
-            success_status,
+            reply,
             identity,
             token,
             waited,
@@ -220,7 +232,7 @@ impl Connection {
         if stored.is_ok() && is_enabled {
             self.unauthenticated_since = None;
         }
-        self.send_token_response(to, success_status, stored);
+        self.send_token_response(reply, stored);
     }
 
     /// Returns whether the hub has delayed a token until it is of no more use.
@@ -262,22 +274,14 @@ impl Connection {
         }
     }
 
-    fn send_token_response(
-        &mut self,
-        to: ReplyTo,
-        success_status: i32,
-        result: Result<(), Refusal>,
-    ) {
+    fn send_token_response(&mut self, reply: TokenReply, result: Result<(), Refusal>) {
         let (status, description) = match &result {
-            Ok(()) => (success_status, "OK".to_owned()),
+            Ok(()) => (reply.success_status, "OK".to_owned()),
             Err(refusal) => {
-                let Answer::Status(status) = refusal.answer(Place::PutToken) else {
-                    return self.give_up_waiting(refusal);
+                let Some(status) = self.refuse_token(refusal, reply.is_retriable) else {
+                    return;
                 };
-                let peer = &self.peer;
-                let code = refusal.code();
-                tracing::warn!(hub = self.hub_label(), %peer, %code, "token refused: {refusal}");
-                (i32::from(status), format!("{}: {refusal}", code.name()))
+                (status, format!("{}: {refusal}", refusal.code().name()))
             }
         };
         metrics::token(if result.is_ok() {
@@ -285,9 +289,41 @@ impl Connection {
         } else {
             "refused"
         });
-        let response = to.response(status, &description, &Value::Null);
-        self.reply(Service::Cbs, to, response);
+        let response = reply.to.response(status, &description, &Value::Null);
+        self.reply(Service::Cbs, reply.to, response);
     }
+
+    /// Returns the status of a refused token, if it gets one. Drops the connection if another node may do better.
+    fn refuse_token(&mut self, refusal: &Refusal, is_retriable: bool) -> Option<i32> {
+        if let Answer::Status(status) = refusal.answer(Place::PutToken) {
+            let peer = &self.peer;
+            let code = refusal.code();
+            tracing::warn!(hub = self.hub_label(), %peer, %code, "token refused: {refusal}");
+            return Some(status.into());
+        }
+        if !is_retriable || refusal.code() != ErrorCode::ThrottlingException {
+            self.give_up_waiting(refusal);
+        }
+        if !is_retriable {
+            return None;
+        }
+        self.postpone_drop();
+        Some(RETRY_TOKEN_STATUS)
+    }
+}
+
+/// Returns a request's token and its subject.
+fn subject_of(message: &Message) -> Result<(Subject, String), Refusal> {
+    let invalid = |reason: &str| Refusal::new(ErrorCode::ArgumentInvalid, reason);
+    if property(message, "operation") != Some("put-token") {
+        return Err(invalid("the operation must be put-token"));
+    }
+    let token = token_of(&message.body).ok_or_else(|| invalid("the body must be a token"))?;
+    let subject = match on_behalf_of(&token, property(message, "name").unwrap_or_default()) {
+        Some(child) => Subject::Device(child),
+        None => Subject::of(&token)?,
+    };
+    Ok((subject, token))
 }
 
 /// Returns the success status for a token with the audience `name`. Event Hubs answers 202, and its Rust client accepts

@@ -218,6 +218,10 @@ impl Connection {
 
     /// Accounts for a refused attempt, and returns whether the device waits for another one.
     fn may_wait(&mut self, identity: &Identity, refusal: &Refusal, started_at: Instant) -> bool {
+        // Another device has taken the last place since this one's token was accepted.
+        if refusal.cause() == Cause::ConnectionLimit && self.token_waits.retries_only_tokens {
+            return true;
+        }
         let is_queued = self.is_queued_beside_others(identity);
         let device = self.devices.get_mut(identity);
         let Some(device) = device.filter(|_| refusal.answer(Place::DeviceAttach) == Answer::Wait)

@@ -1,6 +1,7 @@
 //! Paces the hub's deliveries to a device: they wait until their link is attached and has room.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use roost_edge::{Delivery, Session};
 use roost_model::Identity;
@@ -19,7 +20,13 @@ impl Connection {
         session: Arc<Session>,
         delivery: Delivery,
     ) {
-        self.deliver_to_device(&identity, delivery);
+        let delivery = match self.devices.get_mut(&identity) {
+            Some(device) => device.desired.pass(delivery, Instant::now()),
+            None => Some(delivery),
+        };
+        if let Some(delivery) = delivery {
+            self.deliver_to_device(&identity, delivery);
+        }
         let room = self.wait_if_full(&identity);
         self.watch_session(identity, session, room);
     }

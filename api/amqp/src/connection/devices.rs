@@ -12,7 +12,7 @@ use super::attach::{address_of, string_property};
 use super::outage::within_leader_timeout;
 use super::{Connection, Done};
 use crate::address::{DeviceNode, device_node};
-use crate::codec::{Role, Value};
+use crate::codec::{Role, SenderSettleMode, Value};
 use crate::engine::{Attaching, LinkId};
 use crate::error;
 use crate::link::Kind;
@@ -109,6 +109,11 @@ impl Connection {
         let Some(session) = device.session.clone() else {
             return;
         };
+        if channel == Channel::DesiredProperties {
+            device
+                .desired
+                .on_attach(!subscribes_by_attaching(&attaching));
+        }
         // Count the link now, because the device's other links may detach meanwhile. It counts until the hub responds,
         // even if the client detaches it, which bounds the subscriptions in flight.
         device.waiting.push(attaching.clone());
@@ -353,14 +358,20 @@ async fn confirm_takeover(
 
 /// Returns the channel to which attaching a link subscribes its device.
 fn channel_of(node: DeviceNode, attaching: &Attaching) -> Option<Channel> {
-    let subscribes_on_attach = || {
-        let version = string_property(attaching, "com.microsoft:api-version");
-        version.is_some_and(|version| ("2015"..EXPLICIT_SUBSCRIPTION_VERSION).contains(&version))
-    };
-    if node == DeviceNode::Twin && attaching.role == Role::Receiver && subscribes_on_attach() {
+    let is_settled = attaching.snd_settle_mode == SenderSettleMode::Settled;
+    if node == DeviceNode::Twin
+        && attaching.role == Role::Receiver
+        && (is_settled || subscribes_by_attaching(attaching))
+    {
         return Some(Channel::DesiredProperties);
     }
     node.channel(attaching.role)
+}
+
+/// Returns whether the client of a twin link expects changes without a `PUT`.
+fn subscribes_by_attaching(attaching: &Attaching) -> bool {
+    let version = string_property(attaching, "com.microsoft:api-version");
+    version.is_some_and(|version| ("2015"..EXPLICIT_SUBSCRIPTION_VERSION).contains(&version))
 }
 
 fn no_link_token() -> Refusal {

@@ -1,4 +1,5 @@
-//! The links of disabled devices. They attach without credit or a session, and are detached a little later.
+//! The links of disabled devices. They are refused, except in a group that is opening: there they attach without
+//! credit or a session, and are detached a little later.
 //!
 //! An error that reaches a multiplexed Java client while it opens fails all its devices for good. So the detach waits
 //! until the connection's other devices have attached. Source: azure-iot-sdk-java, `AmqpsIotHubConnection.java` (`open`,
@@ -11,6 +12,8 @@ use super::{Connection, Done};
 use crate::codec::performative::AmqpError;
 use crate::engine::{Accept, Attaching, LinkId};
 
+/// The sessions of a client with one device: its own, and that of `$cbs`.
+const SINGLE_DEVICE_SESSIONS: u32 = 2;
 /// The time without tokens and attaches after which a client is assumed to have finished opening.
 const QUIET_PERIOD: Duration = Duration::from_secs(3);
 /// After this time, the links are detached as soon as nothing waits. Devices may never stop arriving at a gateway.
@@ -27,9 +30,13 @@ pub(super) struct DisabledLinks {
 }
 
 impl Connection {
-    /// Attaches a link that carries nothing, and detaches it with `error` when the client has finished opening.
-    pub(super) fn detach_later(&mut self, mut attaching: Attaching, error: AmqpError) {
+    /// Ends a disabled device's link with `error`. A group is recognized by the sessions that precede its first attach.
+    pub(super) fn refuse_disabled(&mut self, mut attaching: Attaching, error: AmqpError) {
         let link = attaching.link;
+        if self.engine.initial_sessions_with(attaching.session) <= SINGLE_DEVICE_SESSIONS {
+            let _ = self.engine.refuse(link, error);
+            return;
+        }
         let accept = Accept::as_asked(&mut attaching);
         if self.engine.accept(link, accept).is_err() {
             return;

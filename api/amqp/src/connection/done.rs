@@ -116,12 +116,20 @@ pub(crate) enum Done {
     Nothing,
 }
 
-/// A device's token and the result of its verification.
+/// How a `put-token` request is answered.
 #[derive(Debug)]
-pub(crate) struct CheckedToken {
+pub(crate) struct TokenReply {
     pub(super) to: ReplyTo,
     /// The status to return on success.
     pub(super) success_status: i32,
+    /// Whether the client can be told to put the token again.
+    pub(super) is_retriable: bool,
+}
+
+/// A device's token and the result of its verification.
+#[derive(Debug)]
+pub(crate) struct CheckedToken {
+    pub(super) reply: TokenReply,
     /// The likelier of the identities that the token may be for.
     pub(super) claimed: Identity,
     pub(super) identity: Identity,

@@ -5,16 +5,16 @@
 //! only ending after which every SDK reconnects with its subscriptions. A connection that several devices share is not
 //! dropped while their leader is merely busy.
 //!
-//! A site that is not the hub's primary drops every connection without a wait, so that the client looks the hub's name
-//! up again.
+//! A site that is not the hub's primary lets no token wait. It drops every connection, so that the client looks the
+//! hub's name up again.
 
 use std::collections::HashMap;
-use std::fmt::Display;
 use std::pin::pin;
 use std::time::Duration;
 
 use roost_edge::{Edge, Refusal};
 use roost_model::{ErrorCode, Identity, SasToken, Timestamp};
+use tokio_util::sync::CancellationToken;
 
 use super::{Connection, Done};
 use crate::link::device::Device;
@@ -38,6 +38,12 @@ pub(super) struct TokenWaits {
     pending: HashMap<Identity, usize>,
     /// How long the stored token of a device without a session has waited.
     waited: HashMap<Identity, Duration>,
+    /// Whether the client retries a device's first token, but not its attach.
+    pub(super) retries_only_tokens: bool,
+    /// The number of such tokens in verification.
+    pub(super) retriable: usize,
+    /// Ends their verification when the connection is dropped.
+    pub(super) interrupt: CancellationToken,
 }
 
 // === impl TokenWaits ===
@@ -79,16 +85,9 @@ impl TokenWaits {
 // === impl Connection ===
 
 impl Connection {
-    /// Ends the connection as a crash would, once the pending output is written.
-    pub(super) fn drop_connection(&mut self, cause: impl Display) {
-        if !std::mem::replace(&mut self.is_dropped, true) {
-            self.set_close_cause(cause);
-        }
-    }
-
     /// Drops the connection because the client cannot wait any longer for `refusal` to pass.
     pub(super) fn give_up_waiting(&mut self, refusal: &Refusal) {
-        if !self.is_dropped {
+        if self.pending_drop.is_none() {
             let peer = &self.peer;
             tracing::info!(hub = self.hub_label(), %peer, "connection dropped, so that the client tries again: {refusal}");
             metrics::dropped();
@@ -114,7 +113,8 @@ impl Connection {
     /// Like [`Self::drops_unless_primary`], before a token has named the hub. Does nothing if the token may still name
     /// a hub that this site serves.
     ///
-    /// Event Hubs for Rust can keep a dead session for good if one open connection after another is dropped.
+    /// Event Hubs for Rust can keep a dead session for good if one open connection after another is dropped. The C#
+    /// device SDK, which gives up if a connection ends before `open`, does not use SASL.
     pub(super) fn drops_before_open(&mut self) -> bool {
         let is_refused = |edge: &Edge| edge.check_primary().is_err();
         is_refused(&self.edge)

@@ -183,18 +183,8 @@ impl Connection {
         self.unauthenticated_since.is_some() && self.grants.is_empty()
     }
 
-    /// Defers the sessions of an unauthenticated client beyond its limit, and begins them once it has authenticated.
-    /// Multiplexing clients begin a session for each device before they put the first token.
-    pub(super) fn limit_sessions(&mut self) {
-        let limit = if self.is_anonymous() {
-            limits::MAX_UNPROVEN_SESSIONS
-        } else {
-            usize::MAX
-        };
-        self.engine.limit_sessions(limit);
-    }
-
-    /// Closes the connection of an unauthenticated client that uses too many of its deferred sessions.
+    /// Closes the connection of an unauthenticated client that uses too many sessions. Unused ones do not count, because
+    /// multiplexing clients begin a session for each device before they put the first token.
     pub(super) fn on_session_begun(&mut self) {
         if self.is_anonymous() && self.engine.sessions() > 2 * limits::MAX_UNPROVEN_SESSIONS {
             let description = "there are too many sessions for an unauthenticated client";

@@ -1,5 +1,8 @@
 //! Messages from the client: each goes to the handler of its link, and gets an outcome.
 
+use std::fmt::Display;
+use std::time::{Duration, Instant};
+
 use roost_edge::Refusal;
 use roost_model::{ErrorCode, Identity};
 
@@ -10,6 +13,9 @@ use crate::codec::delivery_state::DeliveryState;
 use crate::engine::{Delivery, DeliveryId, LinkId};
 use crate::link::{Kind, MAX_METADATA_BYTES, Service};
 use crate::{error, metrics};
+
+/// The least time between two warnings about the size of a device's telemetry.
+const SIZE_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The kind of delivery that a link receives. It is copied from the link, so that the link does not stay borrowed.
 enum Incoming {
@@ -78,6 +84,21 @@ impl Connection {
         Err(Refusal::new(ErrorCode::MessageTooLarge, reason))
     }
 
+    /// Logs a refusal for size if `link` carries telemetry. A gateway repeats such a batch, and its later ones wait.
+    pub(super) fn warn_of_oversized_telemetry(&mut self, link: LinkId, reason: impl Display) {
+        if let Some(Kind::Device(id, DeviceNode::Events, _)) =
+            self.links.get(&link).map(|link| &link.kind)
+            && let Some(device) = self.devices.get_mut(id)
+            && device
+                .size_warned_at
+                .is_none_or(|time| time.elapsed() >= SIZE_WARNING_INTERVAL)
+        {
+            device.size_warned_at = Some(Instant::now());
+            let peer = &self.peer;
+            tracing::warn!(hub = self.hub_label(), %peer, %id, "telemetry refused: {reason}; see limits.max_batch_bytes and limits.max_message_bytes");
+        }
+    }
+
     /// Settles a client's message as accepted or rejected.
     pub(super) fn send_outcome(
         &mut self,
@@ -88,6 +109,9 @@ impl Connection {
         let state = match result {
             Ok(()) => DeliveryState::Accepted,
             Err(refusal) => {
+                if refusal.code() == ErrorCode::MessageTooLarge {
+                    self.warn_of_oversized_telemetry(link, &refusal);
+                }
                 let peer = &self.peer;
                 tracing::debug!(%peer, code = %refusal.code(), "message refused: {refusal}");
                 DeliveryState::rejected(error::adapted(&refusal, self.client.rejection(&refusal)))

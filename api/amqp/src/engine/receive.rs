@@ -68,8 +68,8 @@ impl Engine {
         performative: Performative,
         payload: bytes::Bytes,
     ) -> Handled {
-        if let Some(begin) = self.deferred_sessions.remove(&channel) {
-            self.begin_session(channel, begin);
+        if let Some((id, begin)) = self.deferred_sessions.remove(&channel) {
+            self.allocate_session(id, begin);
         }
         match self.sessions.get_mut(&channel) {
             // Some clients detach their links after they have ended the session. Such frames are harmless.

@@ -8,6 +8,7 @@ use roost_edge::{Delivery, MethodReply, Session, StreamReply};
 use roost_model::{LockToken, PartitionId, Settlement};
 use tokio::sync::oneshot;
 
+use super::desired::DesiredGate;
 use crate::address::DeviceNode;
 use crate::codec::Role;
 use crate::codec::delivery_state::DeliveryState;
@@ -49,6 +50,9 @@ pub(crate) struct Device {
     pub(crate) next_token: u64,
     /// Deliveries for a link that is about to attach: the subscription takes effect before the link is accepted.
     pub(crate) early_deliveries: Vec<Delivery>,
+    pub(crate) desired: DesiredGate,
+    /// When oversized telemetry of the device was last logged.
+    pub(crate) size_warned_at: Option<Instant>,
     /// Resolves when the device's earlier events are in the hub's queue. Later ones wait for it, to preserve order.
     pub(crate) events_queued: Option<oneshot::Receiver<()>>,
     /// Set while the device's outboxes are full. Dropping it resumes delivery.

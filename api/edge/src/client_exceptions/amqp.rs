@@ -60,6 +60,22 @@ impl AmqpClient {
     }
 }
 
+/// The status of a `put-token` after which the device SDK for C# tries again.
+#[doc(hidden)]
+pub const RETRY_TOKEN_STATUS: i32 = 403;
+
+/// Returns whether a device that puts tokens of this `type` must meet a transient state at its token, not at its attach.
+///
+/// If the first attach of the C# SDK fails after its token was accepted, the SDK disposes of its source of tokens and
+/// gives up. It does retry a token that gets [`RETRY_TOKEN_STATUS`], which the other SDKs take for final.
+///
+/// Source: azure-iot-sdk-csharp, `AmqpIotCbsTokenProvider.cs` (`Dispose`); azure-amqp, `AmqpCbsLink.cs`
+/// (`ConvertToException`).
+#[doc(hidden)]
+pub fn retries_only_tokens(token_type: &str) -> bool {
+    token_type == "azure-devices.net:sastoken"
+}
+
 #[cfg(test)]
 mod tests {
     use roost_model::ErrorCode;

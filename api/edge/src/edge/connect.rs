@@ -92,6 +92,24 @@ impl Edge {
         })
     }
 
+    /// Checks that the hub has room for an authenticated device, and that its leader has a quorum.
+    ///
+    /// # Errors
+    /// 429001 at a limit on connections, 503001 if the leader is missing or busy.
+    #[doc(hidden)]
+    pub async fn check_connectable(&self, identity: Identity) -> Result<(), Refusal> {
+        let scope = Arc::clone(&self.scope);
+        let checking = self.run_cancellable(async move {
+            scope.devices.expect_connect(&identity)?;
+            scope.client.identity(&identity).await
+        });
+        match checking.await {
+            Err(refusal) if refusal.cause().is_transient() => Err(refusal),
+            // The identity may be one that its first connect creates.
+            _ => Ok(()),
+        }
+    }
+
     /// Checks the secret of a plain MQTT device of this handle's hub.
     ///
     /// # Errors

@@ -95,6 +95,7 @@ pub enum Answer {
     /// Reports an AMQP error condition.
     Condition(&'static str),
     /// Attaches the link without credit, and detaches it with this condition when the connection has finished opening.
+    /// Outside a group that is opening, refuses the link with this condition.
     DetachLater(&'static str),
     /// Responds with a CONNACK return code.
     Connack(u8),

@@ -1,14 +1,15 @@
-//! A disabled device learns of it after its links have attached, so that its neighbours on the connection are unaffected.
+//! A disabled device is refused. In a group that is opening, it learns of it later, so that the others are unaffected.
 
 use reqwest::Method;
 use roost_amqp::codec::message::Message;
-use roost_amqp::codec::performative::Performative;
+use roost_amqp::codec::performative::{End, Performative};
 use roost_amqp::codec::{Encode as _, Map, Role};
 use roost_amqp::limits::MAX_UNPROVEN_LINKS;
-use roost_chaos::harness::amqp::frames;
+use roost_chaos::harness::amqp::{Peer, frames};
 use roost_model::SymmetricKey;
 use serde_json::json;
 
+use super::csharp::open_pool;
 use crate::fixture::{
     RawAmqp, TELEMETRY, TestDevice, assert_ended_with, node, owner, send_telemetry,
     telemetry_address,
@@ -25,8 +26,44 @@ async fn disable(device: &TestDevice) {
     assert_eq!(updated.unwrap().status(), 200);
 }
 
+/// Begins the sessions of `$cbs` and two devices before the first attach, as the Java SDK does.
+fn open_group() -> Peer {
+    let mut peer = RawAmqp::open(node(1));
+    for channel in [1, 2] {
+        peer.wire.queue_frame(channel, &frames::begin(), &[]);
+    }
+    peer
+}
+
 #[tokio::test]
-async fn the_links_of_a_disabled_device_attach_without_credit_and_are_then_detached() {
+async fn a_disabled_device_is_refused_if_it_is_alone_or_joins_a_group() {
+    let device = TestDevice::create("amqp-disabled-alone").await;
+    disable(&device).await;
+    let alone = open_pool(1, &device);
+    let mut joining = open_pool(3, &device);
+    joining.wire.queue_frame(4, &frames::begin(), &[]);
+    let mut returning = open_pool(3, &device);
+    returning.say(&End { error: None }).unwrap();
+    assert_eq!(returning.farewell().unwrap().what, "end");
+    returning.say(&frames::begin()).unwrap();
+    for (case, mut peer, channel) in [
+        ("alone", alone, 0),
+        ("joining", joining, 4),
+        ("returning", returning, 0),
+    ] {
+        let attach = frames::attach(DISABLED, Role::Sender, &telemetry_address(&device));
+        peer.wire.queue_frame(channel, &attach, &[]);
+        peer.wire.flush().unwrap();
+        let refusal = peer.await_said(case, |frame| {
+            matches!(&frame.performative, Performative::Attach(attach) if attach.target.is_none())
+        });
+        refusal.unwrap();
+        assert_ended_with(&mut peer, case, "detach", "amqp:not-found");
+    }
+}
+
+#[tokio::test]
+async fn in_an_opening_group_disabled_links_attach_without_credit_and_are_then_detached() {
     let neighbour = TestDevice::create("amqp-disabled-neighbour").await;
     let device = TestDevice::create("amqp-disabled").await;
     let mut connected = RawAmqp::device(node(0), &device);
@@ -34,7 +71,7 @@ async fn the_links_of_a_disabled_device_attach_without_credit_and_are_then_detac
     let unauthorized = "amqp:unauthorized-access";
     assert_ended_with(&mut connected, "an open link", "detach", unauthorized);
 
-    let mut peer = RawAmqp::open(node(1));
+    let mut peer = open_group();
     let wrong_key = SymmetricKey::from_base64("YW5vdGhlciBrZXkgb2YgMzIgYnl0ZXMgbGVuZ3RoLi4=");
     let lifetime = std::time::Duration::from_secs(600);
     let forged = device.password(&wrong_key.unwrap(), lifetime);
@@ -65,7 +102,7 @@ async fn the_links_of_a_disabled_device_attach_without_credit_and_are_then_detac
 
 #[tokio::test]
 async fn a_group_may_begin_with_more_disabled_links_than_an_anonymous_client_may_have() {
-    let mut peer = RawAmqp::open(node(1));
+    let mut peer = open_group();
     let mut handles = DISABLED..;
     let mut attaches = Vec::new();
     for number in 0..MAX_UNPROVEN_LINKS / 4 + 1 {

@@ -28,22 +28,13 @@ fn count_begins(peer: &mut Peer, until: &str) -> usize {
 }
 
 #[tokio::test]
-async fn a_thousand_sessions_are_begun_once_the_first_token_is_accepted() {
+async fn a_thousand_sessions_may_precede_the_first_token() {
     let device = TestDevice::create("amqp-thousand-sessions").await;
     let mut peer = RawAmqp::open(node(0));
     begin_sessions(&mut peer);
     peer.say(&frames::attach(2, Role::Sender, "$cbs")).unwrap();
-    // The connection already has one session.
-    let before = count_begins(&mut peer, "attach");
-    assert_eq!(before, MAX_UNPROVEN_SESSIONS - 1);
-
-    let token = frames::put_token(1, &device.credential.token());
-    peer.queue_message(2, 0, &token);
-    peer.wire.flush().unwrap();
-    for _ in before..usize::from(SESSIONS) {
-        let begin = peer.await_said("begin", |frame| frame.performative.name() == "begin");
-        begin.unwrap();
-    }
+    assert_eq!(count_begins(&mut peer, "attach"), usize::from(SESSIONS));
+    assert_eq!(peer.put_token(&device.credential.token()).unwrap(), 200);
     let attach = frames::attach(TELEMETRY, Role::Sender, &telemetry_address(&device));
     peer.wire.queue_frame(SESSIONS, &attach, &[]);
     peer.wire.flush().unwrap();
@@ -59,7 +50,7 @@ async fn an_unauthenticated_client_can_use_only_a_few_of_its_sessions() {
         handle: None,
         ..frames::credit(0, 0, 0)
     };
-    for channel in 1..=2 * MAX_UNPROVEN_SESSIONS as u16 {
+    for channel in 0..=2 * MAX_UNPROVEN_SESSIONS as u16 {
         peer.wire.queue_frame(channel, &flow, &[]);
     }
     peer.wire.flush().unwrap();

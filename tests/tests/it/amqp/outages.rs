@@ -1,4 +1,4 @@
-//! Clients of a node that has lost its quorum. Nothing is refused: requests wait, or the connection is dropped.
+//! Clients of a node that has lost its quorum. Nothing is refused for good: requests wait, or the connection is dropped.
 
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use roost_amqp::codec::{Map, Role};
 use roost_chaos::harness::amqp::{Peer, frames};
 use roost_chaos::harness::{from_now, now, until};
 
+use super::csharp::token_request;
 use super::twin::{attach_twin, next_body, queue, set_interval};
 use crate::fixture::{
     RawAmqp, TELEMETRY, TestCluster, TestDevice, WAIT_TIMEOUT, assert_dropped, assert_ended_with,
@@ -53,12 +54,12 @@ fn send_token(peer: &mut Peer, device: &TestDevice, lifetime: Duration) {
     peer.wire.flush().unwrap();
 }
 
-fn await_frame(peer: &mut Peer, name: &str) -> bytes::Bytes {
+pub(super) fn await_frame(peer: &mut Peer, name: &str) -> bytes::Bytes {
     let frame = peer.await_said(name, |frame| frame.performative.name() == name);
     frame.unwrap().payload
 }
 
-fn token_status(peer: &mut Peer) -> i128 {
+pub(super) fn token_status(peer: &mut Peer) -> i128 {
     status_of(&await_frame(peer, "transfer"))
 }
 
@@ -111,6 +112,15 @@ fn send_tokens(hub: &TestCluster, devices: &[TestDevice], lifetime: Duration) ->
     peer
 }
 
+fn send_csharp_tokens(hub: &TestCluster, devices: &[TestDevice]) -> Peer {
+    let mut peer = send_tokens(hub, &[], HOUR);
+    for device in devices {
+        peer.queue_message(CBS_SENDER, 0, &token_request(device));
+    }
+    peer.wire.flush().unwrap();
+    peer
+}
+
 /// Asserts that the hub refuses no token, and drops the connection.
 fn assert_dropped_without_refusal(peer: &mut Peer) {
     while let Some(frame) = peer.hear().unwrap() {
@@ -144,7 +154,12 @@ async fn without_a_quorum_tokens_and_attaches_wait_and_nothing_is_refused() {
     let subscription = queue(&mut subscriber.peer, "PUT");
     subscriber.peer.wire.flush().unwrap();
     long_attach.peer.say(&long_attach.attach()).unwrap();
+    let mut csharp = send_csharp_tokens(&hub, &pooled);
     assert_dropped_without_refusal(&mut send_tokens(&hub, &pooled, HOUR));
+    for _ in 0..POOL {
+        assert_eq!(token_status(&mut csharp), 403);
+    }
+    assert_dropped(&mut csharp, "tokens that C# puts again");
     assert_dropped(&mut long_attach.peer, "an attach that waits too long");
     let forced = "amqp:link:detach-forced";
     assert_ended_with(&mut renewing.peer, "a waiting renewal", "detach", forced);
@@ -153,6 +168,7 @@ async fn without_a_quorum_tokens_and_attaches_wait_and_nothing_is_refused() {
 
     // These requests wait only for a moment.
     let mut pool = send_tokens(&hub, &pooled, HOUR);
+    let mut csharp = send_csharp_tokens(&hub, &pooled);
     short_attach.peer.say(&short_attach.attach()).unwrap();
     let lifetime = Duration::from_secs(5);
     let mut expiring = send_tokens(&hub, &pooled, lifetime);
@@ -169,6 +185,7 @@ async fn without_a_quorum_tokens_and_attaches_wait_and_nothing_is_refused() {
     assert_dropped_without_refusal(&mut expiring);
     for _ in 0..POOL {
         assert_eq!(token_status(&mut pool), 200);
+        assert_eq!(token_status(&mut csharp), 200);
     }
     await_frame(&mut short_attach.peer, "attach");
     send_telemetry(&mut short_attach.peer, b"attached");
@@ -184,6 +201,6 @@ async fn without_a_quorum_tokens_and_attaches_wait_and_nothing_is_refused() {
     event.unwrap();
     assert_eq!(
         hub.metric("roost_amqp_dropped_connections_total").await,
-        4.0
+        5.0
     );
 }

@@ -6,10 +6,11 @@ use std::net::{IpAddr, TcpStream};
 use bytes::{BufMut as _, BytesMut};
 use roost_amqp::codec::performative::Close;
 use roost_amqp::codec::{Encode, Role};
-use roost_chaos::harness::amqp::{AMQP_HEADER, frames};
+use roost_chaos::harness::amqp::{AMQP_HEADER, Heard, Peer, Wire, frames};
 use rustls::{ClientConnection, StreamOwned};
 use tokio_tungstenite::tungstenite::{self, Message, WebSocket, protocol};
 
+use super::outages::await_frame;
 use crate::fixture::{
     RawAmqp, TELEMETRY, TestCluster, WAIT_TIMEOUT, assert_dropped, send_telemetry,
     telemetry_address,
@@ -89,4 +90,45 @@ async fn a_stopping_node_drops_connections_and_a_close_frame_ends_them_properly(
     // After a `close_notify`, this would be a normal end of the stream.
     let error = socket.get_mut().read(&mut [0]).unwrap_err();
     assert_eq!(error.kind(), ErrorKind::UnexpectedEof);
+}
+
+/// Exchanges the protocol headers, as the C# SDK does before it sends `open`.
+fn exchange_headers(hub: &TestCluster) -> Peer {
+    let address = hub.node(1).amqp_address();
+    let mut wire = Wire::connect(address, hub.trust().config(), WAIT_TIMEOUT.limit).unwrap();
+    wire.queue(&AMQP_HEADER);
+    wire.flush().unwrap();
+    assert_eq!(wire.receive().unwrap(), Some(Heard::Header(AMQP_HEADER)));
+    Peer::on(wire)
+}
+
+#[tokio::test]
+async fn a_draining_node_answers_open_before_it_drops_a_connection() {
+    let hub = TestCluster::start("amqp-stopping-early", 1, &[]).await;
+    let mut opening = exchange_headers(&hub);
+    let mut silent = exchange_headers(&hub);
+    let open = [(); 8].map(|()| RawAmqp::open_at(&hub, 1));
+    hub.stop(1);
+    for mut peer in open {
+        assert_dropped(&mut peer, "an open connection");
+    }
+    opening.say(&frames::open()).unwrap();
+    await_frame(&mut opening, "open");
+    assert_dropped(&mut opening, "after open");
+    assert_dropped(&mut silent, "a client that never opens");
+}
+
+#[tokio::test]
+async fn a_connection_beyond_the_limit_of_a_node_waits_for_its_open() {
+    let hub = TestCluster::start("amqp-overload", 1, &[("AMQP__MAX_CONNECTIONS", "2")]).await;
+    // The listener for WebSockets holds the second slot.
+    let first = RawAmqp::open_at(&hub, 1);
+    let address = hub.node(1).amqp_address();
+    std::thread::scope(|scope| {
+        for _ in 0..8 {
+            let tls = hub.trust().config();
+            scope.spawn(move || drop(Peer::open(address, tls, WAIT_TIMEOUT.limit).unwrap()));
+        }
+        drop(first);
+    });
 }

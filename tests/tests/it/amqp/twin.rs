@@ -32,6 +32,10 @@ pub(super) fn attach_twin(peer: &mut Peer, device: &TestDevice, version: Option<
 
 /// Queues a request, and returns its delivery id.
 pub(super) fn queue(peer: &mut Peer, operation: &'static str) -> u32 {
+    peer.queue_message(REQUESTS, 0, &request(operation))
+}
+
+pub(super) fn request(operation: &'static str) -> bytes::Bytes {
     let annotations = Map::new()
         .symbol("operation", operation)
         .symbol("resource", "/notifications/twin/properties/desired");
@@ -39,7 +43,7 @@ pub(super) fn queue(peer: &mut Peer, operation: &'static str) -> u32 {
         message_annotations: Some(annotations),
         ..Message::data(&b" "[..])
     };
-    peer.queue_message(REQUESTS, 0, &request.to_bytes())
+    request.to_bytes()
 }
 
 /// The body of the next response or change; null if it is empty.

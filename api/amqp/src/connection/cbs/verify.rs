@@ -127,3 +127,21 @@ async fn verify_with_retry(
         }
     }
 }
+
+/// Waits until the device's attach can be served. A leader verifies a token even without a quorum.
+///
+/// # Errors
+/// 429001 at a limit on connections. Tokens that waited for that would hold the credit that renewals need.
+pub(super) async fn wait_until_connectable(
+    edge: &Edge,
+    identity: &Identity,
+) -> Result<(), Refusal> {
+    loop {
+        match edge.check_connectable(identity.clone()).await {
+            Err(refusal) if refusal.code() != ErrorCode::ThrottlingException => {
+                tokio::time::sleep(RETRY_INTERVAL).await;
+            }
+            result => return result,
+        }
+    }
+}

@@ -2,6 +2,8 @@
 //!
 //! Source: azure-iot-sdk-node, `device/transport/amqp/src/amqp_twin_client.ts`.
 
+use std::time::Instant;
+
 use bytes::Bytes;
 use roost_edge::{Refusal, Session};
 use roost_model::{Channel, ErrorCode, Identity};
@@ -14,6 +16,7 @@ use crate::codec::message::{Body, Message, MessageId, Properties};
 use crate::codec::{Encode as _, Map, Value};
 use crate::connection::{Connection, Done};
 use crate::engine::{Delivery, Outgoing};
+use crate::link::desired::DesiredGate;
 
 const REPORTED: &str = "/properties/reported";
 const NOTIFICATIONS: &str = "/notifications/twin/properties/desired";
@@ -57,9 +60,12 @@ impl Connection {
         let properties = message.properties.as_ref();
         let correlation = properties.and_then(|properties| properties.correlation_id.clone());
         let request = parse_request(&message);
-        // The C# and Java SDKs take the outcome of a subscription for its completion, and ignore the response.
-        let unsettled =
-            matches!(request, Ok(Request::Notify(_))).then_some((delivery.link, delivery.delivery));
+        if let Ok(request) = &request {
+            self.release_held_changes(identity, request, delivery.settled);
+        }
+        // The Java SDK takes the outcome of a subscription for its completion, and ignores the response.
+        let unsettled = (matches!(request, Ok(Request::Notify(_))) && !delivery.settled)
+            .then_some((delivery.link, delivery.delivery));
         // Later telemetry waits for it, because the Java SDK takes the next outcome on any link for the subscription's.
         let mut telemetry_turn = None;
         if unsettled.is_none() {
@@ -85,6 +91,27 @@ impl Connection {
                 unsettled,
             }
         });
+    }
+
+    /// Forwards the held changes for a settled `PUT`, and discards them for a request that makes them obsolete.
+    fn release_held_changes(&mut self, identity: &Identity, request: &Request, is_settled: bool) {
+        let device = self.devices.get_mut(identity);
+        let Some(device) = device.filter(|_| !matches!(request, Request::Report { .. })) else {
+            return;
+        };
+        let held = device.desired.take_held(Instant::now());
+        match (request, &device.desired) {
+            (Request::Notify(true), _) => device.desired = DesiredGate::Requested,
+            (Request::Notify(false), DesiredGate::Requested) => {
+                device.desired = DesiredGate::Unused
+            }
+            _ => {}
+        }
+        if is_settled && *request == Request::Notify(true) {
+            for change in held {
+                self.deliver_to_device(identity, change);
+            }
+        }
     }
 
     /// Sends a response or notification on the device's twin link.

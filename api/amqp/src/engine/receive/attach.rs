@@ -12,6 +12,7 @@ use crate::limits;
 impl Engine {
     pub(super) fn receive_attach(&mut self, channel: u16, attach: Attach) -> Handled {
         let serial = self.serial();
+        self.first_link_serial.get_or_insert(serial);
         let Some(session) = self.sessions.get_mut(&channel) else {
             return Ok(());
         };

@@ -3,7 +3,6 @@
 use super::super::event::Event;
 use super::super::fault::{Fault, Handled};
 use super::super::id::SessionId;
-use super::super::phase::Phase;
 use super::super::session::{PeerBegin, Session};
 use crate::codec::performative::{Begin, condition};
 use crate::engine::Engine;
@@ -27,35 +26,36 @@ impl Engine {
             incoming_window: begin.incoming_window,
             handle_max: begin.handle_max,
         };
-        if self.sessions.len() < self.session_limit {
-            self.begin_session(channel, begin);
+        let serial = self.serial();
+        let id = SessionId { channel, serial };
+        // Always answer at once: a client may wait for this before it authenticates.
+        let answer =
+            Session::new(id, begin, self.config.incoming_window).begin(self.config.handle_max);
+        let _ = self.output.frame(channel, &answer);
+        if self.defers_sessions {
+            self.deferred_sessions.insert(channel, (id, begin));
         } else {
-            self.deferred_sessions.insert(channel, begin);
+            self.allocate_session(id, begin);
         }
         Ok(())
     }
 
-    /// Sets the number of sessions from which the answer to a `begin` is deferred, and answers those that now fit. A
-    /// deferred session takes a few bytes. It begins regardless of the limit if the client sends a frame on it.
-    #[doc(hidden)]
-    pub fn limit_sessions(&mut self, limit: usize) {
-        self.session_limit = limit;
-        while self.sessions.len() < limit
-            && matches!(self.phase, Phase::Running)
-            && let Some((channel, begin)) = self.deferred_sessions.pop_first()
-        {
-            self.begin_session(channel, begin);
-        }
+    /// Makes a session take only a few bytes until the client sends a frame on it. Only then is it reported and counted.
+    pub(crate) fn with_deferred_sessions(mut self) -> Engine {
+        self.defers_sessions = true;
+        self
     }
 
-    pub(super) fn begin_session(&mut self, channel: u16, begin: PeerBegin) {
-        let serial = self.serial();
-        let id = SessionId { channel, serial };
+    /// Returns how many sessions began before the connection's first attach, or 0 if `session` is not among them.
+    pub(crate) fn initial_sessions_with(&self, session: SessionId) -> u32 {
+        self.first_link_serial
+            .filter(|first| session.serial < *first)
+            .unwrap_or(0)
+    }
+
+    pub(super) fn allocate_session(&mut self, id: SessionId, begin: PeerBegin) {
         let session = Session::new(id, begin, self.config.incoming_window);
-        let _ = self
-            .output
-            .frame(channel, &session.begin(self.config.handle_max));
-        self.sessions.insert(channel, Box::new(session));
+        self.sessions.insert(id.channel, Box::new(session));
         self.events.push_back(Event::SessionBegun(id));
     }
 }
