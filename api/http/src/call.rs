@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use actix_web::http::header::{AUTHORIZATION, HeaderMap};
 use actix_web::web::{self, Bytes};
@@ -35,6 +35,7 @@ const REVALIDATION_INTERVAL: Duration = Duration::from_secs(5);
 /// The context of one request, passed to its handler.
 pub(crate) struct Call {
     pub(crate) request: HttpRequest,
+    pub(crate) arrived_at: Instant,
     pub(crate) params: Params,
     /// Contains only the parameters that the route declares.
     pub(crate) query: Query,
@@ -162,6 +163,7 @@ impl Call {
     ) -> Self {
         Call {
             request,
+            arrived_at: Instant::now(),
             unknown_fields: UnknownFields::Refuse,
             size: None,
             params,

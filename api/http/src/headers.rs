@@ -2,7 +2,7 @@
 
 use actix_web::HttpRequest;
 use actix_web::http::header::{self, HeaderMap, HeaderName};
-use roost_edge::client_exceptions::http::HttpClient;
+use roost_edge::client_exceptions::http::{HttpClient, USER_AGENT_HEADERS};
 use roost_model::{DeviceId, ETag, Precondition, SequenceNumber};
 
 use crate::error::ApiError;
@@ -79,9 +79,12 @@ pub(crate) fn accepts(headers: &HeaderMap, media_type: &str) -> bool {
 
 /// Recognizes a back end that an exception applies to.
 pub(crate) fn back_end(headers: &HeaderMap) -> HttpClient {
-    let agent = headers.get(header::USER_AGENT);
-    let agent = agent.and_then(|agent| agent.to_str().ok());
-    HttpClient::of_back_end(agent.unwrap_or_default())
+    USER_AGENT_HEADERS
+        .into_iter()
+        .filter_map(|name| headers.get(name)?.to_str().ok())
+        .map(HttpClient::of_back_end)
+        .find(|client| *client != HttpClient::Other)
+        .unwrap_or(HttpClient::Other)
 }
 
 /// Returns the host that the client requested, without normalizing it.

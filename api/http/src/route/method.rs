@@ -3,6 +3,8 @@
 mod answer;
 mod request;
 
+use std::time::Duration;
+
 use roost_actors::client::MethodAnswer;
 use roost_model::Identity;
 
@@ -13,6 +15,9 @@ use crate::{json, offload};
 use answer::MethodResponseDocument;
 pub(super) use answer::json_payload;
 pub(crate) use request::MethodRequest;
+
+/// How long before the end of the response timeout a call fails. A caller may stop reading when that timeout ends.
+const TIMEOUT_MARGIN: Duration = Duration::from_millis(50);
 
 /// Invokes a direct method on a device and waits for its response.
 #[cfg_attr(test, utoipa::path(post, path = "/twins/{id}/methods", operation_id = "invokeDeviceMethod",
@@ -62,10 +67,31 @@ pub(super) async fn call_device(
     request: MethodRequest,
 ) -> Result<MethodAnswer, ApiError> {
     let max_payload_bytes = call.edge().limits().max_method_payload_bytes;
-    let method = request.into_call(max_payload_bytes)?;
+    let mut method = request.into_call(max_payload_bytes)?;
+    method.response_timeout = time_to_respond(method.response_timeout, call.arrived_at.elapsed());
     // A call can wait minutes for its device to connect. Dropping it withdraws it.
     let invocation = Box::pin(call.hub().invoke_method(identity, method));
     let result = call.caller().until_revoked(invocation).await?;
     // Always report the actual reason: "try again" is bad advice if the device may have run the method.
     result.map_err(|error| ApiError::new(error.code(), error.to_string()))
+}
+
+/// Returns the device's share of `timeout`, `elapsed` after the request's arrival. A slow upload leaves it half.
+fn time_to_respond(timeout: Duration, elapsed: Duration) -> Duration {
+    timeout
+        .saturating_sub(elapsed + TIMEOUT_MARGIN)
+        .max(timeout / 2)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_call_times_out_before_its_caller_does() {
+        for (elapsed, left) in [(0, 4_950), (200, 4_750), (9_000, 2_500)] {
+            let time = time_to_respond(Duration::from_secs(5), Duration::from_millis(elapsed));
+            assert_eq!(time.as_millis(), left);
+        }
+    }
 }

@@ -63,6 +63,15 @@ async fn a_replacement_without_tags_empties_them_only_for_the_csharp_sdk() {
             assert_eq!((status, &twin["tags"]["a"]), (200, &tag), "{agent}: {twin}");
             assert_eq!(twin["properties"]["desired"]["b"], 2);
         }
+        // The SDK spells the header without a hyphen, and a proxy may add the usual one.
+        for (method, body, tag) in [
+            (Method::PATCH, twin, json!(1)),
+            (Method::PUT, "{}", Value::Null),
+        ] {
+            let change = with_body(method, path, body).header("UserAgent", CSHARP);
+            let (status, twin) = fetch_json(change.header("User-Agent", "proxy/1")).await;
+            assert_eq!((status, &twin["tags"]["a"]), (200, &tag), "{twin}");
+        }
     }
 }
 

@@ -107,7 +107,7 @@ async fn an_unknown_device_an_absent_one_and_a_silent_one_get_different_errors()
     let silent = silent.await.unwrap().unwrap_err();
     assert_eq!((silent.status, code(&silent)), (504, 504_101));
     assert_eq!(silent.error.as_deref(), Some("GatewayTimeout"));
-    assert!(started.elapsed() >= Duration::from_secs(5));
+    assert!(started.elapsed() >= Duration::from_millis(4_900));
 
     // The request was delivered once, and a late response is discarded.
     let (rid, _) = request(&mut connection, "m");

@@ -7,6 +7,7 @@ use roost_model::nearest::{Reach, nearest};
 use serde_json::value::RawValue;
 
 const MAX_WARNINGS: usize = 10;
+const CONNECT_TIMEOUT: &str = "cloudToDeviceMethod.connectTimeoutInSeconds";
 /// The request fields that all kinds of job read.
 const REQUEST_FIELDS: [&str; 8] = [
     "jobId",
@@ -45,6 +46,9 @@ pub(super) fn warnings(body: &str, kind: JobKind) -> Vec<String> {
     let mut ignored = Vec::new();
     collect(body, "", &known, &mut ignored);
     let warning = |path: &String| match nearest(path, known.iter().copied(), Reach::Mistyped) {
+        _ if kind == JobKind::InvokeMethod && path.eq_ignore_ascii_case(CONNECT_TIMEOUT) => {
+            format!("`{path}` is ignored: a job waits for offline devices anyway")
+        }
         Some(suggestion) => format!("`{path:.100}` is ignored: did you mean `{suggestion}`?"),
         None => format!(
             "`{path:.100}` is ignored: this job reads {}",
@@ -73,6 +77,14 @@ fn collect(object: &str, prefix: &str, known: &[&str], ignored: &mut Vec<String>
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_connect_timeout_is_not_taken_for_a_typing_error() {
+        let body = r#"{"cloudToDeviceMethod": {"connectTimeoutInSeconds": 5, "responseTimeoutInSecond": 5}}"#;
+        let found = warnings(body, JobKind::InvokeMethod);
+        assert!(found[0].contains("waits for offline devices"), "{found:?}");
+        assert!(found[1].contains("did you mean"), "{found:?}");
+    }
 
     #[test]
     fn misplaced_fields_are_named_but_empty_and_read_only_ones_are_not() {
