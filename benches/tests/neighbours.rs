@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 #[test]
 fn the_hub_accepts_every_measured_request() {
     let folder = scratch(env!("CARGO_TARGET_TMPDIR"), "neighbours");
-    let _cluster = DevCluster::start(&folder, 1, Ipv4Addr::new(127, 0, 65, 1)).unwrap();
+    let _cluster = DevCluster::start(&folder, 1, Ipv4Addr::new(127, 0, 47, 1)).unwrap();
     let output = Command::new(env!("CARGO_BIN_EXE_roost-load"))
         .args([
             "neighbours",

@@ -25,5 +25,13 @@ mod release_1d6d079 {
     include!("../../released/1d6d079/surface.rs.in");
 }
 
+mod release_483524f {
+    #![allow(warnings, clippy::all, reason = "generated code")]
+
+    use crate::helpers::*;
+
+    include!("../../released/483524f/surface.rs.in");
+}
+
 #[test]
 fn code_written_against_a_release_still_compiles() {}

@@ -13,7 +13,7 @@ use crate::hidden::{attributes, hidden_exports, hidden_files, is_hidden};
 /// Folders whose crates have no stable API.
 const INTERNAL: [&str; 4] = ["api/amqp/fuzz", "benches", "node", "tests"];
 /// One line for each released exhaustive type. Only names are compared, so a type may move to another file.
-const RELEASED: &str = include_str!("../../released/1d6d079/exhaustive.txt");
+const RELEASED: &str = include_str!("../../released/483524f/exhaustive.txt");
 
 #[test]
 fn new_public_enums_and_structs_are_non_exhaustive() {

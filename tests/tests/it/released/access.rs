@@ -16,12 +16,15 @@ use crate::fixture::Publish;
 
 /// The flag of a PUBLISH that is sent again.
 const DUP: u8 = 0x08;
+/// An entry that only the data of 0.5 and later has.
+const VALUE_ALARMS: &str = "alarms on values";
 
 /// Resends a message as a device, which changes the hub: read everything else first.
 pub(super) async fn read(
     hub: &ServiceClient,
     cluster: &DevFile,
     data: &Path,
+    recorded: &Entries,
 ) -> anyhow::Result<Entries> {
     let mut entries = Entries::new();
     for command in ["issuer list", "role list", "user blocked"] {
@@ -34,7 +37,17 @@ pub(super) async fn read(
         "alarms".into(),
         keyed_by("deviceId", &open["alarms"]).into(),
     );
-    assert_new_alarm_features_need_the_upgrade(hub, &open["alarms"][0]).await?;
+    if recorded.contains_key(VALUE_ALARMS) {
+        let open = get(hub, "/alarms?rule=too-warm").await?;
+        let open = keyed_by("deviceId", &open["alarms"]);
+        entries.insert(VALUE_ALARMS.into(), open.into());
+        let mut past = get(hub, "/alarms/history?rule=too-warm").await?;
+        entries.insert("past alarms".into(), past["alarms"].take());
+        let profile = get(hub, "/admin/profiles/distant").await?;
+        entries.insert("profile distant".into(), profile);
+    } else {
+        assert_new_alarm_features_need_the_upgrade(hub, &open["alarms"][0]).await?;
+    }
     let history = get(hub, "/devices/sensor-1/telemetry").await?;
     let latest = get(hub, "/devices/sensor-1/telemetry/latest").await?;
     entries.insert("telemetry".into(), json!([history, latest]));

@@ -25,9 +25,14 @@ async fn the_archive_of_a_release_restores_its_identities_messages_and_events() 
         let hub = ServiceClient::owner(cluster.file(), &cluster.file().nodes[0]).unwrap();
         let current = Value::Object(read_all(&hub).await.unwrap());
 
+        // The hub of 0.5 got its standby after the end of its archive.
+        let mut recorded = copy.recorded();
+        let policies = recorded["policies"].as_array_mut().unwrap();
+        policies.retain(|policy| policy["keyName"] != "standby");
+
         // A restore raises the versions of twins, so only their tags are compared.
         let mut lost = Vec::new();
-        for (name, recorded) in &copy.recorded() {
+        for (name, recorded) in &recorded {
             let parts: &[&str] = match name.split(' ').next() {
                 Some("device") => &["/identity", "/twin/tags", "/waiting", "/dead"],
                 Some("events" | "policies" | "authorities") => &[""],

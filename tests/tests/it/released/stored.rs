@@ -39,7 +39,7 @@ async fn data_stored_by_a_release_is_read_unchanged() {
         let recorded = copy.recorded();
         if recorded.contains_key(ROLES) {
             current.extend(
-                access::read(&hub, cluster.file(), &copy.path())
+                access::read(&hub, cluster.file(), &copy.path(), &recorded)
                     .await
                     .unwrap(),
             );
