@@ -3,6 +3,7 @@
 
 import base64
 import hashlib
+import json
 import resource
 import ssl
 import subprocess
@@ -95,21 +96,23 @@ def connect(addresses: list[tuple[str, int]], ca: str, names: list[str], clean: 
 def qos2(binaries: Path, quick: bool) -> None:
     names = [f"plain-{number}" for number in range(51)]
     rates = {}
-    for qos in (1, 2):
+    for case, qos, limit in [("QoS 1", 1, 20), ("QoS 2", 2, 20), ("QoS 2, `maxQos2InFlight` 1,024", 2, 1024)]:
         with new_hub(binaries) as hub:
-            create(hub, names, "backend", GENERATED_ROUNDS)
+            profile = {"publish": "#", "subscribe": "#", "connections": "many", "offline": "stream"}
+            hub.roost("profile", "set", "all", "--file", "-", text=json.dumps(profile | {"maxQos2InFlight": limit}))
+            create(hub, names, "all", GENERATED_ROUNDS)
             subscriber, *publishers = connect(addresses_of(hub), hub.manifest["ca"], names, clean=False)
             subscriber.subscribe("data/+", qos)
             topics = {client: f"data/{number}" for number, client in enumerate(publishers)}
             throughput(topics, subscriber, qos, window=16, seconds=1)
-            rates[qos] = throughput(topics, subscriber, qos, window=16, seconds=3 if quick else 10)
+            rates[case] = throughput(topics, subscriber, qos, window=16, seconds=3 if quick else 10)
             for client in [subscriber, *publishers]:
                 client.socket.close()
-    print_head("50 × 16, persistent sessions", "completed/s", "of QoS 1", "delivered/s", "of QoS 1", "generator's CPU")
-    for qos, (completed, received, cpu) in rates.items():
-        inbound = f"{completed:,.0f}", f"{completed / rates[1][0]:.2f}"
-        outbound = f"{received:,.0f}", f"{received / rates[1][1]:.2f}"
-        print_row(f"QoS {qos}", *inbound, *outbound, f"{cpu:.0%}")
+    print_head("50 × 16, persistent sessions", "completed/s", "of QoS 1", "delivered/s", "share", "generator's CPU")
+    for case, (completed, received, cpu) in rates.items():
+        inbound = f"{completed:,.0f}", f"{completed / rates['QoS 1'][0]:.2f}"
+        outbound = f"{received:,.0f}", f"{received / completed:.2f}"
+        print_row(case, *inbound, *outbound, f"{cpu:.0%}")
 
 
 def print_fan_out(system: str, pids: list[int], clients: list[Client], quick: bool) -> None:

@@ -9,6 +9,9 @@
 //! A kept session is saved before PUBLISH, so that a message never gets a second packet identifier, and before PUBREL,
 //! so that PUBLISH is never repeated after it. Saves are numbered. `next_save` is the number of the next one to start,
 //! or 0 if the session is not kept; `saved` is the number of the last one that has succeeded.
+//!
+//! At the limit on QoS 2, the next messages get their identifiers ahead of time. The save before the current PUBREL
+//! packets then covers them too, so a full window takes one save instead of two.
 
 #[cfg(test)]
 mod tests;
@@ -36,6 +39,8 @@ pub(super) struct Window {
     in_flight: BTreeMap<NonZeroU16, InFlight>,
     in_flight_bytes: usize,
     in_flight_qos_2: u16,
+    /// The part of `in_flight_qos_2` that is not staged.
+    sent_qos_2: u16,
     last_packet_id: u16,
     last_qos: u8,
     last_order: u64,
@@ -47,7 +52,9 @@ pub(super) struct Window {
     releases: VecDeque<(u64, NonZeroU16)>,
     /// The identifiers for which the client may send a PUBCOMP that ends no delivery. They are not assigned until then.
     extra_releases: VecDeque<NonZeroU16>,
-    required_save: u64,
+    /// The numbers of the latest saves that a PUBLISH and a PUBREL have had to wait for.
+    publish_save: u64,
+    release_save: u64,
 }
 
 #[derive(Debug)]
@@ -82,16 +89,35 @@ impl Window {
         self.in_flight.len() < limit && self.in_flight_bytes.max(self.staged_bytes) < MAX_BYTES
     }
 
-    /// Returns whether the limit on QoS 2 allows a message. QoS 1 waits too, because a mosquitto that has reached its
-    /// limit loses messages of either QoS.
-    fn allows(&self, qos: u8) -> bool {
+    /// Returns whether the limit on QoS 2 allows a message beside `unfinished` ones. QoS 1 waits too, because a
+    /// mosquitto that has reached its limit loses messages of either QoS.
+    fn allows(&self, qos: u8, unfinished: u16) -> bool {
         let limit = self.qos_2_limit.filter(|_| qos > 0);
-        limit.is_none_or(|limit| self.in_flight_qos_2 < limit.get())
+        limit.is_none_or(|limit| unfinished < limit.get())
     }
 
-    /// Returns the number of the latest save that a packet has had to wait for.
+    /// Returns whether a new message may get its identifier. Once PUBREL packets wait for saves, that is up to twice the
+    /// limit. A resumed session treats such a message as sent, so one that can expire does not get it ahead of time.
+    fn may_admit(&self, outgoing: &Outgoing) -> bool {
+        let may_be_ahead = self.release_save > 0
+            && outgoing.qos == 2
+            && outgoing.publish().expires_at.is_none()
+            && matches!(outgoing.acknowledgement.0, AckTarget::Untracked);
+        let windows = if may_be_ahead { 2 } else { 1 };
+        self.allows(outgoing.qos, self.in_flight_qos_2 / windows)
+    }
+
+    /// Returns the first staged message, unless the limit on QoS 2 holds it back.
+    fn next_staged(&self) -> Option<&Outgoing> {
+        let (_, first) = self.staged.front()?;
+        self.allows(first.qos, self.sent_qos_2).then_some(first)
+    }
+
+    /// Returns the number of the latest save that a packet has had to wait for. Messages that the limit holds back ask
+    /// for none, because it would delay the save for the PUBREL packets.
     pub(super) fn required_save(&self) -> u64 {
-        self.required_save
+        let publish_save = self.next_staged().map_or(0, |_| self.publish_save);
+        self.release_save.max(publish_save)
     }
 
     /// Restores a delivery of a kept session. If it has no `content`, it waits for [`Self::set_contents`].
@@ -136,9 +162,11 @@ impl Window {
             return None;
         }
         let Some((kept, content)) = self.resumed.front() else {
-            return ready.pop_front_if(|outgoing| self.allows(outgoing.qos));
+            return ready.pop_front_if(|outgoing| self.may_admit(outgoing));
         };
-        let content = content.clone().filter(|_| self.allows(kept.qos))?;
+        let content = content
+            .clone()
+            .filter(|_| self.allows(kept.qos, self.in_flight_qos_2))?;
         let (kept, _) = self.resumed.pop_front()?;
         Some(Outgoing::resumed(content, kept))
     }
@@ -148,7 +176,8 @@ impl Window {
         let bytes = size_of_publish(outgoing.publish());
         let needs_save = outgoing.qos == 2 && !outgoing.is_duplicate;
         let save = if needs_save { next_save } else { 0 };
-        let is_staged = save > 0 || !self.staged.is_empty();
+        let is_staged =
+            save > 0 || !self.staged.is_empty() || !self.allows(outgoing.qos, self.sent_qos_2);
         if outgoing.qos > 0 {
             let id = *outgoing
                 .packet_id
@@ -170,16 +199,16 @@ impl Window {
         if !is_staged {
             return Some(outgoing);
         }
-        self.required_save = self.required_save.max(save);
+        self.publish_save = self.publish_save.max(save);
         self.staged_bytes += bytes;
         self.staged.push_back((save, outgoing));
         None
     }
 
-    /// Returns the next staged message, if its save has succeeded.
+    /// Returns the next staged message, if its save has succeeded and the client has room for it.
     pub(super) fn pop_staged(&mut self, saved: u64) -> Option<Outgoing> {
         // An extra PUBREL that followed the PUBLISH would release the message too early.
-        if let Some(id) = self.staged.front()?.1.packet_id
+        if let Some(id) = self.next_staged()?.packet_id
             && self.extra_releases.contains(&id)
             && self.releases.iter().any(|(_, released)| *released == id)
         {
@@ -192,6 +221,7 @@ impl Window {
             .and_then(|id| self.in_flight.get_mut(&id))
         {
             sent.awaits = Some(first_ack(outgoing.qos));
+            self.sent_qos_2 += u16::from(sent.is_qos_2());
         }
         Some(outgoing)
     }
@@ -237,6 +267,13 @@ impl Window {
     /// Ends a delivery whose PUBLISH cannot be sent, and returns what it settles. If an earlier connection may have
     /// sent it, the client holds the identifier until PUBREL (MQTT 5.0, 4.3.3).
     pub(super) fn discard(&mut self, id: NonZeroU16, next_save: u64) -> AckTarget {
+        // The next message takes this one's place only after a save, or a resumed session could exceed the limit.
+        if self.qos_2_limit.is_some()
+            && let Some((save, _)) = self.staged.front_mut()
+        {
+            *save = next_save;
+            self.publish_save = self.publish_save.max(next_save);
+        }
         match self.in_flight.get(&id) {
             Some(sent) if sent.is_duplicate && sent.is_qos_2() => {
                 self.finish_with_release(id, next_save)
@@ -301,7 +338,7 @@ impl Window {
             is_duplicate: false,
         };
         self.insert(id, released);
-        self.required_save = self.required_save.max(save);
+        self.release_save = self.release_save.max(save);
         self.releases.push_back((save, id));
     }
 
@@ -327,6 +364,7 @@ impl Window {
     fn insert(&mut self, id: NonZeroU16, sent: InFlight) {
         self.in_flight_bytes += sent.bytes;
         self.in_flight_qos_2 += u16::from(sent.is_qos_2());
+        self.sent_qos_2 += u16::from(sent.is_qos_2() && sent.awaits.is_some());
         self.in_flight.insert(id, sent);
     }
 
@@ -334,6 +372,7 @@ impl Window {
         if let Some(sent) = self.in_flight.remove(&id) {
             self.in_flight_bytes -= sent.bytes;
             self.in_flight_qos_2 -= u16::from(sent.is_qos_2());
+            self.sent_qos_2 -= u16::from(sent.is_qos_2() && sent.awaits.is_some());
             return (sent.target, sent.kept);
         }
         let index = self.find_resumed(id);

@@ -70,6 +70,34 @@ fn the_limit_on_qos_2_counts_no_other_messages_and_never_holds_back_qos_0() {
 }
 
 #[test]
+fn at_the_limit_on_qos_2_each_window_of_messages_takes_one_save() {
+    let mut window = Window {
+        qos_2_limit: NonZeroU16::new(2),
+        ..Window::default()
+    };
+    let mut ready = VecDeque::from([2; 20].map(message));
+    let mut write = |window: &mut Window, saved: u64| {
+        while let Some(outgoing) = window.take_next(&mut ready) {
+            assert!(window.admit(outgoing, saved + 1).is_none());
+        }
+        Vec::from_iter(std::iter::from_fn(|| window.pop_staged(saved)?.packet_id))
+    };
+    assert!(write(&mut window, 0).is_empty());
+    for saved in 1..=10 {
+        let sent = write(&mut window, saved);
+        assert_eq!(sent.len(), 2);
+        assert!(window.required_save() <= saved && window.to_kept().len() <= 4);
+        for &id in &sent {
+            window.handle_ack(AckKind::Received, id, saved + 1).unwrap();
+        }
+        assert!(write(&mut window, saved).is_empty());
+        while let Some(id) = window.pop_release(saved + 1) {
+            window.handle_ack(AckKind::Complete, id, saved + 2).unwrap();
+        }
+    }
+}
+
+#[test]
 fn only_a_resent_qos_2_message_is_replaced_by_pubrel_when_it_is_discarded() {
     let mut before = Window::default();
     let ids = [1, 2, 2].map(|qos| send(&mut before, qos));
