@@ -18,18 +18,18 @@ RULE = "/alarms/rules/bench"
 IN_SERVICE = "NOT IS_DEFINED(tags.retired)"
 # Each rule applies to every device. The readings of `roost-load` raise no alarm, and HOT raises that of the first rule.
 VALUE_RULES = [
-    {"raiseWhen": "$body.temperature > 8", "clearWhen": "$body.temperature < 7"},
+    {"raiseWhen": "$body.temperature > 38", "clearWhen": "$body.temperature < 37"},
     {"raiseWhen": "$body.temperature < -25", "severity": "critical"},
-    {"raiseWhen": "$body.temperature > ($twin.properties.desired.limit ?? 30)"},
+    {"raiseWhen": "$body.temperature > ($twin.properties.desired.limit ?? 45)"},
     {"raiseWhen": "$body.humidity > 90", "for": "5m"},
     {"raiseWhen": "$body.humidity < 20", "targetCondition": IN_SERVICE},
-    {"raiseWhen": "$body.watts > ($twin.tags.maxWatts ?? 2000)", "targetCondition": IN_SERVICE},
-    {"raiseWhen": "$body.watts < 10", "for": "1m", "targetCondition": IN_SERVICE},
-    {"raiseWhen": "$body.doorOpen = true", "for": "2m"},
-    {"raiseWhen": "$body.doorOpen = true AND $body.temperature > 6"},
-    {"raiseWhen": "abs($body.temperature - 4) > 20 OR $body.humidity > 99"},
+    {"raiseWhen": "$body.co2 > ($twin.tags.maxCo2 ?? 2000)", "targetCondition": IN_SERVICE},
+    {"raiseWhen": "$body.battery < 10", "for": "1m", "targetCondition": IN_SERVICE},
+    {"raiseWhen": "$body.status = 'fault'", "for": "2m"},
+    {"raiseWhen": "$body.status = 'fault' AND $body.temperature > 36"},
+    {"raiseWhen": "abs($body.temperature - 22) > 20 OR $body.humidity > 99"},
 ]
-HOT = '{"temperature": 9}'
+HOT = '{"temperature": 39}'
 STEADY_RATE = 10_000
 MESSAGES = "roost_mqtt_messages_total"
 
@@ -129,7 +129,7 @@ def alarm_delays(hub: DevHub, numbers: range) -> list[float]:
 
 
 def publish(hub: DevHub, seconds: int, *shape: str) -> float:
-    report = load(hub.binaries, "publish", "--json", "--readings", *hub.target, "--seconds", str(seconds), *shape)
+    report = load(hub.binaries, "publish", "--json", *hub.target, "--seconds", str(seconds), *shape)
     return float(report["acked_per_second"])
 
 

@@ -32,11 +32,11 @@ class DevHub:
         owner = dict(part.split("=", 1) for part in self.manifest["connection_strings"]["iothubowner"].split(";"))
         self.owner_token = token(self.host, owner["SharedAccessKey"]) + "&skn=iothubowner"
 
-    def roost(self, *words: str, text: str = "") -> str:
+    def roost(self, *words: str, text: str = "", output: int = subprocess.PIPE) -> str:
         """Runs a command against this hub, whichever hub the environment names."""
         environment = {name: value for name, value in os.environ.items() if not name.startswith("ROOST_")}
         command = [str(self.system.binary), *words, "--data", str(self.system.folder)]
-        done = subprocess.run(command, env=environment, text=True, input=text, capture_output=True)
+        done = subprocess.run(command, env=environment, text=True, input=text, stdout=output, stderr=subprocess.PIPE)
         if done.returncode:
             raise SystemExit(f"roost {' '.join(words)}: {done.stderr}")
         return done.stdout

@@ -16,13 +16,13 @@ pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The recorder cannot be created. A broken connection is recorded in the measurement.
 pub(crate) async fn run(
     connection: Connection,
-    payload: Vec<u8>,
+    size: usize,
     window: usize,
     phases: Phases,
 ) -> anyhow::Result<Measurement> {
     let mut recorder = Recorder::new(phases)?;
     let remaining = (phases.until + DRAIN_TIMEOUT).saturating_duration_since(Instant::now());
-    let published = publish(&connection, &payload, window, phases, &mut recorder);
+    let published = publish(&connection, size, window, phases, &mut recorder);
     match timeout(remaining, published).await {
         Ok(Ok(())) => connection.client.disconnect().await,
         Ok(Err(error)) => recorder.failed(error.to_string()),
@@ -33,12 +33,12 @@ pub(crate) async fn run(
 
 async fn publish(
     connection: &Connection,
-    payload: &[u8],
+    size: usize,
     window: usize,
     phases: Phases,
     recorder: &mut Recorder,
 ) -> Result<(), ClientError> {
-    let mut in_flight = InFlight::new(connection, payload);
+    let mut in_flight = InFlight::new(connection, size);
     loop {
         let now = Instant::now();
         while in_flight.len() < window && now < phases.until {

@@ -6,21 +6,22 @@ use roost_mqtt::client::{Ack, ClientError, QoS};
 
 use crate::connect::Connection;
 use crate::measurement::Recorder;
+use crate::sensor::Sensor;
 
 /// Messages of one connection that wait for their acknowledgement. Brokers acknowledge in the order of
 /// receipt, so only the oldest needs to be awaited.
 #[derive(Debug)]
 pub(crate) struct InFlight<'a> {
     connection: &'a Connection,
-    payload: &'a [u8],
+    sensor: Sensor,
     pending: VecDeque<(Instant, Ack)>,
 }
 
 impl<'a> InFlight<'a> {
-    pub(crate) fn new(connection: &'a Connection, payload: &'a [u8]) -> Self {
+    pub(crate) fn new(connection: &'a Connection, size: usize) -> Self {
         Self {
             connection,
-            payload,
+            sensor: Sensor::new(connection.number, size),
             pending: VecDeque::new(),
         }
     }
@@ -37,7 +38,7 @@ impl<'a> InFlight<'a> {
     pub(crate) async fn publish(&mut self, begin: Instant) -> Result<(), ClientError> {
         let Connection { client, topic, .. } = self.connection;
         let ack = client
-            .publish(topic, self.payload, QoS::AtLeastOnce)
+            .publish(topic, &self.sensor.next_body(), QoS::AtLeastOnce)
             .await?;
         self.pending.push_back((begin, ack));
         Ok(())

@@ -19,8 +19,8 @@ use tokio::time::timeout_at;
 use crate::closed_loop::DRAIN_TIMEOUT;
 use crate::measurement::{Measurement, Phases, Recorder};
 use crate::options::Kafka;
-use crate::publish::payload;
 use crate::report::Report;
+use crate::sensor::Sensor;
 use response::Partition;
 
 /// A larger response means that the server does not speak Kafka's protocol.
@@ -37,12 +37,12 @@ pub(crate) async fn run(options: &Kafka) -> anyhow::Result<()> {
     let partitions = response::partitions(bootstrap.call(&request::metadata(topic)).await?)
         .with_context(|| format!("cannot use the topic {topic}"))?;
     let before = committed_records(topic, &partitions).await?;
-    let value = payload(run.size);
     let timestamp = i64::try_from(now().0)?;
     let started_at = Instant::now();
     let mut producers = Vec::with_capacity(options.connections);
     for (number, partition) in (0..options.connections).zip(partitions.iter().cycle()) {
         let key = format!("load-{number}");
+        let value = Sensor::new(number, run.size).next_body();
         let batch = request::record_batch(key.as_bytes(), &value, run.window, timestamp);
         let request = request::produce(topic, partition.index, &batch);
         producers.push((Connection::open(partition.leader).await?, request));

@@ -32,10 +32,12 @@ mod refusals;
 mod register;
 mod report;
 mod seat;
+mod sensor;
 mod service_twins;
 mod shares;
 mod soak;
 mod subscriber;
+mod sustained;
 mod targets;
 mod twins;
 mod visits;
@@ -48,6 +50,7 @@ use options::{Action, Options};
 async fn main() -> anyhow::Result<()> {
     match Options::parse().action {
         Action::Publish(options) => publish::run(&options).await,
+        Action::Sustained(options) => sustained::run(&options).await,
         Action::Idle(options) => idle::run(&options).await,
         Action::Commands(options) => commands::run(&options).await,
         Action::Twins(options) => twins::run(&options).await,

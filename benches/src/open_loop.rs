@@ -16,14 +16,14 @@ use crate::measurement::{Measurement, Phases, Recorder};
 /// The recorder cannot be created. A broken connection is recorded in the measurement.
 pub(crate) async fn run(
     connection: Connection,
-    payload: Vec<u8>,
+    size: usize,
     window: usize,
     phases: Phases,
     due: mpsc::Receiver<Instant>,
 ) -> anyhow::Result<Measurement> {
     let mut recorder = Recorder::new(phases)?;
     let remaining = (phases.until + DRAIN_TIMEOUT).saturating_duration_since(Instant::now());
-    let published = publish(&connection, &payload, window, due, &mut recorder);
+    let published = publish(&connection, size, window, due, &mut recorder);
     match timeout(remaining, published).await {
         Ok(Ok(())) => connection.client.disconnect().await,
         Ok(Err(error)) => recorder.failed(error.to_string()),
@@ -35,12 +35,12 @@ pub(crate) async fn run(
 
 async fn publish(
     connection: &Connection,
-    payload: &[u8],
+    size: usize,
     window: usize,
     mut due: mpsc::Receiver<Instant>,
     recorder: &mut Recorder,
 ) -> Result<(), ClientError> {
-    let mut in_flight = InFlight::new(connection, payload);
+    let mut in_flight = InFlight::new(connection, size);
     let mut paced = true;
     while paced || !in_flight.is_empty() {
         tokio::select! {

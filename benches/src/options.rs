@@ -1,3 +1,4 @@
+use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -20,6 +21,9 @@ pub(crate) struct Options {
 pub(crate) enum Action {
     /// Publish with QoS 1 and measure acknowledgements.
     Publish(Publish),
+    /// Publish readings at full speed, reconnect after failures, and print a JSON line for each interval. Then look for
+    /// every acknowledged reading in standard input, such as the output of `roost backup -`.
+    Sustained(Sustained),
     /// Hold idle connections until standard input closes. Prints `ready` when all are connected.
     Idle(Idle),
     /// Patch reported properties of devices of a hub, and measure the response times.
@@ -108,11 +112,26 @@ pub(crate) struct Publish {
     /// than were acknowledged.
     #[arg(long, requires = "subscriber")]
     pub(crate) verify: bool,
-    /// Send a sensor's reading as JSON, padded to --size, instead of binary data.
-    #[arg(long)]
-    pub(crate) readings: bool,
+    /// Has no effect: all messages are readings.
+    #[arg(long = "readings", hide = true)]
+    _readings: bool,
     #[command(flatten)]
     pub(crate) run: Run,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Sustained {
+    #[command(flatten)]
+    pub(crate) broker: Broker,
+    /// Messages that a device sends at once.
+    #[arg(long, short = 'w', default_value_t = 16, value_parser = at_least_one)]
+    pub(crate) window: usize,
+    /// How long to publish, in seconds.
+    #[arg(long, default_value = "300", value_parser = seconds)]
+    pub(crate) seconds: Duration,
+    /// The interval of the samples, in seconds.
+    #[arg(long, default_value = "5")]
+    pub(crate) every: NonZeroU64,
 }
 
 #[derive(Debug, Args)]

@@ -9,6 +9,7 @@ use crate::options::Publish;
 use crate::pacer::Pacer;
 use crate::report::Report;
 use crate::seat::ClientSpec;
+use crate::sensor::Sensor;
 use crate::subscriber::Subscriber;
 use crate::{closed_loop, open_loop, visits};
 
@@ -63,23 +64,21 @@ pub(crate) async fn run(options: &Publish) -> anyhow::Result<()> {
 
 async fn visit(options: &Publish, specs: Vec<ClientSpec>) -> anyhow::Result<Measurement> {
     let phases = Phases::start_now(options.run.warm_up, options.run.seconds);
-    let payload = body(options);
-    let visits = specs.into_iter();
-    let visits = visits.map(|spec| visits::run(spec, payload.clone(), phases));
+    let sensors = (0..).map(|number| Sensor::new(number, options.run.size));
+    let visits = specs.into_iter().zip(sensors);
+    let visits = visits.map(|(spec, sensor)| visits::run(spec, sensor, phases));
     Measurement::join_all(visits.collect()).await
 }
 
 async fn load(options: &Publish, connections: Vec<Connection>) -> anyhow::Result<Measurement> {
     let phases = Phases::start_now(options.run.warm_up, options.run.seconds);
-    let payload = body(options);
     let mut running = JoinSet::new();
     let pacer = match options.rate {
         None => {
             for connection in connections {
-                let payload = payload.clone();
                 running.spawn(closed_loop::run(
                     connection,
-                    payload,
+                    options.run.size,
                     options.run.window,
                     phases,
                 ));
@@ -89,10 +88,9 @@ async fn load(options: &Publish, connections: Vec<Connection>) -> anyhow::Result
         Some(rate) => {
             let (pacer, schedules) = Pacer::start(connections.len(), rate, phases);
             for (connection, due) in connections.into_iter().zip(schedules) {
-                let payload = payload.clone();
                 running.spawn(open_loop::run(
                     connection,
-                    payload,
+                    options.run.size,
                     options.run.window,
                     phases,
                     due,
@@ -108,20 +106,4 @@ async fn load(options: &Publish, connections: Vec<Connection>) -> anyhow::Result
         ));
     }
     Ok(sum)
-}
-
-fn body(options: &Publish) -> Vec<u8> {
-    let size = options.run.size;
-    if !options.readings {
-        return payload(size);
-    }
-    let start = br#"{"temperature":4.2,"humidity":78.5,"watts":850,"doorOpen":false,"note":""#;
-    let note = payload(size.saturating_sub(start.len() + 2));
-    let letters = note.into_iter().map(|byte| b'a' + byte % 26);
-    Vec::from_iter(start.iter().copied().chain(letters).chain(*b"\"}"))
-}
-
-/// Returns a payload of `size` bytes, which vary so that no layer benefits from compression.
-pub(crate) fn payload(size: usize) -> Vec<u8> {
-    (0..size).map(|index| (index * 167 % 251) as u8).collect()
 }

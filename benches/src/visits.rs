@@ -7,6 +7,7 @@ use tokio::time::timeout;
 use crate::closed_loop::DRAIN_TIMEOUT;
 use crate::measurement::{Measurement, Phases, Recorder};
 use crate::seat::ClientSpec;
+use crate::sensor::Sensor;
 
 /// Simulates a device that sleeps between messages: each visit connects, sends one message and disconnects. Latency is
 /// measured from the first packet to the acknowledgement.
@@ -15,13 +16,13 @@ use crate::seat::ClientSpec;
 /// The recorder cannot be created. A visit that fails is recorded in the measurement, and ends the run.
 pub(crate) async fn run(
     spec: ClientSpec,
-    payload: Vec<u8>,
+    mut sensor: Sensor,
     phases: Phases,
 ) -> anyhow::Result<Measurement> {
     let mut recorder = Recorder::new(phases)?;
     while Instant::now() < phases.until {
         let begin = Instant::now();
-        let visited = timeout(DRAIN_TIMEOUT, visit(&spec, &payload)).await;
+        let visited = timeout(DRAIN_TIMEOUT, visit(&spec, &sensor.next_body())).await;
         match visited.context("timed out waiting for the acknowledgement") {
             Ok(Ok(client)) => {
                 recorder.acknowledged(begin);

@@ -15,40 +15,25 @@ use super::Hub;
 use crate::measurement::{Measurement, Phases, Recorder};
 use crate::options::AmqpPublish;
 use crate::provision;
-use crate::publish::payload;
 use crate::report::Report;
+use crate::sensor::Sensor;
 
 /// The handle of a device's telemetry link.
 const LINK: u32 = 7;
 /// The `message-format` of a delivery whose data sections are messages of their own.
 const BATCH_FORMAT: u32 = 0x8001_3700;
 
-/// One encoded message, or a batch.
-#[derive(Debug, Clone)]
-struct Delivery {
-    format: u32,
-    bytes: Bytes,
-    messages: usize,
-}
-
-impl Delivery {
-    fn new(size: usize, messages: usize) -> Self {
-        let message = Message::data(payload(size)).to_bytes();
-        let (format, bytes) = if messages == 1 {
-            (0, message)
-        } else {
-            let batch = Message {
-                body: Body::Data(vec![message; messages]),
-                ..Message::default()
-            };
-            (BATCH_FORMAT, batch.to_bytes())
-        };
-        Self {
-            format,
-            bytes,
-            messages,
-        }
+/// Returns the format and the bytes of a delivery: one message, or a batch.
+fn next_delivery(sensor: &mut Sensor, messages: usize) -> (u32, Bytes) {
+    let mut message = || Message::data(sensor.next_body()).to_bytes();
+    if messages == 1 {
+        return (0, message());
     }
+    let batch = Message {
+        body: Body::Data(std::iter::repeat_with(message).take(messages).collect()),
+        ..Message::default()
+    };
+    (BATCH_FORMAT, batch.to_bytes())
 }
 
 /// Sends telemetry with one thread and one device per connection. Like a PUBACK, the `accepted` outcome means that the
@@ -76,12 +61,12 @@ pub(crate) async fn run(options: &AmqpPublish) -> anyhow::Result<()> {
     let run = &options.run;
     let phases = Phases::start_now(run.warm_up, run.seconds);
     let window = run.window;
-    let delivery = Delivery::new(run.size, options.batch);
-    let threads = peers.into_iter().map(|mut peer| {
-        let delivery = delivery.clone();
+    let batch = options.batch;
+    let threads = peers.into_iter().enumerate().map(|(number, mut peer)| {
+        let sensor = Sensor::new(number, run.size);
         std::thread::spawn(move || {
             let mut recorder = Recorder::new(phases)?;
-            if let Err(error) = send(&mut peer, &delivery, window, phases, &mut recorder) {
+            if let Err(error) = send(&mut peer, sensor, batch, window, phases, &mut recorder) {
                 recorder.failed(format!("{error:#}"));
             }
             Ok::<_, anyhow::Error>(recorder.finish())
@@ -110,7 +95,8 @@ fn connect(hub: &Hub, number: usize, device: &DeviceCredential) -> anyhow::Resul
 /// Sends a delivery whenever fewer than `window` deliveries are unacknowledged.
 fn send(
     peer: &mut Peer,
-    delivery: &Delivery,
+    mut sensor: Sensor,
+    batch: usize,
     window: usize,
     phases: Phases,
     recorder: &mut Recorder,
@@ -119,7 +105,8 @@ fn send(
     loop {
         let now = Instant::now();
         while pending.len() < window && now < phases.until {
-            let id = peer.queue_message(LINK, delivery.format, &delivery.bytes);
+            let (format, bytes) = next_delivery(&mut sensor, batch);
+            let id = peer.queue_message(LINK, format, &bytes);
             pending.insert(id, now);
         }
         if pending.is_empty() {
@@ -135,7 +122,7 @@ fn send(
                 for id in settled.first.0..=last.0 {
                     match (pending.remove(&id), &settled.state) {
                         (Some(begin), Some(DeliveryState::Accepted)) => {
-                            recorder.acknowledged_batch(begin, delivery.messages);
+                            recorder.acknowledged_batch(begin, batch);
                         }
                         (Some(_), other) => bail!("{other:?}"),
                         (None, _) => {}

@@ -17,7 +17,6 @@ use crate::cluster::KEY;
 use crate::fleet::protocol::{
     Affected, Assignment, Counts, GATEWAY_SIZE, Gauges, Report, Role, Settings,
 };
-use crate::publish::payload;
 use crate::targets::Targets;
 
 /// How many gateways or sockets may make their first connection at the same time. Reconnects are not limited.
@@ -32,7 +31,6 @@ pub(super) struct Shared {
     /// The policy `device`, which gateways use.
     pub(super) policy: ConnectionString,
     pub(super) device_key: SymmetricKey,
-    pub(super) payload: Vec<u8>,
     pub(super) ramp: Semaphore,
     pub(super) states: Vec<Cell<SlotState>>,
     settings: Cell<Settings>,
@@ -80,7 +78,6 @@ impl Shared {
             tls: Arc::new(tls),
             policy: file.connection_strings.device.parse()?,
             device_key: SymmetricKey::from_base64(KEY)?,
-            payload: payload(assignment.message_size),
             ramp: Semaphore::new(ramp),
             states: vec![Cell::default(); slots],
             settings: Cell::default(),

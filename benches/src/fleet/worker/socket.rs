@@ -17,6 +17,7 @@ use super::connection::Connection;
 use super::shared::{Offer, Shared, SlotState};
 use crate::cluster::device_name;
 use crate::fleet::protocol::Temporary;
+use crate::sensor::Sensor;
 
 /// The maximum number of unacknowledged messages per device.
 const WINDOW: usize = 16;
@@ -41,11 +42,12 @@ pub(super) async fn serve(
     }
     connection.device_attached();
     let topic = azure::telemetry_topic(&identity, &[]);
+    let mut sensor = Sensor::new(connection.slot, shared.assignment.message_size);
     let mut pending = FuturesUnordered::new();
     loop {
         tokio::select! {
             Some(offer) = offers.recv(), if pending.len() < WINDOW => {
-                let ack = client.publish(&topic, &shared.payload, QoS::AtLeastOnce).await?;
+                let ack = client.publish(&topic, &sensor.next_body(), QoS::AtLeastOnce).await?;
                 pending.push(async move { ack.await.map(|()| offer) });
             }
             Some(offer) = pending.next() => connection.record_response(&offer?, true),

@@ -18,6 +18,7 @@ use super::frame;
 use crate::cluster::device_name;
 use crate::fleet::worker::connection::Connection;
 use crate::fleet::worker::shared::Offer;
+use crate::sensor::Sensor;
 
 const LINKS_PER_DEVICE: u32 = 3;
 const TELEMETRY: u32 = 0;
@@ -46,7 +47,7 @@ pub(super) struct Links<'c, 'a> {
     /// The first transfer id that the hub's window does not allow.
     window_end: u32,
     last_sender: usize,
-    message: Bytes,
+    sensor: Sensor,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -85,6 +86,7 @@ impl<'c, 'a> Links<'c, 'a> {
         let count = shared.devices(connection.slot).len();
         let mut links = Self {
             output: BytesMut::from(header),
+            sensor: Sensor::new(connection.slot, shared.assignment.message_size),
             connection,
             devices: vec![Device::default(); count],
             handles: HashMap::new(),
@@ -93,7 +95,6 @@ impl<'c, 'a> Links<'c, 'a> {
             next_delivery: 0,
             window_end: 0,
             last_sender: 0,
-            message: Message::data(shared.payload.clone()).to_bytes(),
         };
         links.put(&frames::open());
         links.put(&frames::begin());
@@ -132,9 +133,9 @@ impl<'c, 'a> Links<'c, 'a> {
     pub(super) fn send(&mut self, offer: Offer) {
         self.last_sender = (self.last_sender + 1) % self.devices.len();
         let device = self.last_sender;
-        let message = self.message.clone();
         if self.devices[device].is_attached
             && self.output.len() < MAX_OUTPUT
+            && let message = Message::data(self.sensor.next_body()).to_bytes()
             && let Some(delivery) = self.transfer(device, TELEMETRY, &message)
         {
             self.unsettled.insert(delivery, (device, offer));
