@@ -11,6 +11,16 @@ from results import MISSED_GOAL
 
 FAILURES = ["pause", "twin-reads", "cold-start", "move", "rolling-restart", "deleted-policy", "expired-tokens"]
 RUSHES = ["message-rush", "connect-rush"]
+# The rows for the scenario `kill`, and the patterns of their results.
+KILL_ROWS = {
+    "all devices are back after": r"all are back ([\d.]+ s)",
+    "wait of bystanders": r"bystanders wait (.*) \(goal",
+    "peak memory of a survivor": r"memory peaks at (.*) \(goal",
+    "growth of the longest log": r"log grows by (.*) \(goal",
+    "bystanders disconnected": r"(\d+) bystanders disconnected",
+    "messages left unacknowledged": r"(\d+) messages still unacknowledged",
+    "messages stored": r"(\d+) messages stored",
+}
 
 
 def run(binaries: Path, scenario: str, devices: int, *options: str) -> str:
@@ -35,15 +45,15 @@ def missed_goals(output: str) -> str:
 def million(binaries: Path, quick: bool) -> bool:
     devices = 5_000 if quick else 1_000_000
     output = run(binaries, "kill", devices, *(["--quick"] if quick else []))
-    goals = re.findall(r"^(met|MISSED) +(.*) \(goal: (.*)\)$", output, re.MULTILINE)
-    if not goals:
+    if not find(r"^(met|MISSED) ", output):
         raise SystemExit("the run has failed")
     print_head(f"`kill` with {devices:,} devices", "result")
     print_row("attaching", find(r"attached in (.*), client", output))
     print_row("idle", find(r"[\d.]+ KiB a device", output))
     print_row(find(r"^(at \d+ messages/s):", output), find(r"^at \d+ messages/s: (.*), client", output))
-    for outcome, measurement, goal in goals:
-        print_row(f"goal: {goal}", measurement if outcome == "met" else f"**missed**: {measurement}")
+    for name, pattern in KILL_ROWS.items():
+        print_row(name, find(pattern, output))
+    print_row("missed goals", missed_goals(output) or "none")
     return not missed_goals(output)
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures a twin job and a configuration for a fleet: their time, and their cost for telemetry and memory."""
+"""Measures a twin job and a configuration for a fleet: their time and memory."""
 
 import argparse
 import json
@@ -15,7 +15,6 @@ from side_by_side.processes import resident_bytes
 from side_by_side.systems import Roost
 
 CONDITION = "tags.fleet = 'bench'"
-TELEMETRY = ["--connections", "50", "--window", "100", "--rate", "1000", "--seconds", "5"]
 POLL_SECONDS = 0.1
 
 
@@ -46,13 +45,6 @@ class Bench:
     def applied(self, name: str) -> int:
         return int(json.loads(self.roost("configuration", "show", name))["systemMetrics"]["results"]["appliedCount"])
 
-    def telemetry_p99_ms(self, meanwhile: Callable[[], None]) -> float:
-        command = [str(self.binaries / "roost-load"), "publish", "--json", *self.hub.target, *TELEMETRY]
-        with subprocess.Popen(command, stdout=subprocess.PIPE) as load:
-            while load.poll() is None:
-                meanwhile()
-            return float(json.loads(load.communicate()[0])["p99_us"]) / 1000
-
     def seconds_and_growth_mb(self, work: Callable[[], None]) -> tuple[float, float]:
         pids = self.hub.pids()
         before = peak = resident_bytes(pids)
@@ -66,12 +58,11 @@ class Bench:
         return time.monotonic() - begin, (peak - before) / 1e6
 
     def measure(self) -> None:
-        print(f"| for {self.devices:,} devices | time | memory of 3 nodes | PUBACK p99 before | meanwhile |")
-        print("| --- |" + " ---: |" * 4)
+        print(f"| for {self.devices:,} devices | time | memory of 3 nodes |")
+        print("| --- |" + " ---: |" * 2)
         for name, work in {"a twin job": self.job, "a configuration": self.configuration}.items():
             seconds, growth = self.seconds_and_growth_mb(work)
-            usual, busy = self.telemetry_p99_ms(lambda: time.sleep(POLL_SECONDS)), self.telemetry_p99_ms(work)
-            print(f"| {name} | {seconds:.1f} s | +{growth:,.0f} MB | {usual:.1f} ms | {busy:.1f} ms |", flush=True)
+            print(f"| {name} | {seconds:.1f} s | +{growth:,.0f} MB |", flush=True)
 
 
 def main() -> None:

@@ -16,6 +16,12 @@ def machine() -> str:
     return f"{os.cpu_count()} cores ({model}), Linux {platform.release()}"
 
 
+def machine_note(page: Path) -> str:
+    """Names this machine, unless the page's introduction does."""
+    introduction = page.read_text(encoding="utf-8").partition("<!--")[0]
+    return "" if machine() in introduction else f"Measured on {machine()}."
+
+
 def split(page: Path, part: str) -> tuple[str, str, str]:
     """Returns the text up to and with a part's first marker, that between its markers, and the rest."""
     head, begin, rest = page.read_text(encoding="utf-8").partition(f"<!-- {part}: begin -->")

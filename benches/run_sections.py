@@ -102,7 +102,7 @@ def execute(command: str, binaries: Path, output: Path, timeout_minutes: float) 
 
 
 def measure(section: Section, options: argparse.Namespace, further: list[str]) -> str:
-    words = [section.command, section.quick if options.quick else ""]
+    words = [section.command, section.quick if options.quick else "", "" if options.dry_run else section.chart]
     if options.part or section.is_side_by_side:
         words.append(shlex.join(further))
     if options.dry_run and section.is_side_by_side:
@@ -118,9 +118,9 @@ def measure(section: Section, options: argparse.Namespace, further: list[str]) -
     if outcome != OK:
         print(*log.read_text().splitlines()[-10:], f"{section.name}: {outcome}\n", sep="\n", file=sys.stderr)
     if outcome in (OK, MISSED) and text and not options.dry_run:
-        # A text that does not begin with a table begins with the section's settings.
-        separator = "\n\n" if text.startswith("|") else " "
-        results.write(results.README, section.name, f"Measured on {results.machine()}.{separator}{text}")
+        # A text that does not begin with a table or a chart begins with the section's settings.
+        separator = "\n\n" if text.startswith(("|", "![")) else " "
+        results.write(results.README, section.name, results.machine_note(results.README) + separator + text)
     return outcome
 
 

@@ -14,6 +14,8 @@ class Section:
     command: str
     # Appended to the command for a short trial.
     quick: str
+    # Appended to the command unless the pages are to stay as they are.
+    chart: str = ""
 
     @property
     def is_side_by_side(self) -> bool:
@@ -44,6 +46,14 @@ SECTIONS = [
     side_by_side("conversation", "twins against etcd; messages and methods", 2, "--seconds 2"),
     side_by_side("query", "queries, against PostgreSQL", 3, quick="--twins 2000"),
     side_by_side("stream", "AMQP, and reading the stream", 0.5),
+    Section(
+        "sustained",
+        "half an hour at full load",
+        40,
+        script("sustained.py"),
+        "--seconds 10",
+        chart="--chart benches/sustained.svg",
+    ),
     Section("background", "beside background work", 2.5, script("comparisons.py", "--part background"), "--quick"),
     Section("scaling", "3, 6 and 9 nodes; one partition", 3, script("scaling.py"), f"{BRIEFLY} --nodes 3,6"),
     Section("cost", "the cost of a message", 2, script("comparisons.py", "--part cost"), "--quick"),
@@ -67,7 +77,7 @@ SECTIONS = [
     ),
     Section("partitions", "4 partitions against 16", 1.5, script("comparisons.py", "--part partitions"), "--quick"),
     Section("idle-hubs", "idle hubs", 1.5, 'python3 -B benches/idle_hubs.py "$BINARIES/roost"', "--hubs 2"),
-    Section("uploads", "file upload", 1.5, script("uploads.py", "--rounds 1 --seconds 3"), "--megabytes 20"),
+    Section("uploads", "file upload", 1.5, script("uploads.py", "--rounds 1"), "--megabytes 20"),
     Section("jobs", "jobs", 1, script("jobs.py"), "--devices 1000"),
     Section("routes", "routes", 5, script("routes.py", "--rounds 3", TEST_PYTHON), "--rounds 1"),
     Section(

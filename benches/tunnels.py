@@ -222,27 +222,6 @@ class Bench:
         for name, rate in zip(paths, rates, strict=True):
             print(f"| {name} | {rate:.0f} | {rate / rates[0]:.0%} |", flush=True)
 
-    def puback_p99_ms(self, seconds: float) -> float:
-        command = [str(self.binaries / "roost-load"), "publish", "--json", *self.hub.target, "--connections", "50"]
-        report = json.loads(subprocess.check_output([*command, "--rate", "500", "--seconds", str(seconds)]))
-        return float(report["p99_us"]) / 1000
-
-    def telemetry(self, rounds: int, seconds: float) -> None:
-        connect, alone, beside = self.tunnel(NODES[1]), [], []
-        for _ in range(rounds):
-            alone.append(self.puback_p99_ms(seconds))
-            sender, receiver = connect()
-            flood = subprocess.Popen(["cat", "/dev/zero"], stdout=sender.fileno())
-            drain = subprocess.Popen(["cat"], stdin=receiver.fileno(), stdout=subprocess.DEVNULL)
-            with closing(sender), closing(receiver):
-                beside.append(self.puback_p99_ms(seconds))
-                for process in flood, drain:
-                    process.kill()
-                    process.wait()
-        usual, loaded = median(alone), median(beside)
-        print(f"\nPUBACK's p99 at 500 messages a second: {usual:.1f} ms alone, {loaded:.1f} ms beside a tunnel", end="")
-        print(f" at full speed through two nodes ({loaded / usual:.2f} times).", flush=True)
-
     def many(self, count: int) -> None:
         while any(stream["target"] == "bench" for stream in json.loads(self.roost("tunnel", "list", "--json"))):
             time.sleep(0.1)
@@ -311,7 +290,6 @@ def main() -> None:
         hub.start()
         bench = Bench(arguments.binaries.resolve(), hub, stack)
         bench.throughput(arguments.rounds, arguments.seconds)
-        bench.telemetry(arguments.rounds, arguments.seconds)
         bench.many(arguments.streams)
         bench.scp(arguments.megabytes)
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures file upload: its speed beside three plain copies on one disk, and its cost for telemetry and memory."""
+"""Measures file upload: its speed beside three plain copies on one disk, and its memory."""
 
 import argparse
 import base64
@@ -21,7 +21,6 @@ from side_by_side.systems import Roost
 DEVICE = "bench-uploads"
 BLOCK = os.urandom(4 << 20)
 BLOCKS_AT_ONCE = 4
-TELEMETRY = ["--connections", "50", "--window", "100", "--rate", "1000"]
 MEMORY_POLL_SECONDS = 0.05
 
 
@@ -81,13 +80,6 @@ class Bench:
         work()
         return self.blocks * len(BLOCK) / (time.monotonic() - begin) / 1e6
 
-    def telemetry_p99_ms(self, seconds: float, meanwhile: Callable[[], None]) -> float:
-        command = [str(self.binaries / "roost-load"), "publish", "--json", *self.hub.target, *TELEMETRY]
-        with subprocess.Popen([*command, "--seconds", str(seconds)], stdout=subprocess.PIPE) as load:
-            while load.poll() is None:
-                meanwhile()
-            return float(json.loads(load.communicate()[0])["p99_us"]) / 1000
-
     def memory_growth_mb(self, work: Callable[[], None]) -> float:
         """By how much the nodes' resident memory rises at most, all together."""
         pids = self.hub.pids()
@@ -100,21 +92,18 @@ class Bench:
             running.result()
         return (peak - before) / 1e6
 
-    def measure(self, rounds: int, seconds: float) -> None:
+    def measure(self, rounds: int) -> None:
         ways: dict[str, Callable[[], None]] = {
             "one PUT": lambda: self.upload(self.write_whole),
             f"blocks of 4 MiB, {BLOCKS_AT_ONCE} at once": lambda: self.upload(self.write_blocks),
         }
         print(f"| {self.blocks * len(BLOCK) / 1e6:,.0f} MB as | MB/s | three plain copies | ratio ", end="")
-        print("| memory of 3 nodes | PUBACK p99 before | meanwhile |\n| --- |" + " ---: |" * 6)
+        print("| memory of 3 nodes |\n| --- |" + " ---: |" * 4)
         for name, upload in ways.items():
             growth = self.memory_growth_mb(upload)
             runs = [(self.speed(upload), self.speed(lambda: in_parallel(self.copy, 3))) for _ in range(rounds)]
             speed, plain = (median(column) for column in zip(*runs, strict=True))
-            usual = self.telemetry_p99_ms(seconds, lambda: time.sleep(0.1))
-            busy = self.telemetry_p99_ms(seconds, upload)
-            print(f"| {name} | {speed:,.0f} | {plain:,.0f} | {speed / plain:.2f} | +{growth:,.0f} MB ", end="")
-            print(f"| {usual:.1f} ms | {busy:.1f} ms |", flush=True)
+            print(f"| {name} | {speed:,.0f} | {plain:,.0f} | {speed / plain:.2f} | +{growth:,.0f} MB |", flush=True)
 
 
 def send(
@@ -138,13 +127,12 @@ def main() -> None:
     parser.add_argument("binaries", type=Path, help="folder with roost and roost-load")
     parser.add_argument("--megabytes", type=int, default=1000, help="the size of the file")
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--seconds", type=float, default=8, help="the duration of each run of telemetry")
     arguments = parser.parse_args()
     hub = Roost(arguments.binaries / "roost")
     hub.start()
     try:
         blocks = -(-arguments.megabytes * 10**6 // len(BLOCK))
-        Bench(arguments.binaries, hub, blocks).measure(arguments.rounds, arguments.seconds)
+        Bench(arguments.binaries, hub, blocks).measure(arguments.rounds)
     finally:
         hub.stop()
         shutil.rmtree(hub.folder)
