@@ -1,4 +1,4 @@
-//! A node's disk: how long its fsyncs take, whether they work, and which data survives a crash.
+//! A node's disk: how long its writes take, whether they work, and which data survives a crash.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use roost_engine::{LogDrive, StateStore};
+use roost_cluster::Storage;
+use roost_engine::{GroupId, LogDrive};
 
 use super::random::Random;
 
@@ -17,6 +18,8 @@ use super::random::Random;
 const PAGE: u64 = 4096;
 /// The maximum duration of an fsync on a healthy disk, in milliseconds.
 const DEFAULT_SYNC_MILLIS: u64 = 2;
+/// The log ends a write with the change that reaches this size.
+const BATCH_BYTES: u64 = 1 << 20;
 const REFUSED: &str = "the simulated disk refused";
 
 /// The disk under a node's databases.
@@ -25,6 +28,12 @@ pub(super) struct Disk {
     random: Random,
     /// Longest fsync, in milliseconds.
     longest_sync: u64,
+    /// The bandwidth for the log, if it is limited.
+    bytes_per_milli: Option<u64>,
+    /// The transferred bytes of the write in progress; negative while the excess of a large write is paid off.
+    transferred: i64,
+    /// The most bytes that have waited for the log at once.
+    pub(super) peak_queued_bytes: u64,
     /// The database whose next write fails.
     failing: Option<Database>,
     full: bool,
@@ -113,6 +122,9 @@ impl Disk {
         Disk {
             random,
             longest_sync: DEFAULT_SYNC_MILLIS,
+            bytes_per_milli: None,
+            transferred: 0,
+            peak_queued_bytes: 0,
             failing: None,
             full: false,
             hangs: false,
@@ -126,6 +138,11 @@ impl Disk {
     /// Lets fsyncs take up to `longest` milliseconds. `None` restores the default.
     pub(super) fn slow_down(&mut self, longest: Option<u64>) {
         self.longest_sync = longest.unwrap_or(DEFAULT_SYNC_MILLIS);
+    }
+
+    /// Makes the time of a log write grow with its size. `None` removes the limit.
+    pub(super) fn limit_bandwidth(&mut self, bytes_per_milli: Option<u64>) {
+        self.bytes_per_milli = bytes_per_milli;
     }
 
     /// Lets the next write to a database fail.
@@ -166,6 +183,7 @@ impl Disk {
     pub(super) fn heal(&mut self) {
         self.longest_sync = DEFAULT_SYNC_MILLIS;
         self.failing = None;
+        self.bytes_per_milli = None;
         self.full = false;
         self.is_frozen = false;
         self.hangs = false;
@@ -197,13 +215,24 @@ impl Disk {
     }
 
     /// Advances the disk by one millisecond.
-    pub(super) fn step(&mut self, now: u64, drive: &LogDrive, state: &StateStore) {
+    pub(super) fn step(&mut self, now: u64, drive: &LogDrive, storage: &Storage) {
         if self.failing == Some(Database::State) {
             self.failing = None;
-            state.fail(REFUSED);
+            storage.state().fail(REFUSED);
         }
-        if drive.is_idle() || self.hangs || self.is_frozen {
+        if drive.is_idle() {
             return;
+        }
+        let queued = queued_bytes(storage);
+        self.peak_queued_bytes = self.peak_queued_bytes.max(queued);
+        if self.hangs || self.is_frozen {
+            return;
+        }
+        if let Some(bytes) = self.bytes_per_milli {
+            self.transferred += bytes as i64;
+            if self.transferred < queued.min(BATCH_BYTES) as i64 {
+                return;
+            }
         }
         let random = &mut self.random;
         let until = *self
@@ -220,6 +249,10 @@ impl Disk {
             }
         } else {
             drive.step();
+        }
+        if self.bytes_per_milli.is_some() {
+            let written = queued.saturating_sub(queued_bytes(storage));
+            self.transferred = (self.transferred - written as i64).min(0);
         }
     }
 
@@ -296,6 +329,12 @@ impl LogFile {
         }
         Ok(())
     }
+}
+
+/// Returns the bytes in the log's write queue, which all groups share.
+fn queued_bytes(storage: &Storage) -> u64 {
+    let log = storage.log().group(GroupId(0));
+    log.map_or(0, |log| log.queued_bytes() as u64)
 }
 
 /// The write-ahead file that a log database writes to.

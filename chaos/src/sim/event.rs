@@ -21,19 +21,21 @@ pub(super) struct StoredEvent {
 }
 
 impl StoredEvent {
-    /// Parses a telemetry record. All telemetry comes from the workload, so the body is always a number. `before` is
-    /// the timestamp of the preceding event.
+    /// Parses a telemetry record. All telemetry comes from the workload, so the body begins with a number. `before`
+    /// is the timestamp of the preceding event.
     pub(super) fn read(
         position: EventPosition,
         enqueued_at: Timestamp,
         before: Timestamp,
         record: &Record,
     ) -> anyhow::Result<StoredEvent> {
+        let body = record.event()?.body;
+        let number = body.split(|byte| *byte == b' ').next().unwrap_or_default();
         Ok(StoredEvent {
             position,
             device: record.identity()?.device.as_str().to_owned(),
             epoch: record.epoch(),
-            number: std::str::from_utf8(&record.event()?.body)?.parse()?,
+            number: std::str::from_utf8(number)?.parse()?,
             enqueued_at,
             repeats_timestamp: enqueued_at == before,
             deleted_at: None,

@@ -15,6 +15,7 @@ mod methods;
 mod notices;
 mod offsets;
 mod order;
+mod queue;
 mod registers;
 mod replicas;
 mod retention;
@@ -37,6 +38,7 @@ pub(super) use exclusion::{Claim, check as check_exclusion};
 pub(super) use forced::{ForcedFailover, check as check_forced_failover};
 pub(super) use isolation::{check_meta, leftovers};
 pub(super) use offsets::{check as check_offsets, stored_events};
+pub(super) use queue::check as check_queues;
 pub(super) use replicas::{are_in_sync as replicas_are_in_sync, check as check_replicas};
 pub(super) use sites::difference as difference_of_sites;
 

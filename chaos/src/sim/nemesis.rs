@@ -188,6 +188,10 @@ impl Nemesis {
                 to: other,
                 longest: self.random.between(20, 800),
             },
+            drawn @ 39..41 => Fault::DiskBandwidth {
+                node: (drawn == 39).then_some(node),
+                bytes_per_milli: self.random.between(5, 200),
+            },
             41..44 => Fault::HungDisk { node },
             44.. => Fault::ActorPanics { node },
             _ => Fault::SlowDisk {

@@ -192,6 +192,10 @@ impl SimNode {
         &mut self.disk
     }
 
+    pub(super) fn peak_queued_bytes(&self) -> u64 {
+        self.disk.peak_queued_bytes
+    }
+
     /// Returns whether synced data has been lost.
     pub(super) fn is_damaged(&self) -> bool {
         self.disk.is_damaged()
@@ -270,7 +274,7 @@ impl SimNode {
         }
         {
             let _entered = running.runtime.enter();
-            self.disk.step(now, &running.drive, running.storage.state());
+            self.disk.step(now, &running.drive, &running.storage);
             self.disk.record_syncs(&running.drive)?;
         }
         blocking::set_pace(self.disk.random_latency());

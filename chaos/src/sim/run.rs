@@ -224,6 +224,7 @@ pub(super) fn check_promises(world: &mut World, hubs: &SimHubs) -> anyhow::Resul
         violations.extend(hubs.leftovers(world));
     }
     violations.extend(invariant::check_time(world));
+    violations.extend(invariant::check_queues(world));
     Ok(violations)
 }
 

@@ -21,6 +21,7 @@ mod restores;
 mod returning;
 mod routes;
 mod settings;
+mod slow_disks;
 mod upgrades;
 mod wrong_time;
 

@@ -43,6 +43,11 @@ pub(in crate::sim) enum Fault {
     ActorPanics { node: NodeId },
     /// A node's writes and flushes take up to `longest` milliseconds.
     SlowDisk { node: NodeId, longest: u64 },
+    /// The log of one node, or of all, is written at a limited rate.
+    DiskBandwidth {
+        node: Option<NodeId>,
+        bytes_per_milli: u64,
+    },
     /// A node's log writes neither succeed nor fail.
     HungDisk { node: NodeId },
     /// A node's next write to one of its databases fails.
@@ -84,6 +89,7 @@ impl Fault {
             | Fault::OneWay { .. }
             | Fault::SlowPath { .. }
             | Fault::SlowDisk { .. }
+            | Fault::DiskBandwidth { .. }
             | Fault::HungDisk { .. }
             | Fault::FullDisk { .. }
             | Fault::WrongClock { .. }
@@ -120,6 +126,7 @@ impl Fault {
             | Fault::OneWay { .. }
             | Fault::SlowPath { .. }
             | Fault::SlowDisk { .. }
+            | Fault::DiskBandwidth { .. }
             | Fault::HungDisk { .. }
             | Fault::FullDisk { .. }
             | Fault::WrongClock { .. }
@@ -162,6 +169,17 @@ impl Fault {
             Fault::SlowDisk { node, longest } => {
                 let longest = is_active.then_some(longest);
                 with_node(world, node, |node| node.disk().slow_down(longest));
+            }
+            Fault::DiskBandwidth {
+                node,
+                bytes_per_milli,
+            } => {
+                let limit = is_active.then_some(bytes_per_milli);
+                for (id, target) in &mut world.nodes {
+                    if node.is_none_or(|node| node == *id) {
+                        target.disk().limit_bandwidth(limit);
+                    }
+                }
             }
             Fault::HungDisk { node } => {
                 with_node(world, node, |node| node.disk().freeze(is_active))
@@ -217,6 +235,13 @@ impl fmt::Display for Fault {
             Fault::BreakLink { from, to } => write!(f, "broken link from n{from} to n{to}"),
             Fault::ActorPanics { node } => write!(f, "panics of device actors at n{node}"),
             Fault::SlowDisk { node, longest } => write!(f, "slow disk at n{node}, {longest} ms"),
+            Fault::DiskBandwidth {
+                node,
+                bytes_per_milli,
+            } => match node {
+                Some(node) => write!(f, "disk of {bytes_per_milli} kB/s at n{node}"),
+                None => write!(f, "disks of {bytes_per_milli} kB/s at all nodes"),
+            },
             Fault::FailDisk { node, database } => write!(f, "failing {database} at n{node}"),
             Fault::HungDisk { node } => write!(f, "hung disk at n{node}"),
             Fault::FullDisk { node } => write!(f, "full disk at n{node}"),

@@ -151,6 +151,7 @@ fn is_allowed(fault: Fault) -> bool {
         | Fault::BreakLink { .. }
         | Fault::ActorPanics { .. }
         | Fault::SlowDisk { .. }
+        | Fault::DiskBandwidth { .. }
         | Fault::FailDisk { .. } => true,
         Fault::Join
         | Fault::Leave { .. }
