@@ -134,17 +134,19 @@ async fn inject_faults(
         if is_repeat && begin.elapsed() >= plan.time {
             break;
         }
-        let injection = Box::pin(fault.inject(testbed)).await?;
-        if !matches!(injection.effect, Hold::Skipped(_)) {
-            testbed
-                .wait_until_settled()
-                .await
-                .with_context(|| format!("after {fault}"))?;
+        for round in 0..fault.rounds() {
+            let injection = Box::pin(fault.inject(testbed, round)).await?;
+            if !matches!(injection.effect, Hold::Skipped(_)) {
+                testbed
+                    .wait_until_settled()
+                    .await
+                    .with_context(|| format!("after {fault}"))?;
+            }
+            let strike = Strike::new(*fault, injection);
+            println!("{strike}");
+            history.strike(&strike)?;
+            strikes.push(strike);
         }
-        let strike = Strike::new(*fault, injection);
-        println!("{strike}");
-        history.strike(&strike)?;
-        strikes.push(strike);
     }
     Ok(())
 }

@@ -5,7 +5,6 @@ mod bandwidth;
 mod bit_flip;
 mod clock_shift;
 mod damage;
-mod dead_disk;
 mod delay;
 mod disk_full;
 mod failing_disk;
@@ -114,11 +113,23 @@ impl Fault {
         matches!(self, Self::ClockShift | Self::WakeUp)
     }
 
-    /// Injects the fault and then reverts it.
+    /// Returns the number of forms that the fault takes. The cluster recovers after each.
+    pub(super) const fn rounds(self) -> usize {
+        match self {
+            Self::DiskFull => disk_full::ROUNDS,
+            _ => 1,
+        }
+    }
+
+    /// Injects one round of the fault and then reverts it.
     ///
     /// # Errors
     /// The cluster fails to make progress. The fault is reverted regardless.
-    pub(super) async fn inject(self, testbed: &mut Testbed) -> anyhow::Result<Injection> {
+    pub(super) async fn inject(
+        self,
+        testbed: &mut Testbed,
+        round: usize,
+    ) -> anyhow::Result<Injection> {
         let result = match self {
             Self::Kill => kill::inject(testbed).await,
             Self::Pause => pause::inject(testbed).await,
@@ -129,7 +140,7 @@ impl Fault {
             Self::Delay => delay::inject(testbed).await,
             Self::Loss => loss::inject(testbed).await,
             Self::Bandwidth => bandwidth::inject(testbed).await,
-            Self::DiskFull => disk_full::inject(testbed).await,
+            Self::DiskFull => disk_full::inject(testbed, round).await,
             Self::SlowDisk => slow_disk::inject(testbed).await,
             Self::FailingDisk => failing_disk::inject(testbed).await,
             Self::BitFlip => bit_flip::inject(testbed).await,

@@ -273,7 +273,7 @@ impl Testbed {
     }
 
     /// Returns a node's logged exit reason, or else its last log line. Aborted requests may be logged after the reason.
-    fn exit_reason(&self, id: u64) -> String {
+    pub(super) fn exit_reason(&self, id: u64) -> String {
         let log = self.fleet.log(id);
         let mut lines = log.lines().rev().filter(|line| !line.trim().is_empty());
         let last = lines.clone().next();

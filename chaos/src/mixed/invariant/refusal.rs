@@ -8,6 +8,7 @@ use crate::mixed::ledger::Ledger;
 
 const STALE_ETAG: &str = "412 PreconditionFailed";
 const QUEUE_FULL: &str = "403 DeviceMaximumQueueDepthExceeded";
+const DISKS_FULL: &str = "429 ThrottlingException";
 const NOT_ONLINE: &str = "404 DeviceNotOnline";
 /// A node that was paused may time out reading a request's headers.
 const REQUEST_TIMEOUT: &str = "408";
@@ -16,8 +17,8 @@ const SESSION_EXPIRED: &str = "400";
 /// The time within which that disconnect must follow.
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Checks that requests are refused only for expected reasons: a stale ETag, a full queue, an offline device or a node
-/// that is down.
+/// Checks that requests are refused only for expected reasons: a stale ETag, a full queue, an offline device, a node
+/// that is down, or full disks during a fault.
 pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
     let ledger = facts.ledger;
     let mut check_refusals = |name: &str, refusals: Vec<String>, allowed: &[&str]| {
@@ -45,7 +46,12 @@ pub(super) fn check(facts: &Facts<'_>, findings: &mut Findings) {
         refusals(&ledger.access),
         &[STALE_ETAG],
     );
-    check_refusals("a message", refusals(&ledger.messages), &[QUEUE_FULL]);
+    let messages = refusals_except(&ledger.messages, |attempt| {
+        let mut faults = facts.exemptions.iter();
+        attempt.why() == Some(DISKS_FULL)
+            && faults.any(|fault| (fault.from..=fault.to).contains(&attempt.ended))
+    });
+    check_refusals("a message", messages, &[QUEUE_FULL]);
     check_refusals("a method", refusals(&ledger.methods), &[NOT_ONLINE]);
 }
 

@@ -75,15 +75,13 @@ fn collect(folder: &Path, files: &mut Vec<PathBuf>) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Matches tables, blobs, write-ahead logs and manifests, but not the engine's diagnostic files.
+/// Matches tables, write-ahead logs and manifests, but not the engine's diagnostic files.
 fn holds_data(path: &Path) -> bool {
     let name = path
         .file_name()
         .and_then(|name| name.to_str())
         .unwrap_or_default();
-    let of_data = [".sst", ".blob", ".log"]
-        .iter()
-        .any(|end| name.ends_with(end));
+    let of_data = [".sst", ".log"].iter().any(|end| name.ends_with(end));
     let holds = fs::metadata(path).is_ok_and(|file| file.len() > 0);
     holds && (of_data || name.starts_with("MANIFEST") || name == "CURRENT")
 }

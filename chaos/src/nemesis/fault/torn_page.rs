@@ -58,7 +58,8 @@ fn tear_log(data: &Path, database: &str, rng: &mut SplitMix) -> anyhow::Result<S
     while writes.last().is_some_and(|write| pages(write).len() < 2) {
         writes.pop();
     }
-    let last = match writes.last() {
+    // The node has recorded that the file's first write was synced, and would take its loss for an emptied file.
+    let last = match writes.last().filter(|last| last.start > 0) {
         Some(last) => last.clone(),
         None => begin_write(&mut bytes),
     };

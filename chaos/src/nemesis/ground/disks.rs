@@ -52,20 +52,29 @@ impl Disks {
     /// # Errors
     /// The space cannot be queried or allocated.
     pub(in crate::nemesis) fn fill(&self, machine: u64) -> anyhow::Result<()> {
-        let folder = text(&self.folder(machine));
-        let filler = text(&self.folder(machine).join(FILLER));
         // Allocate twice, to also use up any space that is freed during the first pass.
         for _ in 0..2 {
-            let free = run(&["df", "--output=avail", "-B1", &folder])?;
-            let free: u64 = free.lines().last().context("df")?.trim().parse()?;
-            let taken = fs::metadata(&filler).map_or(0, |file| file.len());
-            let wanted = (taken + free).to_string();
-            // Metadata needs a few blocks, so the allocation may fall short.
-            let _ = run(&["fallocate", "-l", &wanted, &filler]);
+            self.fill_leaving(machine, 0)?;
         }
+        let filler = self.folder(machine).join(FILLER);
         // Fill the remaining blocks one by one.
         let mut rest = File::options().append(true).create(true).open(&filler)?;
         while rest.write_all(&[0; 4096]).is_ok() {}
+        Ok(())
+    }
+
+    /// Fills the disk until about `bytes` are free, unless it is fuller.
+    ///
+    /// # Errors
+    /// The space cannot be queried.
+    pub(in crate::nemesis) fn fill_leaving(&self, machine: u64, bytes: u64) -> anyhow::Result<()> {
+        let filler = text(&self.folder(machine).join(FILLER));
+        let free = run(&["df", "--output=avail", "-B1", &text(&self.folder(machine))])?;
+        let free: u64 = free.lines().last().context("df")?.trim().parse()?;
+        let taken = fs::metadata(&filler).map_or(0, |file| file.len());
+        let wanted = (taken + free.saturating_sub(bytes)).to_string();
+        // Metadata needs a few blocks, so the allocation may fall short.
+        let _ = run(&["fallocate", "-l", &wanted, &filler]);
         Ok(())
     }
 
