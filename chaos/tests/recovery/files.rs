@@ -8,6 +8,13 @@ use crate::hub::{Hub, WAIT_TIMEOUT};
 
 /// Returns the block files below a folder, sorted.
 pub(crate) fn blocks(folder: &Path) -> Vec<PathBuf> {
+    let mut files = files_below(folder);
+    files.retain(|file| file.extension().is_some_and(|end| end == "block"));
+    files
+}
+
+/// Returns the regular files below a folder, sorted.
+pub(crate) fn files_below(folder: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for path in fs::read_dir(folder)
         .into_iter()
@@ -15,8 +22,8 @@ pub(crate) fn blocks(folder: &Path) -> Vec<PathBuf> {
         .flatten()
         .map(|entry| entry.path())
     {
-        found.extend(blocks(&path));
-        if path.extension().is_some_and(|end| end == "block") {
+        found.extend(files_below(&path));
+        if path.is_file() {
             found.push(path);
         }
     }

@@ -1,16 +1,20 @@
-//! Tests the rescue and restore commands on real clusters that have lost their quorum or all their data.
+//! Tests how real clusters recover from a lost quorum, lost data, removed files and full disks.
 
 mod aged_backup;
 mod backup;
 mod failover;
 mod files;
 mod follower;
+mod full_disks;
 mod health;
 mod hub;
 mod one_hub;
 mod ownership;
+mod removed_files;
+mod removed_logs;
 mod rescue;
 mod rollback;
 mod shell;
+mod small_hub;
 mod two_clusters;
 mod undo;
