@@ -10,7 +10,7 @@ set -euo pipefail
 
 # The caller's variables could point the commands at a real hub.
 for name in "${!ROOST_@}"; do
-  [[ $name =~ ^ROOST_(CACHE|AZ)$ ]] || unset "$name"
+  [[ $name =~ ^ROOST_(CACHE|AZ|CSHARP_ASSEMBLIES)$ ]] || unset "$name"
 done
 export HUB_BINARY='' HUB_ADDRESS=127.0.251.1 HUB_PREBUILT=''
 named=()

@@ -14,12 +14,17 @@ from hub import Failure, Hub
 
 POLL_SECONDS = 0.2
 MAX_LINE_BYTES = 1 << 24
+# The exit status of a script whose client cannot be installed.
+UNAVAILABLE = 77
 
 
 def install(sdk: str) -> list[str]:
-    """Installs an SDK's adapter unless it is in the cache, and returns its command. Exits if that fails."""
+    """Installs an SDK's adapter unless it is in the cache, and returns its command.
+
+    Exits if that fails, except that the command for C# is empty without .NET.
+    """
     done = subprocess.run([Path(__file__).with_name("adapter"), sdk], stdout=subprocess.PIPE, text=True)
-    if done.returncode:
+    if done.returncode and not (done.returncode == UNAVAILABLE and sdk.startswith("csharp")):
         sys.exit(done.returncode)
     return done.stdout.splitlines()
 
@@ -49,6 +54,8 @@ class Adapter:
         return self.output is not None and not self.output.done()
 
     async def start(self) -> None:
+        """Starts a new process, in place of any earlier one."""
+        await self.stop()
         self.events.clear()
         self.log("starting the adapter")
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}

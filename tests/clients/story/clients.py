@@ -57,8 +57,11 @@ class Client:
         self.backend = Backend(shared.hub)
         # The identities that the client needs.
         self.devices: list[str] = []
+        self.certificate = shared.hub.certificate if row.kind == "certificate" else None
         # The unfinished steps of `open` or `check`, each with its last error.
         self.pending: dict[str, str] = {}
+        # The call of `open` that a situation has made.
+        self.opening: asyncio.Task[None] | None = None
 
     async def open(self, token_seconds: int | None) -> None:
         raise NotImplementedError
@@ -135,7 +138,9 @@ class Devices(Client):
         self.members = [f"{self.name}-{number}" for number in range(GROUP_SIZE if self.multiplexed else 1)]
         # A single device's neighbour has a client of its own in the same process.
         self.neighbours = self.members[GROUP_SIZE // 2 :][:2] if self.multiplexed else [f"{self.name}-neighbour"]
-        self.devices = sorted({*self.members, *self.neighbours})
+        # This device opens only while it is disabled, on the group's connection if there is one.
+        self.latecomer = f"{self.name}-latecomer"
+        self.devices = sorted({*self.members, *self.neighbours, self.latecomer})
 
     async def open(self, token_seconds: int | None) -> None:
         await self.connect(self.members, token_seconds)
@@ -146,7 +151,7 @@ class Devices(Client):
         hub = self.shared.hub
         strings = {device: hub.connection_string(device) for device in devices}
         fields = {"host": hub.host, "multiplexed": self.multiplexed, "token_seconds": token_seconds}
-        await self.request_open(devices=strings, **fields)
+        await self.request_open(devices=strings, certificate=self.certificate, **fields)
 
     async def send(self, device: str) -> None:
         text = unique_text(device)
@@ -157,10 +162,26 @@ class Devices(Client):
         await run_all(*(repeat(self.send, device) for device in self.members[:GROUP_SENDERS]))
 
     async def check(self) -> None:
+        if self.latecomer in self.shared.disabled:
+            await self.check_refused(self.latecomer)
         if self.multiplexed:
             # A group that is still away would cause hundreds of failing calls.
             await self.check_telemetry(self.members[0])
         await run_all(*(self.check_device(device) for device in self.members if device not in self.shared.disabled))
+
+    async def check_refused(self, device: str) -> None:
+        try:
+            await self.connect([device])
+            # Over HTTPS, opening makes no request.
+            if self.row.transport == "HTTPS":
+                await self.send(device)
+        except Failure:
+            self.pending.clear()
+        else:
+            raise Failure("a disabled device has opened")
+        statuses = " ".join(self.adapter.events["status", device])
+        if "CONNECTION_OK" in statuses.upper() and self.row.transport != "HTTPS":
+            raise Failure("a disabled device was told that it has connected")
 
     async def check_device(self, device: str) -> None:
         ops = ["message"] if self.row.transport == "HTTPS" else ["method", "patch", "message"]

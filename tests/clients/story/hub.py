@@ -3,6 +3,8 @@
 import asyncio
 import base64
 import contextlib
+import functools
+import hashlib
 import http.client
 import ipaddress
 import json
@@ -64,9 +66,21 @@ class Hub:
     async def command(self, *arguments: str, stdin: str | None = None) -> str:
         return await asyncio.to_thread(self.cluster.run, *arguments, stdin=stdin)
 
-    async def create_devices(self, devices: list[str]) -> None:
-        keys = {"type": "sas", "symmetricKey": {"primaryKey": DEVICE_KEY, "secondaryKey": DEVICE_KEY}}
-        lines = [json.dumps({"id": device, "authentication": keys}) for device in devices]
+    @functools.cached_property
+    def certificate(self) -> str:
+        """The file with a self-signed certificate for devices, and its key."""
+        path = str(self.cluster.folder / "device.pem")
+        options = ["-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=story", "-keyout", path, "-out", path]
+        subprocess.run(["openssl", "req", *options], check=True, capture_output=True)
+        return path
+
+    async def create_devices(self, devices: list[str], certificate: str | None = None) -> None:
+        authentication = {"type": "sas", "symmetricKey": {"primaryKey": DEVICE_KEY, "secondaryKey": DEVICE_KEY}}
+        if certificate:
+            encoded = subprocess.check_output(["openssl", "x509", "-in", certificate, "-outform", "DER"])
+            thumbprints = {"primaryThumbprint": hashlib.sha256(encoded).hexdigest()}
+            authentication = {"type": "selfSigned", "x509Thumbprint": thumbprints}
+        lines = [json.dumps({"id": device, "authentication": authentication}) for device in devices]
         await self.command("import", "-", stdin="\n".join(lines))
 
     async def stop(self, node: int, how: signal.Signals = signal.SIGKILL) -> None:

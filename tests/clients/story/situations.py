@@ -77,6 +77,26 @@ async def throttle(shared: Shared, clients: list[Client]) -> AsyncIterator[None]
     await shared.hub.command("hub", "set", "throttle.connects_per_second=0")
 
 
+async def start_in_outage(shared: Shared, clients: list[Client]) -> AsyncIterator[None]:
+    """New programs open their clients at a node without a quorum. The story restarts those that get an error."""
+    for node in OTHER_NODES:
+        await shared.hub.stop(node)
+    for client in clients:
+        client.opening = asyncio.create_task(client.open(None))
+    await asyncio.sleep(NO_QUORUM_SECONDS)
+    await shared.hub.start(*OTHER_NODES)
+    yield
+
+
+async def disabled(shared: Shared, clients: list[Client]) -> AsyncIterator[None]:
+    """The devices stay disabled, because no other situation uses them."""
+    shared.disabled.update(client.latecomer for client in clients if isinstance(client, Devices))
+    if shared.disabled:
+        await shared.hub.command("device", "disable", *shared.disabled)
+    yield
+    shared.disabled.clear()
+
+
 async def disabled_neighbour(shared: Shared, clients: list[Client]) -> AsyncIterator[None]:
     """Disables one neighbour of each device while it is connected, and a group's second one while the group is away."""
     hub, owners = shared.hub, [client for client in clients if isinstance(client, Devices)]
@@ -129,18 +149,22 @@ class Situation:
     steps: Callable[[Shared, list[Client]], AsyncIterator[None]]
     # The lifetime of the devices' tokens, if it is not the SDK's default.
     token_seconds: int | None = None
+    # Whether the situation opens the clients itself. Only the first one can.
+    opens_clients: bool = False
 
     def play(self, shared: Shared, clients: list[Client]) -> contextlib.AbstractAsyncContextManager[None]:
         return contextlib.asynccontextmanager(self.steps)(shared, clients)
 
 
 SITUATIONS = [
+    Situation("start", "start in an outage", start_in_outage, opens_clients=True),
     Situation("backlog", "5,000 events", backlog),
     Situation("kill", "node killed", kill),
     Situation("freeze", "node frozen", freeze),
     Situation("restart", "rolling restart", rolling_restart),
     Situation("quorum", "no quorum", no_quorum),
     Situation("throttle", "throttled", throttle),
+    Situation("disabled", "disabled", disabled),
     Situation("neighbour", "disabled neighbour", disabled_neighbour),
     Situation("tokens", "tokens expire", expiring_tokens, TOKEN_SECONDS),
     Situation("failover", "site failover", planned_failover),

@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 import table
-from adapters import POLL_SECONDS, Adapter, install
+from adapters import POLL_SECONDS, UNAVAILABLE, Adapter, install
 from bugs import find_bug
 from clients import Client, Devices, Reader, Row, Service, Shared, unique_text
 from hub import Backend, Failure, Hub
@@ -49,8 +49,9 @@ class Story:
         return [client for client in self.clients if isinstance(client, kind) and client not in self.failures]
 
     async def prepare(self) -> None:
-        devices = [device for client in self.clients for device in client.devices]
-        await self.shared.hub.create_devices([BACKLOG_DEVICE, *MARKER_DEVICES, *devices])
+        await self.shared.hub.create_devices([BACKLOG_DEVICE, *MARKER_DEVICES])
+        for client in self.remaining((Devices, Service)):
+            await self.shared.hub.create_devices(client.devices, client.certificate)
         for reader in self.remaining(Reader):
             await self.shared.hub.command("consumer-group", "create", reader.name)
 
@@ -64,15 +65,22 @@ class Story:
         self.failures.clear()
         for adapter in self.adapters.values():
             adapter.recent.clear()
-        await self.open_clients(situation.token_seconds)
+        traffic = []
+        if situation.opens_clients:
+            await self.start_adapters()
+        else:
+            await self.open_clients(situation.token_seconds)
+            self.failures = {client: f"before the situation: {reason}" for client, reason in self.failures.items()}
+            report("the clients are open")
+            traffic = [asyncio.create_task(client.work()) for client in self.remaining()]
         for adapter in self.adapters.values():
             adapter.log(f"== {situation.name}")
-        report("the clients are open")
-        traffic = [asyncio.create_task(client.work()) for client in self.remaining()]
         async with situation.play(self.shared, self.remaining()):
             report("the hub is ready")
             for task in traffic:
                 task.cancel()
+            if situation.opens_clients:
+                await self.finish_opening()
             if self.remaining(Service):
                 await self.device_host.start()
             await self.run_step(self.remaining((Devices, Service)), lambda client: client.check())
@@ -90,14 +98,28 @@ class Story:
             self.token_seconds = token_seconds
             for client in self.remaining(Devices):
                 await client.adapter.stop()
+        await self.run_step(await self.start_adapters(), lambda client: client.open(token_seconds))
+
+    async def start_adapters(self) -> list[Client]:
+        """Starts the adapters that are not running, and returns their clients."""
         stopped = [adapter for adapter in self.adapters.values() if not adapter.is_running()]
         for adapter in stopped:
-            await adapter.stop()
             await adapter.start()
         await self.send_to_every_partition()
-        clients = [client for client in self.clients if client.adapter in stopped]
-        await self.run_step(clients, lambda client: client.open(token_seconds))
-        self.failures = {client: f"before the situation: {reason}" for client, reason in self.failures.items()}
+        return [client for client in self.clients if client.adapter in stopped]
+
+    async def finish_opening(self) -> None:
+        """Waits for the clients that a situation opens, and restarts the programs that were told of an error."""
+        await self.await_tasks({client: client.opening for client in self.clients})
+        for client in list(self.failures):
+            # C# retries a first open by itself, so an error means that it took the outage for final.
+            if client.opening.done() and not client.name.startswith("csharp"):
+                client.adapter.log(f"{client.name}: reopened ")
+                del self.failures[client]
+        for client in self.remaining():
+            if client.opening.exception():
+                await client.adapter.stop()
+        await self.open_clients(None)
 
     async def send_to_every_partition(self) -> None:
         """Gives the readers new events on every link, whichever devices take part."""
@@ -117,9 +139,11 @@ class Story:
         """Runs a step of all clients at once, and records the failure of those that do not finish it in time."""
         for client in clients:
             client.pending.clear()
-        tasks = {client: asyncio.create_task(step(client)) for client in clients}
+        await self.await_tasks({client: asyncio.create_task(step(client)) for client in clients})
+
+    async def await_tasks(self, tasks: dict[Client, asyncio.Task[None]]) -> None:
         deadline = time.monotonic() + self.timeout
-        while (waiting := [client for client in clients if not tasks[client].done()]) and time.monotonic() < deadline:
+        while (waiting := [client for client in tasks if not tasks[client].done()]) and time.monotonic() < deadline:
             if all(find_bug(client) for client in waiting):
                 deadline = min(deadline, time.monotonic() + BUG_TIMEOUT)
             await asyncio.sleep(POLL_SECONDS)
@@ -168,11 +192,14 @@ def parse_options() -> argparse.Namespace:
 
 async def main(options: argparse.Namespace) -> bool:
     commands = {sdk: install(sdk) for sdk in sorted({DEVICE_HOST_SDK, *(row.sdk for row in options.clients)})}
+    rows = [row for row in options.clients if commands[row.sdk]]
+    if not rows:
+        sys.exit(UNAVAILABLE)
     options.output.mkdir(parents=True, exist_ok=True)
     results = json.loads(options.results.read_text()) if options.results and options.results.exists() else {}
     cells, started = [], time.monotonic()
     hub = Hub(options.binary, options.address, options.output / "hub")
-    story = Story(hub, options.clients, commands, options)
+    story = Story(hub, rows, commands, options)
     try:
         await story.prepare()
         for situation in options.situations:
@@ -187,6 +214,9 @@ async def main(options: argparse.Namespace) -> bool:
     failed = cells.count(table.FAILED)
     print(f"\n{table.render(results)}\nThe story took {time.monotonic() - started:.0f} s.")
     print(f"The logs are in {options.output}.\nstory: {len(cells) - failed} passed, {failed} failed")
+    for sdk, command in commands.items():
+        if not command:
+            print(f"NOT RUN  {sdk}")
     if options.update_manual:
         table.update_manual(results)
     return not failed

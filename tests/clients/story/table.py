@@ -21,6 +21,11 @@ TRANSPORTS = {
 }
 MQTT, AMQP = ["MQTT", "MQTT_WS"], ["AMQPS", "AMQPS_WS"]
 SDKS = [
+    ("csharp-device", "C# device 1.42.3", MQTT + AMQP),
+    ("csharp-certificate", "C# device 1.42.3, certificate", MQTT + AMQP),
+    # The SDK has one pool for each process, whatever the transport.
+    ("csharp-group-amqp", f"C# device 1.42.3, {GROUP_SIZE} pooled", ["AMQPS"]),
+    ("csharp-group-amqp-ws", f"C# device 1.42.3, {GROUP_SIZE} pooled", ["AMQPS_WS"]),
     ("java1-device", "Java device 1.34.3", [*TRANSPORTS]),
     ("java1-group", f"Java device 1.34.3, {GROUP_SIZE} multiplexed", AMQP),
     ("java2-device", "Java device 2.5.0", [*TRANSPORTS]),
@@ -53,7 +58,8 @@ So is a send that takes 30 s: over AMQP, Java can miss the acknowledgement of it
 
 **{REOPENED}**: the same, but the SDK reported the end of its link and left it to the program to open another. Replace
 Java's `MessagingClient` when it is no longer open; opening the old one again can time out. When a reader's stream ends
-in Java or Rust, start a new one after the last sequence number.
+in Java or Rust, start a new one after the last sequence number. At a start in an outage, opening failed with an
+error, and the program was started again.
 
 **bug**: the client failed through a bug of its own, listed below. Some are races, so their cells differ between runs.
 

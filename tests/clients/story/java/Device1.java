@@ -12,6 +12,7 @@ public class Device1 extends Adapter {
     private static final long HTTPS_POLL_MILLIS = 2000;
 
     private final Map<String, DeviceClient> devices = new ConcurrentHashMap<>();
+    private final Map<String, MultiplexingClient> groups = new ConcurrentHashMap<>();
 
     public static void main(String[] arguments) throws Exception {
         new Device1().serve();
@@ -32,12 +33,15 @@ public class Device1 extends Adapter {
         var protocol = IotHubClientProtocol.valueOf(request.transport);
         var clients = new ArrayList<DeviceClient>();
         for (var id : request.devices.keySet()) clients.add(create(id, protocol, request));
-        if (request.multiplexed) {
+        if (groups.containsKey(request.name)) {
+            groups.get(request.name).registerDeviceClients(clients);
+        } else if (request.multiplexed) {
             var options = MultiplexingClientOptions.builder().sslContext(tls12()).build();
             var group = new MultiplexingClient(request.host, protocol, options);
             group.registerConnectionStatusChangeCallback(reporting(request.name), null);
             group.registerDeviceClients(clients);
             group.open();
+            groups.put(request.name, group);
         } else {
             for (var client : clients) client.open();
         }

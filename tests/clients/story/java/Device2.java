@@ -9,6 +9,7 @@ public class Device2 extends Adapter {
     private static final int HTTPS_POLL_MILLIS = 2000;
 
     private final Map<String, DeviceClient> devices = new ConcurrentHashMap<>();
+    private final Map<String, MultiplexingClient> groups = new ConcurrentHashMap<>();
 
     public static void main(String[] arguments) throws Exception {
         new Device2().serve();
@@ -30,11 +31,14 @@ public class Device2 extends Adapter {
         var protocol = IotHubClientProtocol.valueOf(request.transport);
         var clients = new ArrayList<DeviceClient>();
         for (var id : request.devices.keySet()) clients.add(create(id, protocol, request));
-        if (request.multiplexed) {
+        if (groups.containsKey(request.name)) {
+            groups.get(request.name).registerDeviceClients(clients);
+        } else if (request.multiplexed) {
             var group = new MultiplexingClient(request.host, protocol);
             group.setConnectionStatusChangeCallback(reporting(request.name), null);
             group.registerDeviceClients(clients);
             group.open(false);
+            groups.put(request.name, group);
         } else {
             for (var client : clients) client.open(false);
         }
