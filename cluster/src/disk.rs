@@ -146,12 +146,23 @@ impl Disks {
         recent(self.peers.lock().get(&node).copied()).unwrap_or_default()
     }
 
-    /// Returns whether this node's replica of a group must not store a request's entries.
-    pub(crate) fn refuses_entries(&self, group: GroupId, is_large: bool) -> bool {
+    /// Returns whether this node's replica of a group must not store a request's entries. Even a paused replica takes
+    /// small requests without events, because the trim that frees its space is one.
+    pub(crate) fn refuses_entries(
+        &self,
+        group: GroupId,
+        is_large: bool,
+        has_events: impl FnOnce() -> bool,
+    ) -> bool {
         let own = self.own();
-        own.pressure == DiskPressure::Full
-            && group != META_GROUP
-            && (self.paused.read().contains(&group) || (is_large && own.is_exhausted_by(0)))
+        if own.pressure < DiskPressure::Full || group == META_GROUP {
+            return false;
+        }
+        if self.paused.read().contains(&group) {
+            is_large || own.free < own.reserve / 32 || has_events()
+        } else {
+            is_large && own.is_exhausted_by(0)
+        }
     }
 
     /// A snapshot may use most of the reserve, because the data that it replaces may be what fills the disk.
@@ -258,14 +269,16 @@ mod tests {
     fn a_full_node_stores_what_a_quorum_needs_and_copies_that_fit() {
         let disks = Disks::default();
         let (paused, needed) = (GroupId(1), GroupId(2));
+        let refuses = |group, is_large| disks.refuses_entries(group, is_large, || false);
         disks.paused.write().insert(paused);
         *disks.own.write() = DiskSpace::new(150, 800, Full);
-        assert!(disks.refuses_entries(paused, false) && !disks.refuses_entries(needed, true));
+        assert!(refuses(paused, true) && !refuses(paused, false) && !refuses(needed, true));
+        assert!(disks.refuses_entries(paused, false, || true));
         assert!(
             disks.has_room_for_snapshot(paused, 50) && !disks.has_room_for_snapshot(paused, 51)
         );
-        *disks.own.write() = DiskSpace::new(50, 800, Full);
-        assert!(disks.refuses_entries(needed, true) && !disks.refuses_entries(needed, false));
-        assert!(!disks.refuses_entries(META_GROUP, true));
+        *disks.own.write() = DiskSpace::new(20, 800, Full);
+        assert!(refuses(needed, true) && !refuses(needed, false) && refuses(paused, false));
+        assert!(!refuses(META_GROUP, true));
     }
 }

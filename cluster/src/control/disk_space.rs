@@ -42,6 +42,7 @@ impl PeerCall for DiskNotice {
 /// Measures the disk for as long as the node runs. `reserve` is the setting `node.disk_reserve_bytes`.
 pub(crate) async fn run(shared: Arc<Shared>, reserve: Option<u64>) {
     let mut published_at = Instant::now();
+    let mut links = shared.network.links();
     loop {
         let before = shared.disks.own().pressure;
         let storage = shared.storage.clone();
@@ -51,7 +52,8 @@ pub(crate) async fn run(shared: Arc<Shared>, reserve: Option<u64>) {
             metrics::disks::space(space);
         }
         let space = shared.disks.own();
-        if space.pressure != before || published_at.elapsed() >= MAX_INTERVAL {
+        let has_new_links = links.borrow_and_update().has_changed();
+        if space.pressure != before || has_new_links || published_at.elapsed() >= MAX_INTERVAL {
             published_at = Instant::now();
             update_hubs(&shared);
             if space.pressure.max(before) > DiskPressure::Sufficient {

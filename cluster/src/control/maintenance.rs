@@ -19,9 +19,9 @@ use crate::replica::group::Group;
 use crate::replica::node_jitter;
 use crate::shared::Shared;
 
-/// The tables are flushed early once they have this many unflushed bytes, shortly before RocksDB would flush them. Most
+/// The tables are flushed early once they have grown by this many bytes, shortly before RocksDB would flush them. Most
 /// log entries are then purged while they are still in the log's memtable, and are written only once.
-const EARLY_FLUSH_BYTES: usize = 48 << 20;
+const EARLY_FLUSH_BYTES: usize = 40 << 20;
 /// How often the unflushed bytes are checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a purge waits for the flush before it.
@@ -31,7 +31,7 @@ const MIN_ENTRIES_KEPT: u64 = membership::MAX_TRANSFER_LAG;
 /// The lower minimum for an idle node, where replicas catch up at once, and for a nearly full disk.
 const MIN_ENTRIES_KEPT_IDLE: u64 = 8;
 /// Minimum interval between compactions of the log files.
-const COMPACTION_INTERVAL: Duration = Duration::from_secs(60);
+const COMPACTION_INTERVAL: Duration = Duration::from_secs(30);
 /// A node is idle if its logs grow by fewer entries than this between two checks.
 const IDLE_ENTRY_THRESHOLD: u64 = 1_000;
 /// Size budget for the logs of an idle node.
@@ -42,6 +42,8 @@ const IDLE_LOG_BYTES: u64 = 32 << 20;
 struct LogChecks {
     /// Sum of the last indexes of all logs.
     end: u64,
+    /// When a flush was last early.
+    last_early_flush: Option<Instant>,
     /// The purges since the last compaction.
     purge: Purge,
     last_compaction: Option<Instant>,
@@ -67,7 +69,9 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         flush(&groups, &timings).await;
         checks.note_purge(purge(&shared, &groups, budget, &timings).await);
         drop(groups);
-        wait_for_next_flush(&shared).await;
+        if wait_for_next_flush(&shared).await {
+            checks.last_early_flush = Some(Instant::now());
+        }
     }
 }
 
@@ -126,23 +130,22 @@ async fn purge(
     purge
 }
 
-async fn wait_for_next_flush(shared: &Shared) {
+/// Returns whether the flush is early because of the number of new bytes.
+async fn wait_for_next_flush(shared: &Shared) -> bool {
     let interval = shared.config.raft.flush_interval;
     let deadline = Instant::now() + time_until_flush(shared.me, shared.clock.now(), interval);
     let pressure = shared.disks.own().pressure;
+    // A long scan keeps flushed memtables alive, so only their growth counts.
+    let mut lowest = shared.storage.state.memtable_bytes();
     loop {
         sleep_until(deadline.min(Instant::now() + POLL_INTERVAL)).await;
-        if Instant::now() >= deadline
-            || is_buffer_full(shared)
-            || shared.disks.own().pressure > pressure
-        {
-            return;
+        let bytes = shared.storage.state.memtable_bytes();
+        lowest = lowest.min(bytes);
+        let is_early = bytes - lowest >= EARLY_FLUSH_BYTES;
+        if is_early || Instant::now() >= deadline || shared.disks.own().pressure > pressure {
+            return is_early;
         }
     }
-}
-
-fn is_buffer_full(shared: &Shared) -> bool {
-    shared.storage.state.memtable_bytes() >= EARLY_FLUSH_BYTES
 }
 
 // === impl LogChecks ===
@@ -155,10 +158,12 @@ impl LogChecks {
         });
         let end = ends.sum::<u64>();
         let growth = end.saturating_sub(std::mem::replace(&mut self.end, end));
-        budget(
-            shared,
-            growth < IDLE_ENTRY_THRESHOLD && !is_buffer_full(shared),
-        )
+        let is_busy = self
+            .last_early_flush
+            .is_some_and(|at| at.elapsed() < 2 * shared.config.raft.flush_interval);
+        let mut budget = budget(shared, growth < IDLE_ENTRY_THRESHOLD && !is_busy);
+        budget.is_over_budget |= is_busy;
+        budget
     }
 
     fn note_purge(&mut self, purge: Purge) {
@@ -233,9 +238,7 @@ fn budget(shared: &Shared, is_idle: bool) -> LogBudget {
         can_retain_for_absent: log_bytes < free.min(timings.log_bytes_for_absent),
         can_retain_for_lagging: log_bytes < free,
         is_snapshot_smaller: shared.storage.state.file_bytes() < log_bytes,
-        is_over_budget: wants_compaction
-            || is_buffer_full(shared)
-            || log_bytes > free.min(timings.log_bytes_kept),
+        is_over_budget: wants_compaction || log_bytes > free.min(timings.log_bytes_kept),
         wants_compaction,
     }
 }

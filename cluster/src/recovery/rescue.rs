@@ -62,12 +62,12 @@ impl Replicas {
             .collect()
     }
 
-    fn has_majority(&self) -> bool {
-        let nodes = self
+    fn has_majority(&self, survivors: &[Survivor]) -> bool {
+        let startable = self
             .0
             .iter()
-            .map(|(_, replica)| replica.node.get())
-            .collect();
+            .filter(|(index, _)| !survivors[*index].has_lost_log);
+        let nodes = startable.map(|(_, replica)| replica.node.get()).collect();
         self.best()
             .is_some_and(|(_, best)| is_majority(&best.voters, &nodes))
     }
@@ -169,7 +169,18 @@ impl Rescue {
 
     /// Whether a group would be without a majority if all survivors were started as they are.
     pub fn is_needed(&self) -> bool {
-        !(self.meta.has_majority() && self.partitions.iter().all(Replicas::has_majority))
+        let mut groups = self.partitions.iter().chain([&self.meta]);
+        !groups.all(|replicas| replicas.has_majority(&self.survivors))
+    }
+
+    /// Returns the survivors whose newest log file is missing.
+    #[doc(hidden)]
+    pub fn nodes_with_lost_log(&self) -> impl Iterator<Item = NodeId> {
+        let damaged = self
+            .survivors
+            .iter()
+            .filter(|survivor| survivor.has_lost_log);
+        damaged.map(|survivor| survivor.node)
     }
 
     /// Returns the id and address of another node that is still running, verified by its certificate.

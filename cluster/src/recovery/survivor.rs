@@ -26,6 +26,8 @@ pub(super) struct Survivor {
     pub(super) node: NodeId,
     pub(super) state: StateStore,
     logs: roost_engine::LogStore,
+    /// Whether the newest file of its log is missing, so that the node cannot start.
+    pub(super) has_lost_log: bool,
 }
 
 /// A survivor's replica of one group.
@@ -61,17 +63,17 @@ impl Survivor {
             node,
             state: storage.state.clone(),
             logs: storage.log.clone(),
+            has_lost_log: false,
         }
     }
 
     pub(super) fn open(dir: &Path) -> Result<Survivor, RecoveryError> {
         let no_data = || RecoveryError::NoData(dir.to_owned());
         switch::complete(dir).map_err(|error| storage::io_error(dir, error))?;
+        let remains = storage::lost_log::open_remains(dir)?;
         // Opening a database would create it.
-        if ![LOG, STATE]
-            .iter()
-            .all(|name| dir.join(name).join("CURRENT").is_file())
-        {
+        let exists = |name: &str| dir.join(name).join("CURRENT").is_file();
+        if !exists(STATE) || (remains.is_none() && !exists(LOG)) {
             return Err(no_data());
         }
         let state = StateStore::open(
@@ -81,9 +83,15 @@ impl Survivor {
         )?;
         storage::check_release(&state, dir)?;
         let (node, _) = storage::owner(&state)?.ok_or_else(no_data)?;
-        storage::lost_log::remember(dir).map_err(|error| storage::io_error(dir, error))?;
-        let logs = roost_engine::LogStore::open(&dir.join(LOG), LogOptions::default())?;
-        Ok(Survivor { node, state, logs })
+        let has_lost_log = remains.is_some();
+        let open = || roost_engine::LogStore::open(&dir.join(LOG), LogOptions::default());
+        let logs = remains.map_or_else(open, Ok)?;
+        Ok(Survivor {
+            node,
+            state,
+            logs,
+            has_lost_log,
+        })
     }
 
     /// Returns the survivor's replica of the meta group, and the state at the end of its log.
@@ -189,9 +197,10 @@ impl Survivor {
         let completeness =
             if !is_full_replica || Some(last) < log.prior_log_end()?.as_ref().map(position) {
                 Completeness::Partial
-            } else if log
-                .vote()?
-                .is_some_and(|vote| vote.committed && vote.leader_id.voted_for == me)
+            } else if !self.has_lost_log
+                && log
+                    .vote()?
+                    .is_some_and(|vote| vote.committed && vote.leader_id.voted_for == me)
             {
                 Completeness::Led
             } else {

@@ -48,7 +48,7 @@ const STATE_PREFIX_BYTES: usize = 8;
 
 /// The size of the first level of a log's or an event table's files. Each compaction of flushed files rewrites that
 /// level. Most log entries are purged before they reach it; events leave it in files of a few megabytes or more.
-const LOG_LEVEL_BYTES: u64 = 256 << 20;
+const LOG_LEVEL_BYTES: u64 = 128 << 20;
 const EVENT_LEVEL_BYTES: u64 = 64 << 20;
 /// The size of the blocks in which events are compressed together.
 const EVENT_BLOCK_BYTES: usize = 32 << 10;
@@ -212,10 +212,12 @@ fn with_insert_hints(prefix_bytes: usize) -> Options {
 ///
 /// Compaction cuts its files at each prefix. They then overlap no older ones, and move down without being rewritten.
 fn append_only(mut options: Options, prefix_bytes: usize, level_bytes: u64) -> Options {
-    let cuts = format!(
-        "sst_partitioner_factory={{id=SstPartitionerFixedPrefixFactory;length={prefix_bytes}}}"
+    // Without the delay of twenty years, the end of any snapshot rewrites each new file to clear its sequence numbers.
+    let text = format!(
+        "sst_partitioner_factory={{id=SstPartitionerFixedPrefixFactory;length={prefix_bytes}}};\
+         bottommost_file_compaction_delay=630720000"
     );
-    let mut options = options.get_options_from_string(cuts).unwrap_or(options);
+    let mut options = options.get_options_from_string(text).unwrap_or(options);
     options.set_max_bytes_for_level_base(level_bytes);
     // Moves the largest files and the widest range deletes first, so that a quiet prefix makes no small files.
     options.set_compaction_pri(CompactionPri::ByCompensatedSize);

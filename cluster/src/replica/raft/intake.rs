@@ -5,15 +5,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use openraft::EntryPayload;
 use openraft::raft::AppendEntriesRequest;
 use roost_engine::GroupId;
+use roost_partition::{Command, Envelope};
 use tokio::time::{Instant, sleep};
 
 use super::Raft;
 use super::encoding::append_request_from;
 use super::log_store::LogStore;
 use super::throttle::Throttle;
-use super::types::{TypeConfig, proposal_bytes};
+use super::types::{Entry, TypeConfig, proposal_bytes};
 use crate::disk::Disks;
 use crate::net::rpc::StreamReceiver;
 
@@ -58,7 +60,9 @@ impl<R: Fn(GroupId) -> Option<u64>> Intake<R> {
         let bytes: usize = request.entries.iter().map(proposal_bytes).sum();
         if self
             .disks
-            .refuses_entries(self.group, bytes >= CATCH_UP_BYTES)
+            .refuses_entries(self.group, bytes >= CATCH_UP_BYTES, || {
+                request.entries.iter().any(has_events)
+            })
         {
             sleep(FULL_DISK_DELAY).await;
             return None;
@@ -84,4 +88,22 @@ impl<R: Fn(GroupId) -> Option<u64>> Intake<R> {
         self.log.wait_for_room().await;
         Some(request)
     }
+}
+
+/// Returns the commands of a partition's entry, or none if it cannot be decoded.
+pub(super) fn commands(entry: &Entry) -> Vec<Command> {
+    let EntryPayload::Normal(proposal) = &entry.payload else {
+        return Vec::new();
+    };
+    let envelope = proposal
+        .command()
+        .ok()
+        .and_then(|bytes| Envelope::decode(&bytes).ok());
+    envelope.map_or_else(Vec::new, |envelope| envelope.commands)
+}
+
+fn has_events(entry: &Entry) -> bool {
+    commands(entry)
+        .iter()
+        .any(|command| matches!(command, Command::AppendEvents(_)))
 }

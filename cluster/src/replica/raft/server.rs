@@ -7,11 +7,9 @@ use std::time::Duration;
 use bytes::{Buf as _, Bytes, BytesMut};
 use dashmap::DashMap;
 use futures::StreamExt as _;
-use openraft::EntryPayload;
 use openraft::raft::{AppendEntriesRequest, AppendResult, VoteRequest};
 use roost_engine::GroupId;
 use roost_model::NodeId;
-use roost_partition::Envelope;
 use tokio::sync::Mutex;
 use tokio::task::unconstrained;
 use tokio::time::Instant;
@@ -22,12 +20,12 @@ use super::encoding::{
     transfer_request_from, vote_request_from, vote_response_bytes,
 };
 use super::guard::HistoryGuard;
-use super::intake::{ApplyStep, CATCH_UP_BYTES, Intake};
+use super::intake::{ApplyStep, CATCH_UP_BYTES, Intake, commands};
 use super::log_store::LogStore;
 use super::pacemaker::Pacemaker;
 use super::snapshot::SnapshotData;
 use super::throttle::Throttle;
-use super::types::{LogId, TypeConfig};
+use super::types::{LogId, TypeConfig, proposal_bytes};
 use crate::blocking;
 use crate::budget::{BackgroundBudget, LatencySource, has_device_write};
 use crate::disk::Disks;
@@ -397,16 +395,11 @@ impl Replica {
 /// Returns whether a partition's request is due for sampling and ends with a device's write. `unsampled` counts the
 /// stream's requests since the last one that was due.
 fn is_sample(request: &AppendEntriesRequest<TypeConfig>, unsampled: &mut u32) -> bool {
-    let last = request.entries.last().map(|entry| &entry.payload);
-    let Some(EntryPayload::Normal(proposal)) = last else {
+    let Some(last) = request.entries.last() else {
         return false;
     };
     *unsampled = (*unsampled + 1) % REQUESTS_PER_SAMPLE;
-    *unsampled == 0
-        && proposal.command_bytes() < CATCH_UP_BYTES
-        && proposal.command().is_ok_and(|bytes| {
-            Envelope::decode(&bytes).is_ok_and(|envelope| has_device_write(&envelope.commands))
-        })
+    *unsampled == 0 && proposal_bytes(last) < CATCH_UP_BYTES && has_device_write(&commands(last))
 }
 
 async fn vote(raft: &Raft, request: VoteRequest<TypeConfig>) -> Result<Bytes, Refused> {

@@ -1,18 +1,16 @@
 //! Checks at startup whether files of the Raft log were removed.
 
-use std::io;
+use std::fs::{self, DirEntry};
 use std::path::{Path, PathBuf};
 
-use roost_engine::{EngineError, find_lost_wal};
+use roost_engine::{EngineError, LogOptions, LogStore, find_lost_wal};
 use roost_model::NodeId;
 
-use super::{LOG, STATE};
+use super::{LOG, STAGING, STATE};
 
 /// Names the newest write-ahead log file until the node stops normally. It lies in the other database's folder, so that
 /// it outlives the log's.
 const MARKER: &str = "roost.running";
-/// The marker's name once a rescue has opened the log without that file, which RocksDB then replaces.
-const LOST_MARKER: &str = "roost.log-lost";
 
 pub(super) fn marker(dir: &Path) -> PathBuf {
     dir.join(STATE).join(MARKER)
@@ -20,9 +18,7 @@ pub(super) fn marker(dir: &Path) -> PathBuf {
 
 /// Fails if the log has lost acknowledged entries. Call it before opening the log.
 pub(super) fn check(dir: &Path, me: NodeId) -> Result<(), EngineError> {
-    let is_marked = dir.join(STATE).join(LOST_MARKER).exists();
-    let marked = is_marked.then(|| dir.join(LOG).join("*.log"));
-    match find_lost_wal(&dir.join(LOG), &marker(dir))?.or(marked) {
+    match find_lost_wal(&dir.join(LOG), &marker(dir))? {
         Some(file) => {
             let file = file.display();
             Err(error(
@@ -34,12 +30,29 @@ pub(super) fn check(dir: &Path, me: NodeId) -> Result<(), EngineError> {
     }
 }
 
-/// Makes [`check`] keep failing after the log is opened, if it fails now.
-pub(crate) fn remember(dir: &Path) -> io::Result<()> {
-    if find_lost_wal(&dir.join(LOG), &marker(dir))?.is_some() {
-        std::fs::rename(marker(dir), dir.join(STATE).join(LOST_MARKER))?;
+/// Opens what remains of a log for which [`check`] fails, or returns `None` for an intact log. It works on a copy, because
+/// opening the original would hide the loss, and make it permanent.
+pub(crate) fn open_remains(dir: &Path) -> Result<Option<LogStore>, EngineError> {
+    if find_lost_wal(&dir.join(LOG), &marker(dir))?.is_none() {
+        return Ok(None);
     }
-    Ok(())
+    let copy = dir.join(STAGING).join(LOG);
+    let open = |files: Vec<DirEntry>| {
+        if copy.exists() {
+            fs::remove_dir_all(&copy)?;
+        }
+        fs::create_dir_all(&copy)?;
+        for file in files.iter().filter(|file| file.path().is_file()) {
+            fs::copy(file.path(), copy.join(file.file_name()))?;
+        }
+        LogStore::open(&copy, LogOptions::default())
+    };
+    let files = fs::read_dir(dir.join(LOG)).into_iter().flatten().flatten();
+    match open(files.collect()) {
+        // The tables are consistent without any log.
+        Err(EngineError::Corruption(_)) => open(Vec::new()).map(Some),
+        opened => opened.map(Some),
+    }
 }
 
 /// Adds the likely cause and the remedies to the description of a missing file.

@@ -45,16 +45,16 @@ pub(super) struct RescueArgs {
     #[arg(long, value_name = "DIR")]
     with: Vec<PathBuf>,
 
-    /// All nodes whose data is permanently lost. Without this option, nothing is changed
+    /// All nodes whose data is permanently lost. Nothing is changed until they are named
     #[arg(long, value_name = "IDS", value_delimiter = ',', num_args = 1..)]
     lost: Vec<u64>,
 
     /// Partitions to resume even though no survivor has a complete replica: 3 for the first hub, HUB/3 for any hub
-    #[arg(long, value_name = "PARTITIONS", value_delimiter = ',', num_args = 1.., requires = "lost", value_parser = AcceptedLoss::parse)]
+    #[arg(long, value_name = "PARTITIONS", value_delimiter = ',', num_args = 1.., value_parser = AcceptedLoss::parse)]
     accept_loss: Vec<AcceptedLoss>,
 
     /// The first hub's name, to skip the confirmation prompt
-    #[arg(long, value_name = "HUB", requires = "lost")]
+    #[arg(long, value_name = "HUB")]
     confirm: Option<String>,
 }
 
@@ -101,7 +101,18 @@ impl RescueArgs {
         );
         rescue.hubs_with_other_site().for_each(warn_of_other_site);
         let lost = list(rescue.lost());
-        if self.lost.is_empty() {
+        for node in rescue.nodes_with_lost_log() {
+            warn(&format!(
+                "node {node} has lost its newest log file, and the writes in it. A backup may be newer"
+            ));
+        }
+        if self.lost.is_empty() && self.confirm.is_none() {
+            if rescue.lost().is_empty() {
+                outln!(
+                    "Nothing has changed. To continue without those writes, add --confirm with the first hub's name"
+                );
+                return Ok(());
+            }
             outln!(
                 "Nothing has changed. If the other nodes are permanently lost, add --lost {lost}"
             );
