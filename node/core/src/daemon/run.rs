@@ -73,7 +73,6 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
 
     let last_used = config.storage.last_used();
     let cluster = start_cluster(&config).await?;
-    state.started(cluster.clone());
     let sampling = memory::sample_periodically();
     tokio::spawn(shutdown.clone().run_until_cancelled_owned(sampling));
     hub::warn_of_ignored_settings(&cluster, config.hub_configuration());
@@ -89,6 +88,7 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
             return Err(error);
         }
     };
+    state.started(cluster.clone());
     let mut ended = tokio::spawn(listeners.ended());
 
     let outcome = tokio::select! {
