@@ -125,7 +125,7 @@ def lag_metric(site):
 
 
 def listed_states(site, *command):
-    return dict(re.findall(r"^ *(\w+\.local) {2,}(\w+)", site.run(*command), re.MULTILINE))
+    return dict(re.findall(r"^ *(\w+\.local) {2,}([a-z]+)", site.run(*command), re.MULTILINE))
 
 
 def roles(pair):
