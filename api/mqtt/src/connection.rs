@@ -77,9 +77,7 @@ pub(crate) trait Dialect: Sized {
     fn on_event(&mut self, link: &mut Link<Self>, event: Self::Event) -> Result<(), Ending>;
 
     /// Writes the packets that have become due. Called before each wait.
-    fn write(&mut self, _link: &Link<Self>) -> Result<(), Ending> {
-        Ok(())
-    }
+    fn write(&mut self, link: &mut Link<Self>) -> Result<(), Ending>;
 
     /// Records an ending on the device, and returns it as the log and the client should see it.
     fn on_ending(&mut self, ending: Ending) -> Ending;
@@ -184,8 +182,8 @@ impl<D: Dialect> Connection<D> {
         while !link.requests.is_empty() {
             let limit = match (link.requests.has_message(), ending) {
                 (true, Ending::Disconnected { .. }) => 2 * MESSAGE_LINGER,
+                (false, _) | (_, Ending::DisksFull) => REQUEST_LINGER,
                 (true, _) => MESSAGE_LINGER,
-                (false, _) => REQUEST_LINGER,
             };
             tokio::select! {
                 biased;

@@ -5,12 +5,14 @@
 mod feature;
 mod filter;
 mod handshake;
+mod held;
 mod subscribe;
 mod subscriptions;
 
 use std::future::poll_fn;
 use std::num::NonZeroU16;
 use std::sync::Arc;
+use std::task::Poll;
 
 use ntex_mqtt::MqttProtocolError;
 use ntex_mqtt::error::SpecViolation;
@@ -23,6 +25,7 @@ use roost_model::{ErrorCode, Identity};
 
 use self::feature::{FeatureState, devicebound, telemetry, twin};
 pub(crate) use self::handshake::{accept, check_login};
+use self::held::HeldEvents;
 use self::subscriptions::Subscriptions;
 use crate::codec::{Inbound, Incoming};
 use crate::connection::{self, Dialect, Pending, Rules};
@@ -38,8 +41,7 @@ pub(crate) struct IotHub {
     /// The ids of the SUBSCRIBE and UNSUBSCRIBE packets that wait for the hub.
     subscribing: Vec<NonZeroU16>,
     features: FeatureState,
-    /// The number of telemetry messages that the hub has not queued yet.
-    waiting_events: u32,
+    held: HeldEvents,
     /// Whether the user name identifies the Node.js SDK.
     is_node_sdk: bool,
 }
@@ -117,8 +119,15 @@ impl Dialect for IotHub {
     }
 
     async fn wait(&mut self, can_send: bool) -> Result<Event, Ending> {
-        let next = poll_fn(|context| self.session.poll_delivery(can_send, context));
-        next.await.map(Event::Delivery).map_err(Ending::Closed)
+        let next = poll_fn(|context| {
+            if self.held.is_close_due(context) {
+                return Poll::Ready(Err(Ending::DisksFull));
+            }
+            self.session
+                .poll_delivery(can_send, context)
+                .map_err(Ending::Closed)
+        });
+        next.await.map(Event::Delivery)
     }
 
     fn on_event(&mut self, link: &mut Link, event: Event) -> Result<(), Ending> {
@@ -132,16 +141,12 @@ impl Dialect for IotHub {
         Ok(())
     }
 
-    /// Messages that wait for disk space must not block twins and methods. The SDKs reconnect and send them again; the
-    /// connection lingers first, so they cannot do that in a tight loop.
-    fn write(&mut self, link: &Link) -> Result<(), Ending> {
-        if self.waiting_events > 0 && self.session.is_out_of_space() && link.is_blocked() {
-            let reason =
-                "the hub's disks are nearly full, and waiting messages block other requests";
-            return Err(
-                PacketError::Hub(Refusal::new(ErrorCode::ThrottlingException, reason)).into(),
-            );
+    fn write(&mut self, link: &mut Link) -> Result<(), Ending> {
+        let waits_for_space = self.held.count > 0 && self.session.is_out_of_space();
+        if waits_for_space && !self.held.needs_ordered_acks {
+            link.acknowledge_delayed();
         }
+        self.held.set_blocked(waits_for_space && link.is_blocked());
         Ok(())
     }
 

@@ -64,8 +64,17 @@ fn query(rest: &str) -> Option<&str> {
 
 /// Returns whether the client is the SDK for Node, by the user name that it writes.
 pub(crate) fn is_node_sdk(username: &str) -> bool {
+    has_client_type(username, "azure-iot-device/")
+}
+
+/// Returns whether the client is the SDK for C#.
+pub(crate) fn is_csharp_sdk(username: &str) -> bool {
+    has_client_type(username, ".NET/")
+}
+
+fn has_client_type(username: &str, prefix: &str) -> bool {
     let query = username.split('?').next_back().unwrap_or_default();
-    value(query, "DeviceClientType").is_some_and(|kind| kind.starts_with("azure-iot-device/"))
+    value(query, "DeviceClientType").is_some_and(|kind| kind.starts_with(prefix))
 }
 
 /// Returns the decoded value of a key in the query. An empty value counts as absent.

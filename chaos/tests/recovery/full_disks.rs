@@ -111,7 +111,7 @@ async fn events_wait_only_while_a_quorum_is_full_and_twins_never_do() -> anyhow:
         .await?;
     let report = "$iothub/twin/PATCH/properties/reported/?$rid=1";
     client
-        .publish(report, br#"{"on": true}"#, QoS::AtMostOnce)
+        .publish(report, br#"{"on": true}"#, QoS::AtLeastOnce)
         .await?
         .await?;
     let response = client.next_message().await.context("disconnected")?;

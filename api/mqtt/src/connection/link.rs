@@ -52,7 +52,16 @@ impl<D: Dialect> Link<D> {
 
     /// Returns whether running requests keep packets from being read, or a finished one from being acknowledged.
     pub(crate) fn is_blocked(&self) -> bool {
-        !self.has_room() || self.publishes.has_delayed_acknowledgement()
+        !self.has_room() || self.publishes.first_delayed().is_some()
+    }
+
+    /// Acknowledges finished requests ahead of the running ones.
+    pub(crate) fn acknowledge_delayed(&mut self) {
+        while let Some(publish) = self.publishes.pop_delayed() {
+            if let Some(id) = publish.packet_id {
+                self.packets.acknowledge(id, publish.qos, None);
+            }
+        }
     }
 
     /// Returns the next packet if it is a QoS 1 PUBLISH that has arrived in full, and the window has room for it. Call it

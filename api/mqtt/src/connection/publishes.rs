@@ -57,12 +57,20 @@ impl<R: Future<Output = Result<(), Refusal>> + Unpin> Publishes<R> {
         self.queue.iter().any(|entry| entry.packet_id == Some(id))
     }
 
-    /// Returns whether a finished publish waits behind a running request.
-    pub(super) fn has_delayed_acknowledgement(&self) -> bool {
-        let outcomes = self.queue.iter().map(|entry| &entry.outcome);
+    /// Returns the index of the first publish that has nothing to store, and waits behind a running request.
+    pub(super) fn first_delayed(&self) -> Option<usize> {
+        let outcomes = self.queue.iter().map(|entry| &entry.outcome).enumerate();
         outcomes
-            .skip_while(|outcome| !matches!(outcome, Outcome::Requested))
-            .any(|outcome| matches!(outcome, Outcome::Done))
+            .skip_while(|(_, outcome)| !matches!(outcome, Outcome::Requested))
+            .find_map(|(index, outcome)| matches!(outcome, Outcome::Done).then_some(index))
+    }
+
+    /// Removes the publish that [`Self::first_delayed`] finds.
+    pub(super) fn pop_delayed(&mut self) -> Option<Pending<R>> {
+        let delayed = self.queue.remove(self.first_delayed()?)?;
+        self.unacknowledged -= usize::from(delayed.packet_id.is_some());
+        self.bytes -= delayed.size;
+        Some(delayed)
     }
 
     /// Appends a publish whose topic, payload and properties have `size` bytes.

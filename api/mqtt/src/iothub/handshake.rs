@@ -18,6 +18,7 @@ use roost_model::network::peer_address;
 use roost_model::{Event, Identity};
 
 use super::feature::{FeatureState, telemetry};
+use super::held::HeldEvents;
 use super::subscriptions::Subscriptions;
 use super::{IotHub, Link, spec_violation};
 use crate::codec::{Codec, PacketIo};
@@ -25,7 +26,7 @@ use crate::connection::{Connection, Worker};
 use crate::drain::Drain;
 use crate::error::{ConnectRefusal, ForbiddenTopic};
 use crate::transport::{Certificates, Client, Transport};
-use crate::username::{Username, is_node_sdk};
+use crate::username::{Username, is_csharp_sdk, is_node_sdk};
 
 /// Maximum packet size of a session in bytes: the largest configurable message, a topic, its
 /// length and the packet id. The hub's own limit may change, and is checked for each packet.
@@ -63,7 +64,9 @@ pub(crate) async fn accept(
         subscriptions: Subscriptions::new(session.resumed().unwrap_or_default()),
         session: Arc::new(session),
         subscribing: Vec::new(),
-        waiting_events: 0,
+        held: HeldEvents::new(is_csharp_sdk(
+            packet.username.as_deref().unwrap_or_default(),
+        )),
         features: FeatureState::default(),
         is_node_sdk: is_node_sdk(packet.username.as_deref().unwrap_or_default()),
     };

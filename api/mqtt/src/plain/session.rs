@@ -97,7 +97,7 @@ impl Dialect for Plain {
         Ok(())
     }
 
-    fn write(&mut self, link: &Link) -> Result<(), Ending> {
+    fn write(&mut self, link: &mut Link) -> Result<(), Ending> {
         self.write_handshakes(link);
         self.write_messages(link)
     }

@@ -4,7 +4,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use roost_edge::{EventBatch, Pushed, Receipt, Refusal, Session};
-use roost_model::Identity;
+use roost_model::{ErrorCode, Identity};
 
 use crate::connection::Outcome;
 use crate::ending::Ending;
@@ -54,7 +54,7 @@ pub(super) fn publish(
         Pushed::First(receipt) => Outcome::Queued(receipt, bytes),
         Pushed::Joined => Outcome::Joined(bytes),
         Pushed::Declined(event) => {
-            client.waiting_events += 1;
+            client.held.count += 1;
             let request = send(Arc::clone(&client.session), packet_id, event);
             return link.start(client, packet_id, size, true, request);
         }
@@ -89,9 +89,12 @@ pub(crate) fn on_queued(
     client: &mut IotHub,
     link: &mut Link,
     queued: Queued,
-) -> Result<(), PacketError> {
-    client.waiting_events -= 1;
-    let receipt = queued.receipt?;
+) -> Result<(), Ending> {
+    client.held.count -= 1;
+    let receipt = queued.receipt.map_err(|refusal| match refusal.code() {
+        ErrorCode::ThrottlingException if client.session.is_out_of_space() => Ending::DisksFull,
+        _ => PacketError::Hub(refusal).into(),
+    })?;
     match queued.packet_id {
         Some(id) => link
             .publishes
