@@ -101,6 +101,24 @@ async fn in_an_opening_group_disabled_links_attach_without_credit_and_are_then_d
 }
 
 #[tokio::test]
+async fn a_csharp_pool_learns_of_a_disabled_device_while_links_keep_attaching() {
+    let device = TestDevice::create("amqp-disabled-busy-pool").await;
+    disable(&device).await;
+    let mut pool = open_pool(3, &device);
+    let mut pace = tokio::time::interval(std::time::Duration::from_secs(1));
+    for handle in DISABLED..DISABLED + 20 {
+        pace.tick().await;
+        let attach = frames::attach(handle, Role::Sender, &telemetry_address(&device));
+        pool.say(&attach).unwrap();
+        if let Performative::Detach(detach) = pool.hear().unwrap().unwrap().performative {
+            let condition = detach.error.unwrap().condition;
+            return assert_eq!(condition.to_string(), "amqp:not-found");
+        }
+    }
+    panic!("no link was detached");
+}
+
+#[tokio::test]
 async fn a_group_may_begin_with_more_disabled_links_than_an_anonymous_client_may_have() {
     let mut peer = open_group();
     let mut handles = DISABLED..;
