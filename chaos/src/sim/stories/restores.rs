@@ -177,8 +177,10 @@ impl Site {
             self.seed
         );
         let id = self.cluster_id(node).unwrap();
+        // A restarted replica names its last leader, and so counts as ready, until that leader's lease has expired.
+        let lease = roost_cluster::RaftTimings::default().election_max;
         assert_eq!(
-            self.write_for(2_000),
+            self.write_for(2_000 + lease.as_millis() as u64),
             BTreeSet::from([id]),
             "seed {}",
             self.seed
