@@ -85,14 +85,14 @@ fn a_read_at_a_leader_that_no_longer_leads_is_found() {
 
 #[test]
 fn a_log_that_is_truncated_too_early_is_found() {
-    assert_found(SeededBug::LostPurgeBound, 2, NOT_HEALED);
+    assert_found(SeededBug::LostPurgeBound, 3, NOT_HEALED);
 }
 
 #[test]
 fn an_event_that_is_stored_twice_is_found() {
     assert_found(
         SeededBug::SkippedDedup,
-        6,
+        1,
         "acknowledged events are stored exactly once",
     );
 }
