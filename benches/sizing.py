@@ -103,7 +103,7 @@ def input_rows(inputs: Inputs) -> list[list[str]]:
         row("memory of a busy node", "memory-over-ten-million-operations", inputs.node_mib, "MiB"),
         row("memory of a connection", "telemetry", inputs.connection_kib, "KiB"),
         row("size of a stored event", "scaling", inputs.stored_bytes, "bytes"),
-        row("limit of a partition", "scaling", inputs.partition_limit[1], "messages a second"),
+        row("estimated limit of a partition", "scaling", inputs.partition_limit[1], "messages a second"),
     ]
 
 
@@ -120,7 +120,7 @@ def main() -> None:
     inputs = read_inputs()
     head = ["devices", "messages a second", "nodes", "cores each", "memory each", "events a day, each", "partitions"]
     results.write(PAGE, "machines", table(head, [machine_row(inputs, devices) for devices in FLEETS]))
-    results.write(PAGE, "inputs", table(["measured", "value"], input_rows(inputs), text_columns=1))
+    results.write(PAGE, "inputs", table(["input", "value"], input_rows(inputs), text_columns=1))
     head = ["messages a second", *(f"{window} in flight for each device" for window in WINDOWS)]
     results.write(PAGE, "capacity", table(head, capacity_rows(inputs), text_columns=1))
 

@@ -12,8 +12,8 @@
 //!                        addresses ◄───────┘ holders renew their leases; the meta leader replaces lost ones
 //! ```
 //!
-//! With a [`ConsensusRuntime`], these tasks run on its threads, except those that call the layer above or read many
-//! rows.
+//! With a [`crate::ConsensusRuntime`], these tasks run on its threads, except those that call the layer above or
+//! read many rows.
 
 mod options;
 

@@ -181,7 +181,7 @@ impl Disks {
             tracing::warn!(
                 bytes,
                 free = self.own().free,
-                "the disk has no room for a copy of a partition"
+                "the disk has no room for a snapshot of a partition"
             );
         }
     }

@@ -28,11 +28,6 @@ pub(super) fn describe_metrics() {
         "times that this node's edge connected to a partition's leader"
     );
     describe_counter!(
-        "roost_early_trims_total",
-        Unit::Count,
-        "times that a partition's oldest events were deleted for disk space"
-    );
-    describe_counter!(
         "roost_link_retries_total",
         Unit::Count,
         "times that no leader of a partition could be reached"
@@ -94,6 +89,15 @@ pub(super) fn describe_metrics() {
     );
     describe_device_actors();
     describe_requests();
+    describe_retention();
+}
+
+fn describe_retention() {
+    describe_counter!(
+        "roost_early_trims_total",
+        Unit::Count,
+        "times that a partition's oldest events were deleted for disk space"
+    );
 }
 
 fn describe_device_actors() {

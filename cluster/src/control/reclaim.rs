@@ -13,11 +13,11 @@ use crate::disk::DiskPressure;
 use crate::replica::partition::PartitionHandle;
 use crate::shared::Shared;
 
-const INTERVAL: Duration = Duration::from_secs(3);
+const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
-        sleep(INTERVAL).await;
+        sleep(CHECK_INTERVAL).await;
         if let Err(error) = reclaim(&shared).await {
             tracing::warn!(%error, "cannot free the disk space of trimmed events");
         }

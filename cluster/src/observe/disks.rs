@@ -198,7 +198,7 @@ impl DiskReport {
     fn problems(&self, node: NodeId, meta: &MetaState) -> impl Iterator<Item = Problem> + use<> {
         let no_room = self.refused_snapshot_bytes.map(|bytes| {
             format!(
-                "node {node} has no room for a copy of a partition, which takes {} MB",
+                "node {node} has no room for a snapshot of a partition, which takes {} MB",
                 bytes / 1_000_000
             )
         });
