@@ -10,6 +10,7 @@ const { fill, submit } = require("./dialog");
 const STORIES = {
   async "a CA is added, verified and deleted"({ hub, tab }) {
     const pki = path.join(hub.folder, "access-pki");
+    fs.rmSync(pki, { recursive: true, force: true });
     const route = "/admin/certificates/works";
     await hub.roost("pki", "device-ca", "--pki", pki);
     await tab.go("access");
