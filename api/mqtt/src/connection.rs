@@ -37,6 +37,7 @@ use tokio::time::{Instant, sleep_until};
 pub(crate) use self::deadlines::WRITE_TIMEOUT;
 pub(crate) use self::link::Link;
 pub(crate) use self::publishes::{Outcome, Pending};
+pub(crate) use self::requests::RequestKind;
 pub(crate) use self::worker::Worker;
 use crate::codec::Incoming;
 use crate::drain::Drain;

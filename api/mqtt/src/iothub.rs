@@ -230,7 +230,7 @@ impl IotHub {
             return self.on_event(link, Event::Ping);
         }
         let session = Arc::clone(&self.session);
-        link.start(self, None, 0, false, async move {
+        link.start_control(self, async move {
             session.wait_for_subscriptions().await;
             Event::Ping
         })

@@ -76,11 +76,15 @@ impl Administration {
         expected_etag: Option<ETag>,
         after: Option<&D>,
     ) -> Result<bool, Error> {
-        let was_created = AtomicBool::new(false);
+        let has_lost_race = AtomicBool::new(false);
         let change = |before: Option<D>| {
-            let is_created = expected_etag.is_none() && before.is_some();
-            was_created.store(is_created, Ordering::Relaxed);
-            Ok(if is_created { before } else { after.cloned() })
+            let already_exists = expected_etag.is_none() && before.is_some();
+            has_lost_race.store(already_exists, Ordering::Relaxed);
+            Ok(if already_exists {
+                before
+            } else {
+                after.cloned()
+            })
         };
         let precondition = expected_etag.map_or(Precondition::None, Precondition::Matches);
         match self
@@ -89,7 +93,7 @@ impl Administration {
             .update_document(id, precondition, change)
             .await
         {
-            Ok(_) => Ok(!was_created.load(Ordering::Relaxed)),
+            Ok(_) => Ok(!has_lost_race.load(Ordering::Relaxed)),
             Err(error) if error.code() == ErrorCode::PreconditionFailed => Ok(false),
             Err(error) => Err(error.into()),
         }

@@ -131,10 +131,14 @@ impl Shared {
         // The meta group itself refuses to remove an unknown node or the last node.
         if meta.nodes.contains_key(&node) && meta.nodes.len() > 1 {
             let members: BTreeSet<NodeId> = meta.nodes.keys().copied().collect();
-            let (led, reports) = tokio::join!(self.query_leaders(&members), self.query_reports());
-            let led = led.into_iter().flat_map(|(_, led)| led);
-            let led = led.map(|led| (led.group, led)).collect();
-            check_removable(node, &members, &meta, &led, &reports)?;
+            let (by_node, reports) =
+                tokio::join!(self.query_leaders(&members), self.query_reports());
+            let leaders = by_node
+                .into_iter()
+                .flat_map(|(_, groups)| groups)
+                .map(|leader| (leader.group, leader))
+                .collect();
+            check_removable(node, &members, &meta, &leaders, &reports)?;
             // A node that is down cannot supply data, so its stores do not block the removal.
             if self.reaches(node) {
                 let stores = self.query_stores(Check::Current).await;
@@ -176,7 +180,7 @@ impl Shared {
         let response = call.await.ok();
         let decoded =
             response.and_then(|bytes| codec::decode::<Vec<LeaderReport>>(VERSION, &bytes).ok());
-        decoded.map(|(_, led)| led).unwrap_or_default()
+        decoded.map(|(_, reports)| reports).unwrap_or_default()
     }
 
     /// The groups that this node leads, confirmed by a majority of each.
@@ -223,21 +227,21 @@ pub(crate) fn check_removable(
     node: NodeId,
     members: &BTreeSet<NodeId>,
     meta: &MetaState,
-    led: &BTreeMap<u32, LeaderReport>,
+    leaders: &BTreeMap<u32, LeaderReport>,
     reports: &Reports,
 ) -> Result<(), RemovalError> {
     for group in std::iter::once(META_GROUP).chain(meta.partition_groups()) {
-        let Some(led) = led.get(&group.0) else {
+        let Some(leader) = leaders.get(&group.0) else {
             check_leaderless(node, group, meta, reports)?;
             continue;
         };
-        let others: BTreeSet<NodeId> = led
+        let others: BTreeSet<NodeId> = leader
             .reached
             .iter()
             .copied()
             .filter(|other| *other != node && members.contains(other))
             .collect();
-        let lost = led
+        let lost = leader
             .voters
             .iter()
             .find(|voters| voters.intersection(&others).count() * 2 <= voters.len());
@@ -313,9 +317,9 @@ mod tests {
         node: NodeId,
         members: &BTreeSet<NodeId>,
         meta: &MetaState,
-        led: &BTreeMap<u32, LeaderReport>,
+        leaders: &BTreeMap<u32, LeaderReport>,
     ) -> Result<(), RemovalError> {
-        super::check_removable(node, members, meta, led, &Reports::default())
+        super::check_removable(node, members, meta, leaders, &Reports::default())
     }
 
     fn nodes<const N: usize>(ids: [u64; N]) -> BTreeSet<NodeId> {
@@ -323,7 +327,10 @@ mod tests {
     }
 
     /// The meta group and one partition, both with these voters.
-    fn led(voters: &[BTreeSet<NodeId>], reached: BTreeSet<NodeId>) -> BTreeMap<u32, LeaderReport> {
+    fn leader_reports(
+        voters: &[BTreeSet<NodeId>],
+        reached: BTreeSet<NodeId>,
+    ) -> BTreeMap<u32, LeaderReport> {
         let groups = [META_GROUP, partition_group(FIRST_HUB, PartitionId(0))];
         let of = |group: u32| LeaderReport {
             group,
@@ -336,12 +343,12 @@ mod tests {
     #[test]
     fn one_of_three_nodes_can_be_removed_whether_up_or_down() {
         let members = nodes([1, 2, 3]);
-        let all = led(&[nodes([1, 2, 3])], nodes([1, 2, 3]));
+        let all = leader_reports(&[nodes([1, 2, 3])], nodes([1, 2, 3]));
         assert_eq!(
             check_removable(NodeId(3), &members, &with_hubs(&[1]), &all),
             Ok(())
         );
-        let without = led(&[nodes([1, 2, 3])], nodes([1, 2]));
+        let without = leader_reports(&[nodes([1, 2, 3])], nodes([1, 2]));
         assert_eq!(
             check_removable(NodeId(3), &members, &with_hubs(&[1]), &without),
             Ok(())
@@ -352,7 +359,7 @@ mod tests {
     fn removal_is_refused_while_a_removed_node_is_still_a_voter() {
         // Node 1 was removed, and its replica has not moved to node 3 yet.
         let members = nodes([2, 3, 4]);
-        let group = led(&[nodes([1, 2, 4])], nodes([2, 4]));
+        let group = leader_reports(&[nodes([1, 2, 4])], nodes([2, 4]));
         let refused = check_removable(NodeId(4), &members, &with_hubs(&[1]), &group).unwrap_err();
         assert_eq!(
             refused.to_string(),
@@ -368,7 +375,7 @@ mod tests {
     #[test]
     fn removal_is_refused_while_another_voter_is_down() {
         let members = nodes([1, 2, 3]);
-        let group = led(&[nodes([1, 2, 3])], nodes([1, 2]));
+        let group = leader_reports(&[nodes([1, 2, 3])], nodes([1, 2]));
         assert!(check_removable(NodeId(2), &members, &with_hubs(&[1]), &group).is_err());
     }
 
@@ -376,7 +383,7 @@ mod tests {
     fn removal_must_leave_a_majority_in_both_joint_voter_sets() {
         let members = nodes([2, 3, 4, 5]);
         let change = [nodes([1, 2, 3]), nodes([2, 3, 4])];
-        let group = led(&change, nodes([2, 3, 4]));
+        let group = leader_reports(&change, nodes([2, 3, 4]));
         assert_eq!(
             check_removable(NodeId(4), &members, &with_hubs(&[1]), &group),
             Ok(())
@@ -387,7 +394,7 @@ mod tests {
     #[test]
     fn a_leaderless_group_blocks_removal() {
         let members = nodes([1, 2, 3]);
-        let group = led(&[nodes([1, 2, 3])], nodes([1, 2, 3]));
+        let group = leader_reports(&[nodes([1, 2, 3])], nodes([1, 2, 3]));
         let refused = check_removable(NodeId(3), &members, &with_hubs(&[2]), &group);
         assert_eq!(refused, Err(RemovalError::NoLeader("partition 1".into())));
         let refused = check_removable(NodeId(3), &members, &with_hubs(&[1, 1]), &group);

@@ -14,6 +14,12 @@ use crate::headers::if_match;
 use crate::respond::HandlerResult;
 use crate::{json, offload, respond};
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum UpdateMode {
+    Merge,
+    Replace,
+}
+
 /// Reads a device's twin.
 #[cfg_attr(test, utoipa::path(get, path = "/twins/{id}", operation_id = "getTwin",
     responses((status = 200, body = TwinDocumentSchema, headers(("ETag" = String))), (status = 404))))]
@@ -44,7 +50,7 @@ pub(crate) async fn get_module(call: Call) -> HandlerResult {
         (status = 413, description = "A section would exceed its size limit"))))]
 pub(crate) async fn patch_device(call: Call) -> HandlerResult {
     let device = call.device()?;
-    change(call, device, false).await
+    change(call, device, UpdateMode::Merge).await
 }
 
 /// Merges tags and desired properties into a module's twin.
@@ -52,7 +58,7 @@ pub(crate) async fn patch_device(call: Call) -> HandlerResult {
     extensions(("x-variant-of" = json!("updateTwin")))))]
 pub(crate) async fn patch_module(call: Call) -> HandlerResult {
     let module = call.module()?;
-    change(call, module, false).await
+    change(call, module, UpdateMode::Merge).await
 }
 
 /// Replaces tags or desired properties of a device's twin, or both; an omitted section is unchanged.
@@ -60,7 +66,7 @@ pub(crate) async fn patch_module(call: Call) -> HandlerResult {
     extensions(("x-variant-of" = json!("updateTwin")))))]
 pub(crate) async fn put_device(call: Call) -> HandlerResult {
     let device = call.device()?;
-    change(call, device, true).await
+    change(call, device, UpdateMode::Replace).await
 }
 
 /// Replaces tags or desired properties of a module's twin, or both; an omitted section is unchanged.
@@ -68,7 +74,7 @@ pub(crate) async fn put_device(call: Call) -> HandlerResult {
     extensions(("x-variant-of" = json!("updateTwin")))))]
 pub(crate) async fn put_module(call: Call) -> HandlerResult {
     let module = call.module()?;
-    change(call, module, true).await
+    change(call, module, UpdateMode::Replace).await
 }
 
 async fn get(call: &Call, identity: &Identity) -> HandlerResult {
@@ -81,7 +87,8 @@ async fn get(call: &Call, identity: &Identity) -> HandlerResult {
     twin_response(view?, configurations?).await
 }
 
-async fn change(mut call: Call, identity: Identity, replace: bool) -> HandlerResult {
+async fn change(mut call: Call, identity: Identity, mode: UpdateMode) -> HandlerResult {
+    let replace = mode == UpdateMode::Replace;
     let precondition = if_match(call.headers()).unwrap_or(Precondition::None);
     let limits = call.edge().limits();
     let unknown_fields = call.unknown_fields;

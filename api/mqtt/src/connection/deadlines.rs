@@ -19,10 +19,26 @@ pub(super) struct Deadlines {
     timer: Pin<Box<Sleep>>,
     idle_timeout: Duration,
     heard_at: Instant,
-    /// While a packet is incomplete: the start of the current period, and the bytes received since.
-    partial: Option<(Instant, usize)>,
+    /// The current period, while a packet is incomplete.
+    partial: Option<ReadPeriod>,
     blocked_at: Option<Instant>,
     was_listening: bool,
+}
+
+/// A period over which the read rate is measured.
+#[derive(Clone, Copy)]
+struct ReadPeriod {
+    started_at: Instant,
+    bytes: usize,
+}
+
+impl ReadPeriod {
+    fn start() -> Self {
+        Self {
+            started_at: Instant::now(),
+            bytes: 0,
+        }
+    }
 }
 
 impl Deadlines {
@@ -45,7 +61,7 @@ impl Deadlines {
 
     /// Counts bytes of an incomplete packet. The minimum rate applies until [`Self::on_complete`].
     pub(super) fn on_partial(&mut self, bytes: usize) {
-        self.partial.get_or_insert_with(|| (Instant::now(), 0)).1 += bytes;
+        self.partial.get_or_insert_with(ReadPeriod::start).bytes += bytes;
     }
 
     pub(super) fn on_complete(&mut self) {
@@ -60,12 +76,12 @@ impl Deadlines {
     pub(super) fn poll(&mut self, is_listening: bool, context: &mut Context<'_>) -> Poll<Ending> {
         if is_listening && !self.was_listening {
             self.on_activity();
-            self.partial = self.partial.map(|_| (self.heard_at, 0));
+            self.partial = self.partial.map(|_| ReadPeriod::start());
         }
         self.was_listening = is_listening;
         loop {
             let read = is_listening.then(|| match self.partial {
-                Some((since, _)) => since + READ_RATE_PERIOD,
+                Some(period) => period.started_at + READ_RATE_PERIOD,
                 None => self.heard_at + self.idle_timeout,
             });
             let write = self.blocked_at.map(|since| since + WRITE_TIMEOUT);
@@ -80,8 +96,10 @@ impl Deadlines {
                 _ if next > self.timer.deadline() => self.timer.as_mut().reset(next),
                 _ if write == Some(next) => return Poll::Ready(Ending::WriteTimeout),
                 None => return Poll::Ready(Ending::KeepAlive),
-                Some((_, ..=MIN_BYTES_PER_PERIOD)) => return Poll::Ready(Ending::ReadTimeout),
-                Some(_) => self.partial = Some((Instant::now(), 0)),
+                Some(period) if period.bytes <= MIN_BYTES_PER_PERIOD => {
+                    return Poll::Ready(Ending::ReadTimeout);
+                }
+                Some(_) => self.partial = Some(ReadPeriod::start()),
             }
         }
     }

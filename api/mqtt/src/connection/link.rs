@@ -9,7 +9,7 @@ use roost_edge::Refusal;
 use super::Dialect;
 use super::publishes::{Outcome, Publishes};
 use super::reader::Reader;
-use super::requests::Requests;
+use super::requests::{RequestKind, Requests};
 use super::worker::Worker;
 use crate::codec::{Inbound, PacketIo};
 use crate::ending::Ending;
@@ -77,22 +77,30 @@ impl<D: Dialect> Link<D> {
     /// Starts the request of a packet of `size` bytes, and passes its result to [`Dialect::on_event`]: at once if it
     /// does not have to wait, and otherwise from the loop, which goes on meanwhile.
     ///
-    /// `publish_id` reserves a place in the order of acknowledgements, which [`Publishes::resolve`] must fill. A request
-    /// `is_message` if it carries data that would be lost with the connection.
+    /// `publish_id` reserves a place in the order of acknowledgements, which [`Publishes::resolve`] must fill.
     pub(crate) fn start(
         &mut self,
         dialect: &mut D,
         publish_id: Option<NonZeroU16>,
         size: usize,
-        is_message: bool,
+        kind: RequestKind,
         request: impl Future<Output = D::Event> + Send + 'static,
     ) -> Result<(), Ending> {
         if publish_id.is_some() {
             self.publishes.push(publish_id, 1, size, Outcome::Requested);
         }
         let own_size = publish_id.is_none().then_some(size);
-        let result = self.requests.start(own_size, is_message, request);
+        let result = self.requests.start(own_size, kind, request);
         result.map_or(Ok(()), |event| dialect.on_event(self, event))
+    }
+
+    /// As [`Self::start`], for a packet other than PUBLISH. Its size does not count against the window.
+    pub(crate) fn start_control(
+        &mut self,
+        dialect: &mut D,
+        request: impl Future<Output = D::Event> + Send + 'static,
+    ) -> Result<(), Ending> {
+        self.start(dialect, None, 0, RequestKind::Control, request)
     }
 
     /// Sends a PINGRESP. A client pings when it has nothing else to send, so the window's memory is released too.

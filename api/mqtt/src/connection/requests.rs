@@ -14,11 +14,19 @@ pub(super) struct Requests<T> {
     spare: Option<ReusableBoxFuture<'static, T>>,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RequestKind {
+    /// The request carries data that would be lost with the connection.
+    Message,
+    /// The request only reads, or changes the state of the session.
+    Control,
+}
+
 struct Request<T> {
     future: ReusableBoxFuture<'static, T>,
     /// The packet's size in bytes, or `None` if the window already counts the packet as a publish.
     size: Option<usize>,
-    is_message: bool,
+    kind: RequestKind,
 }
 
 impl<T: 'static> Requests<T> {
@@ -34,7 +42,9 @@ impl<T: 'static> Requests<T> {
     }
 
     pub(super) fn has_message(&self) -> bool {
-        self.running.iter().any(|request| request.is_message)
+        self.running
+            .iter()
+            .any(|request| request.kind == RequestKind::Message)
     }
 
     /// Returns the number and the total size of the requests that count against the window.
@@ -48,7 +58,7 @@ impl<T: 'static> Requests<T> {
     pub(super) fn start(
         &mut self,
         size: Option<usize>,
-        is_message: bool,
+        kind: RequestKind,
         request: impl Future<Output = T> + Send + 'static,
     ) -> Option<T> {
         let request = unconstrained(request);
@@ -64,11 +74,7 @@ impl<T: 'static> Requests<T> {
             self.spare = Some(future);
             return Some(result);
         }
-        self.running.push(Request {
-            future,
-            size,
-            is_message,
-        });
+        self.running.push(Request { future, size, kind });
         None
     }
 

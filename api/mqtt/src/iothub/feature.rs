@@ -17,7 +17,7 @@ use roost_model::{Channel, Identity};
 use super::filter::OutboundTopic;
 use super::{IotHub, Link};
 use crate::codec::Inbound;
-use crate::connection::Outcome;
+use crate::connection::{Outcome, RequestKind};
 use crate::ending::Ending;
 use crate::error::{ForbiddenTopic, PacketError};
 
@@ -86,9 +86,12 @@ pub(super) fn publish(
             return telemetry::publish(client, link, batch, packet_id, size, event);
         }
         Some(InboundTopic::Twin(request)) => {
-            let is_report = matches!(request, twin::TwinRequest::Report { .. });
+            let kind = match request {
+                twin::TwinRequest::Report { .. } => RequestKind::Message,
+                _ => RequestKind::Control,
+            };
             let request = twin::serve(Arc::clone(session), packet_id, request, payload);
-            return link.start(client, packet_id, size, is_report, request);
+            return link.start(client, packet_id, size, kind, request);
         }
         Some(InboundTopic::MethodResponse(topic)) => {
             method::on_response(client, link, topic, &payload);

@@ -93,7 +93,7 @@ impl IotHub {
         self.subscriptions.mark_requested(&change);
         self.subscribing.push(id);
         let session = Arc::clone(&self.session);
-        link.start(self, None, 0, false, async move {
+        link.start_control(self, async move {
             let changing = session.subscribe_with_retry(move |channels| change.apply(channels));
             let channels = changing.await;
             Event::Subscribed(Box::new(Changed {

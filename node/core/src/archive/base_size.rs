@@ -5,7 +5,8 @@ use roost_model::document::{DocumentKey, FileStoreSettings};
 
 use super::writer::TimelineWriter;
 
-/// A hub's limits count up to this size. They may be far above its contents, and larger parts take more memory.
+/// Caps the estimate that is derived from a hub's storage limits. The limits may be far above the hub's contents, and
+/// larger parts take more memory.
 const MAX_LIMIT_BYTES: u64 = 500 << 30;
 
 impl TimelineWriter {

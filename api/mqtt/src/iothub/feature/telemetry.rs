@@ -6,7 +6,7 @@ use std::sync::Arc;
 use roost_edge::{EventBatch, Pushed, Receipt, Refusal, Session};
 use roost_model::{ErrorCode, Identity};
 
-use crate::connection::Outcome;
+use crate::connection::{Outcome, RequestKind};
 use crate::ending::Ending;
 use crate::error::PacketError;
 use crate::iothub::{Event, IotHub, Link};
@@ -56,7 +56,7 @@ pub(super) fn publish(
         Pushed::Declined(event) => {
             client.held.count += 1;
             let request = send(Arc::clone(&client.session), packet_id, event);
-            return link.start(client, packet_id, size, true, request);
+            return link.start(client, packet_id, size, RequestKind::Message, request);
         }
     };
     if packet_id.is_some() {

@@ -17,7 +17,8 @@ Examples:
   roost standby set b.example.com          only trust the other site
 
 Each site has its own setting. The command also lets this cluster dial the other site and replay
-its log. If the primary's cluster has a cluster key, a planned failover needs that once there.";
+its log. If the primary's cluster has a cluster key, run this command once at the primary
+before the first planned failover.";
 
 /// Change how this site reaches the other one, and trust it; needs the cluster key, if there is one
 #[derive(Debug, Args)]
