@@ -16,7 +16,7 @@ use roost_cluster::rpc::Stream;
 use roost_files::{FileStore, HubFolder};
 use roost_model::document::FileStoreSettings;
 use roost_model::file::{BlockRecord, FileOverhead, UploadId};
-use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind};
+use roost_model::routing::{Endpoint, EndpointType, Failure, FailureKind};
 use roost_model::{ETag, ErrorCode, HubId, NodeId, PartitionId, Timestamp};
 use roost_partition::NotificationLimits;
 use tokio::sync::watch;
@@ -163,7 +163,7 @@ impl Context {
     pub(crate) async fn object_store(&self, name: &str) -> Result<Arc<dyn ObjectStore>, Failure> {
         let not_found = |reason: String| Failure::new(FailureKind::NotFound, reason);
         let routing = self.routing().unwrap_or_default();
-        let found = routing.document.endpoints.named(name);
+        let found = routing.document.endpoints.get(name);
         let (kind, endpoint) =
             found.ok_or_else(|| not_found(format!("the hub has no endpoint {name}")))?;
         self.open_object_store(kind, endpoint, false).await
@@ -173,7 +173,7 @@ impl Context {
     /// unless `is_confined` is set.
     pub(crate) async fn open_object_store(
         &self,
-        kind: EndpointKind,
+        kind: EndpointType,
         endpoint: &Endpoint,
         is_confined: bool,
     ) -> Result<Arc<dyn ObjectStore>, Failure> {
@@ -187,7 +187,7 @@ impl Context {
         let destination = Destination {
             hub,
             partition: PartitionId(0),
-            kind,
+            kind: kind.to_released(),
             endpoint: endpoint.clone(),
             file_name: String::new(),
         };

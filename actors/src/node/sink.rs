@@ -12,7 +12,9 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use roost_model::oidc::IssuerSettings;
-use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind, RoutedMessage, Secret};
+use roost_model::routing::{
+    Endpoint, EndpointKind, EndpointType, Failure, FailureKind, RoutedMessage, Secret,
+};
 use roost_model::{HubName, PartitionId, Timestamp};
 
 #[doc(hidden)]
@@ -228,6 +230,14 @@ pub struct Destination {
     pub endpoint: Endpoint,
     /// The name of the file to write. Empty unless the endpoint writes files.
     pub file_name: String,
+}
+
+#[doc(hidden)]
+impl Destination {
+    /// Returns the endpoint's type, which `kind` cannot always express.
+    pub fn endpoint_type(&self) -> EndpointType {
+        EndpointType::from_released(self.kind, &self.endpoint)
+    }
 }
 
 /// One connection to an endpoint, or one file. By default it is dropped after a failure other than throttling.

@@ -12,16 +12,18 @@ use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
 use reqwest::header::{CONTENT_TYPE, HeaderMap};
 use reqwest::{Client, StatusCode};
-use roost_actors::sink::{Destination, Report, Sink, Step, Verdict};
-use roost_model::routing::{Endpoint, Failure, FailureKind, RoutedMessage};
+use roost_actors::sink::{Destination, Report, Step};
+use roost_model::routing::{Endpoint, FailureKind, RoutedMessage};
 use roost_model::{HubName, Timestamp};
 use tokio::time::timeout;
 use url::Url;
 
 use crate::dial::{Dialer, Server};
+use crate::failure::SinkError;
 use crate::forms::write_json;
 use crate::http::{self, Credentials};
 use crate::invalid::{InvalidSetting, invalid, urls};
+use crate::protocol_sink::{ProtocolSink, Verdict};
 use crate::tls::Tls;
 use crate::transport::Transport;
 use alert::Alert;
@@ -81,7 +83,7 @@ impl Settings {
         self,
         to: &Destination,
         dialer: &Dialer,
-    ) -> Result<Box<dyn Sink>, Failure> {
+    ) -> Result<Box<dyn ProtocolSink>, SinkError> {
         Ok(Box::new(Alertmanager {
             hub: to.hub.clone(),
             clients: self.clients(dialer)?,
@@ -91,7 +93,7 @@ impl Settings {
     }
 
     /// Posts an empty list to each instance, which makes it check the path and the credentials.
-    pub(crate) async fn probe(self, dialer: &Dialer, report: &mut Report) -> Result<(), Failure> {
+    pub(crate) async fn probe(self, dialer: &Dialer, report: &mut Report) -> Result<(), SinkError> {
         let clients = self.clients(dialer)?;
         let requests = Vec::from_iter(self.urls.iter().zip(&clients).map(|(url, client)| {
             timeout(PROBE_TIMEOUT, self.post(client, url, b"[]", Timestamp(0)))
@@ -101,7 +103,7 @@ impl Settings {
             match answer {
                 Ok(Ok(())) => report.pass(Step::Right, format!("{} accepts alerts", server(url))),
                 Ok(Err(failure)) => failures.push(failure),
-                Err(_) => failures.push(Failure::new(
+                Err(_) => failures.push(SinkError::new(
                     FailureKind::Timeout,
                     format!("{}: no answer within {PROBE_TIMEOUT:?}", server(url)),
                 )),
@@ -116,7 +118,7 @@ impl Settings {
         Ok(())
     }
 
-    fn clients(&self, dialer: &Dialer) -> Result<Vec<Client>, Failure> {
+    fn clients(&self, dialer: &Dialer) -> Result<Vec<Client>, SinkError> {
         let client = |url| http::client(url, &self.tls, dialer);
         self.urls.iter().map(client).collect()
     }
@@ -128,7 +130,7 @@ impl Settings {
         url: &Url,
         body: &[u8],
         now: Timestamp,
-    ) -> impl Future<Output = Result<(), Failure>> + use<> {
+    ) -> impl Future<Output = Result<(), SinkError>> + use<> {
         let request = client
             .post(url.clone())
             .header(CONTENT_TYPE, "application/json")
@@ -141,7 +143,9 @@ impl Settings {
                 match http::post(request, |status| status == StatusCode::OK, now).await {
                     Verdict::Failed(failure) => failure,
                     // Every alert that the hub writes is valid, so a refusal is a fault of the endpoint.
-                    Verdict::Refused(reason) => Failure::new(FailureKind::InternalError, reason),
+                    Verdict::Refused(reason, cause) => {
+                        SinkError::new(FailureKind::InternalError, reason).with_cause(cause)
+                    }
                     _ => return Ok(()),
                 };
             failure.reason = format!("{server}: {}", failure.reason);
@@ -171,7 +175,7 @@ fn server(url: &Url) -> Server {
 
 impl Alertmanager {
     /// Posts to all instances. Fails with the first failure if none accepts the request.
-    async fn post_to_all(&mut self, body: &[u8], now: Timestamp) -> Result<(), Failure> {
+    async fn post_to_all(&mut self, body: &[u8], now: Timestamp) -> Result<(), SinkError> {
         let mut pending = FuturesUnordered::new();
         for (url, client) in self.settings.urls.iter().zip(&self.clients) {
             pending.push(self.settings.post(client, url, body, now));
@@ -196,13 +200,13 @@ impl Alertmanager {
     }
 }
 
-impl Sink for Alertmanager {
+impl ProtocolSink for Alertmanager {
     /// Without messages, posts an empty list, which shows whether Alertmanager is up.
     fn send<'a>(
         &'a mut self,
         messages: &'a [RoutedMessage],
         now: Timestamp,
-    ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
+    ) -> BoxFuture<'a, Result<Vec<Verdict>, SinkError>> {
         Box::pin(async move {
             let mut body = vec![b'['];
             let mut count = 0;

@@ -8,14 +8,14 @@ use futures::future::BoxFuture;
 use reqwest::Client;
 use reqwest::header::CONTENT_TYPE;
 use roost_actors::sink::Confinement;
-use roost_model::routing::{Endpoint, Failure};
+use roost_model::routing::Endpoint;
 use roost_provisioning::Webhook;
 use tokio::time::Instant;
 use url::{Origin, Url};
 
 use crate::config::RoutingConfig;
 use crate::dial::Dialer;
-use crate::failure::transient;
+use crate::failure::{SinkError, transient};
 use crate::http;
 use crate::tls::Tls;
 
@@ -41,7 +41,11 @@ impl AllocationWebhook {
         }
     }
 
-    async fn client(&self, url: &Url, confinement: Option<Confinement>) -> Result<Client, Failure> {
+    async fn client(
+        &self,
+        url: &Url,
+        confinement: Option<Confinement>,
+    ) -> Result<Client, SinkError> {
         let key = (
             url.origin(),
             confinement.as_ref().map(|confined| confined.nodes.clone()),

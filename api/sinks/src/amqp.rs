@@ -12,18 +12,20 @@ use fe2o3_amqp::types::definitions::{AmqpError, ErrorCondition, LinkError};
 use fe2o3_amqp::types::messaging::{Outcome, Target};
 use fe2o3_amqp::types::primitives::Symbol;
 use futures::future::BoxFuture;
-use roost_actors::sink::{Destination, Report, Sink, Step, Verdict};
+use roost_actors::sink::{Destination, Report, Step};
 use roost_model::routing::{
-    ConnectionParts, Endpoint, EndpointKind, Failure, FailureKind, RoutedMessage, Secret,
+    ConnectionParts, Endpoint, EndpointType, FailureKind, RoutedMessage, Secret,
 };
 use roost_model::{HubName, Timestamp};
 use url::Url;
 
 use crate::batching::{first_of_each_sender, place_verdicts};
+use crate::cause::Cause;
 use crate::dial::{Dialer, Server};
-use crate::failure::{Deadline, describe};
+use crate::failure::{Deadline, SinkError, cause_of, describe};
 use crate::invalid::{InvalidSetting, first_url, invalid, parameter};
 use crate::metered::Meter;
+use crate::protocol_sink::{ProtocolSink, Verdict};
 use crate::tls::{self, Tls};
 use crate::transport::Transport;
 use frames::{CheckedFrames, FrameErrorSlot};
@@ -50,7 +52,7 @@ struct Link {
     meter: Meter,
     frame_error: FrameErrorSlot,
     hub: HubName,
-    kind: EndpointKind,
+    kind: EndpointType,
 }
 
 impl Settings {
@@ -112,7 +114,7 @@ impl Settings {
         destination: &Destination,
         dialer: &Dialer,
         report: &mut Report,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SinkError> {
         let attached = format!("the server opened a link that sends to {}", self.address);
         Box::pin(self.connect(destination, dialer)).await?;
         report.pass(Step::Login, "the server accepts the login");
@@ -128,7 +130,7 @@ impl Settings {
         self,
         destination: &Destination,
         dialer: &Dialer,
-    ) -> Result<Box<dyn Sink>, Failure> {
+    ) -> Result<Box<dyn ProtocolSink>, SinkError> {
         let meter = Meter::default();
         let frame_error = FrameErrorSlot::default();
         let stream = meter.attach(tls::open(dialer, &self.server, self.tls.as_ref()).await?);
@@ -173,35 +175,36 @@ impl Settings {
             meter,
             frame_error,
             hub: destination.hub.clone(),
-            kind: destination.kind,
+            kind: destination.endpoint_type(),
         }))
     }
 
-    fn open_failure(&self, error: &OpenError) -> Failure {
+    fn open_failure(&self, error: &OpenError) -> SinkError {
         match (error, &self.virtual_host) {
-            (OpenError::SaslError { code, .. }, _) => Failure::new(
+            (OpenError::SaslError { code, .. }, _) => SinkError::new(
                 FailureKind::Unauthorized,
                 format!("the server rejected the user name or password (SASL {code:?})"),
             ),
             // RabbitMQ closes the connection without a reason.
-            (error, Some(name)) => Failure::new(
+            (error, Some(name)) => SinkError::new(
                 FailureKind::NotFound,
                 format!(
                     "the virtual host {name} cannot be opened; it may not exist, or this user may lack access: {}",
                     describe(error)
                 ),
-            ),
-            (error, None) => failure(describe(error)),
+            )
+            .with_cause(cause_of(error).unwrap_or(Cause::UnknownNamespace)),
+            (error, None) => failure(describe(error)).with_cause(cause_of(error)),
         }
     }
 }
 
-impl Sink for Link {
+impl ProtocolSink for Link {
     fn send<'a>(
         &'a mut self,
         messages: &'a [RoutedMessage],
         _: Timestamp,
-    ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
+    ) -> BoxFuture<'a, Result<Vec<Verdict>, SinkError>> {
         Box::pin(async move {
             self.meter.reset();
             let indices = first_of_each_sender(messages, WINDOW);
@@ -250,14 +253,14 @@ fn verdict(outcome: Result<Outcome, SendError>) -> Verdict {
     match outcome {
         Ok(Outcome::Accepted(_)) => Verdict::Accepted,
         Ok(Outcome::Rejected(rejected)) => match rejected.error {
-            None => Verdict::Failed(Failure::new(
+            None => Verdict::Failed(SinkError::new(
                 FailureKind::Throttled,
                 "the server rejects messages without a reason; its queue may be full",
             )),
             Some(error) => match error.condition {
                 ErrorCondition::LinkError(LinkError::MessageSizeExceeded)
                 | ErrorCondition::AmqpError(AmqpError::DecodeError | AmqpError::InvalidField) => {
-                    Verdict::Refused(error.to_string())
+                    Verdict::Refused(error.to_string(), None)
                 }
                 _ => Verdict::Failed(failure(error.to_string())),
             },
@@ -271,7 +274,7 @@ fn verdict(outcome: Result<Outcome, SendError>) -> Verdict {
 }
 
 /// Classifies an error by its text: the library nests the peer's condition at varying depths, but always prints it.
-fn failure(reason: String) -> Failure {
+fn failure(reason: String) -> SinkError {
     let kinds = [
         ("NotFound", FailureKind::NotFound),
         ("UnauthorizedAccess", FailureKind::Unauthorized),
@@ -281,8 +284,7 @@ fn failure(reason: String) -> Failure {
     let kind = kinds
         .iter()
         .find(|(condition, _)| reason.contains(condition));
-    Failure::new(
-        kind.map_or(FailureKind::Transient, |(_, kind)| *kind),
-        reason,
-    )
+    let kind = kind.map_or(FailureKind::Transient, |(_, kind)| *kind);
+    let cause = (kind == FailureKind::Unauthorized).then_some(Cause::MissingRight);
+    SinkError::new(kind, reason).with_cause(cause)
 }

@@ -2,8 +2,9 @@
 
 use std::collections::HashSet;
 
-use roost_actors::sink::Verdict;
 use roost_model::routing::RoutedMessage;
+
+use crate::protocol_sink::Verdict;
 
 /// The search for another sender stops after this many consecutive messages from senders that are already in the batch.
 const MAX_LOOKAHEAD: usize = 64;
@@ -31,7 +32,7 @@ impl BatchBisector {
     pub(crate) fn record_verdict(&mut self, count: usize, verdict: Verdict) -> Vec<Verdict> {
         match verdict {
             Verdict::Accepted => self.limit = self.limit.saturating_mul(2).min(self.max_size),
-            Verdict::Refused(_) if count > 1 => {
+            Verdict::Refused(..) if count > 1 => {
                 self.limit = count / 2;
                 return Vec::new();
             }
@@ -88,7 +89,7 @@ mod tests {
         while verdicts.len() < numbers.len() {
             let batch = bisector.batch(&numbers[verdicts.len()..]);
             let verdict = if batch.iter().any(|number| bad.contains(number)) {
-                Verdict::Refused(String::new())
+                Verdict::Refused(String::new(), None)
             } else {
                 Verdict::Accepted
             };

@@ -6,11 +6,13 @@ use std::sync::Arc;
 use futures::future::join_all;
 use roost_actors::sink::Confinement;
 use roost_edge::Network;
-use roost_model::routing::{Failure, FailureKind};
+use roost_model::routing::FailureKind;
 use tokio::net::{TcpStream, lookup_host};
 use url::Url;
 
+use crate::cause::Cause;
 use crate::config::RoutingConfig;
+use crate::failure::SinkError;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Dialer {
@@ -74,7 +76,7 @@ impl Dialer {
         }
     }
 
-    pub(crate) fn check_allowed(&self, address: IpAddr) -> Result<(), Failure> {
+    pub(crate) fn check_allowed(&self, address: IpAddr) -> Result<(), SinkError> {
         // Linux connects the unspecified address to the loopback.
         let effective = match address.to_canonical() {
             IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
@@ -85,48 +87,51 @@ impl Dialer {
         if let Some(network) =
             denied.find(|network| network.contains(address) || network.contains(effective))
         {
-            return Err(Failure::new(
-                FailureKind::Unauthorized,
-                format!(
-                    "{address} is in {network}, which is listed in the node's routing.denied_networks"
-                ),
-            ));
+            let reason = format!(
+                "{address} is in {network}, which is listed in the node's routing.denied_networks"
+            );
+            let failure = SinkError::new(FailureKind::Unauthorized, reason);
+            return Err(failure.with_cause(Cause::DeniedNetwork));
         }
         match self.confined.as_deref() {
             Some((confinement, nodes)) if nodes.contains(&effective) || is_local(effective) => {
-                confinement.violate(&format!(
-                    "{address} is an address of a node, which only the first hub may reach \
+                confinement
+                    .violate(&format!(
+                        "{address} is an address of a node, which only the first hub may reach \
                  (under least privilege, only its owner) \
                  unless the operator changes routing.denied_networks"
-                ))
+                    ))
+                    .map_err(|failure| SinkError::from(failure).with_cause(Cause::DeniedNetwork))
             }
             _ => Ok(()),
         }
     }
 
     /// Resolves a server. Fails if any of the host's addresses is denied.
-    pub(crate) async fn resolve(&self, server: &Server) -> Result<Vec<SocketAddr>, Failure> {
+    pub(crate) async fn resolve(&self, server: &Server) -> Result<Vec<SocketAddr>, SinkError> {
         let resolved = lookup_host((server.host.as_str(), server.port))
             .await
             .map_err(|error| {
-                Failure::new(
+                SinkError::new(
                     FailureKind::NotFound,
                     format!("cannot resolve {}: {error}", server.host),
                 )
+                .with_cause(Cause::Unreachable)
             })?;
         resolved
             .map(|address| self.check_allowed(address.ip()).map(|()| address))
             .collect()
     }
 
-    pub(crate) async fn connect(&self, server: &Server) -> Result<TcpStream, Failure> {
+    pub(crate) async fn connect(&self, server: &Server) -> Result<TcpStream, SinkError> {
         let stream = TcpStream::connect(&*self.resolve(server).await?).await;
         let stream = stream.and_then(|stream| stream.set_nodelay(true).map(|()| stream));
         stream.map_err(|error| {
-            Failure::new(
+            SinkError::new(
                 FailureKind::Transient,
                 format!("cannot connect to {server}: {error}"),
             )
+            .with_cause(Cause::Unreachable)
         })
     }
 }

@@ -1,10 +1,12 @@
-//! Converts library errors and timeouts to failures.
+//! The error of all sinks, and its conversion from library errors and timeouts.
 
 use std::error::Error;
 use std::time::Duration;
 
 use roost_model::routing::{Failure, FailureKind};
 use tokio::time::{Instant, timeout_at};
+
+use crate::cause::Cause;
 
 /// The timeout for one batch. It is shorter than the route worker's timeout, which would discard the verdicts received
 /// so far.
@@ -43,10 +45,83 @@ const TLS_ERRORS: [(&str, &str); 7] = [
     ),
 ];
 
-/// Formats an error and its sources, omitting repeated messages.
+/// The causes that the messages of rustls and hyper reveal. The first match applies.
+const LIBRARY_CAUSES: &[(&str, Cause)] = &[
+    ("not valid for name", Cause::CertificateName),
+    ("NotValidForName", Cause::CertificateName),
+    ("certificate expired", Cause::CertificateValidity),
+    ("certificate not valid yet", Cause::CertificateValidity),
+    ("invalid peer certificate", Cause::UntrustedCertificate),
+    ("fatal alert: CertificateRequired", Cause::ClientCertificate),
+    ("fatal alert: BadCertificate", Cause::ClientCertificate),
+    ("fatal alert: CertificateUnknown", Cause::ClientCertificate),
+    ("fatal alert: UnknownCA", Cause::ClientCertificate),
+    ("fatal alert: HandshakeFailure", Cause::ClientCertificate),
+    ("fatal alert", Cause::TlsHandshake),
+    ("message of type InvalidContentType", Cause::TlsHandshake),
+    ("tls handshake eof", Cause::TlsHandshake),
+    (
+        "connection closed before message completed",
+        Cause::ClosedWithoutResponse,
+    ),
+];
+
+/// A [`Failure`] with its cause, which is set where the failure occurs.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{reason}")]
+pub(crate) struct SinkError {
+    pub(crate) kind: FailureKind,
+    pub(crate) reason: String,
+    pub(crate) retry_after: Option<Duration>,
+    pub(crate) cause: Option<Cause>,
+}
+
+impl SinkError {
+    pub(crate) fn new(kind: FailureKind, reason: impl AsRef<str>) -> Self {
+        Failure::new(kind, reason).into()
+    }
+
+    /// Sets the cause, unless `cause` is `None`.
+    pub(crate) fn with_cause(mut self, cause: impl Into<Option<Cause>>) -> Self {
+        self.cause = cause.into().or(self.cause);
+        self
+    }
+}
+
+impl From<Failure> for SinkError {
+    fn from(failure: Failure) -> Self {
+        Self {
+            kind: failure.kind,
+            reason: failure.reason,
+            retry_after: failure.retry_after,
+            cause: None,
+        }
+    }
+}
+
+impl From<SinkError> for Failure {
+    fn from(error: SinkError) -> Self {
+        Self {
+            kind: error.kind,
+            reason: error.reason,
+            retry_after: error.retry_after,
+        }
+    }
+}
+
+/// Formats an error and its sources, and explains the errors of TLS.
 pub(crate) fn describe(error: &(dyn Error + 'static)) -> String {
+    TLS_ERRORS
+        .into_iter()
+        .fold(join_sources(error), |text, (message, explanation)| {
+            text.replace(message, explanation)
+        })
+}
+
+/// Formats an error and its sources, omitting repeated messages.
+fn join_sources(error: &(dyn Error + 'static)) -> String {
     let causes = std::iter::successors(error.source(), |cause| (*cause).source());
-    let text = causes
+    causes
         .map(ToString::to_string)
         .fold(error.to_string(), |text, cause| {
             if text.contains(&cause) {
@@ -54,16 +129,18 @@ pub(crate) fn describe(error: &(dyn Error + 'static)) -> String {
             } else {
                 format!("{text}: {cause}")
             }
-        });
-    TLS_ERRORS
-        .into_iter()
-        .fold(text, |text, (message, explanation)| {
-            text.replace(message, explanation)
         })
 }
 
-pub(crate) fn transient(error: impl Error + 'static) -> Failure {
-    Failure::new(FailureKind::Transient, describe(&error))
+/// Classifies a library's error. That of an HTTP client may have the dialer's error among its sources.
+pub(crate) fn cause_of(error: &(dyn Error + 'static)) -> Option<Cause> {
+    std::iter::successors(Some(error), |source| (*source).source())
+        .find_map(|source| source.downcast_ref::<SinkError>()?.cause)
+        .or_else(|| Cause::find(&join_sources(error), LIBRARY_CAUSES))
+}
+
+pub(crate) fn transient(error: impl Error + 'static) -> SinkError {
+    SinkError::new(FailureKind::Transient, describe(&error)).with_cause(cause_of(&error))
 }
 
 /// The deadline for a server's response to one batch.
@@ -78,14 +155,44 @@ impl Deadline {
     /// Awaits `work` until the deadline. A result that is ready is returned even after the deadline.
     pub(crate) async fn run<T>(
         self,
-        work: impl Future<Output = Result<T, Failure>>,
-    ) -> Result<T, Failure> {
+        work: impl Future<Output = Result<T, SinkError>>,
+    ) -> Result<T, SinkError> {
         let timed_out = |_| {
-            Failure::new(
+            SinkError::new(
                 FailureKind::Timeout,
                 format!("no answer within {RESPONSE_TIMEOUT:?}"),
             )
         };
         timeout_at(self.0, work).await.map_err(timed_out)?
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::Error::{AlertReceived, InvalidCertificate};
+    use rustls::{AlertDescription, CertificateError};
+
+    use super::*;
+
+    #[test]
+    fn the_errors_of_rustls_are_classified() {
+        let certificate = |error| transient(InvalidCertificate(error)).cause;
+        let alert = |description| transient(AlertReceived(description)).cause;
+        assert_eq!(
+            certificate(CertificateError::NotValidForName),
+            Some(Cause::CertificateName)
+        );
+        assert_eq!(
+            certificate(CertificateError::UnknownIssuer),
+            Some(Cause::UntrustedCertificate)
+        );
+        assert_eq!(
+            alert(AlertDescription::CertificateRequired),
+            Some(Cause::ClientCertificate)
+        );
+        assert_eq!(
+            alert(AlertDescription::ProtocolVersion),
+            Some(Cause::TlsHandshake)
+        );
     }
 }

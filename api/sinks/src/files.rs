@@ -23,17 +23,18 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use roost_actors::HubClient;
-use roost_actors::sink::{Confinement, Destination, ObjectStore, Report, Sink, Step, Verdict};
+use roost_actors::sink::{Confinement, Destination, ObjectStore, Report, Step};
 use roost_model::Timestamp;
 use roost_model::routing::{
-    Encoding, Endpoint, EndpointKind, Failure, FailureKind, FileSettings, RoutedMessage,
+    Encoding, Endpoint, EndpointType, FailureKind, FileSettings, RoutedMessage,
 };
 use tokio::task::spawn_blocking;
 
 use crate::config::RoutingConfig;
 use crate::dial::Dialer;
-use crate::failure::transient;
+use crate::failure::{SinkError, transient};
 use crate::invalid::InvalidSetting;
+use crate::protocol_sink::{ProtocolSink, Verdict};
 use crate::transport::Transport;
 pub use blocking::BlockingBucket;
 use content::{Content, Encoder};
@@ -78,7 +79,7 @@ impl Settings {
         self,
         endpoint: &Endpoint,
         dialer: &Dialer,
-    ) -> Option<Result<Arc<dyn ObjectStore>, Failure>> {
+    ) -> Option<Result<Arc<dyn ObjectStore>, SinkError>> {
         let Store::Remote(remote) = self.location.store else {
             return None;
         };
@@ -104,7 +105,7 @@ impl Settings {
         dialer: &Dialer,
         confinement: Option<&Confinement>,
         report: &mut Report,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SinkError> {
         let path = self.location.prefix + probe::FILE_NAME;
         match self.location.store {
             Store::Folder(root) => {
@@ -112,7 +113,9 @@ impl Settings {
                 StagedFile::create(root, hub, path, confinement.cloned()).await?;
                 report.pass(Step::Right, "this node can create a file in the folder");
             }
-            Store::Remote(remote) if destination.kind == EndpointKind::StorageContainers => {
+            Store::Remote(remote)
+                if destination.endpoint_type() == EndpointType::StorageContainers =>
+            {
                 probe::container(&remote.open(dialer)?, &path, report).await?;
             }
             Store::Remote(remote) => probe::bucket(&remote.open(dialer)?, &path, report).await?,
@@ -130,7 +133,7 @@ impl Settings {
         dialer: &Dialer,
         confinement: Option<&Confinement>,
         hub: Option<HubClient>,
-    ) -> Result<Box<dyn Sink>, Failure> {
+    ) -> Result<Box<dyn ProtocolSink>, SinkError> {
         let path = self.location.prefix + &destination.file_name;
         let writer = match self.location.store {
             Store::Folder(root) => Writer::Folder(
@@ -145,7 +148,7 @@ impl Settings {
             Store::Remote(remote) => Writer::Object(remote.open(dialer)?.upload(&path)?),
             Store::Hub => {
                 let not_started =
-                    || Failure::new(FailureKind::InternalError, "the hub is starting");
+                    || SinkError::new(FailureKind::InternalError, "the hub is starting");
                 Writer::Hub(HubFile::create(hub.ok_or_else(not_started)?, &path)?)
             }
         };
@@ -166,9 +169,9 @@ impl File {
     async fn write(
         &mut self,
         encode: impl FnOnce(&mut Encoder) -> Vec<u8> + Send + 'static,
-    ) -> Result<Content, Failure> {
+    ) -> Result<Content, SinkError> {
         let already_failed = || {
-            Failure::new(
+            SinkError::new(
                 FailureKind::InternalError,
                 "an earlier write to the file failed",
             )
@@ -184,7 +187,7 @@ impl File {
         Ok(self.encoder.insert(encoder).content())
     }
 
-    async fn publish(&mut self) -> Result<(), Failure> {
+    async fn publish(&mut self) -> Result<(), SinkError> {
         let content = self.write(Encoder::flush).await?;
         let other_name = content::name_with_digest(&self.name, Some(&content));
         // If the name contains the digest, an existing file has the same content. This matters with write-only
@@ -209,19 +212,19 @@ impl File {
             return Ok(());
         }
         self.other_name = (!is_named_by_content).then_some(other_name);
-        Err(Failure::new(
+        Err(SinkError::new(
             FailureKind::Transient,
             format!("another file has the name {}", self.name),
         ))
     }
 }
 
-impl Sink for File {
+impl ProtocolSink for File {
     fn send<'a>(
         &'a mut self,
         messages: &'a [RoutedMessage],
         _: Timestamp,
-    ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
+    ) -> BoxFuture<'a, Result<Vec<Verdict>, SinkError>> {
         Box::pin(async move {
             let page = messages.to_vec();
             self.write(move |encoder| encoder.encode(&page)).await?;
@@ -233,7 +236,7 @@ impl Sink for File {
         self.encoder.as_ref().map_or(0, Encoder::bytes)
     }
 
-    fn finish(&mut self) -> BoxFuture<'_, Result<(), Failure>> {
+    fn finish(&mut self) -> BoxFuture<'_, Result<(), SinkError>> {
         Box::pin(self.publish())
     }
 

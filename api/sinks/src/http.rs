@@ -6,14 +6,15 @@ use std::time::{Duration, UNIX_EPOCH};
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue, LOCATION, RETRY_AFTER};
 use reqwest::{Client, RequestBuilder, Response, StatusCode, redirect};
-use roost_actors::sink::Verdict;
 use roost_model::Timestamp;
-use roost_model::routing::{Endpoint, Failure, FailureKind, Secret};
+use roost_model::routing::{Endpoint, FailureKind, Secret};
 use url::{Host, Url};
 
+use crate::cause::Cause;
 use crate::dial::{Dialer, Server};
-use crate::failure::{Deadline, transient};
+use crate::failure::{Deadline, SinkError, transient};
 use crate::invalid::{InvalidSetting, invalid};
+use crate::protocol_sink::Verdict;
 use crate::tls::Tls;
 
 /// The number of response bytes read for an error message.
@@ -25,6 +26,18 @@ const RESERVED_HEADERS: [&str; 4] = [
     "transfer-encoding",
 ];
 
+/// The causes that the error responses of web servers, InfluxDB and object stores reveal.
+pub(crate) const RESPONSE_CAUSES: &[(&str, Cause)] = &[
+    ("to an HTTPS server", Cause::HttpsRequired),
+    ("sent to HTTPS port", Cause::HttpsRequired),
+    ("AuthorizationHeaderMalformed", Cause::WrongRegion),
+    ("PermanentRedirect", Cause::WrongRegion),
+    ("AccessDenied", Cause::MissingRight),
+    ("AuthorizationPermissionMismatch", Cause::MissingRight),
+    ("UnauthorizedAccess", Cause::MissingRight),
+    ("not authorized to write", Cause::MissingRight),
+];
+
 /// The credentials of an HTTP request.
 pub(crate) enum Credentials {
     None,
@@ -34,7 +47,7 @@ pub(crate) enum Credentials {
 
 /// Builds a client for requests to `url`. It follows no redirect and uses no proxy: either would bypass the dialer's
 /// check for denied networks.
-pub(crate) fn client(url: &Url, tls: &Tls, dialer: &Dialer) -> Result<Client, Failure> {
+pub(crate) fn client(url: &Url, tls: &Tls, dialer: &Dialer) -> Result<Client, SinkError> {
     match url.host() {
         Some(Host::Ipv4(address)) => dialer.check_allowed(address.into())?,
         Some(Host::Ipv6(address)) => dialer.check_allowed(address.into())?,
@@ -152,21 +165,24 @@ pub(crate) async fn post(
     if is_accepted(status) {
         return Verdict::Accepted;
     }
-    let reason = match content.as_deref().unwrap_or_default().trim() {
+    let content = content.unwrap_or_default();
+    let cause = Cause::find(&content, RESPONSE_CAUSES);
+    let reason = match content.trim() {
         "" => format!("HTTP {status}{note}"),
         content => format!("HTTP {status}{note}: {content}"),
     };
     let kind = match status.as_u16() {
-        400 | 413 | 422 => return Verdict::Refused(reason),
+        400 | 413 | 422 => return Verdict::Refused(reason, cause),
         401 | 403 => FailureKind::Unauthorized,
         200..400 | 404 | 410 => FailureKind::NotFound,
         408 | 504 => FailureKind::Timeout,
         429 | 503 => FailureKind::Throttled,
         _ => FailureKind::InternalError,
     };
-    Verdict::Failed(Failure {
+    Verdict::Failed(SinkError {
         retry_after,
-        ..Failure::new(kind, reason)
+        cause,
+        ..SinkError::new(kind, reason)
     })
 }
 

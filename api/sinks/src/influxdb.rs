@@ -4,15 +4,17 @@ pub(crate) mod line;
 
 use futures::future::BoxFuture;
 use reqwest::{Client, StatusCode};
-use roost_actors::sink::{Report, Sink, Step, Verdict};
+use roost_actors::sink::{Report, Step};
 use roost_model::Timestamp;
-use roost_model::routing::{Endpoint, Failure, RoutedMessage};
+use roost_model::routing::{Endpoint, RoutedMessage};
 use url::Url;
 
 use crate::batching::BatchBisector;
 use crate::dial::Dialer;
+use crate::failure::SinkError;
 use crate::http::{self, Credentials};
 use crate::invalid::{InvalidSetting, first_url, invalid, parameter};
+use crate::protocol_sink::{ProtocolSink, Verdict};
 use crate::tls::Tls;
 use crate::transport::Transport;
 
@@ -62,7 +64,7 @@ impl Settings {
         })
     }
 
-    pub(crate) fn connect(self, dialer: &Dialer) -> Result<Box<dyn Sink>, Failure> {
+    pub(crate) fn connect(self, dialer: &Dialer) -> Result<Box<dyn ProtocolSink>, SinkError> {
         Ok(Box::new(Influx {
             client: http::client(&self.url, &self.tls, dialer)?,
             bisector: BatchBisector::new(BATCH_LINES),
@@ -75,16 +77,18 @@ impl Settings {
     }
 
     /// Writes no points, which makes the server check the credentials, the database and the right to write.
-    pub(crate) async fn probe(self, dialer: &Dialer, report: &mut Report) -> Result<(), Failure> {
+    pub(crate) async fn probe(self, dialer: &Dialer, report: &mut Report) -> Result<(), SinkError> {
         let client = http::client(&self.url, &self.tls, dialer)?;
         match self.write(&client, String::new(), Timestamp(0)).await {
             Verdict::Failed(failure) => return Err(failure),
             // Later versions of InfluxDB refuse an empty write.
-            Verdict::Refused(reason) if reason.contains("points") || reason.contains("empty") => {
+            Verdict::Refused(reason, _)
+                if reason.contains("points") || reason.contains("empty") =>
+            {
                 let reason = format!("the server refuses a write without points: {reason}");
                 report.skip(Step::Right, reason);
             }
-            Verdict::Refused(reason) => report.fail(Step::Target, reason, &["url"]),
+            Verdict::Refused(reason, _) => report.fail(Step::Target, reason, &["url"]),
             _ => report.pass(Step::Right, "the server accepted a write without points"),
         }
         Ok(())
@@ -98,12 +102,12 @@ impl Settings {
     }
 }
 
-impl Sink for Influx {
+impl ProtocolSink for Influx {
     fn send<'a>(
         &'a mut self,
         messages: &'a [RoutedMessage],
         now: Timestamp,
-    ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
+    ) -> BoxFuture<'a, Result<Vec<Verdict>, SinkError>> {
         Box::pin(async move {
             let mut body = String::new();
             let mut count = 0;

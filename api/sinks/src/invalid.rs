@@ -1,7 +1,9 @@
 //! Validation of endpoint settings.
 
-use roost_model::routing::{Endpoint, Failure, FailureKind};
+use roost_model::routing::{Endpoint, FailureKind};
 use url::Url;
+
+use crate::failure::SinkError;
 
 /// An invalid endpoint setting. Never contains a secret.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -25,9 +27,9 @@ pub(crate) fn invalid(field: &'static str, requirement: impl ToString) -> Invali
 }
 
 /// Used when this node rejects settings that another node accepted and saved.
-impl From<InvalidSetting> for Failure {
+impl From<InvalidSetting> for SinkError {
     fn from(error: InvalidSetting) -> Self {
-        Failure::new(FailureKind::InternalError, error.to_string())
+        SinkError::new(FailureKind::InternalError, error.to_string())
     }
 }
 

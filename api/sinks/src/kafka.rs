@@ -22,10 +22,11 @@ mod sequences;
 mod settings;
 mod wire;
 
-use roost_actors::sink::{Destination, Sink};
-use roost_model::routing::Failure;
+use roost_actors::sink::Destination;
 
 use crate::dial::Dialer;
+use crate::failure::SinkError;
+use crate::protocol_sink::ProtocolSink;
 use cluster::Cluster;
 use connection::Client;
 use producer::Producer;
@@ -36,7 +37,7 @@ impl Settings {
         self,
         destination: &Destination,
         dialer: &Dialer,
-    ) -> Result<Box<dyn Sink>, Failure> {
+    ) -> Result<Box<dyn ProtocolSink>, SinkError> {
         let cluster = Cluster::connect(Client::new(self, destination, dialer)).await?;
         Ok(Box::new(Producer::new(cluster, destination.hub.clone())))
     }

@@ -22,6 +22,7 @@ mod alertmanager;
 mod allocation;
 mod amqp;
 mod batching;
+mod cause;
 mod config;
 mod dial;
 mod failure;
@@ -38,6 +39,7 @@ mod oidc;
 mod otlp;
 mod postgresql;
 mod probe;
+mod protocol_sink;
 mod site;
 mod template;
 mod test_slots;
@@ -54,15 +56,17 @@ use roost_actors::sink::{
     SiteCall, SiteFailure,
 };
 use roost_model::Timestamp;
-use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind};
+use roost_model::routing::{Endpoint, EndpointKind, EndpointType, Failure, FailureKind};
 
 pub use allocation::AllocationWebhook;
 pub use config::RoutingConfig;
 use dial::Dialer;
+use failure::SinkError;
 #[doc(hidden)]
 pub use files::BlockingBucket;
 use invalid::InvalidSetting;
 pub use otlp::{InvalidOtlpConfig, OtlpConfig, OtlpExporter};
+use protocol_sink::{ProtocolSink, SinkAdapter};
 pub use tls::TrustedCertificates;
 
 /// Opens a sink for any kind of endpoint.
@@ -103,13 +107,11 @@ impl Sinks {
         self.hubs.get_or_init(|| hubs.clone());
     }
 
-    fn parse(&self, kind: EndpointKind, endpoint: &Endpoint) -> Result<Settings, InvalidSetting> {
-        use EndpointKind::*;
+    fn parse(&self, kind: EndpointType, endpoint: &Endpoint) -> Result<Settings, InvalidSetting> {
+        use EndpointType::*;
         tls::check(endpoint)?;
         Ok(match kind {
-            Http if endpoint.is_alertmanager() => {
-                Settings::Alertmanager(alertmanager::Settings::parse(endpoint)?)
-            }
+            Alertmanager => Settings::Alertmanager(alertmanager::Settings::parse(endpoint)?),
             Http => Settings::Webhook(webhook::Settings::parse(endpoint)?),
             Kafka => Settings::Kafka(Box::new(kafka::Settings::parse(endpoint)?)),
             Objects | StorageContainers => {
@@ -129,9 +131,10 @@ impl Sinks {
         &self,
         destination: &Destination,
         confinement: Option<&Confinement>,
-    ) -> Result<Box<dyn Sink>, Failure> {
+    ) -> Result<Box<dyn ProtocolSink>, SinkError> {
         let dialer = &Dialer::new(&self.config, confinement).await;
-        let opening: BoxFuture<'_, _> = match self.parse(destination.kind, &destination.endpoint)? {
+        let settings = self.parse(destination.endpoint_type(), &destination.endpoint)?;
+        let opening: BoxFuture<'_, _> = match settings {
             Settings::Webhook(settings) => return settings.connect(destination, dialer),
             Settings::Alertmanager(settings) => return settings.connect(destination, dialer),
             Settings::Influxdb(settings) => return settings.connect(dialer),
@@ -155,11 +158,20 @@ impl Sinks {
         };
         opening.await
     }
+
+    async fn open_for_worker(
+        &self,
+        destination: &Destination,
+        confinement: Option<&Confinement>,
+    ) -> Result<Box<dyn Sink>, Failure> {
+        let sink = self.open(destination, confinement).await?;
+        Ok(Box::new(SinkAdapter(sink)))
+    }
 }
 
 impl Connector for Sinks {
     fn check(&self, kind: EndpointKind, endpoint: &Endpoint) -> Result<(), String> {
-        let parsed = self.parse(kind, endpoint);
+        let parsed = self.parse(EndpointType::from_released(kind, endpoint), endpoint);
         parsed.map(drop).map_err(|error| error.to_string())
     }
 
@@ -167,7 +179,7 @@ impl Connector for Sinks {
         &'a self,
         destination: &'a Destination,
     ) -> BoxFuture<'a, Result<Box<dyn Sink>, Failure>> {
-        Box::pin(self.open(destination, None))
+        Box::pin(self.open_for_worker(destination, None))
     }
 
     fn connect_confined<'a>(
@@ -175,7 +187,7 @@ impl Connector for Sinks {
         destination: &'a Destination,
         confinement: &'a Confinement,
     ) -> BoxFuture<'a, Result<Box<dyn Sink>, Failure>> {
-        Box::pin(self.open(destination, Some(confinement)))
+        Box::pin(self.open_for_worker(destination, Some(confinement)))
     }
 
     fn test<'a>(
@@ -209,7 +221,8 @@ impl Connector for Sinks {
     ) -> BoxFuture<'a, Result<Arc<dyn ObjectStore>, Failure>> {
         Box::pin(async move {
             let dialer = Dialer::new(&self.config, confinement).await;
-            let opened = match self.parse(destination.kind, &destination.endpoint)? {
+            let settings = self.parse(destination.endpoint_type(), &destination.endpoint);
+            let opened = match settings.map_err(SinkError::from)? {
                 Settings::Files(settings) => settings.open_bucket(&destination.endpoint, &dialer),
                 _ => None,
             };
@@ -217,7 +230,8 @@ impl Connector for Sinks {
                 "the endpoint {} is not an object store: expected s3://, gs:// or a storage container",
                 destination.endpoint.name
             );
-            opened.unwrap_or_else(|| Err(Failure::new(FailureKind::NotFound, reason)))
+            let opened = opened.ok_or_else(|| Failure::new(FailureKind::NotFound, reason))?;
+            opened.map_err(Failure::from)
         })
     }
 }

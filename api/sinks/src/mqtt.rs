@@ -8,19 +8,21 @@ use std::borrow::Cow;
 
 use bytes::BytesMut;
 use futures::future::BoxFuture;
-use roost_actors::sink::{Destination, Report, Sink, Step, Verdict};
-use roost_model::routing::{Encoding, Endpoint, Failure, FailureKind, RoutedMessage, Secret};
+use roost_actors::sink::{Destination, Report, Step};
+use roost_model::routing::{Encoding, Endpoint, FailureKind, RoutedMessage, Secret};
 use roost_model::{HubName, Timestamp};
 use roost_mqtt::client::{
     BrokerLimits, ConnectOptions, Packet, Version, encode_connect, encode_publish,
 };
 use tokio::io::AsyncWriteExt as _;
 
+use crate::cause::Cause;
 use crate::dial::{Dialer, Server};
-use crate::failure::{Deadline, transient};
+use crate::failure::{Deadline, SinkError, transient};
 use crate::forms::{JsonRecord, global_id, write_json};
 use crate::invalid::{InvalidSetting, first_url, invalid, parameter};
 use crate::metered::{Meter, Metered};
+use crate::protocol_sink::{ProtocolSink, Verdict};
 use crate::template::Template;
 use crate::tls::{self, Stream, Tls};
 use crate::transport::Transport;
@@ -111,7 +113,7 @@ impl Settings {
         destination: &Destination,
         dialer: &Dialer,
         report: &mut Report,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SinkError> {
         Box::pin(self.connect(destination, dialer)).await?;
         report.pass(Step::Login, "the broker accepts the connection");
         report.skip(
@@ -125,7 +127,7 @@ impl Settings {
         self,
         destination: &Destination,
         dialer: &Dialer,
-    ) -> Result<Box<dyn Sink>, Failure> {
+    ) -> Result<Box<dyn ProtocolSink>, SinkError> {
         // Every leader uses the same client id, so that the broker disconnects the previous leader.
         let client_id = match &self.client_id {
             Some(id) => id.replace("{partition}", &destination.partition.to_string()),
@@ -182,7 +184,7 @@ impl Settings {
                     version = Version::Three;
                 }
                 Ok(Some((Reason::SUCCESS, _))) => {
-                    return Err(Failure::new(
+                    return Err(SinkError::new(
                         FailureKind::InternalError,
                         "the broker does not support QoS 1",
                     ));
@@ -191,7 +193,7 @@ impl Settings {
                     return Err(failure("the broker refused the connection", reason));
                 }
                 Ok(None) => {
-                    return Err(Failure::new(
+                    return Err(SinkError::new(
                         FailureKind::InternalError,
                         "the server does not answer as an MQTT broker",
                     ));
@@ -220,7 +222,7 @@ impl MqttSink {
         &mut self,
         messages: &[RoutedMessage],
         verdicts: &mut Vec<Verdict>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SinkError> {
         let window = self.limits.receive_maximum.min(WINDOW);
         let mut in_flight = 0;
         let mut out = BytesMut::new();
@@ -284,12 +286,12 @@ impl MqttSink {
     }
 }
 
-impl Sink for MqttSink {
+impl ProtocolSink for MqttSink {
     fn send<'a>(
         &'a mut self,
         messages: &'a [RoutedMessage],
         _: Timestamp,
-    ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
+    ) -> BoxFuture<'a, Result<Vec<Verdict>, SinkError>> {
         Box::pin(async move {
             self.meter.reset();
             let batch = &messages[..messages.len().min(MAX_BATCH_SIZE)];
@@ -332,12 +334,13 @@ fn verdict(reason: Reason) -> Verdict {
         Reason::SUCCESS | Reason::NO_SUBSCRIBERS => Verdict::Accepted,
         // Authorization is per topic, so the refusal may concern only one device.
         Reason::NOT_AUTHORIZED | Reason::INVALID_TOPIC | Reason::INVALID_PAYLOAD => {
-            Verdict::Refused(format!("the broker refused it: {reason}"))
+            let cause = (reason == Reason::NOT_AUTHORIZED).then_some(Cause::ForbiddenTopic);
+            Verdict::Refused(format!("the broker refused it: {reason}"), cause)
         }
         _ => Verdict::Failed(failure("the broker did not accept a message", reason)),
     }
 }
 
-fn failure(context: &str, reason: Reason) -> Failure {
-    Failure::new(reason.kind(), format!("{context}: {reason}"))
+fn failure(context: &str, reason: Reason) -> SinkError {
+    SinkError::new(reason.kind(), format!("{context}: {reason}"))
 }

@@ -8,15 +8,16 @@ mod protocol;
 use std::fmt::Write as _;
 
 use futures::future::BoxFuture;
-use roost_actors::sink::{Destination, Report, Sink, Step, Verdict};
-use roost_model::routing::{Endpoint, Failure, FailureKind, RoutedMessage};
+use roost_actors::sink::{Destination, Report, Step};
+use roost_model::routing::{Endpoint, FailureKind, RoutedMessage};
 use roost_model::{HubName, Timestamp};
 
 use crate::batching::{first_of_each_sender, place_verdicts};
 use crate::dial::{Dialer, Server};
-use crate::failure::Deadline;
+use crate::failure::{Deadline, SinkError};
 use crate::forms::{global_id, has_prefix, headers};
 use crate::invalid::{InvalidSetting, invalid, urls};
+use crate::protocol_sink::{ProtocolSink, Verdict};
 use crate::template::Template;
 use crate::tls::Tls;
 use crate::transport::Transport;
@@ -75,7 +76,7 @@ impl Settings {
         destination: &Destination,
         dialer: &Dialer,
         report: &mut Report,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SinkError> {
         let mut connection = self.open(destination, dialer).await?;
         report.pass(Step::Login, "the server accepts the login");
         let subject = destination.endpoint.subject.as_deref().unwrap_or_default();
@@ -93,7 +94,7 @@ impl Settings {
         mut self,
         destination: &Destination,
         dialer: &Dialer,
-    ) -> Result<Box<dyn Sink>, Failure> {
+    ) -> Result<Box<dyn ProtocolSink>, SinkError> {
         Ok(Box::new(JetStream {
             connection: self.open(destination, dialer).await?,
             hub: destination.hub.clone(),
@@ -107,7 +108,7 @@ impl Settings {
         &mut self,
         destination: &Destination,
         dialer: &Dialer,
-    ) -> Result<Connection, Failure> {
+    ) -> Result<Connection, SinkError> {
         let name = format!("roost {} {}", destination.hub, destination.partition);
         let first = usize::from(destination.partition.get()) % self.servers.len();
         self.servers.rotate_left(first);
@@ -159,7 +160,7 @@ impl JetStream {
         &mut self,
         batch: &[&RoutedMessage],
         verdicts: &mut [Verdict],
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SinkError> {
         let mut in_flight = 0;
         self.connection.begin_batch();
         for (index, message) in batch.iter().enumerate() {
@@ -194,7 +195,7 @@ impl JetStream {
     }
 }
 
-impl Sink for JetStream {
+impl ProtocolSink for JetStream {
     fn use_short_ids(&mut self) {
         self.endpoint = None;
     }
@@ -203,7 +204,7 @@ impl Sink for JetStream {
         &'a mut self,
         messages: &'a [RoutedMessage],
         _: Timestamp,
-    ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
+    ) -> BoxFuture<'a, Result<Vec<Verdict>, SinkError>> {
         Box::pin(async move {
             let indices = first_of_each_sender(messages, WINDOW);
             let batch: Vec<_> = indices.iter().map(|index| &messages[*index]).collect();
@@ -227,7 +228,7 @@ impl Sink for JetStream {
 /// Classifies a reply. Only a stream's acknowledgement counts as delivery, because any subscriber can reply.
 fn verdict(reply: Reply, subject: impl Fn() -> String) -> Verdict {
     let failed = |kind, reason: &str| {
-        Verdict::Failed(Failure::new(
+        Verdict::Failed(SinkError::new(
             kind,
             format!("subject {}: {reason}", subject()),
         ))
@@ -238,7 +239,7 @@ fn verdict(reply: Reply, subject: impl Fn() -> String) -> Verdict {
     match serde_json::from_slice::<PublishResponse>(&payload) {
         Ok(PublishResponse::Stored { .. }) => Verdict::Accepted,
         Ok(PublishResponse::Failed { error }) if error.is_too_large() => {
-            Verdict::Refused(error.to_string())
+            Verdict::Refused(error.to_string(), None)
         }
         Ok(PublishResponse::Failed { error }) if error.is_throttled() => {
             failed(FailureKind::Throttled, &error.to_string())

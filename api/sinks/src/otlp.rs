@@ -13,18 +13,19 @@ use std::time::Duration;
 
 use reqwest::Client;
 use reqwest::header::HeaderMap;
-use roost_actors::sink::Verdict;
 use roost_edge::Edge;
 use roost_model::HubId;
 use roost_model::feed::{FeedPosition, Operation, Severity};
-use roost_model::routing::{Endpoint, Failure, FailureKind};
+use roost_model::routing::{Endpoint, FailureKind};
 use roost_monitor::count_exported;
 use tokio_util::sync::CancellationToken;
 use url::Url;
 
 use crate::config::RoutingConfig;
 use crate::dial::Dialer;
+use crate::failure::SinkError;
 use crate::http;
+use crate::protocol_sink::Verdict;
 use crate::tls::Tls;
 pub use config::{InvalidOtlpConfig, OtlpConfig};
 
@@ -94,7 +95,7 @@ impl OtlpExporter {
         }
     }
 
-    async fn export_all(&mut self, client: &Client, edge: &Edge) -> Result<(), Failure> {
+    async fn export_all(&mut self, client: &Client, edge: &Edge) -> Result<(), SinkError> {
         let hubs = edge.all_hubs();
         self.positions
             .retain(|id, _| hubs.iter().any(|hub| hub.unit().id() == *id));
@@ -104,7 +105,7 @@ impl OtlpExporter {
         Ok(())
     }
 
-    async fn export(&mut self, client: &Client, hub: &Edge) -> Result<(), Failure> {
+    async fn export(&mut self, client: &Client, hub: &Edge) -> Result<(), SinkError> {
         let id = hub.unit().id();
         let node = hub.unit().cluster().me();
         for _ in 0..MAX_PAGES {
@@ -132,7 +133,7 @@ impl OtlpExporter {
         client: &Client,
         hub: &Edge,
         operations: &[Operation],
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SinkError> {
         let body = logs::request(hub.hub_label(), hub.unit().cluster().me(), operations);
         let request = client
             .post(self.url.clone())
@@ -159,8 +160,8 @@ impl OtlpExporter {
                 );
                 return Err(failure);
             }
-            Verdict::Failed(Failure { reason, .. })
-            | Verdict::Refused(reason)
+            Verdict::Failed(SinkError { reason, .. })
+            | Verdict::Refused(reason, _)
             | Verdict::Unfit(reason) => reason,
             Verdict::Unsent => String::new(),
         };

@@ -7,9 +7,9 @@ mod settings;
 mod table;
 
 use futures::future::{BoxFuture, poll_fn};
-use roost_actors::sink::{Destination, Report, Sink, Step, Verdict};
+use roost_actors::sink::{Destination, Report, Step};
 use roost_model::Timestamp;
-use roost_model::routing::{Failure, RoutedMessage};
+use roost_model::routing::RoutedMessage;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -19,10 +19,11 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use crate::batching::BatchBisector;
 use crate::dial::Dialer;
-use crate::failure::transient;
+use crate::failure::{SinkError, transient};
 use crate::metered::{Meter, Metered};
+use crate::protocol_sink::{ProtocolSink, Verdict};
 use crate::transport::Transport;
-use error::{failure, is_row_error, is_value_error, reason};
+use error::{cause, failure, is_row_error, is_value_error, reason};
 pub(crate) use settings::Settings;
 use table::{BodyFormat, Table};
 
@@ -33,7 +34,7 @@ struct Postgres {
     bisector: BatchBisector,
     meter: Meter,
     /// The error that closed the connection. The client's own error omits the cause.
-    connection_error: watch::Receiver<Option<Failure>>,
+    connection_error: watch::Receiver<Option<SinkError>>,
     /// The task that drives the connection. Dropping it closes the connection, even in the middle of a statement.
     _connection: JoinSet<()>,
 }
@@ -49,7 +50,7 @@ impl Settings {
         destination: &Destination,
         dialer: &Dialer,
         report: &mut Report,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SinkError> {
         let table = self.table.clone();
         let mut sink = Box::pin(self.connect(destination, dialer)).await?;
         report.pass(Step::Login, "the server accepts the login");
@@ -67,7 +68,7 @@ impl Settings {
         self,
         destination: &Destination,
         dialer: &Dialer,
-    ) -> Result<Box<dyn Sink>, Failure> {
+    ) -> Result<Box<dyn ProtocolSink>, SinkError> {
         let mut connector = MakeRustlsConnect::new(self.tls.config());
         let connector = MakeTlsConnect::<Metered<TcpStream>>::make_tls_connect(
             &mut connector,
@@ -101,7 +102,7 @@ impl Settings {
 }
 
 impl Postgres {
-    async fn store(&mut self, batch: &[RoutedMessage]) -> Result<Vec<Verdict>, Failure> {
+    async fn store(&mut self, batch: &[RoutedMessage]) -> Result<Vec<Verdict>, SinkError> {
         let mut inserted = self.table.insert(batch, BodyFormat::AsJson).await;
         if batch.len() == 1 && inserted.as_ref().is_err_and(is_value_error) {
             // `jsonb` is stricter than JSON, for example about the size of numbers.
@@ -110,9 +111,8 @@ impl Postgres {
         let count = match inserted {
             Ok(count) => count,
             Err(error) if is_row_error(&error) => {
-                return Ok(self
-                    .bisector
-                    .record_verdict(batch.len(), Verdict::Refused(reason(&error))));
+                let verdict = Verdict::Refused(reason(&error), cause(&error));
+                return Ok(self.bisector.record_verdict(batch.len(), verdict));
             }
             Err(error) => return Err(self.failure(&error)),
         };
@@ -141,7 +141,7 @@ impl Postgres {
         Ok(verdicts)
     }
 
-    fn failure(&self, error: &Error) -> Failure {
+    fn failure(&self, error: &Error) -> SinkError {
         let connection_error = self
             .connection_error
             .borrow()
@@ -151,12 +151,12 @@ impl Postgres {
     }
 }
 
-impl Sink for Postgres {
+impl ProtocolSink for Postgres {
     fn send<'a>(
         &'a mut self,
         messages: &'a [RoutedMessage],
         _: Timestamp,
-    ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
+    ) -> BoxFuture<'a, Result<Vec<Verdict>, SinkError>> {
         self.meter.reset();
         Box::pin(self.store(self.bisector.batch(messages)))
     }

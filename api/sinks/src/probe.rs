@@ -8,12 +8,14 @@ mod message;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use roost_actors::sink::{Confinement, Destination, Report, Step, Verdict};
+use roost_actors::sink::{Confinement, Destination, Report, Step};
 use roost_model::Timestamp;
-use roost_model::routing::{EndpointKind, Failure, FailureKind};
+use roost_model::routing::{EndpointType, Failure, FailureKind};
 use tokio::time::timeout;
 
 use crate::dial::Dialer;
+use crate::failure::SinkError;
+use crate::protocol_sink::Verdict;
 use crate::transport::{Reached, Transport};
 use crate::{Settings, Sinks};
 use diagnosis::Diagnosis;
@@ -58,9 +60,9 @@ impl Sinks {
 
 impl Test<'_> {
     /// Runs the checks that send no message.
-    async fn check(&mut self, is_message_next: bool) -> Result<(), Failure> {
-        let Destination { kind, endpoint, .. } = self.destination;
-        let settings = match self.sinks.parse(*kind, endpoint) {
+    async fn check(&mut self, is_message_next: bool) -> Result<(), SinkError> {
+        let kind = self.destination.endpoint_type();
+        let settings = match self.sinks.parse(kind, &self.destination.endpoint) {
             Ok(settings) => settings,
             Err(error) => {
                 self.report.fail(Step::Settings, error.to_string(), &[]);
@@ -70,7 +72,7 @@ impl Test<'_> {
         let dialer = Dialer::new(&self.sinks.config, self.confinement).await;
         self.check_servers(&transport(&settings), &dialer).await;
         // A message proves more than a probe, except where one server of several can acknowledge it.
-        let needs_probe = *kind == EndpointKind::Kafka || endpoint.is_alertmanager();
+        let needs_probe = matches!(kind, EndpointType::Kafka | EndpointType::Alertmanager);
         if self.report.has_failed() || is_message_next && !needs_probe {
             return Ok(());
         }
@@ -112,7 +114,7 @@ impl Test<'_> {
         &'a mut self,
         settings: Settings,
         dialer: &'a Dialer,
-    ) -> BoxFuture<'a, Result<(), Failure>> {
+    ) -> BoxFuture<'a, Result<(), SinkError>> {
         let destination = self.destination;
         let confinement = self.confinement;
         let report = &mut self.report;
@@ -137,7 +139,7 @@ impl Test<'_> {
     }
 
     /// Delivers the test message as a route worker would, but without retries.
-    async fn deliver(&mut self, now: Timestamp) -> Result<(), Failure> {
+    async fn deliver(&mut self, now: Timestamp) -> Result<(), SinkError> {
         let (destination, message) = message::prepare(self.destination, now)?;
         let id = message.id();
         let messages = [message];
@@ -145,12 +147,15 @@ impl Test<'_> {
         match sink.send(&messages, now).await?.pop() {
             Some(Verdict::Accepted) => sink.finish().await?,
             Some(Verdict::Failed(failure)) => return Err(failure),
-            Some(Verdict::Refused(reason) | Verdict::Unfit(reason)) => {
-                return Err(Failure::new(FailureKind::InternalError, reason));
+            Some(Verdict::Refused(reason, cause)) => {
+                return Err(SinkError::new(FailureKind::InternalError, reason).with_cause(cause));
+            }
+            Some(Verdict::Unfit(reason)) => {
+                return Err(SinkError::new(FailureKind::InternalError, reason));
             }
             Some(Verdict::Unsent) | None => {
                 let reason = "the server did not acknowledge the message";
-                return Err(Failure::new(FailureKind::Transient, reason));
+                return Err(SinkError::new(FailureKind::Transient, reason));
             }
         }
         let detail = match destination.file_name.as_str() {
@@ -163,7 +168,7 @@ impl Test<'_> {
     }
 
     /// Reports the failure that ended a phase. It counts for `step` unless its cause points to another.
-    fn conclude(&mut self, result: Result<(), Failure>, step: Step) {
+    fn conclude(&mut self, result: Result<(), SinkError>, step: Step) {
         if let Err(failure) = result {
             let diagnosis = Diagnosis::of(&failure, step, self.destination);
             self.report
@@ -187,10 +192,10 @@ fn transport(settings: &Settings) -> Transport {
     }
 }
 
-async fn within_timeout(phase: BoxFuture<'_, Result<(), Failure>>) -> Result<(), Failure> {
+async fn within_timeout(phase: BoxFuture<'_, Result<(), SinkError>>) -> Result<(), SinkError> {
     let timed_out = |_| {
         let reason = format!("the server did not answer within {PHASE_TIMEOUT:?}");
-        Failure::new(FailureKind::Timeout, reason)
+        SinkError::new(FailureKind::Timeout, reason)
     };
     timeout(PHASE_TIMEOUT, phase).await.map_err(timed_out)?
 }

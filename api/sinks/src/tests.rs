@@ -11,6 +11,7 @@ use roost_model::{
 use serde_json::{Value, json};
 
 use super::*;
+use crate::cause::Cause;
 use crate::influxdb::line::PointError;
 use crate::template::Template;
 
@@ -65,18 +66,22 @@ pub(crate) fn endpoint(fields: Value) -> Endpoint {
     serde_json::from_value(fields).unwrap()
 }
 
-fn destination(kind: EndpointKind, fields: Value) -> Destination {
+pub(crate) fn destination(kind: EndpointType, fields: Value) -> Destination {
     Destination {
         hub: hub(),
         partition: PartitionId(0),
-        kind,
+        kind: kind.to_released(),
         endpoint: endpoint(fields),
         file_name: "00-00000000000000000007.json".into(),
     }
 }
 
 /// Sends one message and returns the failure of whichever step fails.
-async fn failure_of(sinks: &Sinks, to: &Destination, confinement: Option<&Confinement>) -> Failure {
+async fn failure_of(
+    sinks: &Sinks,
+    to: &Destination,
+    confinement: Option<&Confinement>,
+) -> SinkError {
     let deliver = async {
         let mut sink = sinks.open(to, confinement).await?;
         match sink
@@ -84,7 +89,7 @@ async fn failure_of(sinks: &Sinks, to: &Destination, confinement: Option<&Confin
             .await?
             .remove(0)
         {
-            Verdict::Failed(failure) => Err(failure),
+            protocol_sink::Verdict::Failed(failure) => Err(failure),
             _ => sink.finish().await,
         }
     };
@@ -210,7 +215,7 @@ fn an_azure_connection_string_is_parsed_into_amqp_settings() {
 
 #[test]
 fn settings_that_a_protocol_cannot_use_are_refused_when_they_are_saved() {
-    use EndpointKind::*;
+    use EndpointType::*;
     let cases = [
         (
             Http,
@@ -305,14 +310,16 @@ fn settings_that_a_protocol_cannot_use_are_refused_when_they_are_saved() {
     ];
     let sinks = Sinks::new(RoutingConfig::default());
     for (kind, fields, cause) in cases {
-        let error = sinks.check(kind, &endpoint(fields)).unwrap_err();
+        let error = sinks
+            .check(kind.to_released(), &endpoint(fields))
+            .unwrap_err();
         assert!(error.contains(cause), "{error}");
     }
 }
 
 #[tokio::test]
 async fn no_kind_of_endpoint_is_dialled_in_a_denied_network() {
-    use EndpointKind::*;
+    use EndpointType::*;
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     listener.set_nonblocking(true).unwrap();
     let sinks = Sinks::new(RoutingConfig {
@@ -361,6 +368,7 @@ async fn no_kind_of_endpoint_is_dialled_in_a_denied_network() {
                 "{kind:?} {host}: {failure}"
             );
             assert_ne!(failure.kind, FailureKind::Timeout);
+            assert_eq!(failure.cause, Some(Cause::DeniedNetwork), "{kind:?} {host}");
         }
     }
     assert!(listener.accept().is_err());

@@ -7,7 +7,7 @@ use std::fmt::Debug;
 use std::sync::{Arc, LazyLock};
 
 use roost_model::HubName;
-use roost_model::routing::{Endpoint, Failure, FailureKind};
+use roost_model::routing::{Endpoint, FailureKind};
 use roost_model::x509::{certificate_version, certificates_from};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
@@ -19,7 +19,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::dial::{Dialer, Server};
-use crate::failure::describe;
+use crate::failure::{SinkError, cause_of, describe};
 use crate::invalid::{InvalidSetting, invalid};
 use fixed_name::FixedName;
 pub use given::TrustedCertificates;
@@ -148,7 +148,7 @@ impl Tls {
         &self,
         server: &Server,
         stream: TcpStream,
-    ) -> Result<Box<dyn Stream>, Failure> {
+    ) -> Result<Box<dyn Stream>, SinkError> {
         let name =
             ServerName::try_from(server.host.clone()).map_err(|error| invalid("url", error))?;
         match TlsConnector::from(Arc::clone(&self.0))
@@ -156,10 +156,11 @@ impl Tls {
             .await
         {
             Ok(stream) => Ok(Box::new(stream)),
-            Err(error) => Err(Failure::new(
+            Err(error) => Err(SinkError::new(
                 FailureKind::Transient,
                 format!("TLS with {server}: {}", describe(&error)),
-            )),
+            )
+            .with_cause(cause_of(&error))),
         }
     }
 }
@@ -178,7 +179,7 @@ pub(crate) async fn open(
     dialer: &Dialer,
     server: &Server,
     tls: Option<&Tls>,
-) -> Result<Box<dyn Stream>, Failure> {
+) -> Result<Box<dyn Stream>, SinkError> {
     let stream = dialer.connect(server).await?;
     match tls {
         Some(tls) => tls.handshake(server, stream).await,

@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use roost_model::routing::{Failure, FailureKind};
+use roost_model::routing::FailureKind;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 use url::Url;
 
+use crate::cause::Cause;
 use crate::dial::{Dialer, Server};
-use crate::failure::describe;
+use crate::failure::{SinkError, cause_of, describe};
 use crate::tls::Tls;
 
 /// Only this many servers of a list are checked.
@@ -29,9 +30,9 @@ pub(crate) struct Transport {
 
 /// How far a connection to one server came.
 pub(crate) enum Reached {
-    Nothing(Failure),
+    Nothing(SinkError),
     /// TCP is connected. The value is the result of the TLS handshake, if there was one.
-    Server(Option<Result<(), Failure>>),
+    Server(Option<Result<(), SinkError>>),
 }
 
 impl Transport {
@@ -59,12 +60,15 @@ impl Transport {
     async fn reach(&self, server: &Server, dialer: &Dialer) -> Reached {
         let timed_out = |context: &str| {
             let reason = format!("{context} {server}: no answer within {CONNECT_TIMEOUT:?}");
-            Failure::new(FailureKind::Timeout, reason)
+            SinkError::new(FailureKind::Timeout, reason)
         };
         let stream = match timeout(CONNECT_TIMEOUT, dialer.connect(server)).await {
             Ok(Ok(stream)) => stream,
             Ok(Err(failure)) => return Reached::Nothing(failure),
-            Err(_) => return Reached::Nothing(timed_out("cannot connect to")),
+            Err(_) => {
+                let failure = timed_out("cannot connect to").with_cause(Cause::Unreachable);
+                return Reached::Nothing(failure);
+            }
         };
         let Some(tls) = &self.tls else {
             return Reached::Server(None);
@@ -77,7 +81,8 @@ impl Transport {
                 && error.kind() == std::io::ErrorKind::InvalidData
             {
                 let reason = format!("TLS with {server}: {}", describe(&error));
-                return Err(Failure::new(FailureKind::Transient, reason));
+                let failure = SinkError::new(FailureKind::Transient, reason);
+                return Err(failure.with_cause(cause_of(&error)));
             }
             let _ = stream.shutdown().await;
             Ok(())

@@ -8,17 +8,19 @@ use futures::future::{BoxFuture, join_all};
 use reqwest::Client;
 use reqwest::header::{CONTENT_TYPE, HeaderMap};
 use ring::{digest, hmac};
-use roost_actors::sink::{Destination, Sink, Verdict};
-use roost_model::routing::{Endpoint, Failure, RoutedMessage};
+use roost_actors::sink::Destination;
+use roost_model::routing::{Endpoint, RoutedMessage};
 use roost_model::{HubName, MessageSource, SequenceNumber, Timestamp};
 use serde::{Serialize, Serializer};
 use url::Url;
 
 use crate::batching::{BatchBisector, first_of_each_sender, place_verdicts};
 use crate::dial::Dialer;
+use crate::failure::SinkError;
 use crate::forms::{Body, Properties, global_id, write_json};
 use crate::http::{self, Credentials};
 use crate::invalid::{InvalidSetting, first_url, invalid};
+use crate::protocol_sink::{ProtocolSink, Verdict};
 use crate::tls::Tls;
 use crate::transport::Transport;
 
@@ -124,7 +126,7 @@ impl Settings {
         self,
         to: &Destination,
         dialer: &Dialer,
-    ) -> Result<Box<dyn Sink>, Failure> {
+    ) -> Result<Box<dyn ProtocolSink>, SinkError> {
         Ok(Box::new(Webhook {
             hub: to.hub.clone(),
             client: http::client(&self.url, &self.tls, dialer)?,
@@ -234,12 +236,12 @@ impl Webhook {
     }
 }
 
-impl Sink for Webhook {
+impl ProtocolSink for Webhook {
     fn send<'a>(
         &'a mut self,
         messages: &'a [RoutedMessage],
         now: Timestamp,
-    ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
+    ) -> BoxFuture<'a, Result<Vec<Verdict>, SinkError>> {
         Box::pin(async move {
             let Some(batch) = self
                 .bisector

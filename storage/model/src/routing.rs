@@ -14,6 +14,7 @@ mod endpoint_lists;
 mod intent;
 mod lenient;
 mod message;
+mod released;
 mod revise;
 mod route;
 mod sample;
@@ -26,12 +27,15 @@ pub use body::{UnreadableBody, escaped_units, replace_lone_surrogates};
 pub(crate) use condition::{AlarmCondition, Input};
 pub use condition::{Condition, InvalidCondition, Place, Subject, Truth};
 pub use document::{InvalidRouting, Routing};
-pub use endpoint::{ConnectionParts, Encoding, Endpoint, EndpointKind, FileSettings};
+#[doc(hidden)]
+pub use endpoint::EndpointType;
+pub use endpoint::{ConnectionParts, Encoding, Endpoint, FileSettings};
 pub use endpoint_lists::Endpoints;
 #[doc(hidden)]
 pub use intent::SYSTEM_NAMES;
 pub(crate) use intent::describe_mistake;
 pub use message::{Message, RoutedMessage, twin_for_conditions};
+pub use released::EndpointKind;
 pub use revise::HubRouting;
 pub use route::{BUILT_IN_ENDPOINT, Enrichment, FALLBACK_NAME, Route, RouteInput, RouteSource};
 pub use sample::Sample;

@@ -9,7 +9,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use roost_model::Action;
 use roost_model::file::{FileCondition, FileHeaders, FileName};
 use roost_model::job::{Container, TransferJob, TransferKind, TransferOrigin};
-use roost_model::routing::{EndpointKind, Failure, Secret};
+use roost_model::routing::{EndpointType, Failure, Secret};
 
 use crate::client::{FileBody, HubClient};
 use crate::wire::error::HubError;
@@ -150,7 +150,7 @@ impl HubClient {
         };
         let store =
             self.context
-                .open_object_store(EndpointKind::StorageContainers, &endpoint, is_confined);
+                .open_object_store(EndpointType::StorageContainers, &endpoint, is_confined);
         let store = store.await.map_err(reason)?;
         let (size, version) = store.describe(name).await.map_err(reason)?;
         let source = (store, name.to_owned(), version.clone());
@@ -206,11 +206,11 @@ impl HubClient {
                     md5: None,
                 };
                 let put = self.put_file(name, body, headers, FileCondition::None);
-                Box::pin(put).await.map(drop).map_err(io::Error::other)
+                put.await.map(drop).map_err(io::Error::other)
             }
             Container::Blob(endpoint) => {
                 let store = self.context.open_object_store(
-                    EndpointKind::StorageContainers,
+                    EndpointType::StorageContainers,
                     &endpoint,
                     is_confined,
                 );

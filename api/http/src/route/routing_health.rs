@@ -29,9 +29,8 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     let mut value: Vec<_> = all.map(endpoint_health).collect();
     let routing = call.hub().routing();
     for health in &mut value {
-        let stored = routing.document.endpoints.named(&health.endpoint_id);
-        if stored.is_some_and(|(_, endpoint)| endpoint.is_alertmanager()) {
-            "alertmanager".clone_into(&mut health.kind);
+        if let Some((kind, _)) = routing.document.endpoints.get(&health.endpoint_id) {
+            health.kind = variant_name(kind);
         }
     }
     if !call.allows(Action::ManageHub) {

@@ -8,8 +8,10 @@ use std::task::{Context, Poll, ready};
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use roost_amqp::codec::{Decode as _, DecodeError, Reader, Value};
-use roost_model::routing::{Failure, FailureKind};
+use roost_model::routing::FailureKind;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use crate::failure::SinkError;
 
 /// The size of a protocol header, and of a frame without a body [2.3.1].
 const HEADER_BYTES: usize = 8;
@@ -44,9 +46,9 @@ pub(super) struct CheckedFrames<S> {
 
 impl FrameErrorSlot {
     /// Returns the recorded frame error if there is one, and `failure` otherwise.
-    pub(super) fn or(&self, failure: Failure) -> Failure {
+    pub(super) fn or(&self, failure: SinkError) -> SinkError {
         (self.0.get()).map_or(failure, |reason| {
-            Failure::new(FailureKind::InternalError, reason)
+            SinkError::new(FailureKind::InternalError, reason)
         })
     }
 }

@@ -4,7 +4,7 @@ use fe2o3_amqp::types::messaging::{
     ApplicationProperties, Data, Header, Message, MessageAnnotations, Properties,
 };
 use fe2o3_amqp::types::primitives::Timestamp;
-use roost_model::routing::{EndpointKind, RoutedMessage};
+use roost_model::routing::{EndpointType, RoutedMessage};
 use roost_model::{HubName, SystemProperty};
 
 use crate::forms::{authentication, global_id, headers};
@@ -20,7 +20,7 @@ pub(super) struct PropertiesTooLarge;
 
 pub(super) fn of(
     hub: &HubName,
-    kind: EndpointKind,
+    kind: EndpointType,
     message: &RoutedMessage,
 ) -> Result<Message<Data>, PropertiesTooLarge> {
     let system = |name| message.event.system_property(name);
@@ -46,7 +46,7 @@ pub(super) fn of(
     };
     if matches!(
         kind,
-        EndpointKind::ServiceBusQueues | EndpointKind::ServiceBusTopics
+        EndpointType::ServiceBusQueues | EndpointType::ServiceBusTopics
     ) && (sizes().any(|size| size > MAX_PROPERTY_BYTES)
         || sizes().sum::<usize>() > MAX_PROPERTIES_BYTES)
     {
@@ -55,7 +55,7 @@ pub(super) fn of(
     // Event Hubs and Service Bus keep the order within a partition key.
     let mut annotations =
         MessageAnnotations::builder().insert("x-opt-partition-key", message.sender.device.as_str());
-    if kind == EndpointKind::EventHubs {
+    if kind == EndpointType::EventHubs {
         // The clients of Event Hubs take system properties from the annotations.
         let time = Timestamp::from_milliseconds(message.enqueued_at.as_millis().cast_signed());
         annotations = annotations
@@ -96,13 +96,13 @@ mod tests {
             of(&hub(), kind, &message("d", &Vec::from_iter(properties), "")).is_ok()
         };
         for kind in [
-            EndpointKind::ServiceBusQueues,
-            EndpointKind::ServiceBusTopics,
+            EndpointType::ServiceBusQueues,
+            EndpointType::ServiceBusTopics,
         ] {
             assert!(fits(kind, &[MAX_PROPERTY_BYTES, 30_000]));
             assert!(!fits(kind, &[MAX_PROPERTY_BYTES + 1]));
             assert!(!fits(kind, &[MAX_PROPERTY_BYTES; 2]));
         }
-        assert!(fits(EndpointKind::EventHubs, &[40_000; 2]));
+        assert!(fits(EndpointType::EventHubs, &[40_000; 2]));
     }
 }

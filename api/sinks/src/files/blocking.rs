@@ -18,6 +18,7 @@ use super::renewal::Secrets;
 use super::store::{Location, Store};
 use crate::config::RoutingConfig;
 use crate::dial::Dialer;
+use crate::failure::SinkError;
 
 /// How much of an object's end is compared to recognize it.
 const TAIL_BYTES: usize = 256;
@@ -60,7 +61,7 @@ impl BlockingBucket {
         let store = remote.open_for_archive(&dialer, Arc::clone(&secrets));
         Ok(Self {
             bucket: Bucket {
-                store: store.map_err(io::Error::other)?,
+                store: store.map_err(io_error)?,
                 prefix: location.prefix + folder,
                 endpoint,
             },
@@ -76,7 +77,7 @@ impl BlockingBucket {
 
     /// Passes the key and size of every object to `visit`.
     pub fn list(&self, mut visit: impl FnMut(&str, u64)) -> io::Result<()> {
-        let folder = self.bucket.path("").map_err(io::Error::other)?;
+        let folder = self.bucket.path("").map_err(io_error)?;
         let mut objects = self.bucket.store.objects.list(Some(&folder));
         while let Some(object) = self.wait(async { objects.try_next().await.map_err(failure) })? {
             if let Some(key) = self.key_of(&object) {
@@ -132,9 +133,9 @@ impl BlockingBucket {
         expected_bytes: u64,
         write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> io::Result<bool> {
-        let path = self.bucket.path(key).map_err(io::Error::other)?;
+        let path = self.bucket.path(key).map_err(io_error)?;
         let upload = self.bucket.store.upload(path.as_ref());
-        let upload = upload.map_err(io::Error::other)?;
+        let upload = upload.map_err(io_error)?;
         let mut writer = UploadWriter {
             bucket: self,
             upload: upload.with_part_sizes(PartSizes::Expecting(expected_bytes)),
@@ -181,7 +182,7 @@ impl BlockingBucket {
     }
 
     /// Runs requests, whose attempts have their own timeouts.
-    fn wait<T>(&self, request: impl Future<Output = Result<T, Failure>>) -> io::Result<T> {
+    fn wait<T>(&self, request: impl Future<Output = Result<T, SinkError>>) -> io::Result<T> {
         self.runtime.block_on(request).map_err(|error| {
             let kind = match error.kind {
                 FailureKind::NotFound => ErrorKind::NotFound,
@@ -218,4 +219,9 @@ impl Write for UploadWriter<'_> {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+/// Wraps an error as a [`Failure`], the type by which the archive recognizes the errors of a store.
+fn io_error(error: SinkError) -> io::Error {
+    io::Error::other(Failure::from(error))
 }

@@ -16,7 +16,7 @@ use roost_model::routing::{Endpoint, Failure, FailureKind};
 use super::client::MAX_RANGE_BYTES;
 use super::object::failure;
 use super::store::OpenStore;
-use crate::failure::transient;
+use crate::failure::{SinkError, transient};
 
 /// Timeout for one request including retries. It must allow for uploading a part of 8 MiB.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
@@ -32,7 +32,7 @@ pub(super) struct Bucket {
 impl Bucket {
     pub(super) async fn request<T>(
         &self,
-        work: impl Future<Output = Result<T, Failure>>,
+        work: impl Future<Output = Result<T, SinkError>>,
     ) -> Result<T, Failure> {
         let timed_out = |_| {
             Failure::new(
@@ -46,12 +46,16 @@ impl Bucket {
         result.map_err(|error| Failure::new(error.kind, self.endpoint.redact(&error.reason)))
     }
 
-    pub(super) fn path(&self, key: &str) -> Result<Path, Failure> {
+    pub(super) fn path(&self, key: &str) -> Result<Path, SinkError> {
         Path::parse(format!("{}{key}", self.prefix)).map_err(transient)
     }
 
     /// Reads up to 2 MiB from the start of `range`, without a timeout.
-    pub(super) async fn read_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, Failure> {
+    pub(super) async fn read_range(
+        &self,
+        key: &str,
+        range: Range<u64>,
+    ) -> Result<Bytes, SinkError> {
         let range = range.start..range.end.min(range.start + MAX_RANGE_BYTES as u64);
         let bytes = self
             .store
@@ -61,7 +65,7 @@ impl Bucket {
         let bytes = Some(bytes.map_err(failure)?);
         let complete = bytes.filter(|bytes| bytes.len() as u64 == range.end - range.start);
         complete.ok_or_else(|| {
-            Failure::new(FailureKind::NotFound, "the object is shorter than the file")
+            SinkError::new(FailureKind::NotFound, "the object is shorter than the file")
         })
     }
 }

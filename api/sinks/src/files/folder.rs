@@ -8,12 +8,13 @@ use std::sync::Arc;
 
 use ring::digest::{Context, SHA256};
 use roost_actors::sink::Confinement;
-use roost_model::routing::{Failure, FailureKind};
+use roost_model::routing::FailureKind;
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 
 use super::content::Content;
-use crate::failure::transient;
+use crate::cause::Cause;
+use crate::failure::{SinkError, transient};
 
 /// The file that records which hub owns a folder. The first hub has none.
 const OWNER_FILE: &str = ".roost-hub";
@@ -35,7 +36,7 @@ impl StagedFile {
         hub: String,
         name: String,
         confinement: Option<Confinement>,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, SinkError> {
         let created = spawn_blocking(move || {
             let mut folder = root;
             push_and_create(&mut folder, &hub)?;
@@ -61,12 +62,12 @@ impl StagedFile {
         created.await.map_err(transient)?
     }
 
-    pub(super) async fn write(&self, bytes: Vec<u8>) -> Result<(), Failure> {
+    pub(super) async fn write(&self, bytes: Vec<u8>) -> Result<(), SinkError> {
         self.run(move |inner| (&inner.file).write_all(&bytes)).await
     }
 
     /// Syncs the file and moves it to its final name. Returns `false` if that name exists.
-    pub(super) async fn publish(&self) -> Result<bool, Failure> {
+    pub(super) async fn publish(&self) -> Result<bool, SinkError> {
         self.run(|inner| {
             inner.file.sync_all()?;
             match fs::hard_link(&inner.staged, &inner.path) {
@@ -80,7 +81,7 @@ impl StagedFile {
         .await
     }
 
-    pub(super) async fn existing_starts_with(&self, content: Content) -> Result<bool, Failure> {
+    pub(super) async fn existing_starts_with(&self, content: Content) -> Result<bool, SinkError> {
         self.run(move |inner| {
             let mut existing = File::open(&inner.path)?.take(content.bytes);
             let mut hasher = Context::new(&SHA256);
@@ -97,7 +98,7 @@ impl StagedFile {
     async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Staged) -> io::Result<T> + Send + 'static,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, SinkError> {
         let staged = Arc::clone(&self.0);
         let result = spawn_blocking(move || work(&staged))
             .await
@@ -125,7 +126,7 @@ impl Drop for StagedFile {
 }
 
 /// Appends `name` to `folder`, and creates that directory durably if it is missing.
-fn push_and_create(folder: &mut PathBuf, name: &str) -> Result<(), Failure> {
+fn push_and_create(folder: &mut PathBuf, name: &str) -> Result<(), SinkError> {
     folder.push(name);
     match fs::create_dir(&folder).and_then(|()| sync_parent(folder)) {
         Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(failure(folder, &error)),
@@ -135,7 +136,7 @@ fn push_and_create(folder: &mut PathBuf, name: &str) -> Result<(), Failure> {
 
 /// Marks `folder` as owned by a confined (restricted) hub, unless another hub owns it. Folders are named after hubs,
 /// and owners choose their hub names, so the name alone does not prove ownership.
-fn claim(folder: &Path, confinement: &Confinement) -> Result<(), Failure> {
+fn claim(folder: &Path, confinement: &Confinement) -> Result<(), SinkError> {
     let Some(identity) = confinement
         .identity
         .map(|identity| identity.as_millis().to_string())
@@ -172,6 +173,7 @@ fn claim(folder: &Path, confinement: &Confinement) -> Result<(), Failure> {
             "the folder of this hub's name in routing.folder belongs to another hub; \
              the operator can move it away, or hand it over by writing {identity} into its file {OWNER_FILE}"
         ))
+        .map_err(|failure| SinkError::from(failure).with_cause(Cause::FolderOfAnotherHub))
     }
 }
 
@@ -179,11 +181,14 @@ fn sync_parent(path: &Path) -> io::Result<()> {
     File::open(path.parent().unwrap_or(path))?.sync_all()
 }
 
-fn failure(path: &Path, error: &io::Error) -> Failure {
-    let kind = match error.kind() {
-        ErrorKind::NotFound => FailureKind::NotFound,
-        ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => FailureKind::Unauthorized,
-        _ => FailureKind::Transient,
+fn failure(path: &Path, error: &io::Error) -> SinkError {
+    let (kind, cause) = match error.kind() {
+        ErrorKind::NotFound => (FailureKind::NotFound, Cause::UnusableFolder),
+        ErrorKind::NotADirectory => (FailureKind::Transient, Cause::NotADirectory),
+        ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => {
+            (FailureKind::Unauthorized, Cause::ReadOnlyFolder)
+        }
+        _ => (FailureKind::Transient, Cause::UnusableFolder),
     };
-    Failure::new(kind, format!("cannot write {}: {error}", path.display()))
+    SinkError::new(kind, format!("cannot write {}: {error}", path.display())).with_cause(cause)
 }

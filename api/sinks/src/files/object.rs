@@ -5,14 +5,16 @@ use std::sync::Arc;
 use object_store::path::Path;
 use object_store::{Error, MultipartUpload, ObjectStore, ObjectStoreExt as _, PutMode};
 use ring::digest::{Context, SHA256};
-use roost_model::routing::{Failure, FailureKind};
+use roost_model::routing::FailureKind;
 use tokio::runtime::Handle;
 
 use super::client::MAX_RANGE_BYTES;
 use super::content::Content;
 use super::parts::PartSizes;
 use super::turns;
-use crate::failure::{Deadline, describe, transient};
+use crate::cause::Cause;
+use crate::failure::{Deadline, SinkError, cause_of, describe, transient};
+use crate::http::RESPONSE_CAUSES;
 
 /// An upload in progress. It is aborted if dropped before completion.
 pub(super) struct Upload {
@@ -31,7 +33,7 @@ impl Upload {
         store: Arc<dyn ObjectStore>,
         path: &str,
         lock_key: Option<String>,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, SinkError> {
         Ok(Self {
             store,
             path: Path::parse(path).map_err(transient)?,
@@ -52,7 +54,7 @@ impl Upload {
         self.parts.is_some()
     }
 
-    pub(super) async fn write(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+    pub(super) async fn write(&mut self, bytes: &[u8]) -> Result<(), SinkError> {
         self.buffer.extend_from_slice(bytes);
         while self.buffer.len() >= self.part_sizes.after(self.part_count) {
             let rest = self
@@ -79,7 +81,7 @@ impl Upload {
 
     /// Completes the upload, or returns `false` if the name exists. Checks with HEAD first, because not every store
     /// honours conditional writes.
-    pub(super) async fn publish(&mut self, is_named_by_content: bool) -> Result<bool, Failure> {
+    pub(super) async fn publish(&mut self, is_named_by_content: bool) -> Result<bool, SinkError> {
         let rest = std::mem::take(&mut self.buffer);
         if let Some(parts) = self.parts.as_mut().filter(|_| !rest.is_empty()) {
             parts.put_part(rest.clone().into()).await.map_err(failure)?;
@@ -129,7 +131,7 @@ impl Upload {
     }
 
     /// Completes the upload, overwriting any existing object. Used only for Azure.
-    pub(super) async fn replace(&mut self) -> Result<(), Failure> {
+    pub(super) async fn replace(&mut self) -> Result<(), SinkError> {
         let rest = std::mem::take(&mut self.buffer);
         match &mut self.parts {
             Some(parts) => {
@@ -149,7 +151,7 @@ impl Upload {
     pub(super) async fn existing_starts_with(
         &mut self,
         content: &Content,
-    ) -> Result<Option<bool>, Failure> {
+    ) -> Result<Option<bool>, SinkError> {
         let size = match self.store.head(&self.path).await {
             Ok(existing) => existing.size,
             Err(Error::PermissionDenied { .. } | Error::Unauthenticated { .. }) => return Ok(None),
@@ -183,16 +185,43 @@ impl Drop for Upload {
 }
 
 /// Converts a store error, extracting the code and message from the XML that S3, Azure and Google return.
-pub(super) fn failure(error: Error) -> Failure {
+pub(super) fn failure(error: Error) -> SinkError {
     let kind = match error {
         Error::NotFound { .. } => FailureKind::NotFound,
         Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => FailureKind::Unauthorized,
         _ => FailureKind::Transient,
     };
     let text = describe(&error);
-    let element = |name: &str| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
-    match element("Code").zip(element("Message")) {
-        Some((code, message)) => Failure::new(kind, format!("{code}: {message}")),
-        None => Failure::new(kind, &text),
+    let cause = cause_of(&error).or_else(|| Cause::find(&text, RESPONSE_CAUSES));
+    let failure = match xml_element(&text, "Code").zip(xml_element(&text, "Message")) {
+        Some((code, message)) => SinkError::new(kind, format!("{code}: {message}")),
+        None => SinkError::new(kind, &text),
+    };
+    failure.with_cause(cause)
+}
+
+/// Returns whether the store has responded with this error code.
+pub(super) fn has_code(error: &Error, code: &str) -> bool {
+    xml_element(&describe(error), "Code") == Some(code)
+}
+
+fn xml_element<'a>(text: &'a str, name: &str) -> Option<&'a str> {
+    Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_code_of_a_store_gives_the_cause() {
+        let error = Error::Generic {
+            store: "S3",
+            source: "<Code>PermanentRedirect</Code><Message>moved</Message>".into(),
+        };
+        assert!(has_code(&error, "PermanentRedirect") && !has_code(&error, "BlobNotFound"));
+        let failure = failure(error);
+        assert_eq!(failure.reason, "PermanentRedirect: moved");
+        assert_eq!(failure.cause, Some(Cause::WrongRegion));
     }
 }

@@ -7,12 +7,12 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use ring::digest::{Context, SHA256};
 use roost_actors::{FileBody, FileError, HubClient};
 use roost_model::file::{FileCondition, FileHeaders, FileName, FileRefusal};
-use roost_model::routing::{Failure, FailureKind};
+use roost_model::routing::FailureKind;
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::content::Content;
-use crate::failure::transient;
+use crate::failure::{SinkError, transient};
 
 /// A file being written. It is discarded if dropped before it is published.
 pub(super) struct HubFile {
@@ -24,7 +24,7 @@ pub(super) struct HubFile {
 }
 
 impl HubFile {
-    pub(super) fn create(hub: HubClient, path: &str) -> Result<Self, Failure> {
+    pub(super) fn create(hub: HubClient, path: &str) -> Result<Self, SinkError> {
         let name = FileName::parse(path).map_err(transient)?;
         let (chunks, mut receiver) = mpsc::channel(1);
         let bytes = stream::poll_fn(move |context| {
@@ -60,7 +60,7 @@ impl HubFile {
     }
 
     /// Completes the file. Returns `false` if the name exists.
-    pub(super) async fn publish(&mut self) -> Result<bool, Failure> {
+    pub(super) async fn publish(&mut self) -> Result<bool, SinkError> {
         let _ = self.chunks.send(None).await;
         match (&mut self.upload_task).await.map_err(transient)? {
             Ok(()) => Ok(true),
@@ -72,10 +72,10 @@ impl HubFile {
     pub(super) async fn existing_starts_with(
         &mut self,
         content: &Content,
-    ) -> Result<bool, Failure> {
+    ) -> Result<bool, SinkError> {
         let file = self.hub.file(&self.name).await.map_err(transient)?;
         let deleted = || {
-            Failure::new(
+            SinkError::new(
                 FailureKind::Transient,
                 "the file was deleted during the upload",
             )

@@ -3,11 +3,10 @@
 use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
 use roost_actors::sink::{Report, Step};
-use roost_model::routing::Failure;
 
-use super::object::failure;
+use super::object::{failure, has_code};
 use super::store::OpenStore;
-use crate::failure::transient;
+use crate::failure::{SinkError, transient};
 
 /// The name of the file that a check begins or looks for.
 pub(super) const FILE_NAME: &str = "roost-endpoint-test";
@@ -17,7 +16,7 @@ pub(super) async fn bucket(
     store: &OpenStore,
     path: &str,
     report: &mut Report,
-) -> Result<(), Failure> {
+) -> Result<(), SinkError> {
     let path = Path::parse(path).map_err(transient)?;
     let mut upload = store.objects.put_multipart(&path).await.map_err(failure)?;
     report.pass(Step::Login, "the store accepts the credentials");
@@ -40,21 +39,20 @@ pub(super) async fn container(
     store: &OpenStore,
     path: &str,
     report: &mut Report,
-) -> Result<(), Failure> {
+) -> Result<(), SinkError> {
     let path = Path::parse(path).map_err(transient)?;
-    let refusal = store.objects.get(&path).await.err().map(failure);
-    let has_code = |failure: &Failure, code: &str| failure.reason.starts_with(code);
-    match refusal.filter(|failure| !has_code(failure, "BlobNotFound")) {
+    let refusal = store.objects.get(&path).await.err();
+    match refusal.filter(|error| !has_code(error, "BlobNotFound")) {
         None => {
             report.pass(Step::Login, "the store accepts the credentials");
             let detail = format!("the container {} exists", store.bucket);
             report.pass(Step::Target, detail);
         }
-        Some(failure) if has_code(&failure, "AuthorizationPermissionMismatch") => {
+        Some(error) if has_code(&error, "AuthorizationPermissionMismatch") => {
             report.pass(Step::Login, "the store accepts the signature");
             report.skip(Step::Target, "the signature does not allow reading");
         }
-        Some(failure) => return Err(failure),
+        Some(error) => return Err(failure(error)),
     }
     report.skip(Step::Right, "Azure checks write access only on a write");
     Ok(())

@@ -10,7 +10,7 @@ use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::{ObjectStore, RetryConfig};
 use percent_encoding::percent_decode_str;
-use roost_model::routing::{ConnectionParts, Endpoint, Failure};
+use roost_model::routing::{ConnectionParts, Endpoint};
 use url::Url;
 
 use super::client::StoreClient;
@@ -19,6 +19,7 @@ use super::renewal::{AzureCredentials, S3Credentials, Secrets};
 use super::retry::Retries;
 use crate::config::RoutingConfig;
 use crate::dial::Dialer;
+use crate::failure::SinkError;
 use crate::http;
 use crate::invalid::{InvalidSetting, first_url, invalid};
 use crate::tls::Tls;
@@ -132,7 +133,7 @@ impl Remote {
         Transport::http(&self.service, &self.tls)
     }
 
-    pub(super) fn open(self, dialer: &Dialer) -> Result<OpenStore, Failure> {
+    pub(super) fn open(self, dialer: &Dialer) -> Result<OpenStore, SinkError> {
         self.build(dialer, None)
     }
 
@@ -141,7 +142,7 @@ impl Remote {
         mut self,
         dialer: &Dialer,
         secrets: Arc<Secrets>,
-    ) -> Result<OpenStore, Failure> {
+    ) -> Result<OpenStore, SinkError> {
         self.builder = match self.builder {
             Builder::S3(store) => Builder::S3(Box::new(
                 store.with_credentials(Arc::new(S3Credentials(secrets))),
@@ -154,7 +155,7 @@ impl Remote {
         self.build(dialer, Some(Retries::default()))
     }
 
-    fn build(self, dialer: &Dialer, retries: Option<Retries>) -> Result<OpenStore, Failure> {
+    fn build(self, dialer: &Dialer, retries: Option<Retries>) -> Result<OpenStore, SinkError> {
         // Disable the library's retries: the route worker retries files, and `StoreClient` retries requests.
         let no_retries = RetryConfig {
             max_retries: 0,
@@ -190,7 +191,7 @@ impl Remote {
 }
 
 impl OpenStore {
-    pub(super) fn upload(&self, path: &str) -> Result<Upload, Failure> {
+    pub(super) fn upload(&self, path: &str) -> Result<Upload, SinkError> {
         let lock_key = (!self.completes_conditionally).then(|| format!("{} {path}", self.service));
         Upload::new(Arc::clone(&self.objects), path, lock_key)
     }

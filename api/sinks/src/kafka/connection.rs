@@ -73,11 +73,11 @@ impl Client {
     pub(super) async fn open(self: &Arc<Self>, server: &Server) -> Result<Connection, Error> {
         let stream = self.dialer.connect(server).await;
         let stream =
-            stream.map_err(|failure| Error::new(Cause::Network(failure.kind), failure.reason))?;
+            stream.map_err(|failure| Error::of_transport(Cause::Network(failure.kind), failure))?;
         let stream: Box<dyn Stream> = match &self.settings.tls {
             Some(tls) => Box::pin(tls.handshake(server, stream))
                 .await
-                .map_err(|failure| Error::new(Cause::Tls, failure.reason))?,
+                .map_err(|failure| Error::of_transport(Cause::Tls, failure))?,
             None => Box::new(stream),
         };
         let mut connection = Connection {
@@ -117,7 +117,11 @@ impl Client {
             "broker {broker} advertises {server}, which cannot be used: {error}; \
              check that the broker is running, and its advertised.listeners"
         );
-        Err(Error::new(Cause::Advertised(kind), reason))
+        Err(Error {
+            cause: Cause::Advertised(kind),
+            reason,
+            ..error
+        })
     }
 }
 

@@ -3,9 +3,11 @@
 use std::fmt;
 use std::time::Duration;
 
-use roost_model::routing::{Failure, FailureKind};
+use roost_model::routing::FailureKind;
 
+use crate::cause::Cause as SinkCause;
 use crate::dial::Server;
+use crate::failure::SinkError;
 
 /// An error code of the protocol.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -90,12 +92,26 @@ pub(super) enum Cause {
 pub(super) struct Error {
     pub(super) cause: Cause,
     pub(super) reason: String,
+    /// The cause that the dialer or the TLS handshake has reported.
+    pub(super) transport_cause: Option<SinkCause>,
 }
 
 impl Error {
     pub(super) fn new(cause: Cause, reason: impl Into<String>) -> Self {
         let reason = reason.into();
-        Self { cause, reason }
+        Self {
+            cause,
+            reason,
+            transport_cause: None,
+        }
+    }
+
+    pub(super) fn of_transport(cause: Cause, error: SinkError) -> Self {
+        Self {
+            cause,
+            reason: error.reason,
+            transport_cause: error.cause,
+        }
     }
 
     pub(super) fn timeout(server: &Server, limit: Duration) -> Self {
@@ -162,7 +178,7 @@ impl Error {
     }
 }
 
-impl From<Error> for Failure {
+impl From<Error> for SinkError {
     fn from(error: Error) -> Self {
         use Cause::*;
         let kind = match error.cause {
@@ -172,6 +188,10 @@ impl From<Error> for Failure {
             Quota => FailureKind::Throttled,
             Tls | ClientCertificate | Protocol | MissingLogin | Broker => FailureKind::Transient,
         };
-        Failure::new(kind, error.reason)
+        let cause = match error.cause {
+            ClientCertificate => Some(SinkCause::ClientCertificate),
+            _ => error.transport_cause,
+        };
+        SinkError::new(kind, error.reason).with_cause(cause)
     }
 }

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use roost_actors::sink::{Destination, Report, Step};
-use roost_model::routing::Failure;
 
 use super::cluster::Cluster;
 use super::connection::{Client, within};
@@ -14,6 +13,7 @@ use super::error::{Cause, Code, Error};
 use super::protocol::Metadata;
 use super::settings::Settings;
 use crate::dial::{Dialer, Server};
+use crate::failure::SinkError;
 use crate::transport::Transport;
 
 /// The timeout for connecting to a broker, and again for its answer.
@@ -34,7 +34,7 @@ impl Settings {
         destination: &Destination,
         dialer: &Dialer,
         report: &mut Report,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), SinkError> {
         let login = (self.login.as_ref())
             .map(|login| format!("logged in as {} with {}", login.username, login.mechanism));
         let connected = Cluster::connect(Client::new(self, destination, dialer)).await;

@@ -10,7 +10,8 @@
 //! | none, or an error that can follow the append | is *in doubt*, and is repeated unchanged until one of the above |
 //! | another error | is repeated for a while, then dropped |
 //!
-//! A batch in doubt outlives a failed or cancelled [`Sink::send`], so the leader drops its copy after any outage.
+//! A batch in doubt outlives a failed or cancelled [`ProtocolSink::send`], so the leader drops its copy after any
+//! outage.
 //!
 //! A rebuilt cluster gives our producer id to someone else, and could then mistake our batches for copies of theirs. So
 //! each new connection checks the topic's id. For brokers that have none, a new connection also takes a new producer id
@@ -21,8 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, select_all};
-use roost_actors::sink::{Sink, Verdict};
-use roost_model::routing::{Failure, RoutedMessage};
+use roost_model::routing::RoutedMessage;
 use roost_model::{HubName, SequenceNumber, Timestamp};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -36,7 +36,8 @@ use super::quota::Quota;
 use super::request::{InFlight, Outcome, produce};
 use super::sequences::Sequences;
 use crate::dial::Server;
-use crate::failure::RESPONSE_TIMEOUT;
+use crate::failure::{RESPONSE_TIMEOUT, SinkError};
+use crate::protocol_sink::{ProtocolSink, Verdict};
 
 /// A call starts no further round after this time, so that the route worker's cursor advances.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -89,7 +90,11 @@ impl Producer {
     }
 
     /// Finishes the batches in doubt, then sends at least one round of the messages that have no verdict.
-    async fn deliver(&mut self, mut rest: &[RoutedMessage], now: Timestamp) -> Result<(), Failure> {
+    async fn deliver(
+        &mut self,
+        mut rest: &[RoutedMessage],
+        now: Timestamp,
+    ) -> Result<(), SinkError> {
         if !self.batches.is_empty() && self.cluster.is_stale() {
             self.refresh().await?;
         }
@@ -345,7 +350,8 @@ impl Producer {
                 }
                 if let [message] = batch.messages[..] {
                     let reason = format!("{error}; the record has {} bytes", batch.size());
-                    self.verdicts.insert(message, Verdict::Refused(reason));
+                    self.verdicts
+                        .insert(message, Verdict::Refused(reason, None));
                     self.refused_in_a_row.push(message);
                 } else {
                     (self.batch_limit).shrink(batch.size(), code != Code::INVALID_RECORD);
@@ -404,12 +410,12 @@ impl Producer {
     }
 }
 
-impl Sink for Producer {
+impl ProtocolSink for Producer {
     fn send<'a>(
         &'a mut self,
         messages: &'a [RoutedMessage],
         now: Timestamp,
-    ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>> {
+    ) -> BoxFuture<'a, Result<Vec<Verdict>, SinkError>> {
         Box::pin(async move {
             // The messages of the other batches are encoded again if they are still offered.
             self.batches.retain(|_, batch| batch.is_in_doubt);

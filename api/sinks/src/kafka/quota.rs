@@ -5,8 +5,10 @@
 
 use std::time::Duration;
 
-use roost_model::routing::{Failure, FailureKind};
+use roost_model::routing::FailureKind;
 use tokio::time::{Instant, sleep_until};
+
+use crate::failure::SinkError;
 
 /// The limits for the size of all requests of one round. Event Hubs closes the connection above 1,046,528 bytes.
 const MIN_ROUND_BYTES: usize = 4 << 10;
@@ -58,7 +60,7 @@ impl Quota {
     ///
     /// # Errors
     /// Fails with [`FailureKind::Throttled`] during a long pause, and now and then during a short one.
-    pub(super) async fn admit(&mut self) -> Result<usize, Failure> {
+    pub(super) async fn admit(&mut self) -> Result<usize, SinkError> {
         let Some((broker, end)) = self.pause else {
             if self.was_full {
                 self.round_bytes = (self.round_bytes * 2).min(MAX_ROUND_BYTES);
@@ -74,9 +76,9 @@ impl Quota {
                  raise producer_byte_rate or request_percentage for the user or the client id",
                 left.as_millis()
             );
-            return Err(Failure {
+            return Err(SinkError {
                 retry_after: Some(left),
-                ..Failure::new(FailureKind::Throttled, reason)
+                ..SinkError::new(FailureKind::Throttled, reason)
             });
         }
         sleep_until(end).await;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::rand::{SecureRandom as _, SystemRandom};
-use roost_model::routing::{Failure, FailureKind};
+use roost_model::routing::FailureKind;
 use serde_json::json;
 use tokio::io::{
     AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader,
@@ -18,8 +18,9 @@ use tokio::time::timeout;
 
 use super::login::Login;
 use super::protocol::ServerInfo;
+use crate::cause::Cause;
 use crate::dial::{Dialer, Server};
-use crate::failure::transient;
+use crate::failure::{SinkError, transient};
 use crate::metered::{Meter, Metered};
 use crate::tls::{Stream, Tls};
 
@@ -56,14 +57,14 @@ impl Connection {
         tls: (&Tls, bool),
         login: &Login,
         name: &str,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, SinkError> {
         let opening = Box::pin(async {
             let (stream, info) = connect_and_read_info(dialer, server, tls).await?;
             let meter = Meter::default();
             let mut random = [0; 15];
             let filled = SystemRandom::new().fill(&mut random);
             filled.map_err(|_| {
-                Failure::new(FailureKind::InternalError, "cannot generate random bytes")
+                SinkError::new(FailureKind::InternalError, "cannot generate random bytes")
             })?;
             let mut connection = Self {
                 stream: BufReader::new(meter.attach(stream)),
@@ -91,7 +92,7 @@ impl Connection {
             Ok(connection)
         });
         let timed_out = |_| {
-            Failure::new(
+            SinkError::new(
                 FailureKind::Timeout,
                 format!("{server} did not answer within {CONNECT_TIMEOUT:?}"),
             )
@@ -120,7 +121,7 @@ impl Connection {
     }
 
     /// Returns the next reply, with its message's index in the batch.
-    pub(super) async fn next_reply(&mut self) -> Result<(usize, Reply), Failure> {
+    pub(super) async fn next_reply(&mut self) -> Result<(usize, Reply), SinkError> {
         loop {
             if let Incoming::Message(subject, reply) = self.next().await?
                 && let [.., batch, index] = subject.split('.').collect::<Vec<_>>()[..]
@@ -132,7 +133,7 @@ impl Connection {
         }
     }
 
-    async fn next(&mut self) -> Result<Incoming, Failure> {
+    async fn next(&mut self) -> Result<Incoming, SinkError> {
         loop {
             // If the server has closed the connection, its last replies and its reason can still be read.
             if !self.out.is_empty() && self.stream.write_all(&self.out).await.is_ok() {
@@ -159,7 +160,7 @@ impl Connection {
         subject: &str,
         headers: &str,
         total: &str,
-    ) -> Result<Incoming, Failure> {
+    ) -> Result<Incoming, SinkError> {
         let size = |text: &str| text.parse().ok().filter(|size| *size <= MAX_INCOMING_BYTES);
         let sizes = size(headers)
             .zip(size(total))
@@ -184,7 +185,7 @@ async fn connect_and_read_info(
     dialer: &Dialer,
     server: &Server,
     (tls, is_required): (&Tls, bool),
-) -> Result<(Box<dyn Stream>, ServerInfo), Failure> {
+) -> Result<(Box<dyn Stream>, ServerInfo), SinkError> {
     let mut plain = BufReader::new(dialer.connect(server).await?);
     let line = read_line(&mut plain).await?;
     let info = line
@@ -192,10 +193,11 @@ async fn connect_and_read_info(
         .and_then(|json| serde_json::from_str::<ServerInfo>(json).ok());
     let info = info.ok_or_else(not_nats)?;
     if is_required && !info.tls_required && !info.tls_available {
-        return Err(Failure::new(
+        return Err(SinkError::new(
             FailureKind::Transient,
             format!("{server} has no TLS; use nats:// to connect without it"),
-        ));
+        )
+        .with_cause(Cause::TlsHandshake));
     }
     if is_required || info.tls_required {
         Ok((tls.handshake(server, plain.into_inner()).await?, info))
@@ -204,7 +206,7 @@ async fn connect_and_read_info(
     }
 }
 
-async fn read_line(stream: &mut (impl AsyncBufRead + Unpin)) -> Result<String, Failure> {
+async fn read_line(stream: &mut (impl AsyncBufRead + Unpin)) -> Result<String, SinkError> {
     let mut limited = stream.take(MAX_INCOMING_BYTES as u64);
     let mut line = Vec::new();
     limited
@@ -214,7 +216,7 @@ async fn read_line(stream: &mut (impl AsyncBufRead + Unpin)) -> Result<String, F
     match line.last() {
         Some(b'\n') => Ok(String::from_utf8_lossy(&line).into_owned()),
         _ if line.len() == MAX_INCOMING_BYTES => Err(too_long()),
-        _ => Err(Failure::new(
+        _ => Err(SinkError::new(
             FailureKind::Transient,
             "the server closed the connection",
         )),
@@ -222,7 +224,7 @@ async fn read_line(stream: &mut (impl AsyncBufRead + Unpin)) -> Result<String, F
 }
 
 /// Converts a `-ERR 'reason'` line to a failure.
-fn server_error(line: &str) -> Failure {
+fn server_error(line: &str) -> SinkError {
     let reason = line
         .trim()
         .trim_start_matches("-ERR")
@@ -232,24 +234,25 @@ fn server_error(line: &str) -> Failure {
     if lower.starts_with("permissions violation") {
         let hint =
             "the user must be allowed to publish to the subject and to subscribe to _INBOX.>";
-        return Failure::new(FailureKind::Unauthorized, format!("{reason}; {hint}"));
+        return SinkError::new(FailureKind::Unauthorized, format!("{reason}; {hint}"))
+            .with_cause(Cause::ForbiddenSubject);
     }
     if lower.contains("authorization") || lower.contains("authentication") {
-        Failure::new(FailureKind::Unauthorized, lower)
+        SinkError::new(FailureKind::Unauthorized, lower)
     } else {
-        Failure::new(FailureKind::Transient, reason)
+        SinkError::new(FailureKind::Transient, reason)
     }
 }
 
-fn too_long() -> Failure {
-    Failure::new(
+fn too_long() -> SinkError {
+    SinkError::new(
         FailureKind::InternalError,
         format!("the server's response exceeds {MAX_INCOMING_BYTES} bytes"),
     )
 }
 
-fn not_nats() -> Failure {
-    Failure::new(
+fn not_nats() -> SinkError {
+    SinkError::new(
         FailureKind::InternalError,
         "the server does not speak the NATS protocol",
     )

@@ -5,12 +5,13 @@
 use std::time::Duration;
 
 use roost_actors::sink::{Report, Step};
-use roost_model::routing::{Failure, FailureKind};
+use roost_model::routing::FailureKind;
 use serde::Deserialize;
 use serde_json::json;
 use tokio::time::timeout;
 
 use super::connection::{Connection, Reply};
+use crate::failure::SinkError;
 
 const STREAM_NAMES_SUBJECT: &str = "$JS.API.STREAM.NAMES";
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -26,7 +27,7 @@ pub(super) async fn find_stream(
     connection: &mut Connection,
     template: &str,
     report: &mut Report,
-) -> Result<(), Failure> {
+) -> Result<(), SinkError> {
     let subject = with_wildcards(template);
     let request = json!({"subject": subject}).to_string();
     connection.begin_batch();

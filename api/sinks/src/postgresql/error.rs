@@ -2,14 +2,17 @@
 //!
 //! Source: PostgreSQL manual, appendix A.
 
-use roost_model::routing::{Failure, FailureKind};
+use roost_model::routing::FailureKind;
 use tokio_postgres::Error;
 use tokio_postgres::error::SqlState;
 
-use crate::failure::describe;
+use crate::cause::Cause;
+use crate::failure::{SinkError, cause_of, describe};
 
 /// The columns in which the hub writes null for some messages.
 const OPTIONAL_COLUMNS: [&str; 3] = ["module_id", "body", "body_bytes"];
+/// The client library's message for a server without TLS.
+const NO_TLS: &str = "server does not support TLS";
 
 /// Returns `true` for data exceptions and exceeded limits, except for an exhausted sequence and transaction id
 /// wraparound protection.
@@ -42,18 +45,30 @@ pub(super) fn reason(error: &Error) -> String {
     match error.as_db_error() {
         Some(error) => format!("{} (SQLSTATE {})", error.message(), error.code().code()),
         None => describe(error).replace(
-            "server does not support TLS",
+            NO_TLS,
             "the server has no TLS; add ?sslmode=disable to connect without it",
         ),
     }
 }
 
-pub(super) fn failure(error: &Error) -> Failure {
+pub(super) fn failure(error: &Error) -> SinkError {
     let kind = match error.code().map(SqlState::code) {
         Some("28000" | "28P01" | "42501") => FailureKind::Unauthorized,
         Some("3D000" | "3F000" | "42P01" | "42703") => FailureKind::NotFound,
         Some("53300" | "53400") => FailureKind::Throttled,
         _ => FailureKind::Transient,
     };
-    Failure::new(kind, reason(error))
+    SinkError::new(kind, reason(error)).with_cause(cause(error))
+}
+
+pub(super) fn cause(error: &Error) -> Option<Cause> {
+    match error.code().map(SqlState::code) {
+        Some("3D000") => Some(Cause::UnknownNamespace),
+        Some("42703" | "42804" | "23502") => Some(Cause::WrongColumns),
+        Some("25006") => Some(Cause::ReadOnlyReplica),
+        Some("42501") => Some(Cause::MissingRight),
+        Some(_) => None,
+        None if describe(error).contains(NO_TLS) => Some(Cause::TlsHandshake),
+        None => cause_of(error),
+    }
 }

@@ -1,7 +1,10 @@
 //! Finds the settings that a failure points to.
 
 use roost_actors::sink::{Destination, Step};
-use roost_model::routing::{Endpoint, EndpointKind, Failure, FailureKind};
+use roost_model::routing::{Endpoint, EndpointType, FailureKind};
+
+use crate::cause::Cause;
+use crate::failure::SinkError;
 
 /// The likely cause of a failure.
 #[derive(Debug, PartialEq, Eq)]
@@ -24,147 +27,67 @@ enum Suspect {
     Server,
 }
 
-/// A step, a suspect and advice.
-type Cause = (Step, Suspect, &'static str);
-
 const GRANT: &str = "grant this right on the server, or use other credentials";
 
-/// Causes that a [`FailureKind`] does not tell apart, each with the phrases and codes that reveal it. They are matched
-/// as text, because client libraries keep neither rustls's errors nor all codes of servers. The first match applies.
-const KNOWN_CAUSES: &[(&[&str], Cause)] = &[
-    (
-        &["routing.denied_networks"],
-        (Step::Address, Suspect::Address, ""),
-    ),
-    (
-        &["cannot resolve", "cannot connect to"],
-        (
+/// Returns the step that a cause belongs to, its suspect and its advice.
+fn explain(cause: Cause) -> (Step, Suspect, &'static str) {
+    use Suspect::{Address, Fields, Server, Target};
+    match cause {
+        Cause::DeniedNetwork => (Step::Address, Address, ""),
+        Cause::Unreachable => (
             Step::Address,
-            Suspect::Address,
+            Address,
             "every node must be able to reach this address",
         ),
-    ),
-    (
-        &["not valid for name", "NotValidForName"],
-        (
+        Cause::CertificateName => (
             Step::Tls,
-            Suspect::Address,
+            Address,
             "use a name that is in the server's certificate",
         ),
-    ),
-    (
-        &["certificate expired", "certificate not valid yet"],
-        (Step::Tls, Suspect::Server, "renew the server's certificate"),
-    ),
-    (
-        &["invalid peer certificate"],
-        (
+        Cause::CertificateValidity => (Step::Tls, Server, "renew the server's certificate"),
+        Cause::UntrustedCertificate => (
             Step::Tls,
-            Suspect::Fields(&["caCertificate"]),
+            Fields(&["caCertificate"]),
             "give the CA that signed the server's certificate, or that certificate itself",
         ),
-    ),
-    (
-        &["--client-certificate"],
-        (
-            Step::Tls,
-            Suspect::Fields(&["clientCertificate", "clientKey"]),
-            "",
-        ),
-    ),
-    (
-        &[
-            "does not speak TLS",
-            "has no TLS",
-            "the TLS handshake",
-            "fatal alert",
-        ],
-        (Step::Tls, Suspect::Address, ""),
-    ),
-    (
-        &["to an HTTPS server", "sent to HTTPS port"],
-        (Step::Tls, Suspect::Address, "use https://"),
-    ),
-    (
-        &["connection closed before message completed"],
-        (
+        Cause::ClientCertificate => (Step::Tls, Fields(&["clientCertificate", "clientKey"]), ""),
+        Cause::TlsHandshake => (Step::Tls, Address, ""),
+        Cause::HttpsRequired => (Step::Tls, Address, "use https://"),
+        Cause::ClosedWithoutResponse => (
             Step::Address,
-            Suspect::Address,
+            Address,
             "if the port expects TLS, use https://",
         ),
-    ),
-    (
-        &["Not a directory"],
-        (
+        Cause::WrongRegion => (Step::Target, Fields(&["region"]), ""),
+        Cause::UnknownNamespace => (Step::Target, Address, ""),
+        Cause::WrongColumns => (
             Step::Target,
-            Suspect::Address,
-            "a part of this path is a file",
-        ),
-    ),
-    (
-        &["AuthorizationHeaderMalformed", "PermanentRedirect"],
-        (Step::Target, Suspect::Fields(&["region"]), ""),
-    ),
-    (
-        &["SQLSTATE 3D000", "the virtual host"],
-        (Step::Target, Suspect::Address, ""),
-    ),
-    (
-        &["SQLSTATE 42703", "SQLSTATE 42804", "SQLSTATE 23502"],
-        (
-            Step::Target,
-            Suspect::Target,
+            Target,
             "the table needs the columns in docs/guides/endpoints.md, and defaults for any others",
         ),
-    ),
-    (
-        &["SQLSTATE 25006"],
-        (Step::Right, Suspect::Address, "use the primary server"),
-    ),
-    (
-        &["belongs to another hub", "Permissions Violation"],
-        (Step::Right, Suspect::Server, ""),
-    ),
-    (
-        &["Permission denied (os", "Read-only file system"],
-        (
+        Cause::ReadOnlyReplica => (Step::Right, Address, "use the primary server"),
+        Cause::NotADirectory => (Step::Target, Address, "a part of this path is a file"),
+        Cause::FolderOfAnotherHub | Cause::ForbiddenSubject => (Step::Right, Server, ""),
+        Cause::ReadOnlyFolder => (
             Step::Right,
-            Suspect::Server,
+            Server,
             "let the node's user write to routing.folder; its systemd unit needs ReadWritePaths=",
         ),
-    ),
-    (
-        &["cannot write /", "No such file or directory"],
-        (
+        Cause::UnusableFolder => (
             Step::Target,
-            Suspect::Server,
+            Server,
             "the node's routing.folder must be an existing folder with free space",
         ),
-    ),
-    (
-        &["refused it: not authorized"],
-        (Step::Right, Suspect::Target, GRANT),
-    ),
-    (
-        &[
-            "SQLSTATE 42501",
-            "AccessDenied",
-            "AuthorizationPermissionMismatch",
-            "UnauthorizedAccess",
-            "not authorized to write",
-        ],
-        (Step::Right, Suspect::Server, GRANT),
-    ),
-];
+        Cause::ForbiddenTopic => (Step::Right, Target, GRANT),
+        Cause::MissingRight => (Step::Right, Server, GRANT),
+    }
+}
 
 impl Diagnosis {
     /// Diagnoses a failure that occurred during `step`.
-    pub(super) fn of(failure: &Failure, step: Step, destination: &Destination) -> Self {
-        let is_mentioned = |phrase: &&str| failure.reason.contains(phrase);
-        let mut causes = KNOWN_CAUSES.iter();
-        let known = causes.find(|(phrases, _)| phrases.iter().any(is_mentioned));
-        let (step, suspect, advice) = match (known, failure.kind, step) {
-            (Some((_, cause)), ..) => *cause,
+    pub(super) fn of(failure: &SinkError, step: Step, destination: &Destination) -> Self {
+        let (step, suspect, advice) = match (failure.cause, failure.kind, step) {
+            (Some(cause), ..) => explain(cause),
             (None, FailureKind::Unauthorized, _) => (Step::Login, Suspect::Credentials, ""),
             (None, FailureKind::NotFound, _) => (Step::Target, Suspect::Target, ""),
             (None, FailureKind::Throttled, _) | (None, _, Step::Message) => {
@@ -200,9 +123,9 @@ fn address_field(endpoint: &Endpoint) -> &'static str {
 }
 
 fn target_field(destination: &Destination) -> &'static str {
-    use EndpointKind::*;
-    match destination.kind {
-        Http | Influxdb | Objects => "url",
+    use EndpointType::*;
+    match destination.endpoint_type() {
+        Alertmanager | Http | Influxdb | Objects => "url",
         Kafka | Mqtt => "topic",
         Postgresql => "table",
         Amqp => "address",
@@ -226,9 +149,34 @@ fn credential_fields(destination: &Destination) -> Vec<&'static str> {
     ];
     let given = fields.into_iter().filter(|(_, is_given)| *is_given);
     let given = Vec::from_iter(given.map(|(field, _)| field));
-    match destination.kind {
+    match destination.endpoint_type() {
         _ if !given.is_empty() => given,
-        EndpointKind::Http | EndpointKind::Influxdb => vec!["token", "username", "password"],
+        EndpointType::Alertmanager | EndpointType::Http | EndpointType::Influxdb => {
+            vec!["token", "username", "password"]
+        }
         _ => vec!["username", "password"],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::destination;
+
+    #[test]
+    fn the_cause_decides_the_diagnosis_whatever_the_text() {
+        let to = destination(EndpointType::Mqtt, serde_json::json!({}));
+        let failure = SinkError::new(FailureKind::Unauthorized, "cannot connect to it");
+        assert_eq!(
+            Diagnosis::of(&failure, Step::Message, &to).step,
+            Step::Login
+        );
+        let failure = failure.with_cause(Cause::ForbiddenTopic);
+        let expected = Diagnosis {
+            step: Step::Right,
+            settings: vec!["topic"],
+            advice: GRANT,
+        };
+        assert_eq!(Diagnosis::of(&failure, Step::Message, &to), expected);
     }
 }

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use roost_actors::sink::Destination;
-use roost_model::routing::{Failure, FileSettings, Message, RoutedMessage, Seal};
+use roost_model::routing::{FileSettings, Message, RoutedMessage, Seal};
 use roost_model::{
     AuthKind, AuthMethod, AuthScope, ConnectionEpoch, DeviceId, Event, Generation, Identity,
     MessageSource, Origin, Record, SequenceNumber, SystemProperty, Timestamp, encode_record,
 };
 
-use crate::failure::transient;
+use crate::failure::{SinkError, transient};
 
 const SENDER: &str = "roost-endpoint-test";
 const BODY: &[u8] = br#"{"roostEndpointTest":true}"#;
@@ -20,7 +20,7 @@ const BODY: &[u8] = br#"{"roostEndpointTest":true}"#;
 pub(super) fn prepare(
     destination: &Destination,
     now: Timestamp,
-) -> Result<(Destination, RoutedMessage), Failure> {
+) -> Result<(Destination, RoutedMessage), SinkError> {
     let sequence = SequenceNumber(now.as_millis());
     let decoded = Message::decode(destination.partition, sequence, now, &record()?);
     let message = RoutedMessage {
@@ -28,7 +28,7 @@ pub(super) fn prepare(
         enrichments: Vec::new(),
     };
     let mut destination = destination.clone();
-    if destination.kind.writes_files() {
+    if destination.endpoint_type().writes_files() {
         let seal = Seal {
             first: sequence,
             first_enqueued_at: now,
@@ -41,7 +41,7 @@ pub(super) fn prepare(
     Ok((destination, message))
 }
 
-fn record() -> Result<Record, Failure> {
+fn record() -> Result<Record, SinkError> {
     let origin = Origin {
         identity: &Identity::device(DeviceId::parse(SENDER).map_err(transient)?),
         generation: Generation(0),

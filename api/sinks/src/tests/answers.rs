@@ -48,7 +48,7 @@ fn nested_frame(depth: usize) -> Vec<u8> {
 
 #[tokio::test]
 async fn an_unbounded_response_fails_the_endpoint_with_a_reason() {
-    use EndpointKind::*;
+    use EndpointType::*;
     let endless = |status| {
         format!("HTTP/1.1 {status} X\r\ncontent-length: 999999999999\r\n\r\n").into_bytes()
     };
@@ -159,7 +159,7 @@ async fn the_sink_falls_back_to_mqtt_3_1_1() {
     };
     let hub = async {
         let sinks = Sinks::new(RoutingConfig::default());
-        let to = destination(EndpointKind::Mqtt, json!({"url": url, "topic": "t"}));
+        let to = destination(EndpointType::Mqtt, json!({"url": url, "topic": "t"}));
         let mut sink = sinks.connect(&to).await.unwrap();
         sink.send(&[message("d", &[], "1")], Timestamp(0))
             .await
@@ -215,7 +215,7 @@ async fn a_failed_part_is_retried_and_a_dropped_upload_is_aborted() {
         let fields =
             json!({"url": "s3://b", "serviceUrl": service, "username": "u", "password": "p"});
         let sinks = Sinks::new(RoutingConfig::default());
-        let to = destination(EndpointKind::Objects, fields);
+        let to = destination(EndpointType::Objects, fields);
         let mut sink = sinks.connect(&to).await.unwrap();
         let page = vec![message("d", &[], &"x".repeat(200_000)); 50];
         sink.send(&page, Timestamp(0)).await.unwrap();
@@ -228,12 +228,13 @@ async fn a_failed_part_is_retried_and_a_dropped_upload_is_aborted() {
 async fn the_error_explains_that_the_server_has_no_tls() {
     let address = server(b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec(), b"").await;
     let sinks = Sinks::new(RoutingConfig::default());
-    for (kind, scheme) in [(EndpointKind::Http, "https"), (EndpointKind::Mqtt, "mqtts")] {
+    for (kind, scheme) in [(EndpointType::Http, "https"), (EndpointType::Mqtt, "mqtts")] {
         let to = destination(
             kind,
             json!({"url": format!("{scheme}://{address}"), "topic": "t"}),
         );
-        let reason = failure_of(&sinks, &to, None).await.reason;
+        let SinkError { reason, cause, .. } = failure_of(&sinks, &to, None).await;
+        assert_eq!(cause, Some(Cause::TlsHandshake), "{reason}");
         assert!(reason.contains("does not speak TLS"), "{reason}");
     }
 }

@@ -17,7 +17,7 @@ fn sinks(root: &Path) -> Sinks {
 /// Writes each page as the route worker does, and returns the final file name.
 async fn write(root: &Path, encoding: &str, pages: &[&[&str]]) -> String {
     let mut to = destination(
-        EndpointKind::Objects,
+        EndpointType::Objects,
         json!({"url": "folder://a/köln", "encoding": encoding}),
     );
     loop {
@@ -92,7 +92,7 @@ async fn a_json_record_preserves_digits_and_is_one_valid_line() {
 async fn a_confined_hub_writes_only_into_its_own_folder() {
     let root = tempfile::tempdir().unwrap();
     let sinks = sinks(root.path());
-    let to = destination(EndpointKind::Objects, json!({"url": "folder://a"}));
+    let to = destination(EndpointType::Objects, json!({"url": "folder://a"}));
     let may_write = async |identity, is_enforced| {
         let confinement = Confinement {
             identity: Some(Timestamp(identity)),

@@ -6,6 +6,7 @@ use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
 use super::condition::InvalidCondition;
+use super::endpoint::EndpointType;
 use super::endpoint_lists::Endpoints;
 use super::lenient::null_as_default;
 use super::route::{BUILT_IN_ENDPOINT, Enrichment, FALLBACK_NAME, Route, RouteInput, RouteSource};
@@ -90,14 +91,14 @@ impl Routing {
 
     /// Pauses every endpoint: its messages wait, and none is sent until the owner resumes it.
     pub fn pause_all(&mut self) {
-        for (_, endpoint) in self.endpoints.iter_mut() {
+        for (_, endpoint) in self.endpoints.all_mut() {
             endpoint.is_paused = Some(true);
         }
     }
 
     /// Validates everything except the fields of each endpoint.
     pub(super) fn validate(&self) -> Result<(), InvalidRouting> {
-        let endpoints = self.endpoints.iter().map(|(_, item)| item.name.as_str());
+        let endpoints = self.endpoints.all().map(|(_, item)| item.name.as_str());
         check_names("endpoint", endpoints, MAX_ENDPOINTS)?;
         check_names(
             "route",
@@ -108,7 +109,7 @@ impl Routing {
         check_names("enrichment", keys, MAX_ENRICHMENTS)?;
         if let Some(reserved) = RESERVED_NAMES
             .iter()
-            .find(|name| self.endpoints.named(name).is_some())
+            .find(|name| self.endpoints.get(name).is_some())
         {
             return Err(InvalidRouting(format!(
                 "the name {reserved} is reserved for a built-in endpoint"
@@ -134,9 +135,9 @@ impl Routing {
         route.compile().map_err(InvalidRule::Condition)?;
         match &route.endpoint_names[..] {
             [name] if name.eq_ignore_ascii_case(BUILT_IN_ENDPOINT) => Ok(()),
-            [name] => match (self.endpoints.named(name), route.input()) {
-                (Some((_, endpoint)), source)
-                    if endpoint.is_alertmanager() && source != RouteInput::DeviceAlarmEvents =>
+            [name] => match (self.endpoints.get(name), route.input()) {
+                (Some((EndpointType::Alertmanager, endpoint)), source)
+                    if source != RouteInput::DeviceAlarmEvents =>
                 {
                     Err(InvalidRule::NotAlarms(endpoint.name.clone(), source))
                 }
@@ -165,13 +166,13 @@ impl Routing {
     }
 
     fn check_endpoint_exists(&self, name: &str) -> Result<(), InvalidRule> {
-        if self.endpoints.named(name).is_some() {
+        if self.endpoints.get(name).is_some() {
             return Ok(());
         }
         if name.eq_ignore_ascii_case("eventgrid") {
             return Err(InvalidRule::EventGrid);
         }
-        let known = self.endpoints.iter().map(|(_, item)| item.name.as_str());
+        let known = self.endpoints.all().map(|(_, item)| item.name.as_str());
         Err(match nearest(name, known, Reach::Mistyped) {
             Some(suggestion) => InvalidRule::MistypedEndpoint {
                 given: name.to_owned(),

@@ -1,4 +1,4 @@
-//! Endpoints in the routing document. The [kind](EndpointKind) determines the allowed fields.
+//! Endpoints in the routing document. The kind determines the allowed fields.
 
 mod check;
 mod connection_parts;
@@ -19,8 +19,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 pub use connection_parts::ConnectionParts;
 pub use files::{Encoding, FileSettings};
 pub(super) use invalid::InvalidEndpoint;
-pub use kind::EndpointKind;
-use kind::Shape;
+pub use kind::EndpointType;
 use unencoded::Unencoded;
 
 use super::lenient::{null_as_default, whole_number};
@@ -40,9 +39,9 @@ macro_rules! endpoint {
                 #[serde(rename = $name, skip_serializing_if = "Option::is_none")]
                 pub $field: Option<$type>,
             )*
-            /// Set by the list that holds the endpoint.
+            /// Set by the list that holds the endpoint, so that its type survives the released interfaces.
             #[serde(skip)]
-            is_alertmanager: Unencoded,
+            extended_type: Unencoded,
             // Azure resource metadata that templates include. Accepted and ignored.
             #[serde(skip_serializing, deserialize_with = "ignore_value")]
             id: (),
@@ -117,25 +116,15 @@ endpoint! {
 }
 
 impl Endpoint {
-    /// Returns whether the endpoint is of the kind `alertmanager`. [`EndpointKind`] is exhaustive, so it reports that
-    /// kind as `Http`.
-    #[doc(hidden)]
-    pub fn is_alertmanager(&self) -> bool {
-        self.is_alertmanager.0
+    /// Returns the endpoint's type if the released `EndpointKind` has no variant for it.
+    pub(super) fn extended_type(&self) -> Option<EndpointType> {
+        self.extended_type.0
     }
 
     pub(super) fn into_alertmanager(self) -> Self {
         Self {
-            is_alertmanager: Unencoded(true),
+            extended_type: Unencoded(Some(EndpointType::Alertmanager)),
             ..self
-        }
-    }
-
-    fn shape(&self, kind: EndpointKind) -> Shape {
-        if self.is_alertmanager() {
-            Shape::ALERTMANAGER
-        } else {
-            kind.shape()
         }
     }
 
@@ -155,7 +144,7 @@ impl Endpoint {
     /// Splits `url` if it is a list.
     fn addresses(&self) -> impl Iterator<Item = &str> {
         let given = self.url.as_deref().unwrap_or_default();
-        let is_list = self.is_alertmanager()
+        let is_list = self.extended_type() == Some(EndpointType::Alertmanager)
             || ["kafka", "nats", "tls:"]
                 .iter()
                 .any(|scheme| given.starts_with(scheme));

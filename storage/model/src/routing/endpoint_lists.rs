@@ -6,7 +6,7 @@ use bincode::error::{DecodeError, EncodeError};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::endpoint::{Endpoint, EndpointKind};
+use super::endpoint::{Endpoint, EndpointType};
 use super::lenient::null_as_default;
 
 /// Begins the layout of level 8, in which the list `alertmanager` precedes the others. The earlier layout, which is
@@ -30,14 +30,15 @@ macro_rules! endpoint_lists {
         }
 
         impl Endpoints {
-            /// Returns all endpoints. Those of the list `alertmanager` have the kind [`EndpointKind::Http`].
-            pub fn iter(&self) -> impl Iterator<Item = (EndpointKind, &Endpoint)> {
-                let lists = [$((EndpointKind::$kind, &self.$list),)* (EndpointKind::Http, &self.alertmanager)];
+            /// Returns all endpoints.
+            #[doc(hidden)]
+            pub fn all(&self) -> impl Iterator<Item = (EndpointType, &Endpoint)> {
+                let lists = [$((EndpointType::$kind, &self.$list),)* (EndpointType::Alertmanager, &self.alertmanager)];
                 lists.into_iter().flat_map(|(kind, list)| list.iter().map(move |item| (kind, item)))
             }
 
-            pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (EndpointKind, &mut Endpoint)> {
-                let lists = [$((EndpointKind::$kind, &mut self.$list),)* (EndpointKind::Http, &mut self.alertmanager)];
+            pub(super) fn all_mut(&mut self) -> impl Iterator<Item = (EndpointType, &mut Endpoint)> {
+                let lists = [$((EndpointType::$kind, &mut self.$list),)* (EndpointType::Alertmanager, &mut self.alertmanager)];
                 lists.into_iter().flat_map(|(kind, list)| list.iter_mut().map(move |item| (kind, item)))
             }
         }
@@ -89,8 +90,9 @@ bincode::impl_borrow_decode!(Endpoints);
 
 impl Endpoints {
     /// Looks up an endpoint by name, ignoring case.
-    pub fn named(&self, name: &str) -> Option<(EndpointKind, &Endpoint)> {
-        self.iter()
+    #[doc(hidden)]
+    pub fn get(&self, name: &str) -> Option<(EndpointType, &Endpoint)> {
+        self.all()
             .find(|(_, item)| item.name.eq_ignore_ascii_case(name))
     }
 

@@ -3,8 +3,9 @@
 use bincode::{Decode, Encode};
 
 use super::document::{InvalidRouting, Routing};
-use super::endpoint::{Endpoint, EndpointKind, InvalidEndpoint};
+use super::endpoint::{Endpoint, EndpointType, InvalidEndpoint};
 use super::intent;
+use super::released::EndpointKind;
 use super::route::{FALLBACK_NAME, RouteInput, RouteSource};
 use super::state::EndpointStates;
 use super::worker::{LaneStart, RouteWorkerId};
@@ -52,19 +53,19 @@ impl HubRouting {
         }
         document.validate()?;
         intent::check(&document, &self.document)?;
-        for (kind, endpoint) in document.endpoints.iter_mut() {
+        for (kind, endpoint) in document.endpoints.all_mut() {
             self.prepare_endpoint(kind, endpoint)
                 .map_err(|error| InvalidRouting::of("endpoint", &endpoint.name, error))?;
         }
         let mut states = EndpointStates::default();
         states.identity = self.identity().or(Some(now));
         let mut last_worker = self.last_worker;
-        for (kind, endpoint) in document.endpoints.iter() {
+        for (kind, endpoint) in document.endpoints.all() {
             let name = &endpoint.name;
             let stored = self.stored(kind, endpoint);
             let mut state = self.states.get(name);
             state.is_confined |= !stored.is_some_and(|old| endpoint.uses_only_servers_of(old));
-            state.has_short_ids = kind == EndpointKind::Nats && self.has_short_ids(name);
+            state.has_short_ids = kind == EndpointType::Nats && self.has_short_ids(name);
             state.has_plain_format |= stored.is_none() && level >= Level::V0_4;
             if stored
                 .is_none_or(|old| endpoint.start_at.is_some() && old.start_at != endpoint.start_at)
@@ -142,8 +143,8 @@ impl HubRouting {
         if self.identity().is_some() {
             return self.states.get(endpoint).has_short_ids;
         }
-        let mut all = self.document.endpoints.iter();
-        let first = all.find(|(kind, _)| *kind == EndpointKind::Nats);
+        let mut all = self.document.endpoints.all();
+        let first = all.find(|(kind, _)| *kind == EndpointType::Nats);
         first.is_some_and(|(_, first)| first.name.eq_ignore_ascii_case(endpoint))
     }
 
@@ -162,7 +163,7 @@ impl HubRouting {
     /// Normalizes an endpoint, restores its masked secrets and validates it.
     fn prepare_endpoint(
         &self,
-        kind: EndpointKind,
+        kind: EndpointType,
         endpoint: &mut Endpoint,
     ) -> Result<(), InvalidEndpoint> {
         let stored = self.stored(kind, endpoint);
@@ -178,9 +179,8 @@ impl HubRouting {
         endpoint.validate(kind)
     }
 
-    fn stored(&self, kind: EndpointKind, endpoint: &Endpoint) -> Option<&Endpoint> {
-        let (stored_kind, stored) = self.document.endpoints.named(&endpoint.name)?;
-        (stored_kind == kind && stored.is_alertmanager() == endpoint.is_alertmanager())
-            .then_some(stored)
+    fn stored(&self, kind: EndpointType, endpoint: &Endpoint) -> Option<&Endpoint> {
+        let (stored_kind, stored) = self.document.endpoints.get(&endpoint.name)?;
+        (stored_kind == kind).then_some(stored)
     }
 }

@@ -2,7 +2,7 @@
 
 use percent_encoding::percent_decode_str;
 
-use super::{Endpoint, EndpointKind, FileSettings, InvalidEndpoint};
+use super::{Endpoint, EndpointType, FileSettings, InvalidEndpoint};
 use crate::routing::secret::Secret;
 use crate::text::tidy;
 
@@ -35,13 +35,13 @@ impl Endpoint {
         );
     }
 
-    pub(in crate::routing) fn validate(&self, kind: EndpointKind) -> Result<(), InvalidEndpoint> {
+    pub(in crate::routing) fn validate(&self, kind: EndpointType) -> Result<(), InvalidEndpoint> {
         if let Some(given) = &self.authentication_type
             && !given.eq_ignore_ascii_case("keyBased")
         {
             return Err(InvalidEndpoint::ManagedIdentity);
         }
-        let shape = self.shape(kind);
+        let shape = kind.shape();
         let supported = shape.fields();
         if let Some(field) = self.fields().find(|field| !supported.contains(field)) {
             return Err(InvalidEndpoint::UnsupportedField { field, supported });

@@ -1,11 +1,12 @@
 //! Endpoint kinds and their fields.
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 /// An endpoint kind, named after its list in the routing document.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub enum EndpointKind {
+pub enum EndpointType {
     EventHubs,
     ServiceBusQueues,
     ServiceBusTopics,
@@ -18,6 +19,7 @@ pub enum EndpointKind {
     Nats,
     Influxdb,
     Objects,
+    Alertmanager,
 }
 
 type Names = &'static [&'static str];
@@ -45,7 +47,7 @@ const FILE_FIELDS: Names = &[
     "maxChunkSizeInBytes",
 ];
 
-impl EndpointKind {
+impl EndpointType {
     pub fn writes_files(self) -> bool {
         matches!(self, Self::StorageContainers | Self::Objects)
     }
@@ -115,6 +117,11 @@ impl EndpointKind {
                     "credentials",
                 ],
             ),
+            Self::Alertmanager => (
+                &["https", "http"],
+                &["url"],
+                &["username", "password", "token", "headers"],
+            ),
         };
         Shape {
             schemes,
@@ -126,13 +133,6 @@ impl EndpointKind {
 }
 
 impl Shape {
-    pub(super) const ALERTMANAGER: Self = Self {
-        schemes: &["https", "http"],
-        required: &["url"],
-        optional: &["username", "password", "token", "headers"],
-        writes_files: false,
-    };
-
     /// Returns the fields that the kind accepts, besides `name`.
     pub(super) fn fields(&self) -> Vec<&'static str> {
         let file_fields = if self.writes_files { FILE_FIELDS } else { &[] };

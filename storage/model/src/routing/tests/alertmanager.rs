@@ -15,8 +15,12 @@ fn with_source(source: &str) -> Value {
 fn an_alertmanager_keeps_its_kind_and_servers_when_it_is_stored_or_written_back() {
     let stored = create(with_source("DeviceAlarmEvents")).unwrap();
     assert_eq!(stored.document.level(), Level::V0_5);
-    let (_, endpoint) = stored.document.endpoints.named("on-call").unwrap();
-    assert!(endpoint.is_alertmanager());
+    let (kind, endpoint) = stored.document.endpoints.get("on-call").unwrap();
+    assert_eq!(kind, EndpointType::Alertmanager);
+    assert_eq!(json!(kind), "alertmanager");
+    let (released, _) = stored.document.endpoints.named("on-call").unwrap();
+    assert_eq!(released, EndpointKind::Http);
+    assert_eq!(EndpointType::from_released(released, endpoint), kind);
     assert_eq!(endpoint.servers().len(), 2);
     let bytes = codec::encode(1, &stored);
     assert_eq!(codec::decode(1, &bytes), Ok((1, stored.clone())));
