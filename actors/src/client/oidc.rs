@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use roost_model::error_code::ReasonCode;
 use roost_model::oidc::{InvalidIssuer, Issuer, IssuerSettings, Provider, UserDirectory};
 use roost_model::{Action, ErrorCode, Level, Precondition, User};
 use tokio::time::Instant;
@@ -48,7 +49,7 @@ impl HubClient {
             Ok((!after.issuers.is_empty()).then_some(after))
         });
         update.await?;
-        Box::pin(self.forget_former_users()).await
+        self.forget_former_users().await
     }
 
     fn allows_owner_policy(&self) -> bool {
@@ -85,7 +86,7 @@ impl HubClient {
             .context
             .fetch_provider(&issuer.settings)
             .await
-            .map_err(invalid)?;
+            .map_err(|reason| unusable_provider(&issuer.settings.url, &reason))?;
         self.update_user_directory(caller, |directory| {
             directory.with_issuer(name, issuer.clone())
         })
@@ -179,6 +180,37 @@ impl HubClient {
     }
 }
 
+/// Reports that the provider at `url` cannot be read. The released connector passes rustls's error on only as text.
+fn unusable_provider(url: &str, reason: &str) -> HubError {
+    let mut error = invalid(reason);
+    let url = url.trim_end_matches('/');
+    if url.ends_with(IssuerSettings::METADATA_PATH) {
+        error.reason_code = Some(ReasonCode::IssuerUrlIsMetadata);
+    } else if reason.contains("invalid peer certificate: UnknownIssuer") {
+        error.reason_code = Some(ReasonCode::UntrustedProvider);
+    }
+    error
+}
+
 fn invalid(reason: impl ToString) -> HubError {
     HubError::new(ErrorCode::ArgumentInvalid, reason.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_url_and_an_unknown_ca_have_reason_codes() {
+        let code = |url, reason| unusable_provider(url, reason).reason_code();
+        assert_eq!(
+            code("https://a/.well-known/openid-configuration/", "HTTP 404"),
+            Some(ReasonCode::IssuerUrlIsMetadata)
+        );
+        assert_eq!(
+            code("https://a", "invalid peer certificate: UnknownIssuer"),
+            Some(ReasonCode::UntrustedProvider)
+        );
+        assert_eq!(code("https://a", "HTTP 404"), None);
+    }
 }

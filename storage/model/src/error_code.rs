@@ -16,15 +16,21 @@ pub enum ReasonCode {
     UnknownPath,
     /// The site is not the hub's primary, and has not carried the request out.
     NotPrimary,
+    /// An issuer's URL is that of its provider's metadata.
+    IssuerUrlIsMetadata,
+    /// No trusted CA has signed the certificate of an issuer's provider.
+    UntrustedProvider,
 }
 
 impl ReasonCode {
     pub const HEADER: &str = "roost-reason";
-    pub const ALL: [Self; 4] = [
+    pub const ALL: [Self; 6] = [
         Self::AccessList,
         Self::ClusterKey,
         Self::UnknownPath,
         Self::NotPrimary,
+        Self::IssuerUrlIsMetadata,
+        Self::UntrustedProvider,
     ];
 
     /// Returns the value of the header.
@@ -34,6 +40,8 @@ impl ReasonCode {
             Self::ClusterKey => "ClusterKey",
             Self::UnknownPath => "UnknownPath",
             Self::NotPrimary => "NotPrimary",
+            Self::IssuerUrlIsMetadata => "IssuerUrlIsMetadata",
+            Self::UntrustedProvider => "UntrustedProvider",
         }
     }
 }

@@ -34,7 +34,8 @@ impl ApiError {
 
 impl From<HubError> for ApiError {
     fn from(error: HubError) -> Self {
-        ApiError::from_lower(error.code(), error)
+        let reason_code = error.reason_code();
+        ApiError::from_lower(error.code(), error).with_reason_code(reason_code)
     }
 }
 

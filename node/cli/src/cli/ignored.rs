@@ -50,8 +50,11 @@ pub(super) fn repeated_keys(label: &str, json: &RawValue) {
 }
 
 fn repeated_key(json: &str) -> Option<String> {
-    let cause = serde_json::from_str::<Object>(json).err()?.to_string();
-    cause.starts_with("key ").then_some(cause)
+    let error = serde_json::from_str::<Object>(json).err()?;
+    // A `Value` keeps only the last of repeated keys, so any other error occurs again.
+    let deduplicated: Value = serde_json::from_str(json).ok()?;
+    let is_repeated = serde_json::from_value::<Object>(deduplicated).is_ok();
+    is_repeated.then(|| error.to_string())
 }
 
 /// Warns of each key that is a misspelling of a system property.
@@ -165,5 +168,6 @@ mod tests {
         assert!(cause.contains("`b` occurs twice"), "{cause}");
         assert_eq!(repeated_key(r#"{"a":{"a":1}}"#), None);
         assert_eq!(repeated_key(r#""secret""#), None);
+        assert_eq!(repeated_key(r#"{"a":9223372036854775808}"#), None);
     }
 }

@@ -8,6 +8,8 @@ use reqwest::Method;
 use roost::files;
 use roost::output::{Paint, Table, one_line, out, outln, pretty_json};
 use roost_admin::oidc::{Issuer, IssuerUpdate, TokenTest, TokenTestResult};
+use roost_model::error_code::ReasonCode;
+use roost_model::oidc::IssuerSettings;
 use roost_model::text::tidy;
 
 use super::confirm::Confirm;
@@ -159,14 +161,15 @@ impl SetArgs {
 
 /// Adds the option to change to an error that the hub met while it read the provider's metadata.
 fn with_advice(error: ServiceError) -> anyhow::Error {
-    const WELL_KNOWN: &str = "/.well-known/openid-configuration";
-    let text = error.to_string();
-    if text.contains(&WELL_KNOWN.repeat(2)) {
-        anyhow!("{text}; give --url without {WELL_KNOWN}")
-    } else if text.contains("invalid peer certificate: UnknownIssuer") {
-        anyhow!("{text}; give the provider's CA with --issuer-ca")
-    } else {
-        error.into()
+    match error.refusal().and_then(|refusal| refusal.reason) {
+        Some(ReasonCode::IssuerUrlIsMetadata) => {
+            let path = IssuerSettings::METADATA_PATH;
+            anyhow!("{error}; give --url without {path}")
+        }
+        Some(ReasonCode::UntrustedProvider) => {
+            anyhow!("{error}; give the provider's CA with --issuer-ca")
+        }
+        _ => error.into(),
     }
 }
 

@@ -143,7 +143,7 @@ pub(crate) struct Refusal {
     pub(crate) status: StatusCode,
     /// Name of the service's error code, such as `DeviceNotFound`.
     pub(crate) code: Option<String>,
-    reason: Option<ReasonCode>,
+    pub(crate) reason: Option<ReasonCode>,
     text: String,
     /// How far this machine's clock is behind the hub's, if by [`MAX_CLOCK_LAG`] or more.
     clock_lag: Option<Duration>,
@@ -229,13 +229,21 @@ impl Refusal {
     }
 }
 
-/// Infers the reason code for nodes up to release 0.4, which send none. The commands of those releases look for the
-/// same phrases, so nodes must go on sending them.
+/// Infers the reason code for nodes up to release 0.4, which send none, and of release 0.5, which send none for an
+/// issuer. The commands of those releases look for the same phrases, so nodes must go on sending them.
 fn reason_of_released_node(text: &str) -> Option<ReasonCode> {
     let phrases = [
         (" is not in access.", ReasonCode::AccessList),
         ("cluster key", ReasonCode::ClusterKey),
         ("there is nothing at this path", ReasonCode::UnknownPath),
+        (
+            "/.well-known/openid-configuration/.well-known/openid-configuration",
+            ReasonCode::IssuerUrlIsMetadata,
+        ),
+        (
+            "invalid peer certificate: UnknownIssuer",
+            ReasonCode::UntrustedProvider,
+        ),
     ];
     let found = phrases
         .into_iter()
@@ -465,6 +473,16 @@ mod tests {
         let refusal = Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "standby");
         let refusal = refusal.with_headers(&headers);
         assert!(refusal.to_string().ends_with("standby"), "{refusal}");
+    }
+
+    #[test]
+    fn the_reason_for_refusing_an_issuer_is_inferred_for_release_0_5() {
+        let reason = |text: &str| Refusal::new(StatusCode::BAD_REQUEST, text).reason;
+        let path = "/.well-known/openid-configuration";
+        let text = format!("the request to https://a{path}{path} failed: HTTP 404");
+        assert_eq!(reason(&text), Some(ReasonCode::IssuerUrlIsMetadata));
+        let text = format!("https://a{path} failed: invalid peer certificate: UnknownIssuer");
+        assert_eq!(reason(&text), Some(ReasonCode::UntrustedProvider));
     }
 
     #[test]

@@ -120,6 +120,10 @@ impl Issuer {
 }
 
 impl IssuerSettings {
+    /// The path of a provider's metadata, below the issuer's URL.
+    #[doc(hidden)]
+    pub const METADATA_PATH: &str = "/.well-known/openid-configuration";
+
     /// Creates settings without a client.
     pub fn new(url: String, audience: String) -> Self {
         Self {
@@ -136,10 +140,7 @@ impl IssuerSettings {
 
     /// Returns where the provider publishes its metadata (OpenID Connect Discovery 1.0, §4).
     pub fn metadata_url(&self) -> String {
-        format!(
-            "{}/.well-known/openid-configuration",
-            self.url.trim_end_matches('/')
-        )
+        format!("{}{}", self.url.trim_end_matches('/'), Self::METADATA_PATH)
     }
 
     /// Describes the settings that are valid but risky.
