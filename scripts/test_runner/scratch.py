@@ -19,8 +19,9 @@ from pathlib import Path
 
 RECORD_VARIABLE = "ROOST_SCRATCH_RECORD"
 PASSED_TEST = re.compile(r"test (\S+) \.\.\. ok\b")
-# RocksDB's write-ahead logs have a number as their name.
-LOG = re.compile(r"(?!\d+\.).+\.log(\.before)?")
+# RocksDB's write-ahead logs have a number as their name. Without dev.toml, the next `roost dev --fresh` would refuse
+# the folder, because it could not tell that the logs are its own.
+KEPT = re.compile(r"(?!\d+\.).+\.log(\.before)?|dev\.toml")
 # Seconds to wait for the end of a command's output, which a process that it left behind may keep open.
 OUTPUT_TIMEOUT = 10
 
@@ -56,7 +57,7 @@ def remove(folder: Path, *, keeps_logs: bool) -> None:
         with contextlib.suppress(OSError):
             if path.is_dir() and not path.is_symlink():
                 path.rmdir()
-            elif not (keeps_logs and LOG.fullmatch(path.name)):
+            elif not (keeps_logs and KEPT.fullmatch(path.name)):
                 path.unlink()
 
 

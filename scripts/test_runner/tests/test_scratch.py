@@ -12,8 +12,8 @@ import job
 import scratch
 
 DATA = ["ca.pem", "node-1/log/000004.log", "node-1/roost.pid"]
-LOGS = ["node-1.log", "node-1.log.before"]
-ALL = sorted(DATA + LOGS)
+KEPT = ["dev.toml", "node-1.log", "node-1.log.before"]
+ALL = sorted(DATA + KEPT)
 # Records two tests, passes the first, waits until its data is gone, and fails the second.
 PROGRAM = """
 printf 'good\t%s\nbad\t%s\n' "$1" "$2" >>"$ROOST_SCRATCH_RECORD"
@@ -47,14 +47,14 @@ class Scratch(unittest.TestCase):
         program = job.Job("program", ["sh", "-c", PROGRAM, "sh", good, bad], timeout=120)
         with mock.patch("job.LOGS", self.root), contextlib.redirect_stdout(io.StringIO()):
             program.run()
-        self.assertEqual((program.process.returncode, files(good), files(bad)), (101, LOGS, ALL))
+        self.assertEqual((program.process.returncode, files(good), files(bad)), (101, KEPT, ALL))
 
     def test_the_wrapper_does_the_same_and_passes_on_output_and_status(self):
         good, bad = self.cluster("good"), self.cluster("bad")
         command = [sys.executable, scratch.__file__, "sh", "-c", PROGRAM, "sh", good, bad]
         done = subprocess.run(command, capture_output=True, text=True, timeout=120)
         self.assertEqual(done.stdout, "test good ... ok <0.1s>\ntest bad ... FAILED <0.1s>\n")
-        self.assertEqual((done.returncode, files(good), files(bad)), (101, LOGS, ALL))
+        self.assertEqual((done.returncode, files(good), files(bad)), (101, KEPT, ALL))
 
     def test_a_shared_cluster_outlives_the_test_that_started_it(self):
         shared = self.cluster("shared")
@@ -69,7 +69,7 @@ class Scratch(unittest.TestCase):
         scratch.remove_as_tests_pass(self.record, ["test one ... ok"])
         self.assertEqual(files(folder), ALL)
         scratch.remove_as_tests_pass(self.record, ["test one ... ok", "test other ... ok"])
-        self.assertEqual(files(folder), LOGS)
+        self.assertEqual(files(folder), KEPT)
 
     def test_lock_files_link_targets_and_half_written_records_are_left_alone(self):
         folder, other, lock = self.cluster("own"), self.cluster("other"), self.root / "release.lock"
@@ -77,7 +77,7 @@ class Scratch(unittest.TestCase):
         lock.touch()
         self.record.write_text(f"one\t{folder}\none\t{lock}\none\t{self.root}")
         scratch.remove_recorded(self.record)
-        self.assertEqual((files(folder), files(other), lock.exists()), (LOGS, ALL, True))
+        self.assertEqual((files(folder), files(other), lock.exists()), (KEPT, ALL, True))
 
     def test_leftovers_are_deleted_with_their_logs_unless_a_node_still_runs(self):
         stopped, running = self.cluster("stopped"), self.cluster("running")
