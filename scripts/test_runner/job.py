@@ -22,6 +22,10 @@ TEST_DATA = Path(os.environ.get("CARGO_TARGET_DIR", CACHE / "target")) / "tmp"
 LOCK = CACHE / "test.lock"
 # Seconds between two looks at the log of a running job.
 LOG_INTERVAL = 0.5
+TEST_COUNT = re.compile(r"^running (\d+) tests?$", re.MULTILINE)
+ENDED_TEST = re.compile(r"^test .* \.\.\. (?:ok|FAILED|ignored)", re.MULTILINE)
+FAILED_TEST = re.compile(r"^test (\S+).* \.\.\. FAILED", re.MULTILINE)
+STARTED_CRATE = re.compile(r"^ +(?:Compiling|Checking|Documenting) (\S+)", re.MULTILINE)
 
 
 @dataclass
@@ -88,6 +92,18 @@ class Job:
 
     def row(self) -> str:
         return f"{'ok' if self.passed else 'FAILED':6} {self.wall:5.0f} s {self.cpu:5.0f} s CPU  {self.name}"
+
+    def progress(self) -> str:
+        """Returns the name of a running job, and how far its output says that it is."""
+        output = self.output
+        if total := sum(map(int, TEST_COUNT.findall(output))):
+            failures = "".join(f", FAILED {test}" for test in FAILED_TEST.findall(output))
+            return f"{self.name} ({len(ENDED_TEST.findall(output))} of {total} tests{failures})"
+        if crates := STARTED_CRATE.findall(output):
+            compiled = output.count('"fresh":false')
+            targets = f", {compiled} targets compiled" if compiled else ""
+            return f"{self.name} (crate {len(crates)}: {crates[-1]}{targets})"
+        return self.name
 
     def failure(self) -> str:
         """Returns the output without passed tests and cargo's progress."""

@@ -2,11 +2,10 @@
 
 import re
 
-from job import LOGS, Job
+from job import FAILED_TEST, LOGS, Job
 
 SLOWEST_SHOWN = 20
 TIMED_TEST = re.compile(r"^test (\S+).* \.\.\. \w+ <([\d.]+)s>", re.MULTILINE)
-FAILED_TEST = re.compile(r"^test (\S+).* \.\.\. FAILED", re.MULTILINE)
 # A step reports in this way what it had to leave out.
 LEFT_OUT = re.compile(r"^NOT RUN  .*", re.MULTILINE)
 PASSED_COUNT = re.compile(r"^test result: \w+\. (\d+) passed", re.MULTILINE)
