@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Injects one fault after another into a cluster of this build, and writes nemesis-report/. Arguments go to
-# `roost-chaos nemesis`. Unless they select faults, the other timed scenarios and the upgrades from older releases follow.
+# `roost-chaos nemesis`. Unless they select faults, the other timed scenarios follow, then the seeds and rounds that
+# `make test` leaves out, and the upgrades from older releases.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -16,6 +17,10 @@ chaos=${CARGO_TARGET_DIR:-${ROOST_CACHE:-$HOME/.cache/roost}/target}/release/roo
 "$chaos" membership
 "$chaos" standby
 scripts/cargo.sh test --release --ignore-rust-version --workspace --lib -- --ignored stories::restores
+# The development build has the debug assertions that check the core's invariants.
+ALL_SEEDS=1 scripts/dev-cargo.sh test --lib -- sim::stories
+scripts/dev-cargo.sh test --test sim -- --ignored
+scripts/cargo.sh test --release --ignore-rust-version --workspace --test mixed -- --ignored
 if [ "$(id -u)" -eq 0 ]; then
   "$chaos" moves
 else

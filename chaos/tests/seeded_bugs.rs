@@ -1,7 +1,9 @@
 //! The simulation's checks find bugs that are put in on purpose.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 
+use parking_lot::Mutex;
 use roost_chaos::publish;
 use roost_engine::{SeededBug, SeededSiteBug};
 
@@ -10,6 +12,9 @@ const SEEDS: u64 = 100;
 
 /// A substring of the violation that is reported when a cluster does not recover.
 const NOT_HEALED: &str = "after every fault was removed";
+
+/// The seeds and options that some test runs without a bug. A run is deterministic, so once is enough.
+static CONTROL_RUNS: Mutex<BTreeSet<(u64, String)>> = Mutex::new(BTreeSet::new());
 
 /// The violations that a run of this seed reports.
 fn broken(seed: u64, options: &[&str], bug: Option<&str>) -> Vec<String> {
@@ -52,6 +57,9 @@ fn assert_found_with(options: &[&str], name: &str, first_seed: u64, promise: &st
             "{name}: change the first seed in {} from {first_seed} to {seed}",
             file!()
         ));
+    }
+    if !CONTROL_RUNS.lock().insert((seed, options.join(" "))) {
+        return;
     }
     assert_eq!(
         broken(seed, options, None),

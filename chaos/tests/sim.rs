@@ -54,29 +54,42 @@ fn a_run_that_deletes_and_recreates_a_hub_is_deterministic() {
 
 #[test]
 fn no_seed_breaks_a_promise() {
-    for seed in 100..108 {
+    for seed in 100..102 {
         assert_success(seed, &simulate(seed, 10));
     }
 }
 
+/// Checks a run with planned failovers in both directions, and returns its history.
+fn check_planned_failovers(seed: u64) -> Vec<u8> {
+    let run = simulate_with(seed, 8, &["--failover", "planned"]);
+    assert_success(seed, &run);
+    let history = String::from_utf8_lossy(&run.stdout);
+    for site in ["A", "B"] {
+        let promoted = format!("[site {site}] end of the failover");
+        assert!(history.contains(&promoted), "seed {seed}: no {promoted}");
+    }
+    run.stdout
+}
+
 #[test]
 fn planned_failovers_break_no_promise_and_are_deterministic() {
-    let simulate = |seed| simulate_with(seed, 8, &["--failover", "planned"]);
-    let runs = [1, 2, 3].map(|seed| (seed, simulate(seed)));
-    for (seed, run) in &runs {
-        assert_success(*seed, run);
-        let history = String::from_utf8_lossy(&run.stdout);
-        for site in ["A", "B"] {
-            let promoted = format!("[site {site}] end of the failover");
-            assert!(history.contains(&promoted), "seed {seed}: no {promoted}");
-        }
-    }
-    assert!(runs[0].1.stdout == simulate(1).stdout, "two runs differ");
+    let history = check_planned_failovers(1);
+    assert!(history == check_planned_failovers(1), "two runs differ");
 }
 
 #[test]
 fn a_forced_failover_keeps_the_writes_that_it_promises() {
-    for seed in [1, 2] {
-        assert_success(seed, &simulate_with(seed, 3, &["--failover", "forced"]));
+    assert_success(1, &simulate_with(1, 3, &["--failover", "forced"]));
+}
+
+#[test]
+#[ignore = "repeats the other tests with more seeds; `make chaos` runs it"]
+fn further_seeds_break_no_promise() {
+    for seed in 102..108 {
+        assert_success(seed, &simulate(seed, 10));
     }
+    for seed in [2, 3] {
+        check_planned_failovers(seed);
+    }
+    assert_success(2, &simulate_with(2, 3, &["--failover", "forced"]));
 }

@@ -25,6 +25,7 @@ mod slow_disks;
 mod upgrades;
 mod wrong_time;
 
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,6 +51,12 @@ use super::{operator, run};
 use crate::entropy;
 
 pub(super) const LIMIT: Duration = Duration::from_secs(60);
+
+/// Returns the first `sample` seeds of `all`, or all of them if `ALL_SEEDS` is set, as it is in `make chaos`.
+fn seeds(all: RangeInclusive<u64>, sample: usize) -> impl Iterator<Item = u64> {
+    let runs_all = std::env::var_os("ALL_SEEDS").is_some();
+    all.take(if runs_all { usize::MAX } else { sample })
+}
 
 pub(super) fn formed(seed: u64, name: &str) -> World {
     formed_by((1..=NODES).collect(), seed, name)

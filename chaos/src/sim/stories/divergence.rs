@@ -10,7 +10,7 @@ use crate::sim::rollback;
 #[test]
 fn a_node_with_a_diverged_log_leaves_and_the_majority_continues() {
     let _in_place = InPlace::enter();
-    for seed in 1..=6 {
+    for seed in seeds(1..=6, 2) {
         let mut world = formed(seed, &format!("rollback-{seed}"));
         assert!(
             world

@@ -36,7 +36,7 @@ fn longest_without_leader(world: &mut World) -> u64 {
 /// Takes each leader down in turn and brings it back. No partition may be leaderless for `limit` milliseconds.
 fn check_failover(name: &str, limit: u64, take_down: impl Fn(&mut World, NodeId)) {
     let _in_place = InPlace::enter();
-    for seed in 1..=5 {
+    for seed in seeds(1..=5, 2) {
         let mut world = formed(seed, &format!("{name}-{seed}"));
         advance_time(&mut world, SETTLE_MILLIS);
         for node in world.nodes.values_mut() {
@@ -81,7 +81,7 @@ fn a_stopping_node_does_not_regain_leadership() {
     let _in_place = InPlace::enter();
     let stopping = NodeId(1);
     let others = [2, 3].map(NodeId);
-    for seed in 1..=3 {
+    for seed in seeds(1..=3, 1) {
         let mut world = formed(seed, &format!("back-{seed}"));
         advance_time(&mut world, SETTLE_MILLIS);
         let led = |partition: &PartitionId| leader_among(&world, &[stopping], *partition).is_some();
@@ -224,7 +224,7 @@ fn stall_after(seed: u64, name: &str, fault: impl Fn(NodeId) -> Fault) -> Durati
 #[test]
 fn telemetry_resumes_within_half_a_second_after_its_leader_crashes() {
     let _in_place = InPlace::enter();
-    for seed in 1..=3 {
+    for seed in seeds(1..=3, 1) {
         let loss = Loss::Unsynced;
         let stall = stall_after(seed, "crash", |node| Fault::Crash { node, loss });
         assert!(
@@ -237,7 +237,7 @@ fn telemetry_resumes_within_half_a_second_after_its_leader_crashes() {
 #[test]
 fn telemetry_resumes_within_two_seconds_after_its_leader_is_isolated() {
     let _in_place = InPlace::enter();
-    for seed in 1..=3 {
+    for seed in seeds(1..=3, 1) {
         let stall = stall_after(seed, "isolated", |node| Fault::Isolate { node });
         assert!(stall <= Duration::from_secs(2), "seed {seed}: {stall:?}");
     }

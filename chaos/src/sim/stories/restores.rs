@@ -177,10 +177,8 @@ impl Site {
             self.seed
         );
         let id = self.cluster_id(node).unwrap();
-        // A restarted replica names its last leader, and so counts as ready, until that leader's lease has expired.
-        let lease = roost_cluster::RaftTimings::default().election_max;
         assert_eq!(
-            self.write_for(2_000 + lease.as_millis() as u64),
+            self.write_for(2_000),
             BTreeSet::from([id]),
             "seed {}",
             self.seed
@@ -282,7 +280,7 @@ fn run_in_random_order(seed: u64) {
 #[test]
 fn two_clusters_never_acknowledge_writes_once_their_nodes_can_reach_each_other() {
     let _in_place = InPlace::enter();
-    (1..=16).for_each(run_in_random_order);
+    seeds(1..=16, 4).for_each(run_in_random_order);
 }
 
 #[test]

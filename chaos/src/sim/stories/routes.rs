@@ -130,7 +130,7 @@ fn messages_wait_for_an_endpoint_that_refuses_all_and_then_arrive_once_and_in_or
 #[test]
 fn every_valid_message_arrives_in_order_through_failures_throttling_and_a_dead_leader() {
     let _in_place = InPlace::enter();
-    for seed in 1..=3 {
+    for seed in seeds(1..=3, 1) {
         let mut scenario = Scenario::begin(seed, "routes");
         let mut random = Random::new(seed, "endpoint");
         for round in 0..10 {
