@@ -66,7 +66,7 @@ mkdir -p "$to"
 name=roost-$version-linux-$architecture
 archive=$name.tar.gz
 tar --sort=name --owner=0 --group=0 --numeric-owner --transform "s,^\.,roost-$version," -cf - -C "$root" . |
-  gzip -9n >"$to/$archive"
+  gzip -n "-${GZIP_LEVEL:-9}" >"$to/$archive"
 cp "$doc/sbom.cdx.json" "$to/$name.cdx.json"
 cp "$doc/third-party-licenses.txt" "$to/$name.licenses.txt"
 made=("$archive" "$name.cdx.json" "$name.licenses.txt")

@@ -83,7 +83,8 @@ fn a_package_has_all_that_a_server_needs() {
     let output = Command::new(tree::root().join("scripts/package.sh"))
         .arg(roost_binary().unwrap())
         .arg(&to)
-        // Only the contents are checked, and xz is slow at its default level.
+        // Only the contents are checked, and compression is slow at the default levels.
+        .env("GZIP_LEVEL", "1")
         .env("DPKG_DEB_COMPRESSOR_LEVEL", "0")
         .output()
         .unwrap();
