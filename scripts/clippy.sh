@@ -3,8 +3,8 @@
 set -euo pipefail
 
 # This script is also the compiler's wrapper. As with scripts/rustc.sh, its path keeps the results of checkouts apart,
-# which `cargo clippy` would share.
-[[ ${1:-} != *rustc ]] || exec clippy-driver "$@"
+# which `cargo clippy` would share. Through that script, the first check of a crate is not incremental.
+[[ ${1:-} != *rustc ]] || exec "${0%/*}/rustc.sh" clippy-driver "$@"
 
 cd "$(dirname "$0")/.."
 log=$(mktemp)

@@ -5,7 +5,7 @@
 #
 # A crate's first compilation is not incremental, unless CARGO_INCREMENTAL=1. Incremental compilation splits a crate
 # into 256 codegen units, copies inline functions into each, and optimizes them twice, before and after ThinLTO. That
-# pays only when the crate is compiled again.
+# pays only when the crate is compiled again. With NEVER_INCREMENTAL=1, every compilation is treated as the first.
 #
 # Cargo includes the path of this file in its artifact names, so checkouts that share a cache share only dependencies.
 previous='' name='' suffix='' folder='' level=0 incremental='' extra=()
@@ -28,7 +28,7 @@ for argument; do
 done
 
 # Each compilation leaves a list of its sources in the .d file.
-if [ -z "$incremental" ] || [ "${CARGO_INCREMENTAL:-}" = 1 ] || [ -e "$folder/$name$suffix.d" ]; then
+if [[ -z $incremental || ${CARGO_INCREMENTAL:-} = 1 || (-e $folder/$name$suffix.d && -z ${NEVER_INCREMENTAL:-}) ]]; then
   exec "$@" "${extra[@]}"
 fi
 if [ "$level" != 0 ] && [ "${#extra[@]}" = 0 ]; then
