@@ -57,8 +57,7 @@ class Run:
             # The house rules do not link RocksDB, so they need not wait for its build.
             Job("house", [CARGO, "test", "--test", "house"], environment={"ROOST_WITHOUT_ROCKSDB": "1"}),
             Job("RocksDB", ["scripts/build-rocksdb.sh"]),
-            Job("clippy", ["scripts/clippy.sh"]),
-            *([] if self.scope == "quick" else [Job("rustdoc", ["scripts/doc.sh"])]),
+            *([Job("clippy", ["scripts/clippy.sh"])] if self.scope == "quick" else []),
             build,
         ]
         # One of each at a time: the checks install into the same folders, and each build takes all cores.
@@ -78,7 +77,13 @@ class Run:
             if self.scope == "unprivileged" or not build.passed:
                 reason = "starts a hub" if build.passed else "the build failed"
                 self.excluded |= {job.name: reason for job in jobs if not programs.is_self_contained(job)}
-            jobs += [Job("doc", [CARGO, "test", "--doc", "--no-fail-fast"]), Job("fuzz", ["scripts/fuzz.sh"])]
+            wrapper = {"RUSTDOC": str(ROOT / "scripts/doctest.sh")}
+            jobs += [
+                Job("clippy", ["scripts/clippy.sh"]),
+                Job("rustdoc", ["scripts/doc.sh"]),
+                Job("doc", [CARGO, "test", "--doc", "--no-fail-fast"], environment=wrapper),
+                Job("fuzz", ["scripts/fuzz.sh"]),
+            ]
         self.phase("tests", programs.queues(self.selected(jobs), CORES))
 
 

@@ -21,9 +21,11 @@ MAX_CORES_FOR_HUBS = 8
 # These start last: they need the most CPU time, and by then the unit tests have finished.
 START_LAST = ["it", "mixed", "nemesis"]
 # These only compute, and have no deadline in real time. Beside hubs, they get the CPU time that those leave.
-BACKGROUND = ["seeded_bugs", "unit chaos lib", "sim", "fuzz", "doc"]
+BACKGROUND = ["clippy", "sim", "seeded_bugs", "unit chaos lib", "rustdoc", "doc", "fuzz"]
+# These run cargo, which takes all cores.
+RUN_CARGO = ["clippy", "rustdoc", "doc", "fuzz"]
 # Programs other than unit tests that bind no port and need no server.
-SELF_CONTAINED = ["sim", "seeded_bugs", "surface", "doc", "fuzz"]
+SELF_CONTAINED = ["sim", "seeded_bugs", "surface", *RUN_CARGO]
 # These create network namespaces or mount file systems.
 NEED_ROOT = ["moves", "nemesis"]
 # The names that `--skip` takes for steps, and therefore not for parts of test names.
@@ -85,8 +87,7 @@ def queues(jobs: list[Job], cores: int) -> list[Queue]:
     for job in others:
         if with_hub and job.name in BACKGROUND:
             job.command = ["nice", "-n", "19", *job.command]
-        # Both this and `fuzz` run cargo, which takes all cores.
-        if job.name == "doc":
+        if job.name in RUN_CARGO:
             job.weight = math.inf
     hub_cores = min(cores, MAX_CORES_FOR_HUBS)
     return [Queue(with_hub, hub_cores), Queue(others, hub_cores // HEAVY_CORES if with_hub else cores)]

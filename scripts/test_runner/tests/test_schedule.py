@@ -44,7 +44,12 @@ class Schedule(unittest.TestCase):
 
     def test_cargo_never_runs_twice_at_once(self):
         for names in (WITH_HUB + OTHERS, OTHERS):
-            self.assertIn(["doc"], states(queues(names, 64)[1]))
+            for name in programs.RUN_CARGO:
+                self.assertIn([name], states(queues(names, 64)[1]))
+
+    def test_quick_tests_start_before_clippy_and_the_simulations(self):
+        order = [job.name for job in queues(WITH_HUB + OTHERS, 2)[1].waiting]
+        self.assertEqual(order[:3], ["surface", "unit cluster lib", "clippy"])
 
     def test_only_programs_without_deadlines_yield_and_only_to_hubs(self):
         def yielding(names):
