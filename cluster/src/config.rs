@@ -73,7 +73,7 @@ pub struct NodeSettings {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement_reserve_bytes: Option<u64>,
     /// The free space on the data disk that events may not use; 0 turns the protection off. When absent, it grows with
-    /// the node's data from 128 MiB to 1 GiB plus 1 % of that data, and is at most a quarter of the disk.
+    /// the node's data from 128 MiB to 1 GiB plus 1 % of that data, and is lower on a disk below 4 GiB.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub disk_reserve_bytes: Option<u64>,

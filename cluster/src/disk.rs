@@ -1,7 +1,7 @@
 //! How full the nodes' data disks are, as far as this node knows.
 //!
 //! ```text
-//!  free space:   1.5 × reserve          reserve          reserve / 4
+//!  free space:   1.5 × reserve          reserve          reserve / 2
 //!  ──── Sufficient ────┼────── Low ────────┼───── Short ──────┼───── Full ────► 0
 //! ```
 
@@ -57,6 +57,7 @@ pub(crate) struct FreeSpace {
 /// A measurement of one node's disk, in bytes.
 #[derive(Debug, Clone, Copy, Encode, Decode)]
 pub(crate) struct DiskSpace {
+    /// The space that is free once the tables are flushed.
     pub(crate) free: u64,
     /// The free space that events may not use.
     pub(crate) reserve: u64,
@@ -92,11 +93,13 @@ impl FreeSpace {
     }
 
     /// Returns the reserve of a node whose databases have `used` bytes. Flushes and compactions copy data before they
-    /// delete it, so a node with little data needs little, however large its disk is.
+    /// delete it, so a node with little data needs little, however large its disk is. They copy no less on a small
+    /// disk, so up to half of that is reserved.
     pub(crate) fn default_reserve(self, used: u64) -> u64 {
+        let share_of_disk = (512_u64 << 20).clamp(self.size / 4, self.size / 2);
         ((128 << 20) + used)
             .min((1 << 30) + used / 100)
-            .min(self.size / 4)
+            .min(share_of_disk)
     }
 }
 
@@ -111,7 +114,7 @@ impl DiskSpace {
     /// Classifies a measurement. Leaving the `previous` pressure takes an eighth of the reserve more than reaching it.
     pub(crate) fn new(free: u64, reserve: u64, previous: DiskPressure) -> Self {
         let eighths = [
-            (DiskPressure::Full, 2),
+            (DiskPressure::Full, 4),
             (DiskPressure::Short, 8),
             (DiskPressure::Low, 12),
         ];
@@ -129,11 +132,6 @@ impl DiskSpace {
     /// Returns the free space above the reserve.
     pub(crate) fn headroom(self) -> u64 {
         self.free.saturating_sub(self.reserve)
-    }
-
-    /// Returns whether writing `bytes` would leave too little even for small writes.
-    fn is_exhausted_by(self, bytes: u64) -> bool {
-        self.free < bytes.saturating_add(self.reserve / 8)
     }
 }
 
@@ -161,13 +159,14 @@ impl Disks {
         if self.paused.read().contains(&group) {
             is_large || own.free < own.reserve / 32 || has_events()
         } else {
-            is_large && own.is_exhausted_by(0)
+            is_large && own.free < own.reserve / 8
         }
     }
 
     /// A snapshot may use most of the reserve, because the data that it replaces may be what fills the disk.
     pub(crate) fn has_room_for_snapshot(&self, group: GroupId, bytes: u64) -> bool {
-        group == META_GROUP || !self.own().is_exhausted_by(bytes)
+        let own = self.own();
+        group == META_GROUP || own.free >= bytes.saturating_add(own.reserve / 4)
     }
 
     pub(crate) fn note_refused_snapshot(&self, bytes: u64) {
@@ -240,6 +239,8 @@ mod tests {
     #[test]
     fn the_reserve_follows_the_data_and_suits_small_and_large_disks() {
         for (size, used, reserve) in [
+            (600 * MIB, 250 * MIB, 300 * MIB),
+            (GIB, 400 * MIB, 512 * MIB),
             (2 * GIB, GIB, 512 * MIB),
             (500 * GIB, 2 * MIB, 130 * MIB),
             (500 * GIB, 100 * GIB, 2 * GIB),
@@ -252,7 +253,7 @@ mod tests {
     #[test]
     fn pressure_rises_at_once_and_falls_with_a_margin() {
         let mut pressure = Sufficient;
-        let pressures = [1200, 1199, 799, 199, 299, 300, 899, 900, 1300].map(|free| {
+        let pressures = [1200, 1199, 799, 399, 499, 500, 899, 900, 1300].map(|free| {
             pressure = DiskSpace::new(free, 800, pressure).pressure;
             pressure
         });
@@ -271,7 +272,7 @@ mod tests {
         let (paused, needed) = (GroupId(1), GroupId(2));
         let refuses = |group, is_large| disks.refuses_entries(group, is_large, || false);
         disks.paused.write().insert(paused);
-        *disks.own.write() = DiskSpace::new(150, 800, Full);
+        *disks.own.write() = DiskSpace::new(250, 800, Full);
         assert!(refuses(paused, true) && !refuses(paused, false) && !refuses(needed, true));
         assert!(disks.refuses_entries(paused, false, || true));
         assert!(

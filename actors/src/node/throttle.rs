@@ -413,7 +413,7 @@ impl From<Throttled> for HubError {
     fn from(Throttled { setting, limit }: Throttled) -> HubError {
         let (code, subject, advice) = match setting {
             DISK_SPACE => {
-                let reason = "the hub's disks are nearly full: try again later";
+                let reason = "the hub's disks are nearly full";
                 return HubError::new(ErrorCode::ThrottlingException, reason);
             }
             DEVICE_TELEMETRY | DEVICE_TWINS => (

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::hub::{Hub, WAIT_TIMEOUT};
 use crate::shell::Shell;
 
-/// No disk has a quarter of this reserve free.
+/// No disk has half of this reserve free.
 const FULL: &str = "NODE__DISK_RESERVE_BYTES=1000000000000000000";
 const REFUSING: &str = "fleet.example.com refuses new events";
 

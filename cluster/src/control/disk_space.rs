@@ -98,11 +98,16 @@ fn measure(
         let flushed = storage.state.file_bytes() + storage.log.file_bytes().unwrap_or(0);
         disk.default_reserve(flushed + unflushed as u64)
     });
-    let space = DiskSpace::new(disk.free, reserve, previous);
+    // The memtables hold applied entries whose flush must not fail, so their space is already taken.
+    let free = disk
+        .free
+        .saturating_sub(storage.state.memtable_bytes() as u64);
+    let space = DiskSpace::new(free, reserve, previous);
     match space.pressure {
-        DiskPressure::Full => ballast::release(&log_folder),
+        // The ballast is the last resort, so a flush or compaction that merely dips into the reserve does not get it.
+        DiskPressure::Full if free < reserve / 4 => ballast::release(&log_folder),
         DiskPressure::Sufficient => ballast::allocate(&log_folder, log, reserve.saturating_mul(2)),
-        DiskPressure::Low | DiskPressure::Short => {}
+        DiskPressure::Low | DiskPressure::Short | DiskPressure::Full => {}
     }
     Ok(space)
 }
@@ -122,12 +127,15 @@ pub(crate) async fn handle_notice(
     from: NodeId,
     DiskNotice(pressure): DiskNotice,
 ) -> Result<(), Refused> {
+    let has_changed = shared.disks.pressure_of_peer(from) != pressure;
     shared
         .disks
         .peers
         .lock()
         .insert(from, (pressure, Instant::now()));
-    update_hubs(shared);
+    if has_changed {
+        update_hubs(shared);
+    }
     Ok(())
 }
 

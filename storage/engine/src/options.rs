@@ -38,8 +38,8 @@ const TABLE_FORMAT: i32 = 7;
 const SHARD_ARENA_BYTES: usize = 64 << 10;
 
 /// [`LogOptions::disposable`] as an option string, because RocksDB's C interface has no setters for these.
-const DISPOSABLE: &str = "allow_fallocate=false;avoid_flush_during_shutdown=true;\
-                          max_file_opening_threads=1;info_log_level=FATAL_LEVEL";
+const DISPOSABLE: &str =
+    "avoid_flush_during_shutdown=true;max_file_opening_threads=1;info_log_level=FATAL_LEVEL";
 
 /// The length of the key prefix that a group's entries share. Metadata keys, such as a vote's, have the same length.
 const LOG_PREFIX_BYTES: usize = 5;
@@ -65,8 +65,7 @@ pub struct LogOptions {
     pub cache_bytes: usize,
     /// Capacity of the flusher's queue; when it is full, changes block (back-pressure).
     pub queue_bytes: usize,
-    /// Whether the files are thrown away when the process exits, as in a simulation. They are not preallocated
-    /// then, and closing flushes nothing.
+    /// Whether the files are thrown away when the process exits, as in a simulation. Closing flushes nothing then.
     pub disposable: bool,
 }
 
@@ -146,9 +145,7 @@ impl Default for StateOptions {
 
 impl StateOptions {
     pub(crate) fn database(&self) -> Result<Options, rocksdb::Error> {
-        // Preallocating a file of the largest size would take the last space of a nearly full disk.
-        let mut options =
-            base(self.disposable)?.get_options_from_string("allow_fallocate=false")?;
+        let mut options = base(self.disposable)?;
         // Without a write-ahead log, atomic flushes keep the tables consistent after a crash.
         options.set_atomic_flush(true);
         Ok(options)
@@ -232,7 +229,8 @@ fn append_only(mut options: Options, prefix_bytes: usize, level_bytes: u64) -> O
 }
 
 fn base(disposable: bool) -> Result<Options, rocksdb::Error> {
-    let mut options = Options::default();
+    // Preallocation takes 70 MiB for each new file, which can be the last space of a nearly full disk.
+    let mut options = Options::default().get_options_from_string("allow_fallocate=false")?;
     if disposable {
         options = options.get_options_from_string(DISPOSABLE)?;
     } else {
@@ -262,6 +260,7 @@ fn base(disposable: bool) -> Result<Options, rocksdb::Error> {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::MetadataExt as _;
     use std::sync::mpsc;
     use std::time::Instant;
 
@@ -303,6 +302,19 @@ mod tests {
         drop(hold);
         assert_eq!(second, Ok("state"));
         log.join().and(state.join()).unwrap();
+    }
+
+    #[test]
+    fn a_new_log_takes_no_space_ahead_of_its_entries() {
+        let dir = tempfile::tempdir().unwrap();
+        let options = LogOptions::default().database().unwrap();
+        let database = rocksdb::DB::open(&options, dir.path()).unwrap();
+        database.put("key", "value").unwrap();
+        let files = std::fs::read_dir(dir.path()).unwrap();
+        let bytes: u64 = files
+            .map(|file| file.unwrap().metadata().unwrap().blocks() * 512)
+            .sum();
+        assert!(bytes < 2 << 20, "{bytes} bytes");
     }
 
     #[test]

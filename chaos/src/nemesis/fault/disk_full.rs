@@ -88,7 +88,7 @@ async fn fill_all(testbed: &Testbed) -> anyhow::Result<String> {
 async fn fill_until_refused(testbed: &Testbed) -> anyhow::Result<()> {
     until("all nodes to refuse events", TIMEOUT, async || {
         for machine in testbed.machines() {
-            fill_reserve(testbed, machine, 2).await?;
+            fill_reserve(testbed, machine, 70).await?;
         }
         for machine in testbed.machines() {
             let refuses = metric(testbed, machine, "roost_hub_refusing_events").await?;
@@ -103,7 +103,7 @@ async fn fill_until_refused(testbed: &Testbed) -> anyhow::Result<()> {
 async fn fill_nearly(testbed: &Testbed, machine: u64) -> anyhow::Result<String> {
     let observer = testbed.observer(&[machine])?;
     until("the full node to step back", TIMEOUT, async || {
-        fill_reserve(testbed, machine, 5).await?;
+        fill_reserve(testbed, machine, 20).await?;
         ensure!(!has_ballast(testbed, machine)?, "it keeps its ballast");
         let status = observer.cluster().await?;
         ensure!(
@@ -175,11 +175,11 @@ async fn start_on_full_disk(testbed: &mut Testbed, machine: u64) -> anyhow::Resu
     Ok(())
 }
 
-/// Fills a disk until at most its node's reserve, divided by `divisor`, is free.
-async fn fill_reserve(testbed: &Testbed, machine: u64, divisor: u64) -> anyhow::Result<()> {
+/// Fills a disk until at most `percent` of its node's reserve is free.
+async fn fill_reserve(testbed: &Testbed, machine: u64, percent: u64) -> anyhow::Result<()> {
     let reserve = metric(testbed, machine, "roost_storage_reserve_bytes").await?;
     ensure!(reserve > 0, "machine {machine} reports no reserve");
-    disks(testbed)?.fill_leaving(machine, reserve / divisor)
+    disks(testbed)?.fill_leaving(machine, reserve / 100 * percent)
 }
 
 async fn metric(testbed: &Testbed, machine: u64, name: &str) -> anyhow::Result<u64> {

@@ -25,7 +25,7 @@ fn compaction_frees_only_purged_entries() {
     }
     wait(|done| log.purge_to(78, Bytes::from_static(b"mark"), done));
     store.tidy().unwrap();
-    // Reopen, because files are deleted only once unused, and RocksDB preallocates space.
+    // Reopen, because files are deleted only once unused.
     drop((log, store));
     let store = LogStore::open(dir.path(), options).unwrap();
     let log = store.group(GroupId(1)).unwrap();
