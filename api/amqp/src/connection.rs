@@ -129,12 +129,12 @@ pub(crate) struct Connection {
     pending_responses: Vec<(Service, ReplyTo, Bytes)>,
     work: FuturesUnordered<Work>,
     backlog: Backlog,
-    share: Share,
+    budget_share: Share,
     /// Readers with events that the socket had no room for.
-    ready: Vec<LinkId>,
+    blocked_readers: Vec<LinkId>,
     /// Bytes of engine output not yet written to the socket.
     unwritten: usize,
-    open: Option<metrics::GaugeGuard>,
+    open_gauge: Option<metrics::GaugeGuard>,
     last_revalidation: Instant,
     /// The revision of the hub's settings against which the service links were last checked.
     revalidated_revision: Option<u64>,
@@ -168,7 +168,7 @@ impl Connection {
                 .edge
                 .pinned()
                 .for_peer(roost_model::network::peer_address(&peer.address)),
-            share: Share::new(Arc::clone(&context.budget), now),
+            budget_share: Share::new(Arc::clone(&context.budget), now),
             context,
             peer: peer.address,
             protocol: peer.protocol,
@@ -191,9 +191,9 @@ impl Connection {
             pending_responses: Vec::new(),
             work: FuturesUnordered::new(),
             backlog: Backlog::default(),
-            ready: Vec::new(),
+            blocked_readers: Vec::new(),
             unwritten: 0,
-            open: None,
+            open_gauge: None,
             last_revalidation: now,
             revalidated_revision: None,
             token_waits: outage::TokenWaits::default(),
@@ -237,7 +237,7 @@ impl Connection {
             if drop_time.is_some_and(|time| time <= Instant::now()) {
                 return flush(writer, &output).await;
             }
-            let budget_deadline = self.share.update(Instant::now());
+            let budget_deadline = self.budget_share.update(Instant::now());
             let deadline = budget_deadline
                 .into_iter()
                 .chain(drop_time)
@@ -245,7 +245,7 @@ impl Connection {
             let may_read = input.len() < MAX_INPUT
                 && output.len() < HIGH_WATER
                 && self.backlog.bytes() < MAX_IN_FLIGHT_BYTES
-                && !self.share.is_exceeded();
+                && !self.budget_share.is_exceeded();
             tokio::select! {
                 written = write(&mut writer, &output), if unflushed || !output.is_empty() => match written {
                     Err(_) => return,
@@ -292,7 +292,7 @@ impl Connection {
     /// Processes input until it is exhausted or the output reaches [`HIGH_WATER`].
     async fn handle_events(&mut self, input: &mut BytesMut, slice: &mut TimeSlice) {
         let mut is_blocked = false;
-        let mut burst = None;
+        let mut burst_guard = None;
         while !is_blocked && self.engine.buffered() + self.unwritten < HIGH_WATER {
             let started = Instant::now();
             self.pump_readers();
@@ -302,8 +302,8 @@ impl Connection {
                 Progress::Blocked => is_blocked = true,
             }
             slice.spend(started.elapsed()).await;
-            if self.connect_queue.take_overflow() && burst.is_none() {
-                burst = Some(Arc::clone(&self.context.attach_burst).lock_owned().await);
+            if self.connect_queue.take_overflow() && burst_guard.is_none() {
+                burst_guard = Some(Arc::clone(&self.context.attach_burst).lock_owned().await);
                 // Without this yield, the runtime would run each successive lock holder ahead of all other tasks.
                 tokio::task::yield_now().await;
             }
@@ -327,7 +327,7 @@ impl Connection {
                 let peer = &self.peer;
                 let container = opened.container_id.chars().take(128).collect::<String>();
                 tracing::debug!(%peer, container, "connection open");
-                self.open = Some(metrics::opened(self.protocol.name()));
+                self.open_gauge = Some(metrics::opened(self.protocol.name()));
                 let product = opened
                     .properties
                     .as_ref()

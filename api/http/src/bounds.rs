@@ -18,7 +18,7 @@ pub(crate) struct Bounds {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Size {
     /// The body is never read.
-    Empty,
+    NoBody,
     /// The body is read into memory, up to `https.body_limit`.
     Buffered,
     /// The body is processed as it arrives. Each line, block or frame has a limit.
@@ -37,14 +37,14 @@ pub(crate) enum Rate {
     /// The messages, lines or connections that the request carries are throttled individually.
     PerItem,
     /// Not throttled: administration, diagnosis, files, and the consumption of queues and events.
-    Exempt,
+    Unthrottled,
 }
 
 /// The quota on the resources that a request creates. It is enforced in the storage path, which all protocols share.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Quota {
     /// The request only reads, deletes, or replaces a value of bounded size.
-    Nothing,
+    NoGrowth,
     /// Devices and modules, with their twins and logins.
     Identities,
     /// Device-to-cloud messages per day.
@@ -73,7 +73,7 @@ impl Rate {
             Self::Query => Some(OperationClass::Query),
             Self::Message => Some(OperationClass::Message),
             Self::Job => Some(OperationClass::Job),
-            Self::PerItem | Self::Exempt => None,
+            Self::PerItem | Self::Unthrottled => None,
         }
     }
 }

@@ -15,5 +15,5 @@ mod paste;
 pub use decode::{Decoder, InvalidText, decode};
 pub use documents::{Document, Documents, Found, Unreadable};
 pub use json::{InvalidDocument, NotJson, document};
-pub(crate) use numeric::{is_converted, is_digits};
+pub(crate) use numeric::{is_changed_by_spreadsheet, is_digits};
 pub use paste::{is_blank, tidy};

@@ -3,8 +3,9 @@
 use roost_model::history::{Connection, ConnectionEnd};
 use roost_model::{ConnectionEpoch, IdentityRecord};
 
-/// Fills in the end of the identity's own closed connections from `record`. `attached` is its current session.
-pub(crate) fn complete(
+/// Fills in the end of closed connections from `record`, except for those with a plain MQTT client id. `attached` is
+/// the current session.
+pub(crate) fn fill_in_ends(
     history: &mut [Connection],
     record: &IdentityRecord,
     attached: Option<ConnectionEpoch>,

@@ -13,9 +13,23 @@ use crate::node::metrics;
 /// How often the settings and the disk space are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// With `disks.when_full = "delete"`, one part in this many of the events is deleted at a time...
-const DELETED_SHARE: u64 = 16;
+const DELETION_DIVISOR: u64 = 16;
 /// ...and the replicas get this long to free its space.
 const DELETION_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Stands in for a clock that is not trusted yet, from the moment at which an operator shortens the age.
+#[derive(Clone, Copy)]
+struct FallbackClock {
+    newest_event_at: Timestamp,
+    started_at: Instant,
+}
+
+impl FallbackClock {
+    fn now(self) -> Timestamp {
+        self.newest_event_at
+            .saturating_add(self.started_at.elapsed())
+    }
+}
 
 /// Leader task: trims the partition's events at the configured interval, and when their retention is changed.
 pub(crate) async fn enforce_retention(leadership: Leadership) {
@@ -27,34 +41,33 @@ pub(crate) async fn enforce_retention(leadership: Leadership) {
     }
     let current = || Some(leadership.settings()?.configuration.retention.clone());
     let mut previous = current();
-    // The newest event's time when an operator shortened the age. It stands in for a clock that is not trusted yet.
-    let mut shortened: Option<(Timestamp, Instant)> = None;
+    let mut fallback_clock: Option<FallbackClock> = None;
     let mut trimmed_at = Instant::now();
     loop {
         sleep(CHECK_INTERVAL).await;
         let Some(limits) = current() else { continue };
-        let before = previous
+        let replaced_limits = previous
             .replace(limits.clone())
-            .filter(|before| *before != limits);
-        if before
+            .filter(|old| *old != limits);
+        if replaced_limits
             .as_ref()
-            .is_some_and(|before| limits.age < before.age)
+            .is_some_and(|old| limits.age < old.age)
         {
-            shortened = Some((
-                leadership.reader().bounds().last_enqueued_at,
-                Instant::now(),
-            ));
+            fallback_clock = Some(FallbackClock {
+                newest_event_at: leadership.reader().bounds().last_enqueued_at,
+                started_at: Instant::now(),
+            });
         }
         let needs_space = trimmed_at.elapsed() >= DELETION_INTERVAL.min(interval)
             && should_delete_early(&leadership);
-        if before.is_none() && !needs_space && trimmed_at.elapsed() < interval {
+        if replaced_limits.is_none() && !needs_space && trimmed_at.elapsed() < interval {
             continue;
         }
         let now = if leadership.may_drop_by_age() {
-            shortened = None;
+            fallback_clock = None;
             Some(leadership.now())
         } else {
-            shortened.map(|(newest, at)| newest.saturating_add(at.elapsed()).min(leadership.now()))
+            fallback_clock.map(|clock| clock.now().min(leadership.now()))
         };
         if let Err(error) = apply_limits(&leadership, now, &limits, needs_space).await {
             tracing::error!(%error, "cannot evaluate event retention");
@@ -63,7 +76,7 @@ pub(crate) async fn enforce_retention(leadership: Leadership) {
     }
 }
 
-/// Returns whether the hub gives up old events for disk space, and has freed the space of those that it gave up before.
+/// Returns whether disk space is low, `disks.when_full` is `delete`, and earlier deletions have been compacted.
 fn should_delete_early(leadership: &Leadership) -> bool {
     let context = &leadership.context;
     context.hub.space().is_low
@@ -84,7 +97,7 @@ async fn apply_limits(
     if needs_space {
         let bytes = reader.event_bytes();
         let early =
-            retention::trim_point(reader, now, Duration::MAX, bytes - bytes / DELETED_SHARE)?;
+            retention::trim_point(reader, now, Duration::MAX, bytes - bytes / DELETION_DIVISOR)?;
         if early > target {
             target = early;
             let (hub, partition) = (leadership.context.hub.label(), leadership.partition());

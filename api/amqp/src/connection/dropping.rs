@@ -42,7 +42,7 @@ impl Connection {
     /// Returns when the socket is to end, if the connection is dropped.
     pub(super) fn drop_time(&self) -> Option<Instant> {
         let pending = self.pending_drop?;
-        let owes_answer = self.open.is_none() || self.token_waits.retriable > 0;
+        let owes_answer = self.open_gauge.is_none() || self.token_waits.retriable > 0;
         Some(if owes_answer {
             pending.latest
         } else {

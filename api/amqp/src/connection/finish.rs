@@ -24,7 +24,7 @@ impl Connection {
         }
         match (by, error) {
             (Side::Server, Some(error)) => {
-                if self.open.is_none() {
+                if self.open_gauge.is_none() {
                     metrics::refused("Protocol");
                 }
                 let description = error.description.unwrap_or_default();

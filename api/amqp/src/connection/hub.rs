@@ -105,7 +105,7 @@ impl Connection {
     fn bind(&mut self, edge: Edge) {
         self.edge = edge.clone();
         self.is_bound = true;
-        self.share.bind(edge.unit().id());
+        self.budget_share.bind(edge.unit().id());
         self.drop_at_failover(edge.clone());
         self.start_work(async move { Done::HubDeleted(edge.deleted().await) });
     }

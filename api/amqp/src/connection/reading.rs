@@ -116,10 +116,10 @@ impl Connection {
 
     /// Resumes the readers that a full output buffer had paused.
     pub(super) fn pump_readers(&mut self) {
-        if self.ready.is_empty() {
+        if self.blocked_readers.is_empty() {
             return;
         }
-        for id in std::mem::take(&mut self.ready) {
+        for id in std::mem::take(&mut self.blocked_readers) {
             self.pump(id);
         }
     }
@@ -136,7 +136,7 @@ impl Connection {
         while let Some(stored) = reader.buffer.front() {
             if self.engine.buffered() + self.unwritten >= HIGH_WATER {
                 // Resume when the output buffer has drained.
-                self.ready.push(id);
+                self.blocked_readers.push(id);
                 return;
             }
             let next = stored.sequence.next();

@@ -35,9 +35,11 @@ impl Connection {
             .get_or_insert_with(|| metrics::Received::new(link.kind.label()))
             .count(delivery.payload.len());
         link.in_flight += 1;
-        let guard = self
-            .backlog
-            .hold(delivery.link, delivery.payload.len(), self.share.take());
+        let guard = self.backlog.hold(
+            delivery.link,
+            delivery.payload.len(),
+            self.budget_share.take(),
+        );
         let incoming = match &link.kind {
             Kind::Requests(service) => Incoming::Request(*service),
             Kind::Device(identity, node, Role::Sender) => Incoming::Device(identity.clone(), *node),

@@ -24,7 +24,7 @@ impl Connection {
     pub(super) fn refill_credit(&mut self) {
         let mut released = self.backlog.take_released();
         for (id, period) in &released {
-            self.share.release(*period);
+            self.budget_share.release(*period);
             if let Some(link) = self.links.get_mut(id) {
                 link.in_flight -= 1;
             }

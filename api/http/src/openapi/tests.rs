@@ -173,13 +173,13 @@ fn every_route_declares_bounds_that_agree_with_its_operation() {
         };
         let operation = &document["paths"][route.template][route.method.as_str().to_lowercase()];
         if operation.get("requestBody").is_some() {
-            assert_ne!(bounds.size, Size::Empty, "{route:?} has a body");
+            assert_ne!(bounds.size, Size::NoBody, "{route:?} has a body");
         }
         if operation["responses"].get("201").is_some() {
-            assert_ne!(bounds.quota, Quota::Nothing, "{route:?} creates something");
+            assert_ne!(bounds.quota, Quota::NoGrowth, "{route:?} creates something");
         }
         if route.method.is_safe() {
-            assert_eq!(bounds.quota, Quota::Nothing, "{route:?} only reads");
+            assert_eq!(bounds.quota, Quota::NoGrowth, "{route:?} only reads");
         }
         let has_rate = [
             Quota::Identities,
@@ -189,7 +189,11 @@ fn every_route_declares_bounds_that_agree_with_its_operation() {
             Quota::Enrollments,
         ];
         if has_rate.contains(&bounds.quota) {
-            assert_ne!(bounds.rate, Rate::Exempt, "{route:?} needs a rate class");
+            assert_ne!(
+                bounds.rate,
+                Rate::Unthrottled,
+                "{route:?} needs a rate class"
+            );
         }
     }
 }

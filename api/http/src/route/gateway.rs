@@ -17,21 +17,21 @@ use crate::error::ApiError;
 
 routes! {
     POST "/devices/{id}/modules/$edgeHub/devicesAndModulesInTargetDeviceScope" Gateway => scope::list_of_target
-        {bounds(Buffered, Registry, Nothing)},
+        {bounds(Buffered, Registry, NoGrowth)},
     POST "/devices/{id}/modules/$edgeHub/getDeviceAndModuleOnBehalfOf"         Gateway => scope::get_on_behalf
-        {bounds(Buffered, Registry, Nothing)},
+        {bounds(Buffered, Registry, NoGrowth)},
     GET  "/devices/{id}/modules/$edgeHub/devicesAndModulesInDeviceScope"       Gateway => scope::list
-        ["continuationToken"] {bounds(Empty, Registry, Nothing)},
+        ["continuationToken"] {bounds(NoBody, Registry, NoGrowth)},
     GET  "/devices/{id}/modules/$edgeHub/deviceAndModuleInDeviceScope"         Gateway => scope::get
-        ["targetDeviceId" "targetModuleId"] {bounds(Empty, Registry, Nothing)},
+        ["targetDeviceId" "targetModuleId"] {bounds(NoBody, Registry, NoGrowth)},
     POST "/devices/{id}/modules/$edgeHub/getModulesOnTargetDevice"             Gateway => on_behalf::list
-        {bounds(Buffered, Registry, Nothing)},
+        {bounds(Buffered, Registry, NoGrowth)},
     POST "/devices/{id}/modules/$edgeHub/getModuleOnBehalfOf"                  Gateway => on_behalf::get
-        {bounds(Buffered, Registry, Nothing)},
+        {bounds(Buffered, Registry, NoGrowth)},
     PUT  "/devices/{id}/modules/$edgeHub/putModuleOnBehalfOf"                  Gateway => on_behalf::put
         {audit("create module"), audit_update("update module"), bounds(Buffered, Registry, Identities)},
     POST "/devices/{id}/modules/$edgeHub/deleteModuleOnBehalfOf"               Gateway => on_behalf::delete
-        {audit("delete module"), bounds(Buffered, Registry, Nothing)},
+        {audit("delete module"), bounds(Buffered, Registry, NoGrowth)},
 }
 
 /// Returns the first device of a chain, if it is the calling gateway or one of its descendants.

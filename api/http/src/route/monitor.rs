@@ -19,35 +19,35 @@ use crate::error::ApiError;
 
 routes! {
     GET "/devices/{id}/telemetry" ReadEvents => device_telemetry::device_page
-        ["from" "to" "order" "max" "source" "cursor" "fields"] {extension, bounds(Empty, Query, Nothing)},
+        ["from" "to" "order" "max" "source" "cursor" "fields"] {extension, bounds(NoBody, Query, NoGrowth)},
     GET "/devices/{id}/telemetry/latest" ReadEvents => device_telemetry::device_latest
-        {extension, bounds(Empty, Query, Nothing)},
+        {extension, bounds(NoBody, Query, NoGrowth)},
     GET "/devices/{id}/telemetry/series" ReadEvents => device_telemetry::device_series
-        ["field" "from" "to" "step" "aggregate"] {extension, bounds(Empty, Query, Nothing)},
+        ["field" "from" "to" "step" "aggregate"] {extension, bounds(NoBody, Query, NoGrowth)},
     GET "/devices/{id}/modules/{mid}/telemetry" ReadEvents => device_telemetry::module_page
-        ["from" "to" "order" "max" "source" "cursor" "fields"] {extension, bounds(Empty, Query, Nothing)},
+        ["from" "to" "order" "max" "source" "cursor" "fields"] {extension, bounds(NoBody, Query, NoGrowth)},
     GET "/devices/{id}/modules/{mid}/telemetry/latest" ReadEvents => device_telemetry::module_latest
-        {extension, bounds(Empty, Query, Nothing)},
+        {extension, bounds(NoBody, Query, NoGrowth)},
     GET "/devices/{id}/modules/{mid}/telemetry/series" ReadEvents => device_telemetry::module_series
-        ["field" "from" "to" "step" "aggregate"] {extension, bounds(Empty, Query, Nothing)},
+        ["field" "from" "to" "step" "aggregate"] {extension, bounds(NoBody, Query, NoGrowth)},
     GET "/admin/events"           ReadDevices    => feed::get
         ["device" "category" "level" "text" "from" "last" "cursor" "rate" "max" "wait"]
-        {extension, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     GET "/admin/overview"         ReadDevices    => overview::get
-        {extension, at_standby, bounds(Empty, Exempt, Nothing)},
+        {extension, at_standby, bounds(NoBody, Unthrottled, NoGrowth)},
     GET "/admin/overview/history" ReadDevices    => samples::get
-        {extension, at_standby, bounds(Empty, Exempt, Nothing)},
+        {extension, at_standby, bounds(NoBody, Unthrottled, NoGrowth)},
     GET "/admin/outages"          ReadDevices    => outages::get
-        {extension, at_standby, bounds(Empty, Exempt, Nothing)},
+        {extension, at_standby, bounds(NoBody, Unthrottled, NoGrowth)},
     GET "/admin/problems"         ReadDevices    => problems::get
-        {extension, at_standby, bounds(Empty, Exempt, Nothing)},
+        {extension, at_standby, bounds(NoBody, Unthrottled, NoGrowth)},
     GET "/admin/limits"           ReadDevices    => limits::get
-        {extension, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     GET "/messages/events/merged" ReadEvents     => telemetry::get
         ["device" "source" "partition" "text" "from" "last" "cursor" "rate" "max" "wait"]
-        {extension, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     GET "/messages/events/lag"    ReadEvents     => lag::get ["consumerGroup"]
-        {extension, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(NoBody, Unthrottled, NoGrowth)},
 }
 
 impl From<MonitorError> for ApiError {

@@ -8,23 +8,23 @@ mod user;
 use super::row::routes;
 
 routes! {
-    GET    "/admin/issuers"        ManageHub => issuer::list {extension, bounds(Empty, Exempt, Nothing)},
-    GET    "/admin/issuers/{name}" ManageHub => issuer::get {extension, bounds(Empty, Exempt, Nothing)},
+    GET    "/admin/issuers"        ManageHub => issuer::list {extension, bounds(NoBody, Unthrottled, NoGrowth)},
+    GET    "/admin/issuers/{name}" ManageHub => issuer::get {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     PUT    "/admin/issuers/{name}" ManageHub => issuer::put
-        {extension, audit("put issuer"), bounds(Buffered, Exempt, Documents)},
+        {extension, audit("put issuer"), bounds(Buffered, Unthrottled, Documents)},
     DELETE "/admin/issuers/{name}" ManageHub => issuer::delete
-        {extension, audit("delete issuer"), bounds(Empty, Exempt, Nothing)},
-    POST   "/admin/token-test"     ManageHub => issuer::test_token {extension, bounds(Buffered, Exempt, Nothing)},
-    GET    "/admin/sign-in"        Public    => issuer::sign_in {extension, at_standby, bounds(Empty, Exempt, Nothing)},
-    GET    "/admin/roles"          ManageHub => grant::list {extension, bounds(Empty, Exempt, Nothing)},
+        {extension, audit("delete issuer"), bounds(NoBody, Unthrottled, NoGrowth)},
+    POST   "/admin/token-test"     ManageHub => issuer::test_token {extension, bounds(Buffered, Unthrottled, NoGrowth)},
+    GET    "/admin/sign-in"        Public    => issuer::sign_in {extension, at_standby, bounds(NoBody, Unthrottled, NoGrowth)},
+    GET    "/admin/roles"          ManageHub => grant::list {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     POST   "/admin/roles"          ManageHub => grant::create
-        {extension, audit("grant role"), bounds(Buffered, Exempt, Documents)},
+        {extension, audit("grant role"), bounds(Buffered, Unthrottled, Documents)},
     DELETE "/admin/roles"          ManageHub => grant::delete ["role" "issuer" "group" "subject"]
-        {extension, audit("revoke role"), bounds(Empty, Exempt, Nothing)},
-    GET    "/admin/users"          ManageHub => user::list {extension, bounds(Empty, Exempt, Nothing)},
-    GET    "/admin/blocked-users"  ManageHub => block::list {extension, bounds(Empty, Exempt, Nothing)},
+        {extension, audit("revoke role"), bounds(NoBody, Unthrottled, NoGrowth)},
+    GET    "/admin/users"          ManageHub => user::list {extension, bounds(NoBody, Unthrottled, NoGrowth)},
+    GET    "/admin/blocked-users"  ManageHub => block::list {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     POST   "/admin/blocked-users"  ManageHub => block::create
-        {extension, audit("block user"), bounds(Buffered, Exempt, Documents)},
+        {extension, audit("block user"), bounds(Buffered, Unthrottled, Documents)},
     DELETE "/admin/blocked-users"  ManageHub => block::delete ["issuer" "subject"]
-        {extension, audit("unblock user"), bounds(Empty, Exempt, Nothing)},
+        {extension, audit("unblock user"), bounds(NoBody, Unthrottled, NoGrowth)},
 }

@@ -9,21 +9,21 @@ use super::row::routes;
 
 routes! {
     GET    "/admin/profiles"                           ReadDevices    => profile::list
-        {extension, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     GET    "/admin/profiles/{name}"                    ReadDevices    => profile::get
-        {extension, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     PUT    "/admin/profiles/{name}"                    ManageHub      => profile::put
-        {extension, audit("put profile"), bounds(Buffered, Exempt, Documents)},
+        {extension, audit("put profile"), bounds(Buffered, Unthrottled, Documents)},
     DELETE "/admin/profiles/{name}"                    ManageHub      => profile::delete
-        {extension, audit("delete profile"), bounds(Empty, Exempt, Nothing)},
+        {extension, audit("delete profile"), bounds(NoBody, Unthrottled, NoGrowth)},
     GET    "/devices/{id}/mqtt"                        ReadDevices    => login::get
-        {extension, bounds(Empty, Registry, Nothing)},
+        {extension, bounds(NoBody, Registry, NoGrowth)},
     PUT    "/devices/{id}/mqtt"                        WriteDevices   => login::put
         {extension, bounds(Buffered, Registry, Identities), audit("set MQTT login")},
     GET    "/devices/{id}/mqtt/subscriptions"          ReadDevices    => subscriptions::list
-        {extension, bounds(Empty, Registry, Nothing)},
+        {extension, bounds(NoBody, Registry, NoGrowth)},
     GET    "/messages/retained"                        ReadEvents     => retained::list
-        ["filter" "after" "max"] {extension, bounds(Empty, Query, Nothing)},
+        ["filter" "after" "max"] {extension, bounds(NoBody, Query, NoGrowth)},
     DELETE "/messages/retained"                        SendMessages   => retained::delete
-        ["topic"] {extension, audit("delete retained message"), bounds(Empty, Exempt, Nothing)},
+        ["topic"] {extension, audit("delete retained message"), bounds(NoBody, Unthrottled, NoGrowth)},
 }

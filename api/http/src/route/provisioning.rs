@@ -26,53 +26,53 @@ const MAX_PAGE: u32 = 1000;
 
 routes! {
     POST   "/enrollments/query"                        ReadDevices    => enrollment::query
-        ["includeKeys"] {provisioning_errors, bounds(Buffered, Query, Nothing)},
+        ["includeKeys"] {provisioning_errors, bounds(Buffered, Query, NoGrowth)},
     POST   "/enrollments"                              WriteEnrollments => enrollment::bulk
         {provisioning_errors, bounds(Buffered, Registry, Enrollments), audit("change enrollments")},
     GET    "/enrollments/{id}"                         ReadDevices    => enrollment::get
-        {provisioning_errors, bounds(Empty, Registry, Nothing)},
+        {provisioning_errors, bounds(NoBody, Registry, NoGrowth)},
     PUT    "/enrollments/{id}"                         WriteEnrollments => enrollment::put
         {provisioning_errors, bounds(Buffered, Registry, Enrollments), audit("put enrollment")},
     DELETE "/enrollments/{id}"                         WriteEnrollments => enrollment::delete
-        {provisioning_errors, bounds(Empty, Registry, Nothing), audit("delete enrollment")},
+        {provisioning_errors, bounds(NoBody, Registry, NoGrowth), audit("delete enrollment")},
     POST   "/enrollments/{id}/attestationmechanism"    WriteEnrollments => enrollment::attestation
-        {provisioning_errors, bounds(Buffered, Registry, Nothing), audit("read enrollment keys")},
+        {provisioning_errors, bounds(Buffered, Registry, NoGrowth), audit("read enrollment keys")},
     POST   "/enrollmentGroups/query"                   ReadDevices    => enrollment_group::query
-        ["includeKeys"] {provisioning_errors, bounds(Buffered, Query, Nothing)},
+        ["includeKeys"] {provisioning_errors, bounds(Buffered, Query, NoGrowth)},
     POST   "/enrollmentGroups"                         WriteEnrollments => enrollment_group::bulk
         {provisioning_errors, bounds(Buffered, Registry, Documents), audit("change enrollment groups")},
     GET    "/enrollmentGroups/{id}"                    ReadDevices    => enrollment_group::get
-        {provisioning_errors, bounds(Empty, Registry, Nothing)},
+        {provisioning_errors, bounds(NoBody, Registry, NoGrowth)},
     PUT    "/enrollmentGroups/{id}"                    WriteEnrollments => enrollment_group::put
         {provisioning_errors, bounds(Buffered, Registry, Documents), audit("put enrollment group")},
     DELETE "/enrollmentGroups/{id}"                    WriteEnrollments => enrollment_group::delete
-        {provisioning_errors, bounds(Empty, Registry, Nothing), audit("delete enrollment group")},
+        {provisioning_errors, bounds(NoBody, Registry, NoGrowth), audit("delete enrollment group")},
     POST   "/enrollmentGroups/{id}/attestationmechanism"
                                                        WriteEnrollments => enrollment_group::attestation
-        {provisioning_errors, bounds(Buffered, Registry, Nothing), audit("read enrollment group keys")},
+        {provisioning_errors, bounds(Buffered, Registry, NoGrowth), audit("read enrollment group keys")},
     GET    "/registrations/{id}"                       ReadDevices    => registration::get
-        {provisioning_errors, bounds(Empty, Registry, Nothing)},
+        {provisioning_errors, bounds(NoBody, Registry, NoGrowth)},
     DELETE "/registrations/{id}"                       WriteEnrollments => registration::delete
-        {provisioning_errors, bounds(Empty, Registry, Nothing), audit("delete registration")},
+        {provisioning_errors, bounds(NoBody, Registry, NoGrowth), audit("delete registration")},
     POST   "/registrations/{id}/query"                 ReadDevices    => registration::query
-        {provisioning_errors, bounds(Buffered, Query, Nothing)},
+        {provisioning_errors, bounds(Buffered, Query, NoGrowth)},
     GET    "/admin/provisioning"                       ReadDevices    => settings::get
-        {extension, bounds(Empty, Exempt, Nothing)},
+        {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     PATCH  "/admin/provisioning"                       ManageHub      => settings::patch
-        {extension, audit("change provisioning"), bounds(Buffered, Exempt, Nothing)},
+        {extension, audit("change provisioning"), bounds(Buffered, Unthrottled, NoGrowth)},
     PUT    "/admin/provisioning/links/{name}"          ManageHub      => settings::link
-        {extension, audit("link hub"), bounds(Buffered, Exempt, Documents)},
+        {extension, audit("link hub"), bounds(Buffered, Unthrottled, Documents)},
     DELETE "/admin/provisioning/links/{name}"          ManageHub      => settings::unlink
-        {extension, audit("unlink hub"), bounds(Empty, Exempt, Nothing)},
+        {extension, audit("unlink hub"), bounds(NoBody, Unthrottled, NoGrowth)},
     GET    "/admin/provisioning/registrations"         ReadDevices    => registration::list
-        ["group" "after" "max"] {extension, bounds(Empty, Query, Nothing)},
+        ["group" "after" "max"] {extension, bounds(NoBody, Query, NoGrowth)},
     PUT    "/{scope}/registrations/{id}/register"      Registration   => register::put
         {bounds(Buffered, PerItem, Enrollments)},
     GET    "/{scope}/registrations/{id}/operations/{operation}"
                                                        Registration   => register::poll
-        {bounds(Buffered, Exempt, Nothing)},
+        {bounds(Buffered, Unthrottled, NoGrowth)},
     POST   "/{scope}/registrations/{id}"               Registration   => register::last_state
-        {bounds(Buffered, Exempt, Nothing)},
+        {bounds(Buffered, Unthrottled, NoGrowth)},
 }
 
 impl From<Error> for ApiError {

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::text::{is_converted, is_digits};
+use crate::text::{is_changed_by_spreadsheet, is_digits};
 
 /// The characters without which a formula can neither call a function nor start a program.
 const CALL_CHARACTERS: [char; 2] = ['(', '|'];
@@ -41,7 +41,7 @@ pub fn spreadsheet_cell(value: &Value) -> String {
         .as_str()
         .map_or_else(|| value.to_string(), str::to_owned);
     let is_changed = if value.is_string() {
-        is_converted(&text)
+        is_changed_by_spreadsheet(&text)
     } else {
         let digits = text.trim_start_matches('-');
         is_digits(digits) && digits.len() > MAX_EXACT_DIGITS

@@ -25,7 +25,7 @@ pub(crate) fn is_digits(text: &str) -> bool {
 }
 
 /// Returns whether a spreadsheet may show something other than `text`.
-pub(crate) fn is_converted(text: &str) -> bool {
+pub(crate) fn is_changed_by_spreadsheet(text: &str) -> bool {
     let lower = text.trim_ascii().to_ascii_lowercase();
     if text.starts_with('\'') || lower == "true" || lower == "false" {
         return true;
@@ -44,6 +44,7 @@ pub(crate) fn is_converted(text: &str) -> bool {
 /// Returns whether `text` is a short decimal number without needless zeros.
 fn is_shown_as_written(text: &str) -> bool {
     let unsigned = text.strip_prefix('-').unwrap_or(text);
+    // An integer gets a placeholder fraction that passes the checks below.
     let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, "1"));
     unsigned.len() <= MAX_SHOWN_CHARACTERS
         && is_digits(whole)

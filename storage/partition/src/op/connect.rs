@@ -57,7 +57,7 @@ impl Connect {
         let (attached_epoch, model_before) = session_of(&owner.identity).unzip();
         let key = entry::key_of_identity(Keyspace::History, &owner.identity);
         let mut connections: Vec<Connection> = context.entry(&key)?.unwrap_or_default();
-        history::complete(&mut connections, &owner, attached_epoch);
+        history::fill_in_ends(&mut connections, &owner, attached_epoch);
 
         let node = attach.node;
         let protocol = attach.protocol;

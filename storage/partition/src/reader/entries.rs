@@ -119,7 +119,7 @@ impl Reader {
         let Some((record, session)) = self.identity_with_session(identity)? else {
             return Ok(None);
         };
-        history::complete(
+        history::fill_in_ends(
             &mut connections,
             &record,
             session.map(|session| session.epoch),

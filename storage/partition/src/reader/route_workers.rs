@@ -1,4 +1,4 @@
-//! The progress of route workers.
+//! The progress of route workers, which released names call lanes.
 
 use std::ops::Range;
 
@@ -29,13 +29,16 @@ impl Reader {
         range: Range<SequenceNumber>,
         limit: usize,
     ) -> Result<Vec<SetAside>, PartitionError> {
-        self.read(|rows, row| {
-            let from = range.start.max(row.begin);
+        self.read(|rows, partition_row| {
+            let from = range.start.max(partition_row.begin);
             let [from, to] = [from, range.end.max(from)]
                 .map(|sequence| route_worker::dead_letter_suffix(id, sequence));
             let found = rows.scan(PARTITION, &from, &to).take(limit);
             found
-                .map(|row| route_worker::decode_dead_letter(&row?.1))
+                .map(|row| {
+                    let (_, value) = row?;
+                    route_worker::decode_dead_letter(&value)
+                })
                 .collect()
         })
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value};
 
 use super::super::json::{NotJson, unquote_cell};
-use super::super::numeric::is_converted;
+use super::super::numeric::is_changed_by_spreadsheet;
 use super::super::paste::is_blank;
 use super::Unreadable;
 use super::tag_column::{MAX_TAG_COLUMNS, TagColumn, is_skipped};
@@ -284,7 +284,9 @@ fn without_guards(cell: &str) -> String {
         let text = text.trim_start_matches(|c: char| is_blank(c) || c == '"');
         text.starts_with(['=', '+', '-', '@'])
     };
-    let is_guarded = cell.strip_prefix('\'').is_some_and(is_converted);
+    let is_guarded = cell
+        .strip_prefix('\'')
+        .is_some_and(is_changed_by_spreadsheet);
     cell.split_inclusive([';', '\t', '\r', '\n'])
         .enumerate()
         .map(|(index, part)| {
