@@ -43,6 +43,7 @@ mod twin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use roost_cluster::SpawnBoxed as _;
 use roost_model::{Identity, Limits, PartitionId, TrustStore};
 use tokio::task::JoinHandle;
@@ -185,12 +186,18 @@ impl HubClient {
         self.context.try_partition_of(identity)
     }
 
-    async fn ask<R: Request<Address = PartitionId>>(
+    /// Sends a request to a partition's leader. The future is boxed, which keeps those of all callers small.
+    fn ask<R: Request<Address = PartitionId>>(
         &self,
         partition: PartitionId,
         request: R,
-    ) -> Result<R::Answer, HubError> {
-        ask::leader(&self.context, partition, request, REQUEST_TIMEOUT).await
+    ) -> BoxFuture<'_, Result<R::Answer, HubError>> {
+        Box::pin(ask::leader(
+            &self.context,
+            partition,
+            request,
+            REQUEST_TIMEOUT,
+        ))
     }
 
     fn all_partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {

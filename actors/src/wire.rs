@@ -56,7 +56,9 @@ use roost_model::kv::Entry;
 use roost_model::plain::RetainedPage;
 use roost_model::routing::SetAside;
 use roost_model::{ETag, FeedbackBatch, LockToken, SymmetricKeys, Timestamp};
-use roost_partition::{DeadLetterView, EpochBlock, FileOutcome, SessionBucket, WaitingMessage};
+use roost_partition::{
+    DeadLetterView, EpochBlock, FileOutcome, SessionBucket, WaitingMessage, operation,
+};
 
 use error::{ItemFailure, Refused};
 use request::Retry::{Always, If, IfNotStarted};
@@ -217,6 +219,11 @@ request::requests! {
         SetLogins [30, 6] -> [0] Vec<Option<ItemFailure>>, AtLeader, IfNotStarted, 6;
         FindRetained [30, 7] -> [0] RetainedPage, AtLeader, Always, 8;
         ReadEntryPage [30, 8] -> [0] Vec<Option<Entry>>, AtLeader, Always, 8;
+    }
+    operation {
+        RecordCloseCause [30, 3, 5] -> [0, 0] (), AtLeader, IfNotStarted, 7;
+        AcknowledgeAlarm [30, 3, 11] -> [0, 0] (), AtLeader, IfNotStarted, 8;
+        RecordRelays [30, 3, 12] -> [0, 0] (), AtLeader, IfNotStarted, 8;
     }
     alarms {
         CountAlarms [30, 20] -> [0] Vec<(Timestamp, AlarmCounts)>, AtLeader, Always, 7;

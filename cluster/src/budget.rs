@@ -20,7 +20,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
 use parking_lot::Mutex;
-use roost_partition::Command;
+use roost_partition::operation::Operation;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use self::controller::{Controller, FULL_SHARE, INTERVAL, SERIAL_SHARE, SOURCES, Window};
@@ -210,15 +210,15 @@ impl TransferMeter {
     }
 }
 
-/// Returns whether a device waits for one of an entry's commands.
-pub(crate) fn has_device_write(commands: &[Command]) -> bool {
-    commands.iter().any(|command| {
+/// Returns whether a device waits for one of an entry's operations.
+pub(crate) fn has_device_write(operations: &[Operation]) -> bool {
+    operations.iter().any(|operation| {
         matches!(
-            command,
-            Command::AppendEvents(_)
-                | Command::ReportTwin(_)
-                | Command::Attach(_)
-                | Command::Connect(_)
+            operation,
+            Operation::AppendEvents(_)
+                | Operation::ReportTwin(_)
+                | Operation::Attach(_)
+                | Operation::Connect(_)
         )
     })
 }

@@ -84,6 +84,8 @@ pub use hub::handoff::Handoff;
 pub use hub::reading::Fitness;
 pub use ids::{FIRST_HUB, FIRST_HUB as FIRST_UNIT, partition_group};
 pub use lateness::Lateness;
+#[doc(hidden)]
+pub use meta::MetaError;
 pub use meta::start::Start;
 pub use meta::{
     AccessCommand, AddressCommand, AddressRecord, Documents, Healing, HubCertificate, HubSettings,

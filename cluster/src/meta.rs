@@ -7,6 +7,7 @@ mod access;
 mod command;
 mod documents;
 mod entry;
+mod error;
 mod machine;
 mod outcome;
 pub(crate) mod placement;
@@ -26,6 +27,7 @@ pub use command::{
 };
 pub use documents::Documents;
 pub(crate) use entry::MetaEntry;
+pub use error::MetaError;
 pub(crate) use machine::MetaMachine;
 pub(crate) use outcome::UPGRADE_UNFINISHED;
 pub use outcome::{MetaOutcome, MetaRejection};

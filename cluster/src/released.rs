@@ -1,6 +1,8 @@
-//! Functions of release 0.1, whose clusters had one hub. They operate on the first hub.
+//! Released items that have been replaced. The functions here are of release 0.1, whose clusters had one hub, and
+//! operate on the first hub.
 
 mod config;
+mod proposals;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -97,7 +97,12 @@ impl Hub {
         let entry = MetaEntry::Site(self.id(), change);
         match Box::pin(self.shared().propose_meta_entry(entry)).await? {
             MetaOutcome::Rejected(MetaRejection::PreconditionFailed) => Ok(None),
-            MetaOutcome::Rejected(rejection) => Err(rejection.into()),
+            MetaOutcome::Rejected(rejection) => {
+                let meta = self.shared().meta_state();
+                Err(SiteError::permanent(
+                    meta.decode_rejection(self.id(), rejection),
+                ))
+            }
             outcome => Ok(Some(outcome)),
         }
     }

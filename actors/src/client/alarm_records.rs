@@ -8,7 +8,7 @@ use futures::future::try_join_all;
 use roost_model::alarm::{Acknowledgement, AlarmRecord, DryRun, HistoryPosition, PastAlarm};
 use roost_model::document::AlarmRuleSpec;
 use roost_model::{DeviceId, ErrorCode, Level, Timestamp};
-use roost_partition::{AcknowledgeAlarm, EntryCommand};
+use roost_partition::AcknowledgeAlarm;
 
 use super::HubClient;
 use crate::wire::alarms::{DryRunAlarmRule, ReadPastAlarms};
@@ -45,14 +45,14 @@ impl HubClient {
             return Ok(alarm);
         }
         let own = Acknowledgement::new(by, self.context.cluster.clock().now());
-        let command = EntryCommand::AcknowledgeAlarm(Box::new(AcknowledgeAlarm {
+        let request = AcknowledgeAlarm {
             device: device.clone(),
             rule: rule.to_owned(),
             since: alarm.since,
             by: own.by.clone(),
-        }));
+        };
         let partition = self.partition_of_name(device.as_str());
-        let written = self.write_entries(partition, command).await;
+        let written = self.ask(partition, request).await;
         written.map_err(|error| match error.code() {
             ErrorCode::PreconditionFailed => not_open(),
             _ => error,
@@ -144,7 +144,7 @@ impl HubClient {
         device: &DeviceId,
         rule: &str,
     ) -> Result<Option<AlarmRecord>, HubError> {
-        let (mut alarms, _) = Box::pin(self.open_alarms(Some(rule), Some(device), None, 1)).await?;
+        let (mut alarms, _) = self.open_alarms(Some(rule), Some(device), None, 1).await?;
         Ok(alarms.pop())
     }
 }

@@ -5,10 +5,11 @@ mod quota;
 
 use roost_model::kv::{Entry, Key, Keyspace, Transaction};
 use roost_model::{DeviceId, ETag, ErrorCode, Level, PartitionId, partition_of};
-use roost_partition::EntryCommand;
 
 use super::HubClient;
-use crate::wire::entries::{CountEntries, ListEntries, ReadEntries, ReadEntryPage, WriteEntries};
+use crate::wire::entries::{
+    CountEntries, EntryWrite, ListEntries, ReadEntries, ReadEntryPage, WriteEntries,
+};
 use crate::wire::error::HubError;
 
 /// The most keys in one request of [`HubClient::read_entry_page`].
@@ -114,9 +115,9 @@ impl HubClient {
         transaction: Transaction,
     ) -> Result<ETag, HubError> {
         self.context.require_documents("supports this operation")?;
-        let _quota_guard = Box::pin(self.check_bounds(&transaction)).await?;
+        let _quota_guard = self.check_bounds(&transaction).await?;
         let written = self
-            .write_entries(partition, EntryCommand::Commit(transaction))
+            .write_entries(partition, EntryWrite::Commit(transaction))
             .await;
         written.map_err(|error| match error.code() {
             ErrorCode::PreconditionFailed => {
@@ -129,9 +130,9 @@ impl HubClient {
     pub(super) async fn write_entries(
         &self,
         partition: PartitionId,
-        command: EntryCommand,
+        write: EntryWrite,
     ) -> Result<ETag, HubError> {
         self.context.require_documents("supports this operation")?;
-        self.ask(partition, WriteEntries(command)).await
+        self.ask(partition, WriteEntries(write)).await
     }
 }

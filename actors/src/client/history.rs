@@ -200,7 +200,7 @@ impl HubClient {
                 })
             }
         });
-        Box::pin(scanning).await
+        scanning.await
     }
 }
 

@@ -84,7 +84,7 @@ impl HubClient {
                 let after = known.with(user.clone(), |old| directory.depends_on(old));
                 after.map(Some).ok_or_else(|| unchanged("the list is full"))
             });
-            if let Err(error) = Box::pin(update).await {
+            if let Err(error) = update.await {
                 tracing::debug!(%error, "a user who signed in may not have been stored");
             }
         }))

@@ -12,11 +12,10 @@ use roost_model::plain::{
 use roost_model::{
     DeviceId, ErrorCode, Identity, Level, PartitionId, Precondition, SequenceNumber, codec,
 };
-use roost_partition::EntryCommand;
 
 use super::HubClient;
 use crate::node::random;
-use crate::wire::entries::{FindRetained, LoginView, ReadLogin, SetLogins};
+use crate::wire::entries::{EntryWrite, FindRetained, LoginView, ReadLogin, SetLogins};
 use crate::wire::error::HubError;
 
 const PAGE_ENTRIES: usize = 1000;
@@ -66,16 +65,16 @@ impl HubClient {
     ) -> Vec<Result<(), HubError>> {
         let mut results = vec![self.context.require_documents("serves plain MQTT"); logins.len()];
         let mut by_partition: BTreeMap<PartitionId, (Vec<usize>, Vec<_>)> = BTreeMap::new();
-        for (position, login) in logins
+        for (position, (device, login, precondition)) in logins
             .into_iter()
             .enumerate()
             .filter(|(position, _)| results[*position].is_ok())
         {
-            let group = by_partition
-                .entry(self.partition_of_name(login.0.as_str()))
+            let (positions, logins) = by_partition
+                .entry(self.partition_of_name(device.as_str()))
                 .or_default();
-            group.0.push(position);
-            group.1.push(login);
+            positions.push(position);
+            logins.push((device, login, precondition));
         }
         let requests =
             by_partition
@@ -182,7 +181,7 @@ impl HubClient {
             self.ask(partition, request).await?
         } else {
             let after = from.after.as_deref();
-            Box::pin(self.find_retained_singly(partition, ranges, after)).await?
+            self.find_retained_singly(partition, ranges, after).await?
         };
         page.next.range += from.range;
         for (range, _) in &mut page.rows {
@@ -234,7 +233,7 @@ impl HubClient {
         partition: PartitionId,
         topics: Vec<(String, SequenceNumber)>,
     ) -> Result<(), HubError> {
-        self.write_entries(partition, EntryCommand::RemoveRetained(topics))
+        self.write_entries(partition, EntryWrite::RemoveRetained(topics))
             .await
             .map(drop)
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
-use roost_cluster::{AccessCommand, MetaCommand, MetaOutcome, MetaRejection};
+use roost_cluster::{AccessCommand, MetaCommand, MetaError, MetaOutcome, MetaRejection};
 use roost_model::document::SiteRole;
 use roost_model::{ErrorCode, NodeId, PartitionId};
 use tokio::time::Instant;
@@ -27,7 +27,7 @@ impl HubClient {
     /// # Errors
     /// As [`HubClient::commit_revision`]. Also fails if the change would cut off the hub's standby.
     pub(super) async fn change_access(&self, mut change: AccessCommand) -> Result<(), HubError> {
-        Box::pin(self.check_site_policy(&mut change)).await?;
+        self.check_site_policy(&mut change).await?;
         let hub = self.context.hub.id();
         self.commit_revision(MetaCommand::Access { unit: hub, change })
             .await
@@ -88,8 +88,8 @@ impl HubClient {
             )),
             Ok(MetaOutcome::Rejected(rejection)) => {
                 let meta = self.context.meta_state();
-                let reason = meta.describe_rejection(self.context.hub.id(), &rejection);
-                Err(HubError::new(code(&rejection), reason))
+                let error = meta.decode_rejection(self.context.hub.id(), rejection);
+                Err(HubError::new(code(&error), error.to_string()))
             }
             Err(error) => {
                 let code = ErrorCode::ServiceUnavailable;
@@ -114,11 +114,14 @@ impl HubClient {
     }
 }
 
-fn code(rejection: &MetaRejection) -> ErrorCode {
+fn code(error: &MetaError) -> ErrorCode {
+    let rejection = match error {
+        MetaError::Rejected(rejection) => rejection,
+        MetaError::NotPrimary(_) => return ErrorCode::ServiceUnavailable,
+        MetaError::HasPeerSite => return ErrorCode::GenericConflict,
+    };
     match rejection {
-        // Also `MetaRejection::NOT_PRIMARY`, which has the same value.
         MetaRejection::NotFormed => ErrorCode::ServiceUnavailable,
-        _ if *rejection == MetaRejection::HAS_PEER_SITE => ErrorCode::GenericConflict,
         MetaRejection::PreconditionFailed | MetaRejection::AuthorityChanged => {
             ErrorCode::PreconditionFailed
         }

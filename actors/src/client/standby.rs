@@ -49,7 +49,7 @@ impl HubClient {
         let acquire = context
             .hub
             .acquire_slot(SiteRecord::SLOT, SiteRecord::SLOT_HOLDER);
-        let timeline = Box::pin(acquire).await.map_err(site_error)?.timeline;
+        let timeline = acquire.await.map_err(site_error)?.timeline;
         let register = |site: &SiteRecord| {
             self.check_may_register(site, &requested)?;
             let peer = match &site.peer {
@@ -73,7 +73,7 @@ impl HubClient {
             primary: None,
             secondary: None,
         };
-        Box::pin(self.put_policy(policy, Precondition::None)).await?;
+        self.put_policy(policy, Precondition::None).await?;
 
         let mut registered = RegisteredStandby::default();
         registered.cluster = format!("{own_cluster:032x}");
@@ -113,7 +113,7 @@ impl HubClient {
         if is_forced {
             self.context.update_site(force).await?;
         } else if !site.role.claims_primary() {
-            Box::pin(self.request_handover(&site)).await?;
+            self.request_handover(&site).await?;
         }
         let is_final = |role| matches!(role, SiteRole::Primary | SiteRole::Demoted);
         let _ = timeout(PROMOTION_WAIT, hub.wait_for_site_role(is_final)).await;
@@ -195,7 +195,7 @@ impl HubClient {
         self.require_standby_level()?;
         let site = hub.current_site().await.map_err(site_error)?;
         require_primary(&site)?;
-        let has_slot = match Box::pin(hub.delete_slot(SiteRecord::SLOT)).await {
+        let has_slot = match hub.delete_slot(SiteRecord::SLOT).await {
             Ok(()) => true,
             Err(SlotError::Refused(SlotRefusal::NotFound)) => false,
             Err(error) => return Err(site_error(error)),
@@ -210,7 +210,8 @@ impl HubClient {
             };
             // `delete_policy` refuses this while the hub has a standby.
             let unit = hub.id();
-            Box::pin(self.commit_revision(MetaCommand::Access { unit, change })).await?;
+            self.commit_revision(MetaCommand::Access { unit, change })
+                .await?;
         }
         // The record goes last, so that the command can be repeated after a failure.
         let forget = |site: &SiteRecord| {

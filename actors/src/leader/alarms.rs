@@ -8,7 +8,8 @@ use roost_model::Timestamp;
 use roost_model::alarm::AlarmCounts;
 use roost_model::document::{AlarmRule, AlarmRules, DocumentKey, StoredDocument};
 use roost_model::kv::{Key, Keyspace};
-use roost_partition::{AlarmChange, AlarmMonitor, EntryCommand};
+use roost_partition::operation::{AcknowledgeAlarm, ChangeAlarms, RecordRelays};
+use roost_partition::{AlarmChange, AlarmMonitor};
 use tokio::time::{Instant, sleep};
 
 use super::{Leadership, ServeAtLeader};
@@ -50,7 +51,7 @@ pub(super) async fn monitor_devices(leadership: Leadership) {
             duty.available_since = duty.leadership.now();
             continue;
         }
-        while duty.leadership.has_alarm_rules(stored.as_ref()) {
+        while duty.leadership.are_alarm_rules_current(stored.as_ref()) {
             if meta.changed().await.is_err() {
                 return;
             }
@@ -84,7 +85,7 @@ impl Leadership {
     }
 
     /// Returns whether `stored` is the current version of the rules.
-    pub(super) fn has_alarm_rules(&self, stored: Option<&StoredDocument>) -> bool {
+    pub(super) fn are_alarm_rules_current(&self, stored: Option<&StoredDocument>) -> bool {
         self.alarm_rules().map(|document| document.etag) == stored.map(|document| document.etag)
     }
 
@@ -117,7 +118,7 @@ impl AlarmDuty {
             .read(move |reader| AlarmMonitor::new(reader, &owned_rules, since).map(Box::new))
             .await?;
         let mut last_step = leadership.now();
-        while leadership.has_alarm_rules(stored) && !monitor.is_finished() {
+        while leadership.are_alarm_rules_current(stored) && !monitor.is_finished() {
             let now = leadership.now();
             if now.since(last_step) >= AlarmRule::MIN_SILENT_FOR {
                 // The process was suspended or the clock has jumped, so devices get a grace period again.
@@ -130,7 +131,7 @@ impl AlarmDuty {
                 .read(move |_| Ok((monitor.step(now)?, monitor)))
                 .await?;
             let elapsed = started_at.elapsed();
-            if !leadership.has_alarm_rules(stored) {
+            if !leadership.are_alarm_rules_current(stored) {
                 // The step may have mistaken an alarm of the new rules for one of a deleted rule.
                 break;
             }
@@ -153,7 +154,7 @@ impl AlarmDuty {
     async fn propose(&self, changes: &[AlarmChange]) -> Result<(), Refused> {
         let leadership = &self.leadership;
         let started_at = Instant::now();
-        let command = EntryCommand::ChangeAlarms {
+        let command = ChangeAlarms {
             hub: leadership.short_hub_name()?,
             changes: changes.to_vec(),
         };
@@ -200,6 +201,18 @@ impl ServeAtLeader for ReadPastAlarms {
                 reader.past_alarms(rule, device, self.before, self.limit as usize)
             })
             .await
+    }
+}
+
+impl ServeAtLeader for AcknowledgeAlarm {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.propose(self).await
+    }
+}
+
+impl ServeAtLeader for RecordRelays {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.propose(self).await
     }
 }
 

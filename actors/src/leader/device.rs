@@ -30,7 +30,7 @@
 //! 2. Add it to [`DeviceRequest`], and add an arm to [`Device::serve`]. The crate does not compile without both.
 //! 3. Write the handler in [`twin`] or one of its siblings. [`twin::read`] is an example of a read, and
 //!    [`twin::change`] of a write. A read must call [`Leadership::barrier`] first, or it may return stale data. A
-//!    write proposes a command, which is defined in `storage/partition/src/op` and listed in [`super::proposal`].
+//!    write proposes one of the operations in [`roost_partition::operation`].
 //! 4. Send the request from a method of [`crate::HubClient`] for back ends, or [`crate::DeviceClient`] for devices.
 
 mod mailbox;

@@ -1,9 +1,13 @@
 //! Serves key-value entries and connection histories at the leader.
 
+use roost_model::ETag;
+use roost_partition::operation::{CommitEntries, RecordCloseCause, RemoveRetained};
+
 use super::{Leadership, ServeAtLeader};
 use crate::node::offload;
 use crate::wire::entries::{
-    CountEntries, FindRetained, ListEntries, ReadEntries, ReadEntryPage, ReadHistory, WriteEntries,
+    CountEntries, EntryWrite, FindRetained, ListEntries, ReadEntries, ReadEntryPage, ReadHistory,
+    WriteEntries,
 };
 use crate::wire::error::{not_found, storage_error};
 use crate::wire::request::Answer;
@@ -66,7 +70,19 @@ impl ServeAtLeader for FindRetained {
 
 impl ServeAtLeader for WriteEntries {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        leadership.propose(self.0).await
+        match self.0 {
+            EntryWrite::Commit(transaction) => leadership.propose(CommitEntries(transaction)).await,
+            EntryWrite::RemoveRetained(topics) => {
+                leadership.propose(RemoveRetained(topics)).await?;
+                Ok(ETag::default())
+            }
+        }
+    }
+}
+
+impl ServeAtLeader for RecordCloseCause {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.propose(self).await
     }
 }
 

@@ -7,7 +7,8 @@ use roost_model::plain::TOPIC_PROPERTY;
 use roost_model::{
     AuthKind, AuthMethod, ErrorCode, Event, Grant, Identity, IdentityRecord, KeyFingerprint,
 };
-use roost_partition::{EntryCommand, SetLogin};
+use roost_partition::SetLogin;
+use roost_partition::operation::SetRetainedLimits;
 
 use super::admission::{enabled_record, verify_credential};
 use super::gateway::{gateways_among, revoke_descendants};
@@ -88,9 +89,7 @@ pub(super) async fn store_retained_limits(leadership: &Leadership) -> Result<(),
         .retained_limits()
         .map_err(storage_error)?;
     if stored.unwrap_or_else(|| MqttSettings::default().retained_limits()) != configured {
-        leadership
-            .propose(EntryCommand::SetRetainedLimits(configured))
-            .await?;
+        leadership.propose(SetRetainedLimits(configured)).await?;
     }
     Ok(())
 }

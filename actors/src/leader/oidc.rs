@@ -137,7 +137,10 @@ async fn store(
             .map_err(|error| error.to_string())?;
         match outcome {
             MetaOutcome::Rejected(MetaRejection::PreconditionFailed) => {}
-            MetaOutcome::Rejected(rejection) => return Err(rejection.to_string()),
+            MetaOutcome::Rejected(rejection) => {
+                let error = context.meta_state().decode_rejection(hub, rejection);
+                return Err(error.to_string());
+            }
             MetaOutcome::Revised(revision) => {
                 await_revision(context, revision).await;
                 return Ok(());

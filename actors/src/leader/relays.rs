@@ -7,12 +7,11 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use roost_model::{EdgeScope, Identity, Level, PartitionId, Timestamp};
-use roost_partition::EntryCommand;
+use roost_partition::operation::RecordRelays;
 use tokio::time::sleep;
 
 use super::Leadership;
 use crate::ask;
-use crate::wire::entries::WriteEntries;
 
 /// The time between reports, and the timeout of one. Together they are well below the shortest silence of an alarm rule.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -56,7 +55,7 @@ pub(super) async fn report_relays(leadership: Leadership) {
 async fn report(leadership: &Leadership, partition: PartitionId, mut relays: Relays) -> Relays {
     while !relays.is_empty() {
         let start = relays.len().saturating_sub(BATCH_GATEWAYS);
-        let request = WriteEntries(EntryCommand::RecordRelays(relays[start..].to_vec()));
+        let request = RecordRelays(relays[start..].to_vec());
         let recorded = Box::pin(ask::leader(
             &leadership.context,
             partition,

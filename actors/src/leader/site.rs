@@ -23,7 +23,7 @@ use roost_cluster::PartitionHandle;
 use roost_model::DetachReason;
 use roost_model::document::{SiteRecord, SiteRole};
 use roost_model::file::UploadId;
-use roost_partition::{EntryCommand, SiteCommand, SiteMode};
+use roost_partition::{SiteCommand, SiteMode};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Leadership;
@@ -176,12 +176,7 @@ async fn follow(
 }
 
 async fn propose(leadership: &Leadership, command: SiteCommand) -> Result<(), String> {
-    let command = EntryCommand::Site(Box::new(command));
-    leadership
-        .propose(command)
-        .await
-        .map(drop)
-        .map_err(describe)
+    leadership.propose(command).await.map_err(describe)
 }
 
 /// Detaches without wills: the devices have not failed, and are about to reconnect.

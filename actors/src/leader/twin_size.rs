@@ -5,7 +5,8 @@
 
 use roost_model::twin::{SectionChange, TwinLimits, TwinUpdate};
 use roost_model::{Identity, TwinSection};
-use roost_partition::{Command, Rejection, ReportTwin, UpdateTwin};
+use roost_partition::operation::{Operation, OperationError};
+use roost_partition::{Rejection, ReportTwin, UpdateTwin};
 
 use super::Leadership;
 use crate::wire::error::{ItemFailure, Refused};
@@ -42,10 +43,10 @@ impl ProposedChange {
     }
 
     /// Returns the change in a command of a bulk operation, if it has one.
-    pub(super) fn of_bulk(command: &Command) -> Option<Self> {
+    pub(super) fn of_bulk(command: &Operation) -> Option<Self> {
         match command {
-            Command::UpdateTwin(update) => Some(Self::of_update(update)),
-            Command::PutIdentity(put) => put.twin.as_ref().map(|twin| Self {
+            Operation::UpdateTwin(update) => Some(Self::of_update(update)),
+            Operation::PutIdentity(put) => put.twin.as_ref().map(|twin| Self {
                 identity: put.draft.identity.clone(),
                 update: twin.update.clone(),
                 limits: twin.limits,
@@ -55,8 +56,8 @@ impl ProposedChange {
     }
 
     /// Returns the text for the command's rejection.
-    fn explain(&self, leadership: &Leadership, rejection: Rejection) -> String {
-        let Rejection::TwinTooLarge(section) = rejection else {
+    fn explain(&self, leadership: &Leadership, rejection: OperationError) -> String {
+        let OperationError::Rejected(Rejection::TwinTooLarge(section)) = rejection else {
             return rejection.to_string();
         };
         let (setting, limit) = match section {
@@ -76,12 +77,16 @@ impl ProposedChange {
     }
 
     /// Converts the command's rejection to the refusal of a request.
-    pub(super) fn refusal(&self, leadership: &Leadership, rejection: Rejection) -> Refused {
+    pub(super) fn refusal(&self, leadership: &Leadership, rejection: OperationError) -> Refused {
         Refused::rejected(rejection.code(), self.explain(leadership, rejection))
     }
 
     /// Converts the command's rejection to the failure of an item in a batch.
-    pub(super) fn failure(&self, leadership: &Leadership, rejection: Rejection) -> ItemFailure {
+    pub(super) fn failure(
+        &self,
+        leadership: &Leadership,
+        rejection: OperationError,
+    ) -> ItemFailure {
         ItemFailure {
             code: rejection.code().number(),
             reason: self.explain(leadership, rejection),

@@ -7,7 +7,8 @@ use std::time::Duration;
 use roost_model::Level;
 use roost_model::document::StoredDocument;
 use roost_model::kv::{Key, Keyspace};
-use roost_partition::{EntryCommand, ValueMonitor};
+use roost_partition::ValueMonitor;
+use roost_partition::operation::EvaluateAlarms;
 use tokio::time::{sleep, timeout};
 
 use super::Leadership;
@@ -31,7 +32,7 @@ pub(super) async fn evaluate_events(leadership: Leadership) {
                 .await;
             continue;
         }
-        while leadership.has_alarm_rules(stored.as_ref()) {
+        while leadership.are_alarm_rules_current(stored.as_ref()) {
             if meta.changed().await.is_err() {
                 return;
             }
@@ -73,7 +74,7 @@ async fn run(leadership: &Leadership, stored: Option<&StoredDocument>) -> Result
             .read(move |_| Ok((monitor.step(now)?, monitor)))
             .await?;
         let evaluating = leadership.state.alarm_evaluation.lock().await;
-        if !leadership.has_alarm_rules(stored) {
+        if !leadership.are_alarm_rules_current(stored) {
             break;
         }
         metrics.record(&step);
@@ -83,7 +84,7 @@ async fn run(leadership: &Leadership, stored: Option<&StoredDocument>) -> Result
         if let Some(evaluation) = step.evaluation {
             let hub = leadership.short_hub_name()?;
             let evaluation = Box::new(evaluation);
-            let command = EntryCommand::EvaluateAlarms { hub, evaluation };
+            let command = EvaluateAlarms { hub, evaluation };
             leadership.propose(command).await?;
         }
         drop(evaluating);

@@ -1,10 +1,9 @@
 //! Requests for key-value entries, and for the logins and connection histories stored in them.
 
 use bincode::{Decode, Encode};
-use roost_model::kv::Key;
+use roost_model::kv::{Key, Transaction};
 use roost_model::plain::{Login, TopicRange};
-use roost_model::{DeviceId, ETag, Identity, Precondition};
-use roost_partition::EntryCommand;
+use roost_model::{DeviceId, ETag, Identity, Precondition, SequenceNumber};
 
 /// Reads entries by their keys.
 #[derive(Debug, Clone, Encode, Decode)]
@@ -36,7 +35,14 @@ pub(crate) struct FindRetained {
 
 /// Changes entries.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct WriteEntries(pub(crate) EntryCommand);
+pub(crate) struct WriteEntries(pub(crate) EntryWrite);
+
+/// The change in a [`WriteEntries`]. Variants are encoded by position, and other requests have later positions as tags.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) enum EntryWrite {
+    Commit(Transaction),
+    RemoveRetained(Vec<(String, SequenceNumber)>),
+}
 
 /// Reads an identity's last connections.
 #[derive(Debug, Clone, Encode, Decode)]

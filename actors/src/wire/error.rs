@@ -2,8 +2,10 @@
 
 use bincode::{Decode, Encode};
 use roost_cluster::ProposeError;
+use roost_model::error_code::ReasonCode;
 use roost_model::{ErrorCode, Identity, NodeId};
-use roost_partition::{PartitionError, Rejection};
+use roost_partition::PartitionError;
+use roost_partition::operation::OperationError;
 
 /// A failed service call: its error code and a description.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -12,6 +14,7 @@ pub struct HubError {
     code: ErrorCode,
     reason: String,
     pub(crate) is_connection_limit: bool,
+    pub(crate) reason_code: Option<ReasonCode>,
 }
 
 /// Why a request between nodes failed.
@@ -38,6 +41,7 @@ impl HubError {
             code,
             reason: reason.into(),
             is_connection_limit: false,
+            reason_code: None,
         }
     }
 
@@ -58,6 +62,12 @@ impl HubError {
     #[doc(hidden)]
     pub fn is_connection_limit(&self) -> bool {
         self.is_connection_limit
+    }
+
+    /// Returns the code by which Roost's commands recognize this error. It is not sent between nodes.
+    #[doc(hidden)]
+    pub fn reason_code(&self) -> Option<ReasonCode> {
+        self.reason_code
     }
 
     /// Returns whether the error is 503001, which a later retry may resolve.
@@ -101,9 +111,9 @@ impl Refused {
     }
 }
 
-impl From<Rejection> for Refused {
-    fn from(rejection: Rejection) -> Refused {
-        Refused::rejected(rejection.code(), rejection.to_string())
+impl From<OperationError> for Refused {
+    fn from(error: OperationError) -> Refused {
+        Refused::rejected(error.code(), error.to_string())
     }
 }
 
@@ -129,11 +139,11 @@ impl From<HubError> for Refused {
     }
 }
 
-impl From<Rejection> for ItemFailure {
-    fn from(rejection: Rejection) -> ItemFailure {
+impl From<OperationError> for ItemFailure {
+    fn from(error: OperationError) -> ItemFailure {
         ItemFailure {
-            code: rejection.code().number(),
-            reason: rejection.to_string(),
+            code: error.code().number(),
+            reason: error.to_string(),
         }
     }
 }

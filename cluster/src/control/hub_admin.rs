@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use crate::control::propose::{APPLY_TIMEOUT, MetaUnavailable};
 use crate::ids::partition_group;
 use crate::meta::{
-    HubCertificate, MetaCommand, MetaOutcome, MetaRejection, NewUnit, PlacementCommand,
+    HubCertificate, MetaCommand, MetaError, MetaOutcome, MetaRejection, NewUnit, PlacementCommand,
     UPGRADE_UNFINISHED,
 };
 use crate::net::message_kinds;
@@ -137,12 +137,12 @@ impl Cluster {
     ) -> Result<(), HubAdminError> {
         let command = MetaCommand::SetCertificate(id, certificate);
         match self.change_hubs(command).await {
-            Err(HubAdminError::Rejected(rejection)) if rejection == MetaRejection::NOT_PRIMARY => {
-                let meta = self.shared.meta_state();
-                Err(HubAdminError::Impossible(
-                    meta.describe_rejection(id, &rejection),
-                ))
-            }
+            Err(HubAdminError::Rejected(rejection)) => Err(
+                match self.shared.meta_state().decode_rejection(id, rejection) {
+                    MetaError::Rejected(rejection) => rejection.into(),
+                    error => HubAdminError::Impossible(error.to_string()),
+                },
+            ),
             result => result,
         }
     }

@@ -125,7 +125,11 @@ impl MetaState {
 
     /// Applies an entry; deterministic, and the same on every node.
     pub(crate) fn apply(&mut self, entry: impl Into<MetaEntry>) -> MetaOutcome {
-        let result = match entry.into() {
+        let entry = entry.into();
+        if let Err(error) = self.check_site_allows(&entry) {
+            return MetaOutcome::Rejected(error.into_wire());
+        }
+        let result = match entry {
             MetaEntry::Command(command) => self.try_apply(command),
             MetaEntry::Site(hub, change) => self.change_site(hub, change),
         };
@@ -155,15 +159,15 @@ impl MetaState {
                 name,
                 limit,
             } => {
-                let revision = self.settings(hub)?.create_consumer_group(name, limit)?;
+                let revision = self.settings_mut(hub)?.create_consumer_group(name, limit)?;
                 return Ok(MetaOutcome::Revised(revision));
             }
             MetaCommand::DeleteConsumerGroup { unit: hub, name } => {
-                let revision = self.settings(hub)?.delete_consumer_group(&name)?;
+                let revision = self.settings_mut(hub)?.delete_consumer_group(&name)?;
                 return Ok(MetaOutcome::Revised(revision));
             }
             MetaCommand::Access { unit: hub, change } => {
-                let revision = self.settings(hub)?.change_access(change)?;
+                let revision = self.settings_mut(hub)?.change_access(change)?;
                 return Ok(MetaOutcome::Revised(revision));
             }
             MetaCommand::Configure {
@@ -171,18 +175,20 @@ impl MetaState {
                 configuration,
                 read,
             } => {
-                self.settings(hub)?;
+                self.settings_mut(hub)?;
                 self.check_names_are_free(Some(hub), &configuration)?;
                 self.check_addresses_stay_aliases(hub, &configuration)?;
                 self.check_ceilings(hub, &configuration)?;
-                let revision = self.settings(hub)?.configure(*configuration, read)?;
+                let revision = self.settings_mut(hub)?.configure(*configuration, read)?;
                 return Ok(MetaOutcome::Revised(revision));
             }
             MetaCommand::Raise { level, asked } => self.raise(level, &asked)?,
             MetaCommand::CreateUnit(hub) => return self.create_hub(*hub, BTreeSet::new()),
             MetaCommand::DeleteUnit(hub) => return self.delete_hub(hub),
             MetaCommand::SetClusterKey(key) => return Ok(self.set_cluster_key(key)),
-            MetaCommand::SetCertificate(hub, own) => return self.change_certificate(hub, own),
+            MetaCommand::SetCertificate(hub, certificate) => {
+                return self.change_certificate(hub, certificate);
+            }
             MetaCommand::Placement(change) => return self.change_placement(change),
             MetaCommand::Address(ip, change) => return self.change_address(ip, change),
             MetaCommand::SetRouting(hub, routing) => return self.set_routing(hub, routing),
@@ -260,11 +266,11 @@ impl MetaState {
         Ok(())
     }
 
-    fn remove(&mut self, node: NodeId, after: u32) -> Result<(), MetaRejection> {
+    fn remove(&mut self, node: NodeId, expected_retired: u32) -> Result<(), MetaRejection> {
         if !self.nodes.contains_key(&node) {
             return Err(MetaRejection::UnknownNode(node));
         }
-        if self.retired.len() != after as usize {
+        if self.retired.len() != expected_retired as usize {
             return Err(MetaRejection::AnotherRemoval);
         }
         if self.nodes.len() == 1 {
@@ -278,15 +284,19 @@ impl MetaState {
         Ok(())
     }
 
-    fn raise(&mut self, level: Level, asked: &BTreeSet<NodeId>) -> Result<(), MetaRejection> {
-        if !self.nodes.keys().all(|node| asked.contains(node)) {
+    fn raise(
+        &mut self,
+        level: Level,
+        checked_nodes: &BTreeSet<NodeId>,
+    ) -> Result<(), MetaRejection> {
+        if !self.nodes.keys().all(|node| checked_nodes.contains(node)) {
             return Err(MetaRejection::AnotherNode);
         }
         self.level = self.level.max(level);
         Ok(())
     }
 
-    fn settings(&mut self, hub: HubId) -> Result<&mut HubSettings, MetaRejection> {
+    fn settings_mut(&mut self, hub: HubId) -> Result<&mut HubSettings, MetaRejection> {
         self.units
             .get_mut(&hub)
             .map(|hub| &mut hub.settings)

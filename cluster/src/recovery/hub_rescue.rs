@@ -267,7 +267,7 @@ async fn fork(shared: &Shared, request: ForkReplica) -> Result<(), RecoveryError
     let forked = blocking::run(move || {
         let mut partition = open_for_replay(&survivor.state, &meta, hub, id)?;
         survivor.replay(group, partition.applied().position, |entries| {
-            Ok(partition.apply(entries).map(drop)?)
+            Ok(partition.apply_entries(entries).map(drop)?)
         })?;
         drop(partition);
         roost_partition::save_last_messages(&survivor.state, group, id, meta.level)?;

@@ -266,7 +266,7 @@ impl Rescue {
             }
         }
         survivor.replay(group, partition.applied().position, |entries| {
-            Ok(partition.apply(entries).map(drop)?)
+            Ok(partition.apply_entries(entries).map(drop)?)
         })?;
         Ok(partition.reader().site_mode()?)
     }

@@ -7,7 +7,8 @@ use std::path::Path;
 use openraft::entry::RaftEntry as _;
 use roost_engine::{GroupId, LogOptions, StateOptions, StateStore};
 use roost_model::{HubId, Level, NodeId, PartitionId, Timestamp};
-use roost_partition::{Applied, Envelope, Partition, PartitionSettings, Payload, Position};
+use roost_partition::operation::OperationBatch;
+use roost_partition::{Applied, Partition, PartitionSettings, Payload, Position};
 use tokio::sync::watch;
 
 use super::RecoveryError;
@@ -220,7 +221,9 @@ impl Survivor {
         for index in (last.saturating_sub(MAX_SEARCHED_ENTRIES)..=last).rev() {
             let entry = log.read(index..index + 1)?.pop();
             if let Some(Payload::Command(bytes)) = entry.as_ref().map(payload).transpose()? {
-                return Ok(Some(Envelope::decode(&bytes).map_err(io::Error::other)?.at));
+                return Ok(Some(
+                    OperationBatch::decode(&bytes).map_err(io::Error::other)?.at,
+                ));
             }
         }
         Ok(None)

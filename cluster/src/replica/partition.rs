@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use roost_model::{HubId, NodeId, PartitionId, SequenceNumber};
-use roost_partition::{AppendEvents, Command, Outcome, Reader, RowCursor};
+use roost_partition::operation::{Operation, OperationResult};
+use roost_partition::{AppendEvents, Reader, RowCursor};
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
@@ -92,38 +93,45 @@ impl PartitionHandle {
         self.inner.group.has_handed_over(term)
     }
 
-    /// Proposes a command in `term`, and returns its outcome once it is durable on a majority.
+    /// Proposes an operation in `term`, and returns its outcome once it is durable on a majority.
     ///
     /// # Errors
-    /// [`ProposeError`], which indicates whether the command may have been written.
-    pub async fn propose(&self, term: u64, command: Command) -> Result<Outcome, ProposeError> {
-        self.inner.proposer.propose(term, command).await
+    /// [`ProposeError`], which indicates whether the operation may have been written.
+    #[doc(hidden)]
+    pub async fn propose_operation(
+        &self,
+        term: u64,
+        operation: Operation,
+    ) -> Result<OperationResult, ProposeError> {
+        self.inner.proposer.propose(term, operation).await
     }
 
-    /// Queues a command in `term`, in the order of calls, waiting for capacity. The receiver gets its
+    /// Queues an operation in `term`, in the order of calls, waiting for capacity. The receiver gets its
     /// outcome once it is durable on a majority.
     ///
     /// # Errors
     /// [`ProposeError::Stopped`] when the replica has stopped.
-    pub async fn submit(
+    #[doc(hidden)]
+    pub async fn submit_operation(
         &self,
         term: u64,
-        command: Command,
-    ) -> Result<oneshot::Receiver<Result<Outcome, ProposeError>>, ProposeError> {
-        self.inner.proposer.submit(term, command).await
+        operation: Operation,
+    ) -> Result<oneshot::Receiver<Result<OperationResult, ProposeError>>, ProposeError> {
+        self.inner.proposer.submit(term, operation).await
     }
 
-    /// Proposes one or more commands in a single entry in `term`. Returns their outcomes, in order, once they are
+    /// Proposes one or more operations in a single entry in `term`. Returns their outcomes, in order, once they are
     /// durable on a majority.
     ///
     /// # Errors
-    /// [`ProposeError`], which indicates whether the commands may have been written.
-    pub async fn propose_many(
+    /// [`ProposeError`], which indicates whether the operations may have been written.
+    #[doc(hidden)]
+    pub async fn propose_operations(
         &self,
         term: u64,
-        commands: Vec<Command>,
-    ) -> Result<Vec<Outcome>, ProposeError> {
-        self.inner.proposer.propose_many(term, commands).await
+        operations: Vec<Operation>,
+    ) -> Result<Vec<OperationResult>, ProposeError> {
+        self.inner.proposer.propose_many(term, operations).await
     }
 
     /// Queues events in `term`, in the order of calls, waiting for capacity. The receiver gets the

@@ -1,9 +1,9 @@
 //! Batches a partition's pending proposals into log entries. A proposal is written only in the term that it names.
 //!
 //! ```text
-//!  commands ─┐                    ┌─ entry n   (in flight)
-//!  appends  ─┼─► bounded queue ─► │  entry n+1 (in flight)  ─► apply ─► outcomes ─► callers
-//!  appends  ─┘   (full: wait)     └─ …
+//!  operations ─┐                    ┌─ entry n   (in flight)
+//!  appends    ─┼─► bounded queue ─► │  entry n+1 (in flight)  ─► apply ─► outcomes ─► callers
+//!  appends    ─┘   (full: wait)     └─ …
 //! ```
 //!
 //! The next entry takes all queued proposals, so batches grow with load. [`batching`] decides when it is proposed.
@@ -19,7 +19,8 @@ use openraft::errors::ClientWriteError;
 use openraft::impls::OneshotResponder;
 use roost_engine::SeededBug;
 use roost_model::{HubId, Level, NodeId};
-use roost_partition::{AppendEvents, Command, EntryCommand, Envelope, HubEvents, Outcome};
+use roost_partition::operation::{Operation, OperationBatch, OperationResult};
+use roost_partition::{AppendEvents, HubEvents};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
@@ -89,42 +90,42 @@ impl Proposer {
         Proposer { queue, meta }
     }
 
-    /// Proposes a command, and returns its outcome once it is durable on a majority.
+    /// Proposes an operation, and returns its outcome once it is durable on a majority.
     pub(crate) async fn propose(
         &self,
         term: u64,
-        command: Command,
-    ) -> Result<Outcome, ProposeError> {
-        let outcome = self.submit(term, command).await?;
+        operation: Operation,
+    ) -> Result<OperationResult, ProposeError> {
+        let outcome = self.submit(term, operation).await?;
         outcome.await.unwrap_or(Err(ProposeError::Unknown))
     }
 
-    /// Queues a command in the order of calls, waiting for capacity; the receiver gets its outcome.
+    /// Queues an operation in the order of calls, waiting for capacity; the receiver gets its outcome.
     pub(crate) async fn submit(
         &self,
         term: u64,
-        command: Command,
-    ) -> Result<oneshot::Receiver<Result<Outcome, ProposeError>>, ProposeError> {
+        operation: Operation,
+    ) -> Result<oneshot::Receiver<Result<OperationResult, ProposeError>>, ProposeError> {
         let (done, outcome) = oneshot::channel();
         self.enqueue(Item {
             term,
-            work: Proposed::Command(command, done),
+            work: Proposed::Operation(operation, done),
         })
         .await?;
         Ok(outcome)
     }
 
-    /// Proposes commands in a single entry. Returns their outcomes, in order, once they are durable on a majority.
+    /// Proposes operations in a single entry. Returns their outcomes, in order, once they are durable on a majority.
     pub(crate) async fn propose_many(
         &self,
         term: u64,
-        commands: Vec<Command>,
-    ) -> Result<Vec<Outcome>, ProposeError> {
-        if commands.is_empty() {
+        operations: Vec<Operation>,
+    ) -> Result<Vec<OperationResult>, ProposeError> {
+        if operations.is_empty() {
             return Ok(Vec::new());
         }
         let (done, outcomes) = oneshot::channel();
-        let work = Proposed::Commands(commands, done);
+        let work = Proposed::Operations(operations, done);
         self.enqueue(Item { term, work }).await?;
         outcomes.await.unwrap_or(Err(ProposeError::Unknown))
     }
@@ -151,12 +152,12 @@ impl Proposer {
 
     /// Checks a proposal's level and size, and queues it. All proposals go through here.
     async fn enqueue(&self, item: Item) -> Result<(), ProposeError> {
-        let (commands, records) = match &item.work {
-            Proposed::Command(command, _) => (std::slice::from_ref(command), 0),
-            Proposed::Commands(commands, _) => (commands.as_slice(), 0),
+        let (operations, records) = match &item.work {
+            Proposed::Operation(operation, _) => (std::slice::from_ref(operation), 0),
+            Proposed::Operations(operations, _) => (operations.as_slice(), 0),
             Proposed::Append(append, _) => (&[][..], append.records.len()),
         };
-        check(commands, records, || {
+        check(operations, records, || {
             let meta = self.meta.borrow().clone();
             meta.level
         })?;
@@ -169,21 +170,18 @@ impl Proposer {
 
 /// Refuses a proposal that a replica could not receive or apply. `records` is the size of the appended events in bytes.
 fn check(
-    commands: &[Command],
+    operations: &[Operation],
     records: usize,
     cluster_level: impl FnOnce() -> Level,
 ) -> Result<(), ProposeError> {
-    let needed = commands.iter().map(Command::level).max();
+    let needed = operations.iter().map(Operation::level).max();
     if needed.is_some_and(|needed| needed > Level::FIRST && needed > cluster_level()) {
         return Err(ProposeError::UpgradeUnfinished);
     }
-    let is_for_site = |command: &Command| match command {
-        Command::EntryCommand(op) => matches!(**op, EntryCommand::Site(_)),
-        _ => false,
-    };
-    match records + commands.iter().map(Command::size_hint).sum::<usize>() {
+    let is_for_site = |operation: &Operation| matches!(operation, Operation::SiteCommand(_));
+    match records + operations.iter().map(Operation::size_hint).sum::<usize>() {
         ..=MAX_PROPOSAL_BYTES => Ok(()),
-        bytes if bytes <= MAX_REPLAY_BYTES && commands.iter().any(is_for_site) => Ok(()),
+        bytes if bytes <= MAX_REPLAY_BYTES && operations.iter().any(is_for_site) => Ok(()),
         bytes => Err(ProposeError::TooLarge(bytes)),
     }
 }
@@ -225,7 +223,7 @@ async fn run(
                 for entry in build_entries(items.drain(..)) {
                     let started = Instant::now();
                     let writes = entry.writes;
-                    let is_for_device = has_device_write(&entry.commands);
+                    let is_for_device = has_device_write(&entry.operations);
                     batching.note_proposed(writes);
                     let delivered = submit(&target, hub, clock.as_ref(), &meta, entry).await;
                     in_flight.push(delivered.map(move |()| (writes, started.elapsed(), is_for_device)));
@@ -255,12 +253,12 @@ async fn submit(
 ) -> impl Future<Output = ()> + use<> {
     debug_assert_eq!(entry.count, 0, "appends are missing from the entry");
     let meta = meta.borrow().clone();
-    let envelope = Envelope {
+    let batch = OperationBatch {
         at: clock.now(),
-        hub: hub_events(&meta, hub, &entry.commands),
-        commands: entry.commands,
+        hub: hub_events(&meta, hub, &entry.operations),
+        operations: entry.operations,
     };
-    let bytes = envelope.encode_at(meta.level);
+    let bytes = batch.encode_at(meta.level);
     metrics::entry_proposed(bytes.len(), entry.waiting.len());
     let (responder, receiver) = OneshotResponder::<TypeConfig, _>::new_pair();
     let mut write = target
@@ -301,10 +299,10 @@ async fn wait_until_deposed(mut role: watch::Receiver<Role>, term: u64) {
     tokio::time::sleep(OUTCOME_GRACE).await;
 }
 
-/// Returns which hub-generated events, such as twin changes, these commands may add to the stream. Telemetry adds none.
-fn hub_events(meta: &MetaState, hub_id: HubId, commands: &[Command]) -> Option<HubEvents> {
-    let telemetry = |command| matches!(command, &Command::AppendEvents(_));
-    if commands.iter().all(telemetry) {
+/// Returns which hub-generated events, such as twin changes, these operations may add to the stream. Telemetry adds none.
+fn hub_events(meta: &MetaState, hub_id: HubId, operations: &[Operation]) -> Option<HubEvents> {
+    let telemetry = |operation| matches!(operation, &Operation::AppendEvents(_));
+    if operations.iter().all(telemetry) {
         return None;
     }
     let hub = &meta.units.get(&hub_id)?.settings.configuration;
@@ -347,10 +345,10 @@ mod tests {
 
     #[test]
     fn a_command_above_the_level_of_the_cluster_or_too_long_for_a_frame_is_refused() {
-        let commands = [Command::DeleteLane(DeleteLane(RouteWorkerId::default()))];
-        let early = check(&commands, 0, || Level::MOVES);
+        let operations = [Operation::from(DeleteLane(RouteWorkerId::default()))];
+        let early = check(&operations, 0, || Level::MOVES);
         assert_eq!(early, Err(ProposeError::UpgradeUnfinished));
-        assert_eq!(check(&commands, 0, || Level::ROUTES), Ok(()));
+        assert_eq!(check(&operations, 0, || Level::ROUTES), Ok(()));
         assert_eq!(check(&[], MAX_PROPOSAL_BYTES, || Level::FIRST), Ok(()));
         let long = check(&[], MAX_PROPOSAL_BYTES + 1, || Level::FIRST);
         assert_eq!(long, Err(ProposeError::TooLarge(MAX_PROPOSAL_BYTES + 1)));
@@ -360,13 +358,13 @@ mod tests {
     fn a_replay_may_wrap_an_entry_of_the_largest_size() {
         let replay = |bytes: usize| {
             let position = Position { index: 1, term: 1 };
-            let command = SiteCommand::Replay {
+            let operation = SiteCommand::Replay {
                 epoch: 0,
                 first_index: 1,
                 entries: vec![LogEntry::new(position, None, vec![0; bytes].into())],
                 replicated_at: None,
             };
-            check(&[command.into()], 0, || Level::V0_5)
+            check(&[operation.into()], 0, || Level::V0_5)
         };
         assert_eq!(replay(MAX_PROPOSAL_BYTES + (1 << 20)), Ok(()));
         let long = replay(MAX_REPLAY_BYTES + 1);

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use roost_model::{HubId, Level, NodeId, PartitionId};
-use roost_partition::{EntryCommand, Outcome, SlotChange, SlotRefusal, Slots};
+use roost_partition::operation::{ChangeSlot, TypedOperation};
+use roost_partition::{SlotChange, SlotRefusal, Slots};
 use tokio::time::{sleep, timeout};
 
 use super::SlotError;
@@ -119,18 +120,10 @@ async fn try_handle(shared: &Shared, call: SlotCall) -> Option<SlotResponse> {
         replica.read_barrier().await.ok()?;
         return PartitionSlots::of(&replica).map(SlotResponse::Done);
     };
-    let command = EntryCommand::ChangeSlot {
-        name: name.clone(),
-        change: change.clone(),
-    };
-    let outcome = replica.propose(term, command.into()).await.ok()?;
-    let after = PartitionSlots::of(&replica)?;
-    if matches!(outcome, Outcome::EntriesWritten(_)) {
-        return Some(SlotResponse::Done(after));
+    let operation = ChangeSlot { name, change }.into();
+    let result = replica.propose_operation(term, operation).await.ok()?;
+    match ChangeSlot::extract_output(result.ok()?)? {
+        Ok(()) => PartitionSlots::of(&replica).map(SlotResponse::Done),
+        Err(refusal) => Some(SlotResponse::Refused(refusal)),
     }
-    // The outcome does not say why the change was refused, so evaluate the change again to find out.
-    let repeated = after
-        .slots
-        .changed(&name, change, after.applied, shared.time.now());
-    repeated.err().map(SlotResponse::Refused)
 }

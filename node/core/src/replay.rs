@@ -222,7 +222,7 @@ impl<'a> Replay<'a> {
         let first_later = entries.iter().position(|entry| entry.at > Some(until));
         entries.truncate(first_later.unwrap_or(usize::MAX));
         let bytes = entries.iter().map(|entry| entry.command.len()).sum();
-        partition.apply(entries.into_iter().map(LogEntry::into_payload).collect())?;
+        partition.apply_entries(entries.into_iter().map(LogEntry::into_payload).collect())?;
         if first_later.is_some() {
             self.unfinished.remove(&id);
         }

@@ -28,7 +28,7 @@ use crate::error::PartitionError;
 use crate::hub_events::HubEvents;
 use crate::index::Catalog;
 use crate::metrics::Tally;
-use crate::rejection::Rejection;
+use crate::rejection::{OperationError, Rejection};
 use crate::sessions::Sessions;
 use crate::settings::Cadence;
 use crate::table::mark::Mark;
@@ -72,7 +72,7 @@ pub(crate) struct Context<'a> {
 #[derive(Debug)]
 pub(crate) enum Stop {
     /// Rejected deterministically, without side effects.
-    Rejected(Rejection),
+    Rejected(OperationError),
     /// A fatal error for this replica.
     Failed(PartitionError),
 }
@@ -119,9 +119,15 @@ impl<'a> Context<'a> {
     }
 }
 
+impl From<OperationError> for Stop {
+    fn from(error: OperationError) -> Self {
+        Self::Rejected(error)
+    }
+}
+
 impl From<Rejection> for Stop {
     fn from(rejection: Rejection) -> Self {
-        Self::Rejected(rejection)
+        Self::Rejected(rejection.into())
     }
 }
 

@@ -1,13 +1,14 @@
 //! The replicated state machine of one partition: registry, sessions, event stream, checkpoints, the
 //! queues of cloud-to-device messages, and the names of files.
 //!
-//! [`Partition::apply`] applies committed log entries in order and returns an [`Outcome`] for each command. It is
-//! synchronous and deterministic: no clock, randomness or hash map order. Time comes from the [`Envelope`], keys and
-//! limits from the commands. Replicas at the same position therefore hold the same rows, whether they applied the log,
+//! [`Partition::apply_entries`] applies committed log entries in order and returns the result of each operation. It is
+//! synchronous and deterministic: no clock, randomness or hash map order. Time comes from the entry, keys and
+//! limits from the operations. Replicas at the same position therefore hold the same rows, whether they applied the log,
 //! replayed it after a crash or installed a snapshot.
 //!
 //! ```text
-//!  op/*        one command each: inputs, rules, result
+//!  operation   the table of operations: tags, outputs and levels
+//!  op/*        one operation each: inputs, rules, output
 //!  context     the state during apply: pending writes, counters, sessions
 //!  partition   open, apply, adopt, destroy
 //!  reader      all reads, from any thread
@@ -20,6 +21,7 @@
 //!  table/*     one kind of row each; the registry of keys
 //!  hub         the data of a whole hub: its shard of the events, its removal
 //!  invariant   consistency checks
+//!  released    `Command` and `Outcome`, which convert to and from the types of `operation`
 //! ```
 //!
 //! Writes are not synced: the log is. [`Flusher::flush`] returns the watermark up to which the log may be
@@ -30,7 +32,6 @@ mod announcement;
 mod backup;
 mod change_feed;
 mod chunk;
-mod command;
 mod context;
 mod desired_change;
 mod desired_change_buffer;
@@ -51,7 +52,8 @@ mod log_entry;
 mod log_page;
 pub mod metrics;
 mod op;
-mod outcome;
+#[doc(hidden)]
+pub mod operation;
 mod partition;
 mod position;
 mod query;
@@ -81,7 +83,6 @@ mod tests;
 pub use alarm_monitor::AlarmMonitor;
 pub use backup::{BackupCounts, BackupFiles, BackupRow, PartitionBackup, suspend_jobs};
 pub use change_feed::ChangeFeed;
-pub use command::{Command, Envelope};
 pub use desired_change::DesiredChange;
 pub use error::{PartitionError, SnapshotError};
 pub use export::Export;
@@ -104,18 +105,16 @@ pub use op::{
     AddTargets, AlarmChange, AnnounceStream, AppendEvents, Appended, Attach, Attached, BuildIndex,
     CatalogCommand, CommitFile, Connect, CreateIdentity, DeleteCheckpoint, DeleteDeadLetters,
     DeleteFile, DeleteIdentity, DeleteLane, Deleted, DeployModules, Detach, Detached, DirectShare,
-    DropShare, EdgeKeys, EnqueueMessage, Enqueued, EntryCommand, ExpireUploads, FileCommand,
-    FileOutcome, FinishUpload, Hold, ImportedTwin, IndexStep, JobCommand, JobOutcome, JobRequest,
-    LockFeedback, LockFileNotification, LockMessages, Locked, MarkFileCopied, MergeIdentity,
-    NewIdentity, NotificationLimits, OmittedFields, PurgeQueue, Purged, PutIdentity, PutMode,
-    QueueCommand, QueueOutcome, ReconcileTwins, ReconciledTwin, RegenerateKeys, RegistryLimits,
-    Renew, Renewed, ReportTwin, RestoreIdentity, ResubmitDeadLetter, SaveLane, SaveLaneDeadLetters,
-    SetCheckpoint, SetLogin, SettleFeedback, SettleFileNotification, SettleMessage, SlotChange,
-    SlotRefusal, StartUpload, StepAction, StepTargets, Subscribe, Subscribed, SweepQueues, Swept,
-    TargetStep, TrimEvents, Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin, Updated, WhichKey,
-    WritableFields,
+    DropShare, EdgeKeys, EnqueueMessage, Enqueued, ExpireUploads, FileCommand, FileOutcome,
+    FinishUpload, Hold, ImportedTwin, IndexStep, JobCommand, JobOutcome, JobRequest, LockFeedback,
+    LockFileNotification, LockMessages, Locked, MarkFileCopied, MergeIdentity, NewIdentity,
+    NotificationLimits, OmittedFields, PurgeQueue, Purged, PutIdentity, PutMode, ReconcileTwins,
+    ReconciledTwin, RegenerateKeys, RegistryLimits, Renew, Renewed, ReportTwin, RestoreIdentity,
+    ResubmitDeadLetter, SaveLane, SaveLaneDeadLetters, SetCheckpoint, SetLogin, SettleFeedback,
+    SettleFileNotification, SettleMessage, SlotChange, SlotRefusal, StartUpload, StepAction,
+    StepTargets, Subscribe, Subscribed, SweepQueues, Swept, TargetStep, TrimEvents, Trimmed,
+    TwinUpdated, UpdateIdentity, UpdateTwin, Updated, WhichKey, WritableFields,
 };
-pub use outcome::{Answer, Outcome};
 pub use partition::Partition;
 pub use position::{Applied, Payload, Position};
 pub use query::{
@@ -134,6 +133,8 @@ pub use reclaim::TrimmedRange;
 pub use rejection::{AppendRejection, Rejection};
 #[expect(deprecated, reason = "released names stay available")]
 pub use released::KeptLetter;
+pub use released::command::{Command, EntryCommand, Envelope, QueueCommand};
+pub use released::outcome::{Answer, Outcome, QueueOutcome};
 pub use repartition::Repartition;
 pub use roost_model::DetachReason;
 pub use scrub::{PendingView, RowCursor, SliceChecksum};

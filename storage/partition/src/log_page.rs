@@ -4,8 +4,8 @@ use bytes::Bytes;
 use roost_model::file::FileContent;
 use roost_model::{CodecError, Timestamp, codec};
 
-use crate::command::{Command, Envelope};
 use crate::log_entry::LogEntry;
+use crate::operation::{Operation, OperationBatch};
 use crate::position::Position;
 
 const VERSION: u8 = 1;
@@ -27,13 +27,13 @@ impl LogPage {
     /// Appends an entry, and lists the files that it commits.
     ///
     /// # Errors
-    /// Fails if `command` is neither empty nor an envelope.
+    /// Fails if `command` is neither empty nor a batch of operations.
     pub fn push(&mut self, position: Position, command: Bytes) -> Result<(), CodecError> {
         let mut at = None;
         if !command.is_empty() {
-            let envelope = Envelope::decode(&command)?;
-            at = Some(envelope.at);
-            self.files.extend(envelope.committed_files());
+            let batch = OperationBatch::decode(&command)?;
+            at = Some(batch.at);
+            self.files.extend(batch.committed_files());
         }
         self.entries.push(LogEntry::new(position, at, command));
         Ok(())
@@ -53,9 +53,9 @@ impl LogPage {
 impl LogEntry {
     /// Returns whether the entry changes nothing but the slots that track continuous backups.
     pub fn is_bookkeeping(&self) -> bool {
-        let is_slot_change = |command: &Command| command.as_slot_change().is_some();
+        let is_slot_change = |operation: &Operation| matches!(operation, Operation::ChangeSlot(_));
         self.command.is_empty()
-            || Envelope::decode(&self.command)
-                .is_ok_and(|envelope| envelope.commands.iter().all(is_slot_change))
+            || OperationBatch::decode(&self.command)
+                .is_ok_and(|batch| batch.operations.iter().all(is_slot_change))
     }
 }

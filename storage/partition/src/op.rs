@@ -1,4 +1,4 @@
-//! The operations: each file holds one command's inputs, rules and result.
+//! The operations: each file holds one operation's inputs, rules and output. [`crate::operation`] lists them.
 //!
 //! `apply` enforces every rule; checks before proposing are advisory. It uses no clock or randomness, and either
 //! succeeds completely or rejects without side effects.
@@ -18,15 +18,20 @@ mod edge;
 mod entries;
 mod file;
 mod imported_twin;
+mod index_children;
 mod job;
 mod merge_identity;
 mod omitted_fields;
+mod publish_due_wills;
 mod put_identity;
 mod queue;
+mod record_close_cause;
+mod record_relays;
 mod regenerate_keys;
 mod renew;
 mod report_twin;
 mod restore_identity;
+mod retained;
 mod save_route_worker;
 mod scopes;
 mod set_checkpoint;
@@ -38,9 +43,9 @@ mod trim_events;
 mod update_identity;
 mod update_twin;
 
-pub use alarm::{AcknowledgeAlarm, AlarmChange};
-pub use alarm_evaluation::AlarmEvaluation;
+pub use alarm::{AcknowledgeAlarm, AlarmChange, ChangeAlarms};
 pub(crate) use alarm_evaluation::ValueChange;
+pub use alarm_evaluation::{AlarmEvaluation, EvaluateAlarms};
 pub use announce_stream::AnnounceStream;
 pub use append_events::{AppendEvents, Appended};
 pub use attach::{Attach, Attached};
@@ -52,35 +57,37 @@ pub use delete_identity::{DeleteIdentity, Deleted};
 pub use detach::{Detach, Detached};
 pub use edge::EdgeKeys;
 pub(crate) use edge::is_runtime_module;
-pub use entries::EntryCommand;
-pub(crate) use entries::EntryOutcome;
+pub use entries::CommitEntries;
 pub use file::{
     CommitFile, DeleteFile, ExpireUploads, FileCommand, FileOutcome, FinishUpload,
     LockFileNotification, MarkFileCopied, NotificationLimits, SettleFileNotification, StartUpload,
 };
 pub use imported_twin::ImportedTwin;
+pub use index_children::IndexChildren;
 pub use job::{
     AddTargets, CatalogCommand, DeployModules, DirectShare, DropShare, JobCommand, JobOutcome,
     JobRequest, ReconcileTwins, ReconciledTwin, StepAction, StepTargets, TargetStep,
 };
 pub use merge_identity::MergeIdentity;
 pub use omitted_fields::{OmittedFields, WritableFields};
-pub(crate) use put_identity::IdentityPut;
-pub use put_identity::{PutIdentity, PutMode};
+pub use publish_due_wills::PublishDueWills;
+pub use put_identity::{IdentityPut, PutIdentity, PutMode};
 pub use queue::{
     DeleteDeadLetters, EnqueueMessage, Enqueued, Hold, LockFeedback, LockMessages, Locked,
-    PurgeQueue, Purged, QueueCommand, QueueOutcome, ResubmitDeadLetter, SettleFeedback,
-    SettleMessage, SweepQueues, Swept,
+    PurgeQueue, Purged, ResubmitDeadLetter, SettleFeedback, SettleMessage, SweepQueues, Swept,
 };
+pub use record_close_cause::RecordCloseCause;
+pub use record_relays::RecordRelays;
 pub use regenerate_keys::{RegenerateKeys, WhichKey};
 pub use renew::{Renew, Renewed};
 pub use report_twin::ReportTwin;
 pub use restore_identity::RestoreIdentity;
+pub use retained::{RemoveRetained, SetRetainedLimits};
 pub use save_route_worker::{DeleteLane, SaveLane, SaveLaneDeadLetters};
 pub use set_checkpoint::SetCheckpoint;
 pub use set_login::SetLogin;
 pub use site::SiteCommand;
-pub use slot::{SlotChange, SlotRefusal};
+pub use slot::{ChangeSlot, SlotChange, SlotRefusal};
 pub use subscribe::{Subscribe, Subscribed};
 pub use trim_events::{TrimEvents, Trimmed};
 pub use update_identity::{UpdateIdentity, Updated};

@@ -2,7 +2,28 @@
 
 use roost_model::{ErrorCode, TwinSection};
 
-/// A deterministic refusal of a command. Nothing was changed. Variants are encoded by position: append only.
+/// Why an operation has changed nothing. [`Rejection`] is released and exhaustive, so later causes are variants of this
+/// type. It is not encoded.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum OperationError {
+    #[error(transparent)]
+    Rejected(#[from] Rejection),
+    #[error("the entry was applied before, or this site is not the primary")]
+    Skipped,
+    #[error("the entry has changed since it was read")]
+    EntryChanged,
+    #[error("the keyspace is read-only")]
+    ReadOnlyKeyspace,
+    #[error("the alarm is not open")]
+    AlarmNotOpen,
+    #[error("the events have already been evaluated")]
+    StaleEvaluation,
+    #[error("the step does not fit the partition's mode, epoch or log position")]
+    WrongSiteMode,
+}
+
+/// A deterministic refusal of a command. Nothing was changed. Variants are encoded by position.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, Hash, thiserror::Error, bincode::Encode, bincode::Decode,
 )]
@@ -88,6 +109,29 @@ pub enum AppendRejection {
     Disabled,
     /// A retained-message limit was reached. The sequence number is consumed and the session continues. Since level 6.
     RetainedLimit,
+}
+
+impl OperationError {
+    /// Returns the closest [`Rejection`], for where one is stored or was released.
+    pub(crate) const fn to_rejection(self) -> Rejection {
+        match self {
+            Self::Rejected(rejection) => rejection,
+            _ => Rejection::PreconditionFailed,
+        }
+    }
+
+    /// Returns the service's error code for this error.
+    pub const fn code(self) -> ErrorCode {
+        match self {
+            Self::Rejected(rejection) => rejection.code(),
+            Self::Skipped => ErrorCode::ServiceUnavailable,
+            Self::EntryChanged
+            | Self::ReadOnlyKeyspace
+            | Self::AlarmNotOpen
+            | Self::StaleEvaluation
+            | Self::WrongSiteMode => ErrorCode::PreconditionFailed,
+        }
+    }
 }
 
 impl Rejection {

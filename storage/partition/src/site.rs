@@ -13,16 +13,13 @@
 mod replay;
 
 use roost_engine::SeededSiteBug;
-use roost_model::ETag;
 use roost_model::document::SiteRecord;
 
 pub use self::replay::FileWrite;
-use crate::command::{Command, Envelope};
 use crate::context::Context;
 use crate::error::PartitionError;
 use crate::op::{SiteCommand, SlotChange};
-use crate::outcome::{Answer, Outcome};
-use crate::rejection::Rejection;
+use crate::operation::{Operation, OperationBatch, OperationError, OperationResult, Output};
 use crate::table::site::{ForkProgress, SiteMode};
 use crate::table::slot::{Slot, Slots};
 
@@ -33,57 +30,52 @@ struct CurrentEntry {
     mode: SiteMode,
 }
 
-/// Applies the entry `index` of this site's log. A command that the mode does not admit is skipped.
-pub(crate) fn apply_envelope(
-    envelope: Envelope,
+/// Applies the entry `index` of this site's log. An operation that the mode does not admit is skipped.
+pub(crate) fn apply_entry(
+    batch: OperationBatch,
     index: u64,
     context: &mut Context<'_>,
-) -> Result<Answer, PartitionError> {
+) -> Result<Vec<OperationResult>, PartitionError> {
     let entry = CurrentEntry {
         index,
         mode: context.site.clone(),
     };
-    apply_each(envelope, context, |command, context| {
-        if let Some(command) = command.as_site_command() {
-            return Ok(if entry.apply(command, context)? {
-                Outcome::EntriesWritten(ETag::default())
-            } else {
-                Outcome::Rejected(Rejection::PreconditionFailed)
-            });
-        }
-        if entry.admits(&command, &context.site) {
-            command.apply(context)
+    apply_each(batch, context, |operation, context| match operation {
+        Operation::SiteCommand(command) => Ok(if entry.apply(&command, context)? {
+            Ok(Output::SiteCommand(()))
         } else {
-            Ok(Outcome::Skipped)
-        }
+            Err(OperationError::WrongSiteMode)
+        }),
+        _ if entry.admits(&operation, &context.site) => operation.apply(context),
+        _ => Ok(Err(OperationError::Skipped)),
     })
 }
 
-/// Calls `apply` for each command at the envelope's time, and stores the hub's own events.
+/// Calls `apply` for each operation at the batch's time, and stores the hub's own events.
 fn apply_each(
-    envelope: Envelope,
+    batch: OperationBatch,
     context: &mut Context<'_>,
-    apply: impl Fn(Command, &mut Context<'_>) -> Result<Outcome, PartitionError>,
-) -> Result<Answer, PartitionError> {
-    context.at = envelope.at;
-    context.hub = envelope.hub;
-    let outcomes = envelope
-        .commands
+    apply: impl Fn(Operation, &mut Context<'_>) -> Result<OperationResult, PartitionError>,
+) -> Result<Vec<OperationResult>, PartitionError> {
+    context.at = batch.at;
+    context.hub = batch.hub;
+    let results = batch
+        .operations
         .into_iter()
-        .map(|command| apply(command, context))
+        .map(|operation| apply(operation, context))
         .collect::<Result<_, _>>()?;
     context.store_announcements()?;
-    Ok(outcomes)
+    Ok(results)
 }
 
 impl CurrentEntry {
-    fn admits(&self, command: &Command, current: &SiteMode) -> bool {
-        match command.as_slot_change() {
-            Some(SlotChange::Acquire { .. }) => {
+    fn admits(&self, operation: &Operation, current: &SiteMode) -> bool {
+        match operation {
+            Operation::ChangeSlot(op) if matches!(op.change, SlotChange::Acquire { .. }) => {
                 self.mode.accepts_writes() && current.accepts_writes()
             }
-            Some(_) => true,
-            None => {
+            Operation::ChangeSlot(_) => true,
+            _ => {
                 let has_just_sealed =
                     matches!(self.mode, SiteMode::Following { applied: None, .. });
                 self.mode.accepts_writes()

@@ -193,7 +193,7 @@ impl HubClient {
         {
             self.check_free_space(partition, &settings, true).await?;
         }
-        Box::pin(self.reserve_space(MAX_FILE_HEADER_BYTES as u64)).await?;
+        self.reserve_space(MAX_FILE_HEADER_BYTES as u64).await?;
         let start = StartUpload {
             id: UploadId::from_bytes(random::next_16_bytes()?),
             secret: random::next_16_bytes()?,
@@ -263,13 +263,11 @@ impl OpenUpload {
         let size_limit = self.size_limit(body.length).await?;
         let expect = self.expect(size_limit, body.md5);
         let bytes = self.hub.context.cluster.budget().pace(body.bytes);
-        let mut reservation = Box::pin(self.hub.reserve_space(body.length.unwrap_or(0))).await?;
+        let mut reservation = self.hub.reserve_space(body.length.unwrap_or(0)).await?;
         let bytes = reservation.meter(bytes);
         let block = store.stage_block(self.partition, self.upload.id, id, bytes, expect);
-        let (block, record) = Box::pin(block)
-            .await
-            .map_err(|error| size_limit.map_error(error))?;
-        Box::pin(self.stage(record, block.size)).await?;
+        let (block, record) = block.await.map_err(|error| size_limit.map_error(error))?;
+        self.stage(record, block.size).await?;
         Ok(block)
     }
 
@@ -286,7 +284,7 @@ impl OpenUpload {
         self.check(&headers, condition)?;
         let store = self.hub.context.files.store()?;
         let size_limit = self.size_limit(None).await?;
-        let sources = Box::pin(self.block_sources()).await?;
+        let sources = self.block_sources().await?;
         let (partition, id, limit) = (self.partition, self.upload.id, size_limit.bytes);
         let list = || Box::pin(store.put_list_from(partition, id, entries, &sources, limit));
         let has_no_majority =
@@ -336,12 +334,10 @@ impl OpenUpload {
         let size_limit = self.size_limit(body.length).await?;
         let expect = self.expect(size_limit, body.md5);
         let bytes = self.hub.context.cluster.budget().pace(body.bytes);
-        let mut reservation = Box::pin(self.hub.reserve_space(body.length.unwrap_or(0))).await?;
+        let mut reservation = self.hub.reserve_space(body.length.unwrap_or(0)).await?;
         let bytes = reservation.meter(bytes);
         let written = store.put_whole(self.partition, self.upload.id, bytes, expect);
-        let (content, block) = Box::pin(written)
-            .await
-            .map_err(|error| size_limit.map_error(error))?;
+        let (content, block) = written.await.map_err(|error| size_limit.map_error(error))?;
         headers.md5 = headers.md5.or(block.md5);
         Ok((content, reservation))
     }

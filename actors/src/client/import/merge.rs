@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use futures::{StreamExt as _, stream};
 use roost_model::{Authentication, ErrorCode, IdentityRecord, PartitionId, Precondition};
+use roost_partition::operation::OperationError;
 use roost_partition::{OmittedFields, PutMode, Rejection, WritableFields};
 use tokio::time::Instant;
 
@@ -49,7 +50,7 @@ impl HubClient {
             fields.fill(omitted, stored);
         }
         let preview = fields.preview(&identity, stored, self.level());
-        preview.map_err(|rejection| ItemFailure::from(rejection).into())
+        preview.map_err(|rejection| ItemFailure::from(OperationError::from(rejection)).into())
     }
 }
 
@@ -167,13 +168,16 @@ async fn complete(
         && *mode != PutMode::Create
         && !omitted.is_empty()
     {
-        match Box::pin(hub.identity(&draft.identity)).await {
+        match hub.identity(&draft.identity).await {
             Ok(view) if precondition.allows(Some(view.record.etag)) => {
                 writable_fields(draft).fill(omitted, &view.record);
                 *mode = PutMode::Update;
                 *precondition = Precondition::Matches(view.record.etag);
             }
-            Ok(_) => return Err(ItemFailure::from(Rejection::PreconditionFailed).into()),
+            Ok(_) => {
+                let error = OperationError::from(Rejection::PreconditionFailed);
+                return Err(ItemFailure::from(error).into());
+            }
             Err(error) if *mode == PutMode::CreateOrUpdate && is_not_found(&error) => {
                 *mode = PutMode::Create;
             }

@@ -41,14 +41,7 @@ pub(super) async fn run(
             let error = HubError::new(ErrorCode::IotHubUnauthorized, reason);
             fail_all(operations.len(), &error)
         } else {
-            Box::pin(import_group(
-                &hub,
-                partition,
-                bulk,
-                &group,
-                keeps_generations,
-            ))
-            .await
+            import_group(&hub, partition, bulk, &group, keeps_generations).await
         };
         let failed = failures.len();
         for (index, error) in failures {

@@ -35,7 +35,7 @@ impl HubClient {
             let reason = format!("cannot read the call of the other site: {error}");
             HubError::new(ErrorCode::ArgumentInvalid, reason)
         })?;
-        match Box::pin(self.serve_site_request(request)).await {
+        match self.serve_site_request(request).await {
             Err(error) if error.code() == ErrorCode::GenericConflict => {
                 Ok(respond(&SiteResponse::Refused(error.to_string())))
             }
@@ -77,7 +77,7 @@ impl HubClient {
                 let hub = &context.hub;
                 let advance =
                     hub.advance_slot(slot, holder, site.timeline, &positions, replicated_at);
-                Box::pin(advance).await.map_err(slot_error)?;
+                advance.await.map_err(slot_error)?;
                 SiteResponse::Done
             }
             SiteOperation::ReadRecord => {
@@ -95,7 +95,7 @@ impl HubClient {
             } => {
                 check_follower(&site, from)?;
                 let store = context.files.store()?;
-                let listed = Box::pin(store.newest_blocks(partition, upload, records)).await;
+                let listed = store.newest_blocks(partition, upload, records).await;
                 SiteResponse::Blocks(
                     listed.map_err(|error| HubError::unavailable(&error.to_string()))?,
                 )
@@ -131,7 +131,7 @@ impl HubClient {
             None => self.promotion_index(partition, follower.epoch).await? + 1,
         };
         let read = hub.read_log(partition, SiteRecord::SLOT, site.timeline, from, LOG_WAIT);
-        let page = Box::pin(read).await.map_err(slot_error)?;
+        let page = read.await.map_err(slot_error)?;
         Ok(SiteResponse::Page { from, page })
     }
 
@@ -211,7 +211,7 @@ impl HubClient {
         &self,
         site: &SiteRecord,
     ) -> Result<Option<String>, HubError> {
-        let refusal = match Box::pin(self.context.hub.slot(SiteRecord::SLOT)).await {
+        let refusal = match self.context.hub.slot(SiteRecord::SLOT).await {
             Ok(slot) if slot.timeline != site.timeline => Some(SlotRefusal::OtherTimeline),
             Ok(slot) => slot.lost.map(SlotRefusal::Lost),
             Err(SlotError::Refused(refusal)) => Some(refusal),

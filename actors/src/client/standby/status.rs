@@ -36,7 +36,7 @@ impl HubClient {
     #[doc(hidden)]
     pub async fn standby_status(&self, checks_endpoints: bool) -> Result<StandbyStatus, HubError> {
         let site = self.context.hub.current_site().await.map_err(site_error)?;
-        let mut status = Box::pin(self.survey_sites(&site)).await?.status;
+        let mut status = self.survey_sites(&site).await?.status;
         if checks_endpoints && site.role == SiteRole::Standby {
             status.warnings.extend(self.endpoint_warnings().await);
         }

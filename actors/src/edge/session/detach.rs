@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use roost_cluster::SpawnBoxed as _;
 use roost_model::{Identity, Level, PartitionId};
-use roost_partition::{DetachReason, EntryCommand};
+use roost_partition::DetachReason;
+use roost_partition::operation::RecordCloseCause;
 
 use crate::ask;
 use crate::edge::DeviceClient;
 use crate::node::Context;
 use crate::node::session::EdgeSession;
 use crate::node::throttle::Demand;
-use crate::wire::entries::WriteEntries;
 use crate::wire::error::HubError;
 use crate::wire::session::{CloseReason, DetachSession};
 
@@ -35,11 +35,11 @@ impl DeviceClient {
         {
             return;
         }
-        let request = WriteEntries(EntryCommand::RecordCloseCause {
+        let request = RecordCloseCause {
             identity: owner,
             epoch: session.epoch,
             cause: cause[..cause.floor_char_boundary(MAX_CAUSE_BYTES)].to_owned(),
-        });
+        };
         let partition = session.partition;
         let context = Arc::clone(&self.context);
         self.context.spawn(async move {

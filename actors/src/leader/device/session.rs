@@ -3,6 +3,7 @@
 use roost_cluster::spawn_boxed;
 use roost_model::document::MqttLimits;
 use roost_model::{Channels, ErrorCode, Generation, Grant, Identity, IdentityRecord};
+use roost_partition::operation::OperationError;
 use roost_partition::{
     Attach, Connect, Detach, RegistryLimits, Rejection, Renew, Renewed, Subscribe, Subscribed,
 };
@@ -76,9 +77,13 @@ pub(super) async fn connect(
         let (record, proof) = request.check_claim(leadership).await?;
         let (granted, generation) = match request.propose(leadership, &record, &proof).await? {
             Ok(granted) => granted,
-            Err(Rejection::IdentityChanged) => continue,
-            Err(Rejection::TooManyModules) => return Err(too_many_connections(leadership)),
-            Err(Rejection::TooManyIdentities) => return Err(too_many_identities()),
+            Err(OperationError::Rejected(Rejection::IdentityChanged)) => continue,
+            Err(OperationError::Rejected(Rejection::TooManyModules)) => {
+                return Err(too_many_connections(leadership));
+            }
+            Err(OperationError::Rejected(Rejection::TooManyIdentities)) => {
+                return Err(too_many_identities());
+            }
             Err(rejection) => return Err(rejection.into()),
         };
         leadership.track_session(SessionAddress {
@@ -142,7 +147,7 @@ impl ConnectSession {
         leadership: &Leadership,
         record: &IdentityRecord,
         proof: &Proof,
-    ) -> Result<Result<(roost_partition::Attached, Generation), Rejection>, Refused> {
+    ) -> Result<Result<(roost_partition::Attached, Generation), OperationError>, Refused> {
         let request = &self.attach;
         let attach = Attach {
             identity: request.identity.clone(),
@@ -293,7 +298,7 @@ pub(super) async fn prove(
                 return Ok(proved);
             }
             Ok(Renewed::NotCurrent) => return Err(session_ended_error()),
-            Err(Rejection::IdentityChanged) => {}
+            Err(OperationError::Rejected(Rejection::IdentityChanged)) => {}
             Err(rejection) => {
                 return Err(rejection.into());
             }

@@ -10,7 +10,8 @@ use roost_model::kv::{Key, Keyspace, Transaction};
 use roost_model::{
     Authentication, ETag, ErrorCode, GatewayProof, Grant, Identity, codec, identity_key,
 };
-use roost_partition::{EntryCommand, PartitionError, Reader, SessionState};
+use roost_partition::operation::CommitEntries;
+use roost_partition::{PartitionError, Reader, SessionState};
 
 use crate::leader::Leadership;
 use crate::leader::credential::{is_revoked, session_credential};
@@ -104,11 +105,7 @@ pub(super) async fn store_credential(
         let write = Transaction::default()
             .expect(key(identity), etag)
             .put(key(identity), codec::encode(VERSION, &stored));
-        if leadership
-            .try_propose(EntryCommand::Commit(write))
-            .await?
-            .is_ok()
-        {
+        if leadership.try_propose(CommitEntries(write)).await?.is_ok() {
             return Ok(());
         }
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use roost_model::{Level, Timestamp};
-use roost_partition::EntryCommand;
+use roost_partition::operation::PublishDueWills;
 
 use crate::leader::Leadership;
 use crate::wire::error::{Refused, storage_error};
@@ -32,7 +32,7 @@ pub(crate) async fn publish_wills(leadership: Leadership) {
 
 async fn publish_due(leadership: &Leadership, since: Timestamp) -> Result<(), Refused> {
     while is_due(leadership, since)? {
-        leadership.propose(EntryCommand::PublishDueWills).await?;
+        leadership.propose(PublishDueWills).await?;
     }
     Ok(())
 }

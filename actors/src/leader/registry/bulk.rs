@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use roost_model::twin::TwinLimits;
 use roost_model::{Authentication, ErrorCode, Generation, Identity, NoNewId, Status};
+use roost_partition::operation::{IdentityPut, Operation, Output};
 use roost_partition::{
-    Command, DeleteIdentity, Deleted, DesiredChange, ImportedTwin, MergeIdentity, OmittedFields,
-    Outcome, PutIdentity, PutMode, RegistryLimits, RestoreIdentity, TwinUpdated, UpdateTwin,
-    Updated,
+    DeleteIdentity, DesiredChange, ImportedTwin, MergeIdentity, OmittedFields, PutIdentity,
+    PutMode, RegistryLimits, RestoreIdentity, UpdateTwin,
 };
 
 use super::identity::{edge_keys, new_identity};
@@ -18,7 +18,6 @@ use crate::leader::desired::notify_desired;
 use crate::leader::device_stream::revalidate_streams;
 use crate::leader::gateway::{gateways_among, revoke_descendants};
 use crate::leader::identity_quota::remaining_quota;
-use crate::leader::proposal::Proposal;
 use crate::leader::revocation::revoke_module_sessions;
 use crate::leader::twin_size::ProposedChange;
 use crate::leader::{Leadership, ServeAtLeader};
@@ -38,16 +37,6 @@ const ENTRY_TWIN_BYTES: usize = 256 << 10;
 /// flush.
 const ENTRY_DELAY: Duration = Duration::from_millis(10);
 
-/// The command of a [`BulkOperation`].
-struct BulkCommand(Command);
-
-enum BulkOutcome {
-    Created,
-    Updated(Box<Updated>),
-    TwinUpdated(Box<TwinUpdated>),
-    Deleted(Box<Deleted>),
-}
-
 /// What the operations of a request keep, by their index.
 #[derive(Debug, Clone, Copy, Default)]
 struct Kept<'a> {
@@ -57,48 +46,28 @@ struct Kept<'a> {
     omitted: &'a [OmittedFields],
 }
 
-impl BulkCommand {
-    /// Wraps the command of the request's operation number `index`.
-    fn new(command: Command, index: u32, kept: Kept<'_>) -> Self {
-        let Command::PutIdentity(put) = command else {
-            return Self(command);
+impl Kept<'_> {
+    /// Adds what is kept to the command of the request's operation number `index`.
+    fn add_to(self, command: Operation, index: u32) -> Operation {
+        let Operation::PutIdentity(put) = command else {
+            return command;
         };
         let index = index as usize;
-        let omitted = kept.omitted.get(index).copied();
+        let omitted = self.omitted.get(index).copied();
         let omitted = omitted.filter(|omitted| !omitted.is_empty());
-        let Some(generations) = kept.generations else {
-            return Self(match omitted {
+        let Some(generations) = self.generations else {
+            return match omitted {
                 Some(omitted) => MergeIdentity::Put(*put, omitted).into(),
-                None => Command::PutIdentity(put),
-            });
+                None => Operation::PutIdentity(put),
+            };
         };
         let restore = RestoreIdentity {
             put: *put,
             generation: generations.get(index).copied().flatten(),
         };
-        Self(match omitted {
+        match omitted {
             Some(omitted) => MergeIdentity::Restore(restore, omitted).into(),
             None => restore.into(),
-        })
-    }
-}
-
-impl From<BulkCommand> for Command {
-    fn from(bulk: BulkCommand) -> Command {
-        bulk.0
-    }
-}
-
-impl Proposal for BulkCommand {
-    type Outcome = BulkOutcome;
-
-    fn extract_outcome(outcome: Outcome) -> Option<BulkOutcome> {
-        match outcome {
-            Outcome::Created(_) => Some(BulkOutcome::Created),
-            Outcome::Updated(it) => Some(BulkOutcome::Updated(it)),
-            Outcome::TwinUpdated(it) => Some(BulkOutcome::TwinUpdated(it)),
-            Outcome::Deleted(it) => Some(BulkOutcome::Deleted(it)),
-            _ => None,
         }
     }
 }
@@ -174,14 +143,14 @@ async fn apply_bulk(leadership: &Leadership, bulk: ApplyBulk, kept: Kept<'_>) ->
 
 /// Gives an entry of its own to each command that may create an identity after an earlier one has deleted it. Streams
 /// are revalidated between entries, and would outlive the deletion if they found the same generation and keys again.
-fn isolate_recreations(commands: &[Command], costs: &mut [usize]) {
+fn isolate_recreations(commands: &[Operation], costs: &mut [usize]) {
     let mut deleted = BTreeSet::new();
     for (command, cost) in commands.iter().zip(costs) {
         match command {
-            Command::DeleteIdentity(delete) => {
+            Operation::DeleteIdentity(delete) => {
                 deleted.insert(&delete.identity.device);
             }
-            Command::PutIdentity(put) if deleted.contains(&put.draft.identity.device) => {
+            Operation::PutIdentity(put) if deleted.contains(&put.draft.identity.device) => {
                 *cost = ENTRY_TWIN_BYTES + 1;
                 deleted.clear();
             }
@@ -194,18 +163,18 @@ fn isolate_recreations(commands: &[Command], costs: &mut [usize]) {
 /// device, which selects the error code for closed sessions.
 async fn apply_entry(
     leadership: &Leadership,
-    commands: Vec<Command>,
+    commands: Vec<Operation>,
     items: Vec<(u32, bool)>,
     kept: Kept<'_>,
 ) -> Result<Vec<(u32, ItemFailure)>, Refused> {
     let deleted = commands.iter().filter_map(|command| match command {
-        Command::DeleteIdentity(delete) => Some(delete.identity.device.clone()),
+        Operation::DeleteIdentity(delete) => Some(delete.identity.device.clone()),
         _ => None,
     });
     let mut devices: Vec<_> = deleted.collect();
     let changing = commands.iter().filter_map(|command| match command {
-        Command::DeleteIdentity(delete) => Some(&delete.identity),
-        Command::PutIdentity(put) if put.mode != PutMode::Create => Some(&put.draft.identity),
+        Operation::DeleteIdentity(delete) => Some(&delete.identity),
+        Operation::PutIdentity(put) if put.mode != PutMode::Create => Some(&put.draft.identity),
         _ => None,
     });
     let gateways = gateways_among(leadership, changing)?;
@@ -213,7 +182,7 @@ async fn apply_entry(
     let proposals: Vec<_> = commands
         .into_iter()
         .zip(&items)
-        .map(|(command, (index, _))| BulkCommand::new(command, *index, kept))
+        .map(|(command, (index, _))| kept.add_to(command, *index))
         .collect();
     let outcomes = leadership.propose_many(proposals).await?;
     let mut ended = Vec::new();
@@ -222,8 +191,14 @@ async fn apply_entry(
     let items = items.into_iter().zip(twin_changes);
     for (outcome, ((index, disables), twin_change)) in outcomes.into_iter().zip(items) {
         match outcome {
-            Ok(BulkOutcome::Created) => {}
-            Ok(BulkOutcome::Updated(updated)) => {
+            Ok(
+                Output::PutIdentity(put)
+                | Output::RestoreIdentity(put)
+                | Output::MergeIdentity(put),
+            ) => {
+                let IdentityPut::Updated(updated) = put else {
+                    continue;
+                };
                 let code = if disables {
                     ErrorCode::DeviceDisabled
                 } else {
@@ -233,12 +208,13 @@ async fn apply_entry(
                 notify_if_changed(leadership, updated.record.identity.clone(), updated.desired);
                 changed.push(updated.record);
             }
-            Ok(BulkOutcome::TwinUpdated(updated)) => {
+            Ok(Output::UpdateTwin(updated)) => {
                 notify_if_changed(leadership, updated.record.identity, updated.desired);
             }
-            Ok(BulkOutcome::Deleted(deleted)) => {
+            Ok(Output::DeleteIdentity(deleted)) => {
                 ended.extend(with_code(deleted.ended, ErrorCode::DeviceNotFound));
             }
+            Ok(_) => return Err(Refused::Unknown),
             Err(rejection) => {
                 let failure = twin_change.map(|change| change.failure(leadership, rejection));
                 failures.push((index, failure.unwrap_or_else(|| rejection.into())));
@@ -256,14 +232,14 @@ async fn apply_entry(
 /// Strips unchanged parts from imported twins. Also returns the stored twin bytes that each command touches.
 async fn prepare(
     leadership: &Leadership,
-    mut commands: Vec<Command>,
-) -> Result<(Vec<Command>, Vec<usize>), Refused> {
+    mut commands: Vec<Operation>,
+) -> Result<(Vec<Operation>, Vec<usize>), Refused> {
     let reader = leadership.reader().clone();
     let task = offload::run(commands.len() * TWIN_COST, move || {
-        reader.leave_out_unchanged(&mut commands)?;
+        reader.strip_unchanged_twins(&mut commands)?;
         let costs = commands
             .iter()
-            .map(|command| reader.twin_bytes_touched(command));
+            .map(|command| reader.affected_twin_bytes(command));
         costs
             .collect::<Result<_, _>>()
             .map(|costs| (commands, costs))
@@ -361,7 +337,7 @@ fn may_create(operation: &BulkOperation) -> bool {
 fn command(
     operation: BulkOperation,
     limits: (RegistryLimits, TwinLimits),
-) -> Result<Command, Refused> {
+) -> Result<Operation, Refused> {
     Ok(match operation {
         BulkOperation::Put {
             draft,

@@ -1,7 +1,7 @@
 //! The devices below an Edge device.
 
 use roost_model::kv::Key;
-use roost_partition::EntryCommand;
+use roost_partition::operation::IndexChildren;
 
 use super::identity_view;
 use crate::leader::{Leadership, ServeAtLeader};
@@ -16,7 +16,7 @@ async fn await_child_index(leadership: &Leadership) -> Result<(), Refused> {
         .has_child_index()
         .map_err(storage_error)?
     {
-        leadership.propose(EntryCommand::IndexChildren).await?;
+        leadership.propose(IndexChildren).await?;
     }
     leadership.barrier().await
 }

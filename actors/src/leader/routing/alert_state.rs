@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use roost_model::routing::RoutedMessage;
+use roost_model::routing::{EndpointType, RoutedMessage};
 use roost_model::{SequenceNumber, Timestamp};
 use tokio::time::Instant;
 
@@ -35,10 +35,11 @@ pub(super) struct Outage {
 
 impl AlertState {
     pub(super) fn new(destination: &Destination) -> Self {
-        let endpoint = &destination.endpoint;
+        let repeats_alarms = destination.endpoint_type() == EndpointType::Alertmanager
+            && destination.endpoint.is_paused != Some(true);
         let now = Instant::now();
         Self {
-            due_at: (endpoint.is_alertmanager() && endpoint.is_paused != Some(true)).then_some(now),
+            due_at: repeats_alarms.then_some(now),
             round_started_at: now,
             step: Step::Cleared,
             cleared: BTreeMap::new(),

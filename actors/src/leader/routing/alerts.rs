@@ -13,7 +13,7 @@ use std::time::Duration;
 use roost_model::alarm::AlarmRecord;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::routing::{
-    Failure, Message, RoutedMessage, Selector, Subject as _, twin_for_conditions,
+    EndpointType, Failure, Message, RoutedMessage, Selector, Subject as _, twin_for_conditions,
 };
 use serde_json::Value as Json;
 use tokio::time::Instant;
@@ -111,7 +111,7 @@ impl RouteWorker {
         &mut self,
         messages: Vec<RoutedMessage>,
     ) -> Result<Vec<RoutedMessage>, Failure> {
-        if !self.destination.endpoint.is_alertmanager() || messages.is_empty() {
+        if self.destination.endpoint_type() != EndpointType::Alertmanager || messages.is_empty() {
             return Ok(messages);
         }
         let mut current = Vec::new();

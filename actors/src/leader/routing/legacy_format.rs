@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use roost_model::DeviceId;
-use roost_model::routing::{EndpointKind, RoutedMessage};
+use roost_model::routing::{EndpointType, RoutedMessage};
 
 /// The maximum number of devices whose topic is remembered.
 const MAX_DEVICES: usize = 256;
@@ -17,9 +17,9 @@ pub(super) struct LegacyFormat {
 }
 
 impl LegacyFormat {
-    pub(super) fn new(kind: EndpointKind) -> Self {
+    pub(super) fn new(kind: EndpointType) -> Self {
         Self {
-            topics: (kind == EndpointKind::Influxdb).then(HashMap::new),
+            topics: (kind == EndpointType::Influxdb).then(HashMap::new),
         }
     }
 
@@ -57,7 +57,7 @@ mod tests {
 
     #[test]
     fn a_second_topic_of_one_device_is_reported_once() {
-        let mut format = LegacyFormat::new(EndpointKind::Influxdb);
+        let mut format = LegacyFormat::new(EndpointType::Influxdb);
         let sent = [("a", "1"), ("a", "1"), ("b", "2"), ("a", "2"), ("a", "3")];
         let warned = sent.map(|(device, topic)| {
             format

@@ -105,7 +105,7 @@ impl RouteWorker {
             confinement,
             has_short_ids: routing.has_short_ids(endpoint),
             legacy_format: (!routing.has_plain_format(endpoint))
-                .then(|| LegacyFormat::new(destination.kind)),
+                .then(|| LegacyFormat::new(destination.endpoint_type())),
             control,
             leadership,
             id,
@@ -302,7 +302,7 @@ impl RouteWorker {
     }
 
     pub(super) fn timeout(&self) -> Duration {
-        if self.destination.kind.writes_files() {
+        if self.destination.endpoint_type().writes_files() {
             FILE_TIMEOUT
         } else {
             SINK_TIMEOUT

@@ -9,7 +9,7 @@ use roost_cluster::HubRecordReader;
 use roost_model::Timestamp;
 use roost_model::document::SiteRecord;
 use roost_model::file::UploadId;
-use roost_partition::{EntryCommand, FileWrite, LogEntry, LogPage, SiteCommand};
+use roost_partition::{FileWrite, LogEntry, LogPage, SiteCommand};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::files::{self, StagedBlocks};
@@ -143,14 +143,14 @@ impl Batch<'_> {
         self.first_index += entries.len() as u64;
         self.bytes = 0;
         self.staged_bytes = 0;
-        let replay = EntryCommand::Site(Box::new(SiteCommand::Replay {
+        let replay = SiteCommand::Replay {
             epoch: self.epoch,
             first_index,
             entries,
             replicated_at,
-        }));
+        };
         match self.leadership.try_propose(replay).await {
-            Ok(Ok(_)) => Ok(()),
+            Ok(Ok(())) => Ok(()),
             Ok(Err(_)) => Err(format!("the entries from {first_index} were not accepted")),
             Err(refused) => Err(HubError::from(refused).to_string()),
         }

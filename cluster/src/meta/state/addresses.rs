@@ -161,7 +161,7 @@ impl MetaState {
         let Some(alias) = alias(ip) else {
             return Ok(());
         };
-        let settings = self.settings(hub)?;
+        let settings = self.settings_mut(hub)?;
         let mut configuration = settings.configuration.clone();
         if !is_wanted {
             configuration.aliases.retain(|other| *other != alias);

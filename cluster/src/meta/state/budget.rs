@@ -13,7 +13,6 @@ impl MetaState {
     /// Applies a command within its hub's budget. Earlier releases have no budget, and all replicas must decide alike,
     /// so below level 6 the proposer calls [`MetaState::check_growth_before_upgrade`] instead.
     pub(crate) fn try_apply(&mut self, command: MetaCommand) -> Result<MetaOutcome, MetaRejection> {
-        self.check_site_allows(&command)?;
         match growing_hub(&command).filter(|_| self.level >= Level::DOCUMENTS) {
             Some(hub) => self.apply_within_budget(hub, command),
             None => self.dispatch(command),
@@ -60,7 +59,7 @@ impl MetaState {
         let outcome = self.dispatch(command)?;
         let bytes = self.settings_bytes(hub_id);
         if bytes > MAX_HUB_SETTINGS_BYTES && bytes > before.budgeted_bytes() {
-            *self.settings(hub_id)? = before;
+            *self.settings_mut(hub_id)? = before;
             return Err(MetaRejection::SettingsTooLarge(bytes));
         }
         Ok(outcome)

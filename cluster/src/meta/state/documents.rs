@@ -22,7 +22,7 @@ impl MetaState {
         bytes: Option<Arc<[u8]>>,
         read: Option<ETag>,
     ) -> Result<MetaOutcome, MetaRejection> {
-        let revision = self.settings(hub)?.revision;
+        let revision = self.settings_mut(hub)?.revision;
         let stored = self.document(hub, &key);
         if stored.map(|stored| &stored.bytes) == bytes.as_ref() {
             return Ok(MetaOutcome::Revised(revision));
@@ -32,7 +32,7 @@ impl MetaState {
         }
         let etag = ETag(revision + 1);
         self.set_document(hub, key, bytes.map(|bytes| StoredDocument { etag, bytes }))?;
-        self.settings(hub)?.revision = revision + 1;
+        self.settings_mut(hub)?.revision = revision + 1;
         Ok(MetaOutcome::Revised(revision + 1))
     }
 

@@ -222,7 +222,7 @@ impl MetaState {
         hub: HubId,
         certificate: Option<HubCertificate>,
     ) -> Result<MetaOutcome, MetaRejection> {
-        self.settings(hub)?;
+        self.settings_mut(hub)?;
         match certificate {
             Some(certificate) => self.certificates.insert(hub, certificate),
             None => self.certificates.remove(&hub),

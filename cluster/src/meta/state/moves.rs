@@ -122,7 +122,7 @@ impl MetaState {
 
     /// Confines a hub to the nodes in `home`, which must already be its nodes.
     fn confine(&mut self, hub: HubId, home: BTreeSet<NodeId>) -> Result<(), MetaRejection> {
-        self.settings(hub)?;
+        self.settings_mut(hub)?;
         if self.homes.get(&hub) != Some(&home) && !self.would_only_confine(hub, &home) {
             return Err(MetaRejection::PreconditionFailed);
         }

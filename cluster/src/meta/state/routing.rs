@@ -19,7 +19,7 @@ impl MetaState {
         hub: HubId,
         routing: Arc<HubRouting>,
     ) -> Result<MetaOutcome, MetaRejection> {
-        self.settings(hub)?;
+        self.settings_mut(hub)?;
         let stored = self.routing.get(&hub);
         if stored != Some(&routing) {
             if stored.map(|stored| stored.etag).unwrap_or_default().next() != routing.etag {
@@ -33,9 +33,9 @@ impl MetaState {
                 return Err(MetaRejection::TooMuchRouting(MAX_CLUSTER_ROUTING_BYTES));
             }
             self.routing.insert(hub, routing);
-            self.settings(hub)?.revision += 1;
+            self.settings_mut(hub)?.revision += 1;
         }
-        Ok(MetaOutcome::Revised(self.settings(hub)?.revision))
+        Ok(MetaOutcome::Revised(self.settings_mut(hub)?.revision))
     }
 }
 

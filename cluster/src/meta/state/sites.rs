@@ -14,23 +14,14 @@ use roost_partition::SiteMode;
 
 use super::MetaState;
 use crate::meta::command::MetaCommand;
+use crate::meta::entry::MetaEntry;
+use crate::meta::error::MetaError;
 use crate::meta::outcome::{MetaOutcome, MetaRejection};
 use crate::meta::settings::HubCertificate;
 use crate::meta::site_change::SiteChange;
 
 /// The kinds of documents that belong to one site. A standby may change them, and never copies them.
 const SITE_LOCAL_KINDS: [DocumentKind; 2] = [DocumentKind::SiteRecord, DocumentKind::Ceilings];
-
-// `MetaRejection` is released and exhaustive, so these rules reuse two variants that a change of an existing hub cannot
-// otherwise get. `MetaState::describe_rejection` words them.
-impl MetaRejection {
-    /// The site is not the hub's primary, so its settings are frozen.
-    #[doc(hidden)]
-    pub const NOT_PRIMARY: Self = Self::NotFormed;
-    /// A hub that has another site cannot be renamed.
-    #[doc(hidden)]
-    pub const HAS_PEER_SITE: Self = Self::AlreadyFormed;
-}
 
 impl MetaState {
     /// Returns a hub's site record. A record that cannot be read counts as demoted, so that the site does not serve.
@@ -54,21 +45,10 @@ impl MetaState {
             .map_or(SiteRole::Demoted, |((_, role), _)| role)
     }
 
-    /// Returns the message for a rejected change of a hub's settings.
+    /// Returns the cause for which the leader has rejected a change of `hub`.
     #[doc(hidden)]
-    pub fn describe_rejection(&self, hub: HubId, rejection: &MetaRejection) -> String {
-        if *rejection == MetaRejection::NOT_PRIMARY && self.is_formed() {
-            // This node may not have applied the role that the leader has seen.
-            let refusal = self.site_role(hub).refusal();
-            refusal
-                .unwrap_or("the hub is failing over: try again")
-                .to_owned()
-        } else if *rejection == MetaRejection::HAS_PEER_SITE {
-            "a hub with a standby site cannot be renamed: run `roost standby remove` first, or add an alias instead"
-                .to_owned()
-        } else {
-            rejection.to_string()
-        }
+    pub fn decode_rejection(&self, hub: HubId, rejection: MetaRejection) -> MetaError {
+        MetaError::from_wire(rejection, self.is_formed().then(|| self.site_role(hub)))
     }
 
     /// Returns the hubs that have or had another site.
@@ -95,7 +75,7 @@ impl MetaState {
         certificate: Option<HubCertificate>,
     ) -> Result<MetaOutcome, MetaRejection> {
         if self.site(hub).peer.is_some() && self.certificates.get(&hub) != certificate.as_ref() {
-            self.settings(hub)?.revision += 1;
+            self.settings_mut(hub)?.revision += 1;
         }
         self.set_certificate(hub, certificate)
     }
@@ -126,7 +106,20 @@ impl MetaState {
     }
 
     /// Refuses a change of what a standby copies, unless this site is the primary.
-    pub(super) fn check_site_allows(&self, command: &MetaCommand) -> Result<(), MetaRejection> {
+    pub(super) fn check_site_allows(&self, entry: &MetaEntry) -> Result<(), MetaError> {
+        let command = match entry {
+            MetaEntry::Command(command) => command,
+            // In any other role, the nodes would open what is left of the hub's replicas.
+            MetaEntry::Site(hub, SiteChange::Replace { expected, next, .. })
+                if expected.role == SiteRole::Replacing
+                    && next.role != SiteRole::Replacing
+                    && self.units.contains_key(hub)
+                    && self.site(*hub) == **expected =>
+            {
+                return Err(MetaError::NotPrimary(expected.role));
+            }
+            MetaEntry::Site(..) => return Ok(()),
+        };
         let hub = match command {
             MetaCommand::Configure {
                 unit: hub,
@@ -157,7 +150,7 @@ impl MetaState {
         };
         match self.site_role(hub) {
             SiteRole::Primary => Ok(()),
-            _ => Err(MetaRejection::NOT_PRIMARY),
+            role => Err(MetaError::NotPrimary(role)),
         }
     }
 
@@ -166,7 +159,7 @@ impl MetaState {
         hub: HubId,
         change: SiteChange,
     ) -> Result<MetaOutcome, MetaRejection> {
-        self.settings(hub)?;
+        self.settings_mut(hub)?;
         match change {
             SiteChange::Replace { expected, next, at } => {
                 self.replace_site(hub, &expected, &next, at)
@@ -185,17 +178,17 @@ impl MetaState {
         &self,
         hub: HubId,
         after: &HubConfiguration,
-    ) -> Result<(), MetaRejection> {
+    ) -> Result<(), MetaError> {
         let Some(record) = self.units.get(&hub) else {
             return Ok(());
         };
         let before = &record.settings.configuration;
         let site = self.site(hub);
         if site.role != SiteRole::Primary && copied_part(before) != copied_part(after) {
-            return Err(MetaRejection::NOT_PRIMARY);
+            return Err(MetaError::NotPrimary(site.role));
         }
         if site.peer.is_some() && before.name != after.name {
-            return Err(MetaRejection::HAS_PEER_SITE);
+            return Err(MetaError::HasPeerSite);
         }
         Ok(())
     }
@@ -211,10 +204,6 @@ impl MetaState {
     ) -> Result<MetaOutcome, MetaRejection> {
         if self.site(hub) != *expected {
             return Err(MetaRejection::PreconditionFailed);
-        }
-        // In any other role, the nodes would open what is left of the hub's replicas.
-        if expected.role == SiteRole::Replacing && next.role != SiteRole::Replacing {
-            return Err(MetaRejection::NOT_PRIMARY);
         }
         self.store_site(hub, next)?;
         let forced = SiteRole::Promoting { is_forced: true };

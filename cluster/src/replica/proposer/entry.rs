@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use roost_model::NodeId;
-use roost_partition::{AppendEvents, AppendRejection, Command, Outcome};
+use roost_partition::operation::{Operation, OperationResult, Output};
+use roost_partition::{AppendEvents, AppendRejection};
 use tokio::sync::oneshot;
 
 use crate::meta::UPGRADE_UNFINISHED;
@@ -29,7 +30,7 @@ pub enum ProposeError {
     /// The replica has stopped. Nothing was written.
     #[error("the replica has stopped")]
     Stopped,
-    /// Some nodes may run a release that cannot apply the command. Nothing was written.
+    /// Some nodes may run a release that cannot apply the operation. Nothing was written.
     #[error("{UPGRADE_UNFINISHED}")]
     UpgradeUnfinished,
     /// The entry is too large to replicate. Nothing was written.
@@ -50,10 +51,13 @@ pub(super) struct Item {
 
 #[derive(Debug)]
 pub(super) enum Proposed {
-    Command(Command, oneshot::Sender<Result<Outcome, ProposeError>>),
-    Commands(
-        Vec<Command>,
-        oneshot::Sender<Result<Vec<Outcome>, ProposeError>>,
+    Operation(
+        Operation,
+        oneshot::Sender<Result<OperationResult, ProposeError>>,
+    ),
+    Operations(
+        Vec<Operation>,
+        oneshot::Sender<Result<Vec<OperationResult>, ProposeError>>,
     ),
     Append(
         AppendEvents,
@@ -64,19 +68,22 @@ pub(super) enum Proposed {
 /// One entry being assembled, and the callers that wait for its outcomes.
 pub(super) struct Entry {
     pub(super) term: u64,
-    pub(super) commands: Vec<Command>,
+    pub(super) operations: Vec<Operation>,
     /// The records of the pending consecutive appends.
     records: Vec<Bytes>,
     pub(super) count: u32,
-    /// Approximate size of the commands, in bytes.
+    /// Approximate size of the operations, in bytes.
     size: usize,
     pub(super) writes: usize,
     pub(super) waiting: Vec<Waiter>,
 }
 
 pub(super) enum Waiter {
-    Command(oneshot::Sender<Result<Outcome, ProposeError>>),
-    Commands(usize, oneshot::Sender<Result<Vec<Outcome>, ProposeError>>),
+    Operation(oneshot::Sender<Result<OperationResult, ProposeError>>),
+    Operations(
+        usize,
+        oneshot::Sender<Result<Vec<OperationResult>, ProposeError>>,
+    ),
     Appends(Vec<(u32, oneshot::Sender<Result<Exceptions, ProposeError>>)>),
 }
 
@@ -104,18 +111,18 @@ pub(super) fn build_entries(items: impl Iterator<Item = Item>) -> Vec<Entry> {
 }
 
 // Send errors are ignored: a write takes effect even if its caller has stopped waiting.
-pub(super) fn deliver(waiting: Vec<Waiter>, outcomes: Vec<Outcome>) {
+pub(super) fn deliver(waiting: Vec<Waiter>, outcomes: Vec<OperationResult>) {
     let mut outcomes = outcomes.into_iter();
     for waiting in waiting {
         let outcome = outcomes.next();
         match (waiting, outcome) {
-            (Waiter::Command(done), Some(outcome)) => drop(done.send(Ok(outcome))),
-            (Waiter::Commands(count, done), Some(first)) => {
+            (Waiter::Operation(done), Some(outcome)) => drop(done.send(Ok(outcome))),
+            (Waiter::Operations(count, done), Some(first)) => {
                 let rest = outcomes.by_ref().take(count.saturating_sub(1));
                 let own = std::iter::once(first).chain(rest).collect();
                 drop(done.send(Ok(own)));
             }
-            (Waiter::Appends(appends), Some(Outcome::Appended(appended))) => {
+            (Waiter::Appends(appends), Some(Ok(Output::AppendEvents(appended)))) => {
                 deliver_appends(appends, appended.exceptions);
             }
             (waiting, _) => fail(vec![waiting], &ProposeError::Unknown),
@@ -145,8 +152,8 @@ fn deliver_appends(
 pub(super) fn fail(waiting: Vec<Waiter>, error: &ProposeError) {
     for waiting in waiting {
         match waiting {
-            Waiter::Command(done) => drop(done.send(Err(error.clone()))),
-            Waiter::Commands(_, done) => drop(done.send(Err(error.clone()))),
+            Waiter::Operation(done) => drop(done.send(Err(error.clone()))),
+            Waiter::Operations(_, done) => drop(done.send(Err(error.clone()))),
             Waiter::Appends(appends) => {
                 for (_, done) in appends {
                     let _ = done.send(Err(error.clone()));
@@ -159,11 +166,11 @@ pub(super) fn fail(waiting: Vec<Waiter>, error: &ProposeError) {
 // === impl Proposed ===
 
 impl Proposed {
-    /// Returns the number of commands or events.
+    /// Returns the number of operations or events.
     pub(super) fn writes(&self) -> usize {
         match self {
-            Proposed::Command(..) => 1,
-            Proposed::Commands(commands, _) => commands.len(),
+            Proposed::Operation(..) => 1,
+            Proposed::Operations(operations, _) => operations.len(),
             Proposed::Append(append, _) => append.count as usize,
         }
     }
@@ -171,7 +178,7 @@ impl Proposed {
     /// Returns the number of events.
     pub(super) fn events(&self) -> usize {
         match self {
-            Proposed::Command(..) | Proposed::Commands(..) => 0,
+            Proposed::Operation(..) | Proposed::Operations(..) => 0,
             Proposed::Append(append, _) => append.count as usize,
         }
     }
@@ -179,8 +186,10 @@ impl Proposed {
     /// Returns the approximate encoded size.
     pub(super) fn bytes(&self) -> usize {
         match self {
-            Proposed::Command(command, _) => command.size_hint(),
-            Proposed::Commands(commands, _) => commands.iter().map(Command::size_hint).sum(),
+            Proposed::Operation(operation, _) => operation.size_hint(),
+            Proposed::Operations(operations, _) => {
+                operations.iter().map(Operation::size_hint).sum()
+            }
             Proposed::Append(append, _) => append.records.len(),
         }
     }
@@ -192,7 +201,7 @@ impl Entry {
     fn new(term: u64) -> Entry {
         Entry {
             term,
-            commands: Vec::new(),
+            operations: Vec::new(),
             records: Vec::new(),
             count: 0,
             size: 0,
@@ -205,17 +214,18 @@ impl Entry {
         self.size += work.bytes();
         self.writes += work.writes();
         match work {
-            Proposed::Command(command, done) => {
+            Proposed::Operation(operation, done) => {
                 self.close_append();
-                self.commands.push(command);
-                self.waiting.push(Waiter::Command(done));
+                self.operations.push(operation);
+                self.waiting.push(Waiter::Operation(done));
             }
-            Proposed::Commands(commands, done) => {
+            Proposed::Operations(operations, done) => {
                 // Outcomes are matched by position, so an empty proposal would take the next caller's.
-                debug_assert!(!commands.is_empty());
+                debug_assert!(!operations.is_empty());
                 self.close_append();
-                self.waiting.push(Waiter::Commands(commands.len(), done));
-                self.commands.extend(commands);
+                self.waiting
+                    .push(Waiter::Operations(operations.len(), done));
+                self.operations.extend(operations);
             }
             Proposed::Append(append, done) => {
                 debug_assert!(append.count > 0);
@@ -231,7 +241,7 @@ impl Entry {
         }
     }
 
-    /// Merges the pending consecutive appends into one command, which is stored as one batch.
+    /// Merges the pending consecutive appends into one operation, which is stored as one batch.
     fn close_append(&mut self) {
         if self.count > 0 {
             let records = match self.records.as_slice() {
@@ -239,7 +249,7 @@ impl Entry {
                 several => several.concat().into(),
             };
             self.records.clear();
-            self.commands.push(Command::AppendEvents(AppendEvents {
+            self.operations.push(Operation::from(AppendEvents {
                 count: self.count,
                 records,
             }));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use openraft::EntryPayload;
 use openraft::raft::AppendEntriesRequest;
 use roost_engine::GroupId;
-use roost_partition::{Command, Envelope};
+use roost_partition::operation::{Operation, OperationBatch};
 use tokio::time::{Instant, sleep};
 
 use super::Raft;
@@ -90,20 +90,20 @@ impl<R: Fn(GroupId) -> Option<u64>> Intake<R> {
     }
 }
 
-/// Returns the commands of a partition's entry, or none if it cannot be decoded.
-pub(super) fn commands(entry: &Entry) -> Vec<Command> {
+/// Returns the operations of a partition's entry, or none if it cannot be decoded.
+pub(super) fn operations(entry: &Entry) -> Vec<Operation> {
     let EntryPayload::Normal(proposal) = &entry.payload else {
         return Vec::new();
     };
-    let envelope = proposal
+    let batch = proposal
         .command()
         .ok()
-        .and_then(|bytes| Envelope::decode(&bytes).ok());
-    envelope.map_or_else(Vec::new, |envelope| envelope.commands)
+        .and_then(|bytes| OperationBatch::decode(&bytes).ok());
+    batch.map_or_else(Vec::new, |batch| batch.operations)
 }
 
 fn has_events(entry: &Entry) -> bool {
-    commands(entry)
+    operations(entry)
         .iter()
-        .any(|command| matches!(command, Command::AppendEvents(_)))
+        .any(|operation| matches!(operation, Operation::AppendEvents(_)))
 }

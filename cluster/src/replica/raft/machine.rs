@@ -57,7 +57,7 @@ impl Machine {
                     .collect())
             }
             Machine::Partition(machine) => {
-                let responses = machine.apply(entries).map_err(io::Error::other)?;
+                let responses = machine.apply_entries(entries).map_err(io::Error::other)?;
                 Ok(responses.into_iter().map(Reply::Partition).collect())
             }
         }

@@ -2,12 +2,13 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use dashmap::DashMap;
 use futures::StreamExt as _;
-use openraft::raft::{AppendEntriesRequest, AppendResult, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, VoteRequest};
 use roost_engine::GroupId;
 use roost_model::NodeId;
 use tokio::sync::Mutex;
@@ -20,7 +21,7 @@ use super::encoding::{
     transfer_request_from, vote_request_from, vote_response_bytes,
 };
 use super::guard::HistoryGuard;
-use super::intake::{ApplyStep, CATCH_UP_BYTES, Intake, commands};
+use super::intake::{ApplyStep, CATCH_UP_BYTES, Intake, operations};
 use super::log_store::LogStore;
 use super::pacemaker::Pacemaker;
 use super::snapshot::SnapshotData;
@@ -70,6 +71,8 @@ struct Replica {
     prior_log_end: Option<LogId>,
     guard: Arc<HistoryGuard>,
     pacemaker: Pacemaker,
+    /// Whether a leader has sent entries or a heartbeat since the replica was opened.
+    has_heard_leader: Arc<AtomicBool>,
 }
 
 impl std::fmt::Debug for RaftServer {
@@ -107,12 +110,19 @@ impl RaftServer {
                 prior_log_end,
                 guard,
                 pacemaker: Pacemaker::default(),
+                has_heard_leader: Arc::default(),
             },
         );
     }
 
     pub(crate) fn guard(&self, group: GroupId) -> Option<Arc<HistoryGuard>> {
         self.groups.get(&group).map(|replica| replica.guard.clone())
+    }
+
+    /// Returns whether a leader has contacted the group's replica. Until then, it knows only the leader of its stored vote.
+    pub(crate) fn has_heard_leader(&self, group: GroupId) -> bool {
+        let replica = self.groups.get(&group);
+        replica.is_some_and(|replica| replica.has_heard_leader.load(Ordering::Relaxed))
     }
 
     pub(crate) fn remove(&self, group: GroupId) {
@@ -221,6 +231,7 @@ impl RaftServer {
             raft,
             log,
             pacemaker,
+            has_heard_leader,
             ..
         }) = self.replica(&mut header)
         else {
@@ -255,6 +266,9 @@ impl RaftServer {
                     let Ok(result): Result<AppendResult<TypeConfig>, Refused> = result else {
                         break;
                     };
+                    if !matches!(result, Err(AppendError::HigherVote(_))) {
+                        has_heard_leader.store(true, Ordering::Relaxed);
+                    }
                     if result.is_ok() {
                         pacemaker.note_leader_contact();
                     }
@@ -399,7 +413,7 @@ fn is_sample(request: &AppendEntriesRequest<TypeConfig>, unsampled: &mut u32) ->
         return false;
     };
     *unsampled = (*unsampled + 1) % REQUESTS_PER_SAMPLE;
-    *unsampled == 0 && proposal_bytes(last) < CATCH_UP_BYTES && has_device_write(&commands(last))
+    *unsampled == 0 && proposal_bytes(last) < CATCH_UP_BYTES && has_device_write(&operations(last))
 }
 
 async fn vote(raft: &Raft, request: VoteRequest<TypeConfig>) -> Result<Bytes, Refused> {

@@ -6,7 +6,7 @@ use openraft::impls::{
     BoxedErrorSource, EmptyNode, InlineBatch, OneshotResponder, Vote as RaftVote, leader_id_std,
 };
 use openraft::{Entry as RaftEntry, EntryPayload, OptionalSend, RaftTypeConfig};
-use roost_partition::Answer;
+use roost_partition::operation::OperationResult;
 
 pub(crate) use super::proposal::Proposal;
 use super::runtime::MeasuredRuntime;
@@ -55,7 +55,7 @@ pub(crate) enum Reply {
     /// The entry carried no command.
     None,
     /// Outcomes of a partition's commands, in their order.
-    Partition(Answer),
+    Partition(Vec<OperationResult>),
     /// Outcome of a meta command.
     Meta(MetaOutcome),
 }

@@ -7,8 +7,17 @@ use roost_model::{DeviceId, Level, Timestamp};
 use crate::change_feed::Change;
 use crate::context::{Context, Stop};
 use crate::error::PartitionError;
-use crate::rejection::Rejection;
+use crate::rejection::OperationError;
 use crate::table::alarm::open_key;
+
+/// Raises and clears alarms.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct ChangeAlarms {
+    /// The hub's short name, for the alarms' events.
+    pub hub: String,
+    pub changes: Vec<AlarmChange>,
+}
 
 /// A leader's decision about an alarm. It has no effect if it is outdated when it is applied.
 ///
@@ -25,7 +34,7 @@ pub enum AlarmChange {
     RaiseWithSeverity(Alarm, Severity),
 }
 
-/// Records who has acknowledged an open alarm, unless somebody has. Fails with [`Rejection::PreconditionFailed`] if the
+/// Records who has acknowledged an open alarm, unless somebody has. Fails with [`OperationError::AlarmNotOpen`] if the
 /// alarm that was raised at `since` is not open.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct AcknowledgeAlarm {
@@ -35,9 +44,27 @@ pub struct AcknowledgeAlarm {
     pub by: String,
 }
 
+impl ChangeAlarms {
+    pub(crate) fn level(&self) -> Level {
+        let levels = self.changes.iter().map(AlarmChange::level);
+        levels.fold(Level::V0_4, Level::max)
+    }
+
+    pub(crate) fn size_hint(&self) -> usize {
+        self.changes.len() * AlarmChange::MAX_BYTES
+    }
+
+    pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<(), Stop> {
+        for change in self.changes {
+            change.apply(&self.hub, context)?;
+        }
+        Ok(())
+    }
+}
+
 impl AlarmChange {
     /// An upper bound on the encoded size.
-    pub(super) const MAX_BYTES: usize = 256;
+    const MAX_BYTES: usize = 256;
 
     /// Returns the change of the lowest level that raises the alarm.
     pub(crate) fn raise(alarm: Alarm, severity: Severity) -> Self {
@@ -55,7 +82,7 @@ impl AlarmChange {
         }
     }
 
-    pub(super) fn apply(self, hub: &str, context: &mut Context<'_>) -> Result<(), PartitionError> {
+    fn apply(self, hub: &str, context: &mut Context<'_>) -> Result<(), PartitionError> {
         match self {
             Self::Raise(alarm) => raise(alarm, Severity::default(), hub, context),
             Self::RaiseWithSeverity(alarm, severity) => raise(alarm, severity, hub, context),
@@ -65,11 +92,11 @@ impl AlarmChange {
 }
 
 impl AcknowledgeAlarm {
-    pub(super) fn apply(self, context: &mut Context<'_>) -> Result<(), Stop> {
+    pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<(), Stop> {
         let key = open_key(&self.device, &self.rule);
         let open = context.alarm(&key)?;
         let Some(mut record) = open.filter(|record| record.since == self.since) else {
-            return Err(Rejection::PreconditionFailed.into());
+            return Err(OperationError::AlarmNotOpen.into());
         };
         if record.acknowledgement.is_none() {
             record.acknowledgement = Some(Acknowledgement::new(&self.by, context.at));

@@ -7,11 +7,20 @@ use roost_model::{DeviceId, Timestamp};
 use crate::change_feed::Change;
 use crate::context::{Context, Stop};
 use crate::error::PartitionError;
-use crate::rejection::Rejection;
+use crate::rejection::OperationError;
 use crate::table::alarm::{AlarmCursor, cursor_key, open_key, pending_key};
 
-/// One step of a [`ValueMonitor`](crate::ValueMonitor). Fails with [`Rejection::PreconditionFailed`] unless the cursor
-/// is where the step began, so that no event takes effect twice.
+/// Applies an evaluation. Fails with [`OperationError::StaleEvaluation`] unless the cursor is where it began, so that no
+/// event takes effect twice.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct EvaluateAlarms {
+    /// The hub's short name, for the alarms' events.
+    pub hub: String,
+    pub evaluation: Box<AlarmEvaluation>,
+}
+
+/// One step of a [`ValueMonitor`](crate::ValueMonitor).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct AlarmEvaluation {
     pub(crate) from: Option<AlarmCursor>,
@@ -45,18 +54,18 @@ pub(crate) enum ValueChange {
     },
 }
 
-impl AlarmEvaluation {
-    pub(super) fn size_hint(&self) -> usize {
-        self.changes.len() * AlarmRecord::MAX_BYTES
+impl EvaluateAlarms {
+    pub(crate) fn size_hint(&self) -> usize {
+        self.evaluation.changes.len() * AlarmRecord::MAX_BYTES
     }
 
-    pub(super) fn apply(self, hub: &str, context: &mut Context<'_>) -> Result<(), Stop> {
-        if context.entry::<AlarmCursor>(&cursor_key())? != self.from {
-            return Err(Rejection::PreconditionFailed.into());
+    pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<(), Stop> {
+        if context.entry::<AlarmCursor>(&cursor_key())? != self.evaluation.from {
+            return Err(OperationError::StaleEvaluation.into());
         }
-        context.put_entry(&cursor_key(), &self.to);
-        for change in self.changes {
-            change.apply(hub, context)?;
+        context.put_entry(&cursor_key(), &self.evaluation.to);
+        for change in self.evaluation.changes {
+            change.apply(&self.hub, context)?;
         }
         Ok(())
     }

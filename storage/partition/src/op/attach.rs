@@ -59,6 +59,10 @@ pub struct Attached {
 }
 
 impl Attach {
+    pub(crate) fn size_hint(&self) -> usize {
+        self.will.as_ref().map_or(0, |will| will.0.size())
+    }
+
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<Attached, Stop> {
         let record = context.existing(&self.identity)?;
         self.check(&record, context)?;

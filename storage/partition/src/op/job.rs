@@ -11,7 +11,7 @@ mod step;
 
 use bincode::{Decode, Encode};
 use roost_model::job::{Job, JobShare, TransferJob};
-use roost_model::{ErrorCode, Identity};
+use roost_model::{ErrorCode, Identity, Level};
 
 pub use catalog::{CatalogCommand, JobRequest};
 pub use deploy::DeployModules;
@@ -72,6 +72,13 @@ impl JobCommand {
                 desired: op.apply(context)?,
             },
         })
+    }
+
+    pub(crate) fn level(&self) -> Level {
+        match self {
+            Self::ReconcileIfUnchanged(..) => Level::V0_4,
+            _ => Level::DOCUMENTS,
+        }
     }
 
     /// Returns the approximate encoded size. Target batches and job specifications are measured in full, so that

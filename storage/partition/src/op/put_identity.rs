@@ -35,8 +35,9 @@ pub enum PutMode {
 }
 
 /// The result of a [`PutIdentity`].
-#[derive(Debug)]
-pub(crate) enum IdentityPut {
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq)]
+pub enum IdentityPut {
     Created(Box<IdentityRecord>),
     Updated(Box<Updated>),
 }

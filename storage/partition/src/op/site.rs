@@ -3,13 +3,15 @@
 use bincode::{Decode, Encode};
 use roost_model::Timestamp;
 
+use crate::context::{Context, Stop};
 use crate::log_entry::LogEntry;
+use crate::rejection::OperationError;
 
 /// The maximum encoded size of a [`LogEntry`] without its command.
 const ENTRY_OVERHEAD: usize = 40;
 
 /// A change of the partition's [mode](crate::SiteMode). A repeat succeeds and changes nothing. A command that does not
-/// fit the mode fails with [`Rejection::PreconditionFailed`](crate::Rejection::PreconditionFailed).
+/// fit the mode fails with [`OperationError::WrongSiteMode`].
 ///
 /// Variants are encoded by position: append only.
 #[doc(hidden)]
@@ -48,6 +50,11 @@ pub enum SiteCommand {
 }
 
 impl SiteCommand {
+    /// Skips a command that is replayed from the other site's log. Those of this site's own log do not get here.
+    pub(crate) fn apply(self, _: &mut Context<'_>) -> Result<(), Stop> {
+        Err(OperationError::Skipped.into())
+    }
+
     pub(crate) fn size_hint(&self) -> usize {
         let Self::Replay { entries, .. } = self else {
             return 0;

@@ -5,8 +5,15 @@ use bincode::{Decode, Encode};
 use roost_model::Timestamp;
 
 use crate::context::{Context, Stop};
-use crate::rejection::Rejection;
 use crate::table::slot::{Slot, Slots};
+
+/// Changes the slot of this name. Its output is the refusal, if there is one.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct ChangeSlot {
+    pub name: String,
+    pub change: SlotChange,
+}
 
 /// An idempotent change to one slot. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -56,15 +63,12 @@ pub enum SlotRefusal {
     PastEnd(u64),
 }
 
-impl SlotChange {
-    pub(crate) fn apply(self, name: &str, context: &mut Context<'_>) -> Result<(), Stop> {
+impl ChangeSlot {
+    pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<Result<(), SlotRefusal>, Stop> {
         let slots = context.slots()?;
         let applied = context.row.position.map_or(0, |last| last.index);
-        let Ok(slots) = slots.changed(name, self, applied, context.at) else {
-            return Err(Rejection::PreconditionFailed.into());
-        };
-        context.put_slots(&slots);
-        Ok(())
+        let changed = slots.changed(&self.name, self.change, applied, context.at);
+        Ok(changed.map(|slots| context.put_slots(&slots)))
     }
 }
 

@@ -7,12 +7,11 @@ use roost_engine::Batch;
 
 use super::Partition;
 use crate::change_feed::Change;
-use crate::command::Envelope;
 use crate::context::Context;
 use crate::desired_change_buffer::BufferedChange;
 use crate::error::PartitionError;
 use crate::index::Catalog;
-use crate::outcome::{Answer, Outcome};
+use crate::operation::{OperationBatch, OperationError, OperationResult};
 use crate::position::{Payload, Position};
 use crate::read_view::ReadView;
 use crate::site;
@@ -31,36 +30,38 @@ struct Prepared {
     batch: Batch,
     desired_changes: Vec<BufferedChange>,
     changes: Vec<(Identity, Change)>,
-    results: Vec<Answer>,
+    results: Vec<Vec<OperationResult>>,
 }
 
 impl Partition {
     /// Applies entries in order, in one write, or in a few when a waiter needs a view as of one of them or the
     /// partition is being forked. Entries at or below the applied position are skipped.
     ///
-    /// Refusals are outcomes. How entries are grouped into calls does not affect the stored data.
+    /// Returns the results of each entry's operations, or one [`OperationError::Skipped`] for a skipped entry. How
+    /// entries are grouped into calls does not affect the stored data.
     ///
     /// # Errors
     /// Fails on an unreadable entry, a gap in the log, corrupt rows or a database error. The replica then stops:
     /// every later call fails with [`PartitionError::Stopped`], until [`Partition::adopt`] or a new
     /// [`Partition::open`].
-    pub fn apply(
+    #[doc(hidden)]
+    pub fn apply_entries(
         &mut self,
         mut entries: Vec<(Position, Payload)>,
-    ) -> Result<Vec<Answer>, PartitionError> {
+    ) -> Result<Vec<Vec<OperationResult>>, PartitionError> {
         let Some(split) = self.shared.index_waiters.split_point(&entries) else {
             return self.apply_batch(entries);
         };
         let rest = entries.split_off(split);
         let mut results = self.apply_batch(entries)?;
-        results.extend(self.apply(rest)?);
+        results.extend(self.apply_entries(rest)?);
         Ok(results)
     }
 
     fn apply_batch(
         &mut self,
         entries: Vec<(Position, Payload)>,
-    ) -> Result<Vec<Answer>, PartitionError> {
+    ) -> Result<Vec<Vec<OperationResult>>, PartitionError> {
         if self.stopped {
             return Err(PartitionError::Stopped);
         }
@@ -74,7 +75,7 @@ impl Partition {
     fn write_all(
         &mut self,
         mut entries: IntoIter<(Position, Payload)>,
-    ) -> Result<Vec<Answer>, PartitionError> {
+    ) -> Result<Vec<Vec<OperationResult>>, PartitionError> {
         let prepared = self.prepare(&mut entries)?;
         let mut results = self.commit(prepared)?;
         while !entries.as_slice().is_empty() {
@@ -102,20 +103,20 @@ impl Partition {
         let mut results = Vec::with_capacity(entries.len());
         for (position, payload) in entries {
             if self.is_applied(context.row.position, position)? {
-                results.push(vec![Outcome::Skipped]);
+                results.push(vec![Err(OperationError::Skipped)]);
                 continue;
             }
             results.push(match payload {
-                Payload::Blank => Answer::new(),
+                Payload::Blank => Vec::new(),
                 Payload::Membership(bytes) => {
                     last_membership = Some((Some(position), bytes));
-                    Answer::new()
+                    Vec::new()
                 }
                 Payload::Command(bytes) => {
-                    let envelope = Envelope::decode_shared(self.settings.newest_level, &bytes)
+                    let batch = OperationBatch::decode_shared(self.settings.newest_level, &bytes)
                         .map_err(|error| PartitionError::Command { position, error })?;
                     context.level = codec::version(&bytes).map_or(Level::FIRST, Level);
-                    site::apply_envelope(envelope, position.index, &mut context)?
+                    site::apply_entry(batch, position.index, &mut context)?
                 }
             });
             context.row.position = Some(position);
@@ -169,7 +170,7 @@ impl Partition {
         Ok(found.index < expected)
     }
 
-    fn commit(&mut self, prepared: Prepared) -> Result<Vec<Answer>, PartitionError> {
+    fn commit(&mut self, prepared: Prepared) -> Result<Vec<Vec<OperationResult>>, PartitionError> {
         if prepared.row == self.row {
             // Every entry was applied before.
             return Ok(prepared.results);

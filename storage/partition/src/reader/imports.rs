@@ -3,30 +3,36 @@
 use roost_model::{Identity, Precondition, identity_key};
 
 use super::Reader;
-use crate::command::Command;
 use crate::error::PartitionError;
 use crate::op::is_runtime_module;
+use crate::operation::Operation;
 use crate::table::TWIN;
 
+#[doc(hidden)]
 impl Reader {
-    /// Strips unchanged sections of exported twins from `commands` before proposing, so that reimporting an export is
+    /// Strips unchanged sections of exported twins from `operations` before proposing, so that reimporting an export is
     /// idempotent. Edge runtime modules already exist, with default twins, when their own lines are applied.
     ///
     /// A twin write between this check and the apply is preserved, as if it were ordered after the import.
     ///
     /// # Errors
     /// Fails on a database error or a corrupt row.
-    pub fn leave_out_unchanged(&self, commands: &mut [Command]) -> Result<(), PartitionError> {
-        for at in 0..commands.len() {
-            let (earlier, rest) = commands.split_at_mut(at);
-            let Some(Command::PutIdentity(put)) = rest.first_mut() else {
+    pub fn strip_unchanged_twins(
+        &self,
+        operations: &mut [Operation],
+    ) -> Result<(), PartitionError> {
+        for at in 0..operations.len() {
+            let (earlier, rest) = operations.split_at_mut(at);
+            let Some(Operation::PutIdentity(put)) = rest.first_mut() else {
                 continue;
             };
             let identity = &put.draft.identity;
             let Some(imported) = put.twin.as_mut().filter(|twin| {
                 twin.precondition == Precondition::None
                     && twin.update.is_of_export()
-                    && !earlier.iter().any(|command| may_change(command, identity))
+                    && !earlier
+                        .iter()
+                        .any(|operation| may_change(operation, identity))
             }) else {
                 continue;
             };
@@ -39,15 +45,15 @@ impl Reader {
         Ok(())
     }
 
-    /// Returns the size of the stored twin that a command would rewrite or delete.
+    /// Returns the size of the stored twin that an operation would rewrite or delete.
     ///
     /// # Errors
     /// Fails on a database error.
-    pub fn twin_bytes_touched(&self, command: &Command) -> Result<usize, PartitionError> {
-        let identity = match command {
-            Command::PutIdentity(put) if put.twin.is_some() => &put.draft.identity,
-            Command::UpdateTwin(update) => &update.identity,
-            Command::DeleteIdentity(delete) => &delete.identity,
+    pub fn affected_twin_bytes(&self, operation: &Operation) -> Result<usize, PartitionError> {
+        let identity = match operation {
+            Operation::PutIdentity(put) if put.twin.is_some() => &put.draft.identity,
+            Operation::UpdateTwin(update) => &update.identity,
+            Operation::DeleteIdentity(delete) => &delete.identity,
             _ => return Ok(0),
         };
         let row = self.read(|rows, _| Ok(rows.get(TWIN, &identity_key(identity))?))?;
@@ -55,20 +61,20 @@ impl Reader {
     }
 }
 
-/// Returns whether `command` may change the identity's twin.
-fn may_change(command: &Command, identity: &Identity) -> bool {
-    match command {
-        Command::PutIdentity(put) => {
+/// Returns whether `operation` may change the identity's twin.
+fn may_change(operation: &Operation, identity: &Identity) -> bool {
+    match operation {
+        Operation::PutIdentity(put) => {
             let other = &put.draft.identity;
             let removes_edge_modules = put.draft.edge.is_none() && other.device == identity.device;
             other == identity
                 || (removes_edge_modules && !other.is_module() && is_runtime_module(identity))
         }
-        Command::DeleteIdentity(delete) => {
+        Operation::DeleteIdentity(delete) => {
             let other = &delete.identity;
             other == identity || (!other.is_module() && other.device == identity.device)
         }
-        Command::UpdateTwin(update) => {
+        Operation::UpdateTwin(update) => {
             let changes = update.tags.is_some() || update.desired.is_some();
             changes && update.identity == *identity
         }

@@ -4,12 +4,11 @@ use roost_model::file::{BlockRecord, FileContent, UploadId};
 use roost_model::{Level, Record, Timestamp, codec};
 
 use super::apply_each;
-use crate::command::{Command, Envelope};
 use crate::context::Context;
 use crate::error::PartitionError;
 use crate::log_entry::LogEntry;
 use crate::op::{AppendEvents, FileCommand, SiteCommand};
-use crate::outcome::Outcome;
+use crate::operation::{Operation, OperationBatch, OperationError};
 use crate::table::site::SiteMode;
 
 /// Bytes that a log entry names. They are not in the log, so a standby copies them before it replays the entry.
@@ -26,8 +25,8 @@ pub enum FileWrite {
 
 /// The entries that a replay applies. All are decoded before the first is applied, so that a refusal changes nothing.
 struct Plan {
-    envelopes: Vec<(Level, Envelope)>,
-    /// The index of the last entry, which may have no envelope.
+    batches: Vec<(Level, OperationBatch)>,
+    /// The index of the last entry, which may have no batch.
     last_index: u64,
     end: Option<LogEnd>,
 }
@@ -73,7 +72,7 @@ pub(super) fn apply(
         // The other site has been promoted, so it has read this site's log up to the seal.
         context.delete_slots()?;
     }
-    apply_envelopes(plan.envelopes, context)?;
+    apply_batches(plan.batches, context)?;
     let page_time = page_time.filter(|_| plan.end != Some(LogEnd::Diverged));
     context.set_site_mode(SiteMode::Following {
         epoch,
@@ -85,19 +84,19 @@ pub(super) fn apply(
     Ok(true)
 }
 
-/// Applies each envelope as the other site did, apart from the commands that change that site's own rows.
-fn apply_envelopes(
-    envelopes: Vec<(Level, Envelope)>,
+/// Applies each batch as the other site did, apart from the operations that change that site's own rows.
+fn apply_batches(
+    batches: Vec<(Level, OperationBatch)>,
     context: &mut Context<'_>,
 ) -> Result<(), PartitionError> {
     let outer = (context.at, context.level, context.hub.take());
-    for (level, envelope) in envelopes {
+    for (level, batch) in batches {
         context.level = level;
-        apply_each(envelope, context, |command, context| {
-            if command.as_slot_change().is_some() {
-                Ok(Outcome::Skipped)
+        apply_each(batch, context, |operation, context| {
+            if matches!(operation, Operation::ChangeSlot(_)) {
+                Ok(Err(OperationError::Skipped))
             } else {
-                command.apply(context)
+                operation.apply(context)
             }
         })?;
     }
@@ -111,7 +110,7 @@ impl Plan {
     /// Plans the entries after `applied`. Returns `None` if one is not replayable, or the first has diverged.
     fn new(entries: &[LogEntry], applied: u64, epoch: u64, level: Level) -> Option<Self> {
         let mut plan = Self {
-            envelopes: Vec::new(),
+            batches: Vec::new(),
             last_index: applied,
             end: None,
         };
@@ -119,13 +118,15 @@ impl Plan {
             if entry.position.index <= applied {
                 continue;
             }
-            if let Some((entry_level, envelope)) = entry.decode_for_replay(level).ok()? {
-                let ends = envelope.commands.iter();
-                plan.end = ends.filter_map(|command| LogEnd::of(command, epoch)).max();
+            if let Some((entry_level, batch)) = entry.decode_for_replay(level).ok()? {
+                let ends = batch.operations.iter();
+                plan.end = ends
+                    .filter_map(|operation| LogEnd::of(operation, epoch))
+                    .max();
                 if plan.end == Some(LogEnd::Diverged) {
                     return (plan.last_index > applied).then_some(plan);
                 }
-                plan.envelopes.push((entry_level, envelope));
+                plan.batches.push((entry_level, batch));
             }
             plan.last_index = entry.position.index;
             if plan.end.is_some() {
@@ -139,10 +140,13 @@ impl Plan {
 // === impl LogEnd ===
 
 impl LogEnd {
-    /// Classifies a command of a site that accepts writes in the epoch `current`. That site ignores the commands of
+    /// Classifies an operation of a site that accepts writes in the epoch `current`. That site ignores the operations of
     /// earlier epochs, and so does a replay.
-    fn of(command: &Command, current: u64) -> Option<Self> {
-        match *command.as_site_command()? {
+    fn of(operation: &Operation, current: u64) -> Option<Self> {
+        let Operation::SiteCommand(command) = operation else {
+            return None;
+        };
+        match **command {
             SiteCommand::Seal { epoch, .. } if current.checked_add(1) == Some(epoch) => {
                 Some(Self::Sealed)
             }
@@ -161,8 +165,8 @@ impl LogEnd {
 // === impl FileWrite ===
 
 impl FileWrite {
-    fn of(command: &Command) -> Option<Self> {
-        let Command::FileCommand(command) = command else {
+    fn of(operation: &Operation) -> Option<Self> {
+        let Operation::FileCommand(command) = operation else {
             return None;
         };
         match **command {
@@ -192,14 +196,14 @@ impl LogEntry {
     #[doc(hidden)]
     pub fn check_replayable(&self, level: Level) -> Result<Vec<FileWrite>, String> {
         let decoded = self.decode_for_replay(level)?;
-        Ok(decoded.map_or_else(Vec::new, |(_, envelope)| {
-            envelope.commands.iter().filter_map(FileWrite::of).collect()
+        Ok(decoded.map_or_else(Vec::new, |(_, batch)| {
+            batch.operations.iter().filter_map(FileWrite::of).collect()
         }))
     }
 
-    /// Returns the entry's level and envelope, if it has one. The result is the same in every release that supports
-    /// `level`, and nothing in the envelope can stop a replica.
-    fn decode_for_replay(&self, level: Level) -> Result<Option<(Level, Envelope)>, String> {
+    /// Returns the entry's level and batch, if it has one. The result is the same in every release that supports
+    /// `level`, and nothing in the batch can stop a replica.
+    fn decode_for_replay(&self, level: Level) -> Result<Option<(Level, OperationBatch)>, String> {
         let Some(entry_level) = codec::version(&self.command).map(Level) else {
             return Ok(None);
         };
@@ -213,15 +217,15 @@ impl LogEntry {
             ))
         };
         require(entry_level)?;
-        let envelope = Envelope::decode_shared(level, &self.command)
+        let batch = OperationBatch::decode_shared(level, &self.command)
             .map_err(|error| format!("entry {index} cannot be read: {error}"))?;
-        for command in &envelope.commands {
-            require(command.level())?;
-            if matches!(command, Command::AppendEvents(append) if !is_well_formed(append)) {
+        for operation in &batch.operations {
+            require(operation.level())?;
+            if matches!(operation, Operation::AppendEvents(append) if !is_well_formed(append)) {
                 return Err(format!("entry {index} holds malformed events"));
             }
         }
-        Ok(Some((entry_level, envelope)))
+        Ok(Some((entry_level, batch)))
     }
 }
 

@@ -8,7 +8,8 @@ use std::task::{Context, Wake, Waker};
 use roost_model::{GatewayGrant, GatewayProof, Grant, Level, Record, Timestamp};
 
 use super::support::{GROUP, Replica, create, edge, id, record};
-use crate::{DetachReason, EntryCommand};
+use crate::DetachReason;
+use crate::operation::RecordRelays;
 
 /// Creates the gateway `g`, attaches its child `c`, and returns the gateway's scope.
 fn gateway_with_child(level: Level) -> (Replica, String) {
@@ -86,10 +87,14 @@ fn a_relayed_message_counts_for_the_gateway_once_it_is_reported() {
     assert!(replica.reader().take_relays().is_empty());
 
     let earlier_gateway = format!("{scope}0");
-    replica.run(EntryCommand::RecordRelays(vec![(earlier_gateway, sent)]));
+    replica
+        .execute(RecordRelays(vec![(earlier_gateway, sent)]))
+        .unwrap();
     assert_eq!(last_message_at(&replica, "g"), Timestamp::NEVER);
     for at in [sent, Timestamp(1)] {
-        replica.run(EntryCommand::RecordRelays(vec![(scope.clone(), at)]));
+        replica
+            .execute(RecordRelays(vec![(scope.clone(), at)]))
+            .unwrap();
         assert_eq!(last_message_at(&replica, "g"), sent);
     }
 }

@@ -9,11 +9,12 @@ use roost_model::document::SiteRecord;
 use roost_model::{Identity, Level};
 
 use super::support::{GROUP, PARTITION, Replica};
+use crate::operation::OperationError;
 use crate::table::partition_row::PartitionRow;
 use crate::table::{self, membership, partition_row};
 use crate::{
-    BackupRow, Command, EntryCommand, LogEntry, LogPage, Outcome, PartitionBackup, Payload, Reader,
-    Rejection, SessionState, SiteCommand, SiteMode, SlotChange, begin_following,
+    BackupRow, Command, EntryCommand, LogEntry, LogPage, PartitionBackup, Payload, Reader,
+    SessionState, SiteCommand, SiteMode, SlotChange, begin_following,
 };
 
 const TIMELINE: u128 = 7;
@@ -48,9 +49,9 @@ fn promote(epoch: u64, is_forced: bool) -> SiteCommand {
 /// Runs a command at the newest level, and returns whether it has succeeded.
 fn succeeds(replica: &mut Replica, command: SiteCommand) -> bool {
     replica.level = Level::NEWEST;
-    match replica.run(command) {
-        Outcome::EntriesWritten(_) => true,
-        Outcome::Rejected(Rejection::PreconditionFailed) => false,
+    match replica.execute(command) {
+        Ok(()) => true,
+        Err(OperationError::WrongSiteMode) => false,
         other => panic!("unexpected: {other:?}"),
     }
 }

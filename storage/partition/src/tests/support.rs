@@ -17,6 +17,7 @@ use roost_model::{
 };
 use tempfile::TempDir;
 
+use crate::operation::{OperationBatch, OperationError, TypedOperation};
 use crate::{
     Answer, AppendEvents, Appended, Attach, Attached, Cadence, Command, CreateIdentity, Detach,
     DetachReason, EdgeKeys, Envelope, HubEvents, IndexPath, NewIdentity, Outcome, Partition,
@@ -133,6 +134,26 @@ impl Replica {
 
     pub(super) fn run(&mut self, command: impl Into<Command>) -> Outcome {
         self.propose(vec![command.into()]).remove(0)
+    }
+
+    /// Like [`Replica::run`], but returns the operation's own output or error.
+    pub(super) fn execute<O: TypedOperation>(
+        &mut self,
+        operation: O,
+    ) -> Result<O::Output, OperationError> {
+        self.now.0 += 1;
+        let batch = OperationBatch {
+            at: self.now,
+            operations: vec![operation.into()],
+            hub: self.hub.clone(),
+        };
+        let entry = (
+            self.next_position(),
+            Payload::Command(batch.encode_at(self.level)),
+        );
+        self.log.push(entry.clone());
+        let mut results = self.partition.apply_entries(vec![entry]).unwrap().remove(0);
+        Ok(O::extract_output(results.remove(0)?).unwrap())
     }
 
     pub(super) fn reject(&mut self, command: impl Into<Command>) -> Rejection {

@@ -12,9 +12,8 @@ use serde_json::json;
 
 use self::leader::{Leader, spec};
 use super::support::{PARTITION, id, merge, one_shot, update, update_twin};
-use crate::{
-    AcknowledgeAlarm, AlarmDryRun, EntryCommand, Outcome, PartitionBackup, TrimEvents, UpdateTwin,
-};
+use crate::operation::OperationError;
+use crate::{AcknowledgeAlarm, AlarmDryRun, PartitionBackup, TrimEvents, UpdateTwin};
 
 const TOO_WARM: &str = "$body.t > 8";
 
@@ -27,13 +26,15 @@ fn set_tags(leader: &mut Leader, name: &str, json: &str) {
 
 /// Returns whether the acknowledgement was accepted.
 fn acknowledge(leader: &mut Leader, since: Timestamp, by: &str) -> bool {
-    let command = EntryCommand::AcknowledgeAlarm(Box::new(AcknowledgeAlarm {
+    let command = AcknowledgeAlarm {
         device: id("a").device,
         rule: "r".to_owned(),
         since,
         by: by.to_owned(),
-    }));
-    !matches!(leader.replica.run(command), Outcome::Rejected(_))
+    };
+    let result = leader.replica.execute(command);
+    assert!(matches!(result, Ok(()) | Err(OperationError::AlarmNotOpen)));
+    result.is_ok()
 }
 
 #[test]

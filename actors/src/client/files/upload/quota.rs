@@ -81,7 +81,7 @@ impl OpenUpload {
         let charged = self
             .hub
             .change_files(self.partition, FileCommand::Charge { upload, size });
-        if let Err(error) = Box::pin(charged).await {
+        if let Err(error) = charged.await {
             tracing::debug!(%upload, ?error, "cannot charge a block to its upload");
         }
         self.hub.add_cached_overhead(self.partition, size).await;

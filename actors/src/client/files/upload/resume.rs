@@ -52,7 +52,9 @@ impl OpenUpload {
     pub async fn block_list(&self) -> Result<BlockList, FileError> {
         let store = self.hub.context.files.store()?;
         let sources = self.block_sources().await?;
-        Ok(Box::pin(store.block_list(self.partition, self.upload.id, &sources)).await?)
+        Ok(store
+            .block_list(self.partition, self.upload.id, &sources)
+            .await?)
     }
 
     /// Records a block in the log. This must succeed before the block is acknowledged.

@@ -54,7 +54,7 @@ impl MetaState {
                 is_changed = true;
             }
         }
-        let settings = self.settings(hub)?;
+        let settings = self.settings_mut(hub)?;
         settings.revision = (settings.revision + u64::from(is_changed)).max(step.settings_revision);
         Ok(MetaOutcome::Done)
     }
@@ -82,7 +82,7 @@ impl MetaState {
             CopiedItem::Settings(source) => {
                 let own = self.units.get(&hub).ok_or(MetaRejection::UnknownUnit)?;
                 let settings = self.localize(hub, &own.settings, &source);
-                *self.settings(hub)? = settings;
+                *self.settings_mut(hub)? = settings;
             }
             CopiedItem::Routing(Some(routing)) => drop(self.routing.insert(hub, routing)),
             CopiedItem::Routing(None) => drop(self.routing.remove(&hub)),

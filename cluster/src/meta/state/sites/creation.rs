@@ -196,6 +196,7 @@ mod tests {
 
     use super::*;
     use crate::ids::FIRST_HUB;
+    use crate::meta::MetaError;
     use crate::meta::samples::{new_hub, nodes, put_document, set_role, with_hubs};
     use crate::meta::{MetaCommand, MetaEntry, Reservation, RestoreCommand, SiteChange};
 
@@ -206,7 +207,7 @@ mod tests {
     }
 
     fn set_aliases(state: &mut MetaState, hub: HubId, aliases: &[&str]) {
-        state.settings(hub).unwrap().configuration.aliases = names(aliases);
+        state.settings_mut(hub).unwrap().configuration.aliases = names(aliases);
     }
 
     fn restore_step(state: &mut MetaState, step: RestoreCommand) {
@@ -357,8 +358,9 @@ mod tests {
         let expected = Box::new(state.site(FIRST_HUB));
         let next = Box::new(expected.in_epoch(1, SiteRole::Demoted));
         let at = Timestamp(1);
-        let demotion = state.change_site(FIRST_HUB, SiteChange::Replace { expected, next, at });
-        assert_eq!(demotion, Err(MetaRejection::NOT_PRIMARY));
+        let demotion = MetaEntry::Site(FIRST_HUB, SiteChange::Replace { expected, next, at });
+        let refusal = MetaError::NotPrimary(SiteRole::Replacing).into_wire();
+        assert_eq!(state.apply(demotion), MetaOutcome::Rejected(refusal));
     }
 
     #[test]

@@ -6,7 +6,7 @@ use roost_model::{NodeId, Precondition, Timestamp};
 use super::*;
 use crate::control::hub_admin::new_cluster_key;
 use crate::meta::samples::{put_document, set_role, with_hubs};
-use crate::meta::{AccessCommand, AddressCommand, CopiedItem, CopyStep, MetaEntry};
+use crate::meta::{AccessCommand, AddressCommand, CopiedItem, CopyStep};
 
 const HUB: HubId = HubId(1);
 const FORCED: SiteRole = SiteRole::Promoting { is_forced: true };
@@ -17,11 +17,19 @@ fn with_role(role: SiteRole) -> MetaState {
     state
 }
 
+/// Applies a command, and returns the error that its proposer would see.
+fn propose(state: &mut MetaState, command: MetaCommand) -> Result<(), MetaError> {
+    match state.apply(command) {
+        MetaOutcome::Rejected(rejection) => Err(state.decode_rejection(HUB, rejection)),
+        _ => Ok(()),
+    }
+}
+
 fn configure(
     state: &mut MetaState,
     hub: HubId,
     change: impl FnOnce(&mut HubConfiguration),
-) -> Result<(), MetaRejection> {
+) -> Result<(), MetaError> {
     let settings = &state.units[&hub].settings;
     let mut configuration = Box::new(settings.configuration.clone());
     change(&mut configuration);
@@ -30,10 +38,10 @@ fn configure(
         configuration,
         read: settings.etag,
     };
-    state.try_apply(command).map(drop)
+    propose(state, command)
 }
 
-fn set_aliases(state: &mut MetaState, hub: HubId, names: &[&str]) -> Result<(), MetaRejection> {
+fn set_aliases(state: &mut MetaState, hub: HubId, names: &[&str]) -> Result<(), MetaError> {
     let aliases = names.iter().map(|name| HubName::parse(name).unwrap());
     configure(state, hub, |hub| hub.aliases = aliases.collect())
 }
@@ -145,7 +153,7 @@ fn an_unreadable_site_record_counts_as_demoted() {
         bytes: Some(vec![u8::MAX].into()),
         read: None,
     };
-    state.try_apply(command).unwrap();
+    propose(&mut state, command).unwrap();
     assert_eq!(state.site_role(HUB), SiteRole::Demoted);
     assert_eq!(state.site(HUB).role, SiteRole::Demoted);
 }
@@ -155,7 +163,7 @@ fn only_a_primary_changes_what_is_copied_and_each_change_raises_the_revision() {
     let mut primary = with_role(SiteRole::Primary);
     for command in copied_changes() {
         let revision = primary.standby_revision(HUB);
-        primary.try_apply(command).unwrap();
+        propose(&mut primary, command).unwrap();
         assert!(primary.standby_revision(HUB) > revision);
     }
     for role in [
@@ -168,10 +176,13 @@ fn only_a_primary_changes_what_is_copied_and_each_change_raises_the_revision() {
         assert_eq!(state.site_role(HUB), role);
         let before = state.clone();
         for command in copied_changes() {
-            assert_eq!(state.try_apply(command), Err(MetaRejection::NOT_PRIMARY));
+            assert_eq!(
+                propose(&mut state, command),
+                Err(MetaError::NotPrimary(role))
+            );
         }
         let refusal = set_aliases(&mut state, HUB, &["other.local"]).unwrap_err();
-        let message = state.describe_rejection(HUB, &refusal);
+        let message = refusal.to_string();
         assert_eq!(Some(message.as_str()), role.refusal());
         assert_eq!(state, before);
     }
@@ -191,7 +202,7 @@ fn a_standby_changes_what_is_site_local() {
         MetaCommand::Address(IpAddr::from([10, 0, 0, 9]), add),
         MetaCommand::DeleteUnit(HUB),
     ] {
-        state.try_apply(command).unwrap();
+        propose(&mut state, command).unwrap();
     }
 }
 
@@ -200,7 +211,7 @@ fn a_primary_with_another_site_is_not_renamed() {
     let mut state = with_role(SiteRole::Primary);
     let rename = |hub: &mut HubConfiguration| hub.name = HubName::parse("new.local").unwrap();
     let refusal = configure(&mut state, HUB, rename).unwrap_err();
-    let message = state.describe_rejection(HUB, &refusal);
+    let message = refusal.to_string();
     assert!(message.contains("roost standby remove"), "{message}");
     assert_eq!(configure(&mut state, HubId(0), rename), Ok(()));
 }
@@ -209,10 +220,10 @@ fn a_primary_with_another_site_is_not_renamed() {
 fn a_copy_keeps_the_versions_of_the_source_and_deletes_what_the_source_lacks() {
     let mut source = with_role(SiteRole::Primary);
     for command in copied_changes() {
-        source.try_apply(command).unwrap();
+        propose(&mut source, command).unwrap();
     }
     let mut standby = with_hubs(&[1, 1]);
-    standby.try_apply(put_access("old")).unwrap();
+    propose(&mut standby, put_access("old")).unwrap();
     set_role(&mut standby, HUB, 1, SiteRole::Standby);
     copy(&mut standby, &source);
     assert_eq!(standby.units[&HUB].settings, source.units[&HUB].settings);
@@ -250,11 +261,11 @@ fn a_copy_leaves_out_what_is_site_local_or_taken() {
     let names = ["10.0.0.1", "a.local", "localhost", "taken.local"];
     set_aliases(&mut source, HUB, &names).unwrap();
     let ceilings = |id| put_document(HUB, id, Some(1), None);
-    source.try_apply(ceilings("source")).unwrap();
+    propose(&mut source, ceilings("source")).unwrap();
     let mut standby = with_role(SiteRole::Standby);
     set_aliases(&mut standby, HubId(0), &["taken.local"]).unwrap();
     set_aliases(&mut standby, HUB, &["10.1.0.1"]).unwrap();
-    standby.try_apply(ceilings("own")).unwrap();
+    propose(&mut standby, ceilings("own")).unwrap();
     let revision = standby.units[&HUB].settings.revision;
 
     copy(&mut standby, &source);
@@ -277,7 +288,7 @@ fn a_certificate_raises_only_the_revision_of_its_own_hub_and_only_with_another_s
             key_pem: "key".to_owned(),
         };
         let command = MetaCommand::SetCertificate(hub, Some(certificate));
-        state.try_apply(command).unwrap();
+        propose(&mut state, command).unwrap();
         [HubId(0), HUB].map(|hub| state.standby_revision(hub).unwrap())
     };
     assert_eq!(set(HubId(0)), [1, 1]);

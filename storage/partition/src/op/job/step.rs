@@ -166,7 +166,9 @@ impl StepTargets {
         let updated = match update.apply(context) {
             Ok(updated) => updated,
             Err(Stop::Failed(error)) => return Err(error),
-            Err(Stop::Rejected(rejection)) => return Ok(Err(ApplyFailure::TwinUpdate(rejection))),
+            Err(Stop::Rejected(error)) => {
+                return Ok(Err(ApplyFailure::TwinUpdate(error.to_rejection())));
+            }
         };
         record.state = timeout.map_or(TargetState::Completed, |timeout| TargetState::Awaiting {
             deadline: context.at.saturating_add(timeout),

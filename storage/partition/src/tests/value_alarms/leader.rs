@@ -9,9 +9,10 @@ use roost_model::kv::{Key, Keyspace};
 use roost_model::{Level, Precondition};
 use serde_json::Value;
 
+use crate::operation::EvaluateAlarms;
 use crate::tests::backups::restored;
 use crate::tests::support::{Replica, id, one_shot};
-use crate::{AlarmMonitor, DeleteIdentity, EntryCommand, Outcome, ValueMonitor};
+use crate::{AlarmMonitor, DeleteIdentity, EntryCommand, ValueMonitor};
 
 /// Has at most one rule, which is named `r`.
 pub(super) struct Leader {
@@ -19,7 +20,7 @@ pub(super) struct Leader {
     pub(super) silence: AlarmMonitor,
     pub(super) values: ValueMonitor,
     /// The evaluations that were applied.
-    pub(super) applied: Vec<EntryCommand>,
+    pub(super) applied: Vec<EvaluateAlarms>,
     pub(super) gaps: usize,
     /// Last, so that the monitors do not keep its database open.
     pub(super) replica: Replica,
@@ -98,9 +99,8 @@ impl Leader {
             return step.has_backlog;
         };
         let hub = "hub".to_owned();
-        let command = EntryCommand::EvaluateAlarms { hub, evaluation };
-        let outcome = self.replica.run(command.clone());
-        assert!(matches!(outcome, Outcome::EntriesWritten(_)), "{outcome:?}");
+        let command = EvaluateAlarms { hub, evaluation };
+        self.replica.execute(command.clone()).unwrap();
         self.applied.push(command);
         true
     }

@@ -4,7 +4,7 @@ use roost_model::Timestamp;
 use serde_json::Value;
 
 use super::leader::{Leader, spec};
-use crate::Outcome;
+use crate::operation::OperationError;
 
 const DEVICES: [&str; 3] = ["a", "b", "c"];
 
@@ -156,8 +156,8 @@ impl History {
             }
             92..95 => {
                 if let Some(repeated) = self.leader.applied.last().cloned() {
-                    let outcome = self.leader.replica.run(repeated);
-                    assert!(matches!(outcome, Outcome::Rejected(_)));
+                    let outcome = self.leader.replica.execute(repeated);
+                    assert_eq!(outcome, Err(OperationError::StaleEvaluation));
                 }
             }
             95..99 => self.change(device),

@@ -13,6 +13,7 @@ use super::*;
 use crate::DetachReason;
 use crate::hub_events::HubEvents;
 use crate::op::{EdgeKeys, ImportedTwin, NewIdentity, PutMode, RegistryLimits, WhichKey};
+use crate::operation::OperationBatch;
 use crate::will::Will;
 
 fn symmetric(byte: u8) -> SymmetricKeys {
@@ -262,7 +263,7 @@ fn an_envelope_of_a_higher_level_is_refused() {
     let bytes = envelope.encode_at(Level::NEWEST);
     assert_eq!(Envelope::decode(&bytes), Ok(envelope.clone()));
     let refused = |bytes: &[u8], level| {
-        let decoded = Envelope::decode_up_to(level, bytes);
+        let decoded = OperationBatch::decode_up_to(level, bytes);
         matches!(decoded, Err(CodecError::UnknownVersion { .. }))
     };
     assert!(refused(&bytes, Level::FIRST));
@@ -295,8 +296,8 @@ fn an_entry_of_telemetry_shares_its_records_and_decodes_like_any_other() {
         hub,
     };
     let bytes = envelope(vec![append.clone()], None).encode_at(Level::NEWEST);
-    let decoded = Envelope::decode_shared(Level::NEWEST, &bytes).unwrap();
-    let [Command::AppendEvents(shared)] = &decoded.commands[..] else {
+    let decoded = OperationBatch::decode_shared(Level::NEWEST, &bytes).unwrap();
+    let [Operation::AppendEvents(shared)] = &decoded.operations[..] else {
         panic!("{decoded:?}");
     };
     assert!(bytes.as_ptr_range().contains(&shared.records.as_ptr()));
@@ -318,8 +319,8 @@ fn an_entry_of_telemetry_shares_its_records_and_decodes_like_any_other() {
     );
     for input in inputs {
         for newest in [Level::FIRST, Level::NEWEST] {
-            let expected = Envelope::decode_up_to(newest, &input);
-            assert_eq!(Envelope::decode_shared(newest, &input), expected);
+            let expected = OperationBatch::decode_up_to(newest, &input);
+            assert_eq!(OperationBatch::decode_shared(newest, &input), expected);
         }
     }
 }
