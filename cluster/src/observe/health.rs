@@ -181,7 +181,8 @@ impl Shared {
     /// Whether a group has a leader, or had one until a moment ago and is electing the next one.
     fn has_recent_leader(&self, group: &Group) -> bool {
         let mut leader_last_seen = self.leader_last_seen.lock();
-        if self.live_leader(group).is_some() {
+        let is_current = |leader| leader == self.me || self.server.has_heard_leader(group.id);
+        if self.live_leader(group).is_some_and(is_current) {
             leader_last_seen.insert(group.id, Instant::now());
             return true;
         }
