@@ -58,7 +58,7 @@ pub(crate) async fn switch_to_keys(
     } = operation
         && draft.authentication.is_none()
     {
-        let current = Box::pin(hub.identity(&draft.identity)).await?;
+        let current = hub.identity(&draft.identity).await?;
         if !matches!(current.record.authentication, Authentication::Sas(_)) {
             draft.authentication = Some(Authentication::Sas(SymmetricKeys {
                 primary: new_key()?,

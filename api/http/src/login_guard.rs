@@ -114,10 +114,7 @@ impl LoginGuard {
         let Err(refusal) = check_profile(hub, device, login.profile.as_deref()) else {
             return Ok(());
         };
-        let old = Box::pin(hub.identity(&draft.identity))
-            .await?
-            .record
-            .authentication;
+        let old = hub.identity(&draft.identity).await?.record.authentication;
         (draft.authentication == Some(old))
             .then_some(())
             .ok_or(refusal)
@@ -155,7 +152,7 @@ impl LoginGuard {
 
 /// Returns a device's MQTT login, or an empty login if the device has none or does not exist.
 async fn read_login(hub: &HubClient, device: &DeviceId) -> Result<Login, ApiError> {
-    let login = match Box::pin(hub.login(device)).await {
+    let login = match hub.login(device).await {
         Err(error) if error.code() == ErrorCode::DeviceNotFound => None,
         view => view?.login,
     };

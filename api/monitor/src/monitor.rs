@@ -110,7 +110,7 @@ impl Monitor {
     pub async fn problems(&self, edge: &Edge) -> HubProblems {
         let hub = self.hub(edge);
         let overview = hub.overviews.get(edge.client()).await;
-        Box::pin(hub.problems.get(edge.client(), &overview)).await
+        hub.problems.get(edge.client(), &overview).await
     }
 
     /// Returns the lag of all consumer groups.

@@ -405,7 +405,7 @@ impl Claim {
                 row: caller.row.as_ref(),
                 operation: &operation,
             };
-            if let Some((placed, has_written)) = Box::pin(placement.try_assign_directly()).await? {
+            if let Some((placed, has_written)) = placement.try_assign_directly().await? {
                 after.assignment = Some(placement.assignment(placed));
                 after.progress = Progress::Assigned {
                     substatus: placed.substatus,

@@ -48,7 +48,7 @@ pub(crate) fn start(edge: &Edge, registration: &Registration) -> bool {
     let id = registration.id.clone();
     let number = registration.number;
     edge.runtime().spawn(async move {
-        Box::pin(run(&own_hub, &id, number)).await;
+        run(&own_hub, &id, number).await;
         drop(running);
     });
     true

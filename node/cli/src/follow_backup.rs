@@ -74,12 +74,12 @@ async fn run_sessions(
     has_slot: &AtomicBool,
 ) -> anyhow::Result<()> {
     let identify = async || Source::identify(client, archive, options).await;
-    let mut source = Box::pin(retry_while_unavailable(&identify)).await?;
+    let mut source = retry_while_unavailable(&identify).await?;
     let _lock = archive.lock(&source.admission.first_name).await?;
     let holder = holder_of(&archive.location()?);
     source.check_target(&holder).await?;
     let acquire = async || source.acquire_slot(&holder).await;
-    let mut slot = Box::pin(retry_while_unavailable(acquire)).await?;
+    let mut slot = retry_while_unavailable(acquire).await?;
     has_slot.store(true, Ordering::Relaxed);
     loop {
         let session_client = client.at_primary(source.epoch);
@@ -114,7 +114,7 @@ async fn run_sessions(
                 let source = identify().await?;
                 anyhow::Ok((source.acquire_slot(&holder).await?, source))
             };
-            match Box::pin(restart).await {
+            match restart.await {
                 Ok(restarted) => break restarted,
                 Err(error) if error.is::<WrongArchive>() => return Err(error),
                 Err(error) if status_of(&error) == Some(StatusCode::CONFLICT) => return Err(error),

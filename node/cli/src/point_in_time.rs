@@ -83,9 +83,9 @@ impl PointArgs {
         let archive = Archive::open(input, &self.store)?;
         let at = match self.at {
             Some(at) => at,
-            None => RestoreTime::At(Box::pin(self.ask_hub(target)).await?),
+            None => RestoreTime::At(self.ask_hub(target).await?),
         };
-        let plan = Box::pin(archive.resolve(at, self.timeline.as_deref())).await?;
+        let plan = archive.resolve(at, self.timeline.as_deref()).await?;
         Ok(Some(plan))
     }
 

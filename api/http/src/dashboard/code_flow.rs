@@ -323,7 +323,7 @@ async fn finish(
         &flow.verifier,
         &flow.nonce,
     );
-    let sign_in = Box::pin(sign_in).await.map_err(reveal_cause)?;
+    let sign_in = sign_in.await.map_err(reveal_cause)?;
     let session = Session::begin_for_user(dashboard, edge, sign_in, client.cookie_key.clone())?;
     Ok(redirect_to_page(edge)
         .append_header(session.issue_cookie(dashboard, request)?)

@@ -91,7 +91,7 @@ pub(super) async fn check_has_keys(
 }
 
 async fn read(hub: &HubClient, identity: &Identity) -> Result<Option<IdentityRecord>, ApiError> {
-    match Box::pin(hub.identity(identity)).await {
+    match hub.identity(identity).await {
         Ok(view) => Ok(Some(view.record)),
         Err(error)
             if matches!(

@@ -85,7 +85,7 @@ async fn store_in_order(
 ) -> Vec<(u64, UncheckedIds, ApiError)> {
     let mut failures = Vec::new();
     for (line, change) in changes {
-        if let Err(refusal) = Box::pin(change_login(&hub, &device, change)).await {
+        if let Err(refusal) = change_login(&hub, &device, change).await {
             let name = UncheckedIds {
                 device: device.to_string(),
                 ..UncheckedIds::default()

@@ -64,7 +64,7 @@ pub(super) async fn run(
         totals: ImportTotals::default(),
         new_keys: 0,
     };
-    let abort_reason = Box::pin(preview.read_body(chunks)).await.err();
+    let abort_reason = preview.read_body(chunks).await.err();
     let result = ImportReport::result(preview.progress, 0, preview.new_keys, abort_reason);
     let line = result.with_totals(preview.totals).to_line();
     // Sending fails only if the client has disconnected or stopped reading.
@@ -133,7 +133,7 @@ impl Preview {
             offload::always(move || Ok(Vec::from_iter(batch.into_iter().filter_map(parse))));
         let mut lines = Vec::new();
         for (number, (name, line)) in parsed.await? {
-            lines.push((number, name, Box::pin(self.check(line)).await));
+            lines.push((number, name, self.check(line).await));
         }
         let valid = lines.iter().filter_map(|(.., line)| line.as_ref().ok());
         let named = valid.map(|line| (line.operation.identity().clone(), line.login.is_some()));

@@ -168,9 +168,9 @@ pub(crate) async fn resolve_line(
         _ => hub.check_space(OperationClass::Registry)?,
     }
     if let Some(change) = line.thumbprint_change {
-        Box::pin(change_thumbprints(hub, &mut line.operation, change)).await?;
+        change_thumbprints(hub, &mut line.operation, change).await?;
     } else if line.has_chosen_type {
-        Box::pin(check_has_keys(hub, &line.operation)).await?;
+        check_has_keys(hub, &line.operation).await?;
         crate::credentials::switch_to_keys(hub, &mut line.operation).await?;
     }
     Ok((line.operation, line.login))

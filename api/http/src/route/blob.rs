@@ -155,7 +155,7 @@ async fn read(call: &Call) -> Result<HttpResponse, FileFailure> {
         return files::download_link(call, token).await;
     }
     if call.principal.is_none() && operation(call, &["blocklist"])?.is_some() {
-        return Box::pin(get_list(call)).await;
+        return get_list(call).await;
     }
     operation(call, &[])?;
     let file = match call.principal {
@@ -188,7 +188,7 @@ async fn get_list(call: &Call) -> Result<HttpResponse, FileFailure> {
             format!("invalid blocklisttype {kind:.64}: must be committed, uncommitted or all");
         return Err(FileFailure::new(BlobCode::InvalidQueryParameterValue, text));
     }
-    let blocks = Box::pin(upload.block_list()).await?;
+    let blocks = upload.block_list().await?;
     let mut response = HttpResponse::Ok();
     match upload.file() {
         Some(file) => files::add_version_headers(&mut response, file),
@@ -240,16 +240,18 @@ async fn write_to(
     match operation {
         Some("block") => {
             let id = block_list::parse_id(call.query.get("blockid")?.unwrap_or_default())?;
-            Box::pin(upload.put_block(id, body.stream(md5))).await?;
+            upload.put_block(id, body.stream(md5)).await?;
         }
         Some(_) => {
-            let file = Box::pin(put_list(upload, headers, body, md5)).await?;
+            let file = put_list(upload, headers, body, md5).await?;
             files::add_version_headers(&mut response, &file);
         }
         None => {
             let properties = files::properties(headers, true)?;
             let condition = files::write_condition(headers, upload.file())?;
-            let file = Box::pin(upload.put_whole(body.stream(md5), properties, condition)).await?;
+            let file = upload
+                .put_whole(body.stream(md5), properties, condition)
+                .await?;
             files::add_version_headers(&mut response, &file);
         }
     }

@@ -101,7 +101,7 @@ async fn connection_response(call: &Call, identity: &Identity) -> HandlerResult 
             view.last_activity_at = view.last_activity_at.max(connection.from);
             view.last_ending = Some(ending);
         }
-        Box::pin(add_clients(call, identity, &mut view)).await?;
+        add_clients(call, identity, &mut view).await?;
     }
     let state = if view.session.is_some() {
         "Connected"
@@ -147,7 +147,7 @@ async fn correct_ends(call: &Call, history: &mut [history::Connection], causes: 
     if !history.iter().any(is_uncertain) {
         return;
     }
-    let outages = Box::pin(roost_monitor::cluster_history(call.edge())).await;
+    let outages = roost_monitor::cluster_history(call.edge()).await;
     for connection in history {
         if let Some(at) = outages.node_lost_at(connection) {
             connection.end = Some((at, ConnectionEnd::Detached(DetachReason::NodeLost)));

@@ -57,12 +57,7 @@ pub(crate) async fn post(mut call: Call) -> HandlerResult {
     } else {
         parse_devicebound(call.headers(), body)?
     };
-    Box::pin(roost_broker::check_command(
-        call.hub(),
-        &identity,
-        &draft.content,
-    ))
-    .await?;
+    roost_broker::check_command(call.hub(), &identity, &draft.content).await?;
     let enqueued = call.hub().enqueue(&identity, draft).await?;
     let document = EnqueuedDocument::from(&enqueued);
     respond::with_status(StatusCode::CREATED, &document)

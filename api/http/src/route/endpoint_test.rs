@@ -22,7 +22,7 @@ pub(crate) async fn run(call: Call) -> HandlerResult {
     let test = call
         .hub()
         .test_endpoint(call.params.get("name"), sends_message);
-    let (node, report) = Box::pin(test).await?;
+    let (node, report) = test.await?;
     let mut result = EndpointTestResult::default();
     result.passed = !report.has_failed();
     result.node = node.get();

@@ -68,7 +68,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
         (status = 409), (status = 412), (status = 413), (status = 503))))]
 pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let mut body = StreamingBody::take(&mut call)?;
-    let file = match Box::pin(store(&call, &mut body)).await {
+    let file = match store(&call, &mut body).await {
         Ok(file) => File::new(file, &call.edge().hub()),
         Err(failure) => {
             body.discard().await;

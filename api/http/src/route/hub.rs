@@ -52,7 +52,7 @@ pub(crate) async fn patch(mut call: Call) -> HandlerResult {
         .get("name")
         .is_some_and(|name| *name != current["name"])
     {
-        Box::pin(store_original_name(&call)).await?;
+        store_original_name(&call).await?;
     }
     hub_response(&call.hub().change_settings(changes, precondition).await?)
 }

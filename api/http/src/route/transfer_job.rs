@@ -107,7 +107,7 @@ pub(crate) async fn create(mut call: Call) -> HandlerResult {
             }
         }
     }
-    let job = Box::pin(call.hub().create_transfer_as(id, spec, &origin)).await?;
+    let job = call.hub().create_transfer_as(id, spec, &origin).await?;
     let mut document = TransferJobDocument::from(job);
     if document.kind == TransferKind::Import && call.hub().level() < Level::V0_5 {
         let label = call.hub().unit().label();

@@ -106,7 +106,7 @@ impl Administration {
     ) -> Outcome {
         let after = change.evaluate(parser, stored)?;
         if let Some(after) = &after {
-            Box::pin(self.check_logins(parser.settings, stored, after)).await?;
+            self.check_logins(parser.settings, stored, after).await?;
         } else if stored.is_some_and(|stored| stored.policy == AllocationPolicy::Custom)
             && !self.is_owner()
             && self

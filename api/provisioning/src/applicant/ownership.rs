@@ -35,7 +35,7 @@ impl AuthenticatedDevice {
         let hub = settings.open(own_hub, &assignment.hub)?;
         let device = &assignment.device;
         let identity = Identity::device(device.clone());
-        let record = match Box::pin(hub.client().identity(&identity)).await {
+        let record = match hub.client().identity(&identity).await {
             Ok(view) => view.record,
             Err(error) if error.code() == ErrorCode::DeviceNotFound => return Ok(None),
             Err(error) => return Err(error.into()),

@@ -36,7 +36,7 @@ pub(super) async fn prepare_authentication(
             thumbprints.secondary.clone_from(&thumbprints.primary);
         }
         (Authentication::CertificateAuthority, Proof::Certificate { chain, .. }) => {
-            Box::pin(store_intermediates(hub, device, chain)).await?;
+            store_intermediates(hub, device, chain).await?;
         }
         _ => {}
     }

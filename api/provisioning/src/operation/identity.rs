@@ -113,7 +113,7 @@ impl Placement<'_> {
             return Ok(());
         }
         let device = &record.identity.device;
-        let view = Box::pin(hub.client().login(device)).await?;
+        let view = hub.client().login(device).await?;
         if view.login.is_none() {
             return Ok(());
         }

@@ -26,17 +26,17 @@ pub(super) async fn run(
 ) -> Result<Registration, Error> {
     let operation = placement.operation;
     let result = match &operation.step {
-        Step::Allocate(call) => Box::pin(allocate(placement, call)).await,
-        Step::DisableOld => Box::pin(disable_old(placement)).await,
-        Step::Create => Box::pin(create(placement, row.number)).await,
+        Step::Allocate(call) => allocate(placement, call).await,
+        Step::DisableOld => disable_old(placement).await,
+        Step::Create => create(placement, row.number).await,
         Step::Enable {
             placed,
             status,
             reason,
-        } => Box::pin(enable(placement, *placed, *status, reason.clone())).await,
-        Step::DeleteOld(placed) => Box::pin(delete_old(placement, *placed)).await,
+        } => enable(placement, *placed, *status, reason.clone()).await,
+        Step::DeleteOld(placed) => delete_old(placement, *placed).await,
         Step::RollBack(cause) => {
-            let undone = Box::pin(roll_back(placement, row.number)).await;
+            let undone = roll_back(placement, row.number).await;
             undone.map(|()| Next::Failed(cause.clone()))
         }
     };

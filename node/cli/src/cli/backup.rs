@@ -106,7 +106,7 @@ enum BackupCommand {
 impl BackupArgs {
     pub(super) async fn execute(mut self) -> anyhow::Result<()> {
         let Some(command) = self.command.take() else {
-            return Box::pin(self.back_up()).await;
+            return self.back_up().await;
         };
         match *command {
             BackupCommand::List(args) => args.execute().await,

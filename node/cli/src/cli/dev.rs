@@ -121,11 +121,11 @@ impl DevArgs {
             until_stdin_closes: self.until_stdin_closes,
         };
         let populate = async |manifest: &Manifest| {
-            if is_new && let Err(error) = Box::pin(owner::set_link_host(manifest)).await {
+            if is_new && let Err(error) = owner::set_link_host(manifest).await {
                 input::warn(&format!("cannot set jobs.link_host: {error:#}"));
             }
             let changes_hub = self.plaintext || devices.is_some() || self.demo;
-            if changes_hub && !is_new && Box::pin(owner::is_at_standby(manifest)).await {
+            if changes_hub && !is_new && owner::is_at_standby(manifest).await {
                 input::warn(
                     "this site is not the hub's primary, so --plaintext, --devices and --demo do not change the hub",
                 );
@@ -138,7 +138,7 @@ impl DevArgs {
                 devices.import(manifest).await?;
             }
             if self.demo {
-                Box::pin(demo::start(manifest)).await.map(Some)
+                demo::start(manifest).await.map(Some)
             } else {
                 Ok(None)
             }

@@ -119,7 +119,7 @@ impl ImportArgs {
         };
         let import = import.with_generations(generations);
         let confirmation = confirm_old_node(self.confirm, &file);
-        let imported = Box::pin(import.run_avoiding_old_nodes(confirmation)).await?;
+        let imported = import.run_avoiding_old_nodes(confirmation).await?;
         if imported.without_generation > 0 {
             let lines = format_count(imported.without_generation, &imported);
             eprintln!(

@@ -90,7 +90,7 @@ impl LoginArgs {
         let issuers = client.get(&["admin", "sign-in"], &[]).await?.json().await?;
         let issuer = choose(issuers, self.issuer.as_deref())?;
         let provider = self.provider(&issuer)?;
-        let tokens = Box::pin(run_device_flow(&provider, &issuer)).await?;
+        let tokens = run_device_flow(&provider, &issuer).await?;
         let token = tokens.access_token.clone();
         let login = Login {
             hub: hub.to_string(),

@@ -143,7 +143,7 @@ impl MonitorEventsArgs {
             );
         }
         if self.is_range() {
-            return Box::pin(self.print_range(&client)).await;
+            return self.print_range(&client).await;
         }
         let starts = self.start_positions(&stream);
         if !self.json {

@@ -170,7 +170,7 @@ enum Destination {
 
 impl RestoreArgs {
     pub(super) async fn execute(mut self) -> anyhow::Result<()> {
-        let checked = Box::pin(self.check()).await;
+        let checked = self.check().await;
         let (plan, destination, folder) = checked.context(NOTHING_RESTORED)?;
         if let Some(folder) = &folder {
             if let Some(plan) = plan {
@@ -179,13 +179,13 @@ impl RestoreArgs {
                     _ => Scope::ALL,
                 };
                 let out = self.out.as_deref();
-                Box::pin(replay_into(plan, &mut self.input, scope, folder, out)).await?;
+                replay_into(plan, &mut self.input, scope, folder, out).await?;
             }
             if let Some(count) = self.partitions {
                 self.add_partitions(count, folder.path())?;
             }
         }
-        Box::pin(self.write(destination, folder)).await
+        self.write(destination, folder).await
     }
 
     /// Checks the input, the destination and the folder for temporary files, if one is needed.
@@ -215,7 +215,7 @@ impl RestoreArgs {
             .as_ref()
             .filter(|_| plan.is_some() && self.is_partial())
         {
-            Box::pin(self.undo.confirm_before_replay(&self.target, hub)).await?;
+            self.undo.confirm_before_replay(&self.target, hub).await?;
         }
         let folder = is_converted
             .then(|| self.point.create_folder())
@@ -227,7 +227,7 @@ impl RestoreArgs {
         let space = further
             .iter()
             .fold(first.space, |sum, preview| sum + preview.space);
-        let destination = Box::pin(self.open_destination(config, space)).await?;
+        let destination = self.open_destination(config, space).await?;
         if let Err(refusal) = self.check_hubs(&destination, first.hub.as_ref(), &further) {
             // The base may be older than a change that removes the cause, such as a new name.
             let changed = match &plan {
@@ -369,12 +369,12 @@ impl RestoreArgs {
                     .restore(vec![backup], |hub| trial.adjust(hub))
                     .await?;
                 drop(temporary);
-                Box::pin(trial.run()).await
+                trial.run().await
             }
             Destination::RunningCluster(cluster) => {
                 upload::restore(&cluster.client, self.input, options).await
             }
-            Destination::RunningHub => Box::pin(self.undo.execute(&self.target, &self.input)).await,
+            Destination::RunningHub => self.undo.execute(&self.target, &self.input).await,
             Destination::File => Ok(()),
         }
     }

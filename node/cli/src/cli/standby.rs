@@ -47,7 +47,7 @@ enum StandbyCommand {
 impl StandbyArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         match self.command {
-            StandbyCommand::Create(args) => Box::pin(args.execute()).await,
+            StandbyCommand::Create(args) => args.execute().await,
             StandbyCommand::Status(args) => args.execute().await,
             StandbyCommand::Promote(args) => args.execute().await,
             StandbyCommand::Set(args) => args.execute().await,

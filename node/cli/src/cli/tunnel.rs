@@ -61,7 +61,7 @@ struct CloseArgs {
 impl TunnelArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         match self.command {
-            None => Box::pin(self.forward.execute()).await,
+            None => self.forward.execute().await,
             Some(TunnelCommand::List(args)) => args.execute().await,
             Some(TunnelCommand::Close(args)) => args.execute().await,
         }

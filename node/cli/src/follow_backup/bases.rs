@@ -136,7 +136,7 @@ async fn take_base(session: &Session<'_>, number: u64) -> anyhow::Result<()> {
     };
     let hub = hub_record(session.client).await?;
     let output = session.writer.sized_for(&hub).await?.create_base(number);
-    let fetched = Box::pin(fetch(session.client, &output, options)).await;
+    let fetched = fetch(session.client, &output, options).await;
     output.close().await?;
     let (backup, bytes) = fetched?;
     log(format!(

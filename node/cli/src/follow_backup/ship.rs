@@ -195,9 +195,9 @@ impl Shipper<'_> {
                 self.add_page(id, &page).await?;
             }
         }
-        Box::pin(self.retry_files()).await?;
+        self.retry_files().await?;
         if has_caught_up && self.needs_count {
-            Box::pin(self.count_devices()).await;
+            self.count_devices().await;
         }
         Ok(has_caught_up)
     }

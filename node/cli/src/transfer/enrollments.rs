@@ -146,7 +146,7 @@ fn lacks_keys(enrollment: &Enrollment) -> bool {
 
 impl Counts {
     async fn import(&mut self, client: &ServiceClient, batch: Batch) -> anyhow::Result<()> {
-        let failures = Box::pin(batch.send(client)).await?;
+        let failures = batch.send(client).await?;
         self.imported += batch.items.len().saturating_sub(failures.len()) as u64;
         for (line, reason) in failures {
             self.fail(line, &reason);

@@ -52,14 +52,14 @@ async fn read_one(
     with_login: bool,
 ) -> Result<Option<State>, ApiError> {
     let read = async {
-        let view = Box::pin(hub.twin(&identity)).await?;
+        let view = hub.twin(&identity).await?;
         let mut state = State {
             record: view.record,
             twin: view.twin,
             login: None,
         };
         if with_login {
-            state.login = Box::pin(hub.login(&identity.device)).await?.login;
+            state.login = hub.login(&identity.device).await?.login;
         }
         Ok::<_, HubError>(state)
     };

@@ -43,7 +43,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     let read = call
         .hub()
         .alarm_history(filter.rule, device, before, filter.limit);
-    let (mut alarms, next) = Box::pin(read).await?;
+    let (mut alarms, next) = read.await?;
     alarms.retain(|past| past.cleared_at >= from);
     let mut page = AlarmPage::default();
     page.cursor = next

@@ -29,7 +29,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     let read = call
         .hub()
         .open_alarms(filter.rule, device, after, filter.limit);
-    let (alarms, last) = Box::pin(read).await?;
+    let (alarms, last) = read.await?;
     let mut page = AlarmPage::default();
     page.cursor = last.map(|last| filter.cursor(&format!("{}/{}", last.device, last.rule)));
     page.alarms = alarms.into_iter().map(document::alarm).collect();
@@ -54,7 +54,10 @@ pub(crate) async fn acknowledge(call: Call) -> HandlerResult {
     let since = filter::time(&call.query, "since")?;
     let by = call.principal.as_ref().map(display_name);
     let by = by.ok_or_else(|| ApiError::internal("an acknowledgement has no caller"))?;
-    let stored = Box::pin(call.hub().acknowledge_alarm(&device, rule, &by, since)).await?;
+    let stored = call
+        .hub()
+        .acknowledge_alarm(&device, rule, &by, since)
+        .await?;
     let alarm: Alarm = document::alarm(stored);
     Record::set_details(&call.request, &format!("since={}", alarm.since));
     respond::document(&alarm)

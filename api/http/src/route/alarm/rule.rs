@@ -71,18 +71,14 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let precondition = precondition.unwrap_or_default();
     if is_dry_run {
         check_replacement(name, stored.as_ref(), may_replace, precondition)?;
-        return Box::pin(dry_run(&call, name, &spec)).await;
+        return dry_run(&call, name, &spec).await;
     }
     Record::set_details(&call.request, &audit_details(&spec));
-    let rule = Box::pin(hub.save_alarm_rule(name, &spec, may_replace, precondition)).await?;
+    let rule = hub
+        .save_alarm_rule(name, &spec, may_replace, precondition)
+        .await?;
     let reads_events = require_events(&call).is_ok();
-    let warnings = Box::pin(warnings::check_saved(
-        hub,
-        name,
-        (&spec, &rule),
-        reads_events,
-    ))
-    .await;
+    let warnings = warnings::check_saved(hub, name, (&spec, &rule), reads_events).await;
     // The rule is stored, so missing counts must not fail the request.
     let counts = hub.alarm_counts().await.unwrap_or_default();
     let mut response = with_counts(name, &rule, &counts);
@@ -94,7 +90,9 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
 #[cfg_attr(test, utoipa::path(delete, path = "/alarms/rules/{name}", operation_id = "deleteAlarmRule",
     responses((status = 204), (status = 404), (status = 503))))]
 pub(crate) async fn delete(call: Call) -> HandlerResult {
-    Box::pin(call.hub().delete_alarm_rule(call.params.get("name"))).await?;
+    call.hub()
+        .delete_alarm_rule(call.params.get("name"))
+        .await?;
     respond::no_content()
 }
 
@@ -106,10 +104,10 @@ async fn dry_run(call: &Call, name: &str, spec: &AlarmRuleSpec) -> HandlerResult
     }
     let work = async {
         let run = match rule.value {
-            Some(_) => Some(Box::pin(hub.dry_run_alarm_rule(name, spec, None)).await?),
+            Some(_) => Some(hub.dry_run_alarm_rule(name, spec, None).await?),
             None => None,
         };
-        let devices = Box::pin(hub.count_alarm_targets(&rule.target_condition)).await?;
+        let devices = hub.count_alarm_targets(&rule.target_condition).await?;
         Ok::<_, ApiError>((run, devices))
     };
     let (run, devices) = call.caller().until_revoked(work).await??;

@@ -76,8 +76,8 @@ pub(crate) async fn get(mut call: Call) -> HandlerResult {
         &parameters.start,
         parameters.rate,
     );
-    let reader = Box::pin(opening).await?;
-    Box::pin(merged::serve(&call, reader, &parameters)).await
+    let reader = opening.await?;
+    merged::serve(&call, reader, &parameters).await
 }
 
 impl Records for FeedReader {

@@ -15,7 +15,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     let name = name
         .map(|name| group::existing(call.hub(), name))
         .transpose()?;
-    let mut lag: ConsumerLag = Box::pin(call.monitor().lag(call.edge())).await;
+    let mut lag: ConsumerLag = call.monitor().lag(call.edge()).await;
     if let Some(name) = name {
         lag.consumer_groups.retain(|group| group.name == name);
     }

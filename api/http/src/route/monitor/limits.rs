@@ -23,7 +23,7 @@ pub(crate) struct HubLimit {
 #[cfg_attr(test, utoipa::path(get, path = "/admin/limits", operation_id = "listLimits",
     responses((status = 200, body = Vec<HubLimit>))))]
 pub(crate) async fn get(call: Call) -> HandlerResult {
-    let overview = Box::pin(call.monitor().overview(call.edge())).await;
+    let overview = call.monitor().overview(call.edge()).await;
     let mut limits = Vec::new();
     for (name, limit, enforced) in call.hub().throttle_limits() {
         let used = if name == "max_connections" {

@@ -76,7 +76,7 @@ fn event_stream<R: Records>(call: &Call, mut reader: R) -> HttpResponse {
     let state = Some((reader, call.caller(), metrics::stream_opened()));
     let rest = stream::unfold(state, |state| async move {
         let (mut reader, caller, open) = state?;
-        Some(match Box::pin(next_events(&mut reader, &caller)).await {
+        Some(match next_events(&mut reader, &caller).await {
             Ok(text) => (text, Some((reader, caller, open))),
             // As at shutdown, the client reconnects.
             Err(_) if !caller.is_at_primary() => return None,

@@ -47,7 +47,7 @@ pub(crate) struct PartitionElection {
 #[cfg_attr(test, utoipa::path(get, path = "/admin/outages", operation_id = "listOutages",
     responses((status = 200, body = OutageHistory))))]
 pub(crate) async fn get(call: Call) -> HandlerResult {
-    let history = Box::pin(roost_monitor::cluster_history(call.edge())).await;
+    let history = roost_monitor::cluster_history(call.edge()).await;
     respond::document(&OutageHistory {
         outages: history.outages.iter().rev().map(outage).collect(),
         elections: history.elections.iter().rev().map(election).collect(),

@@ -12,7 +12,7 @@ use crate::respond::{self, HandlerResult};
 #[cfg_attr(test, utoipa::path(get, path = "/admin/overview", operation_id = "getOverview",
     responses((status = 200, body = Overview))))]
 pub(crate) async fn get(call: Call) -> HandlerResult {
-    let shared = Box::pin(call.monitor().overview(call.edge())).await;
+    let shared = call.monitor().overview(call.edge()).await;
     let mut overview = Overview::clone(&shared);
     if !call.allows(Action::ReadEvents) {
         overview.consumer_groups.clear();

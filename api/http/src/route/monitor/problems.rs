@@ -17,7 +17,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 #[cfg_attr(test, utoipa::path(get, path = "/admin/problems", operation_id = "listProblems",
     responses((status = 200, body = HubProblems))))]
 pub(crate) async fn get(call: Call) -> HandlerResult {
-    let found = Box::pin(call.monitor().problems(call.edge())).await;
+    let found = call.monitor().problems(call.edge()).await;
     let mut problems = found.problems;
     problems.retain(|problem| {
         call.allows(match problem.kind {

@@ -80,8 +80,8 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
         &parameters.start,
         parameters.rate,
     );
-    let reader = Box::pin(opening).await?;
-    Box::pin(merged::serve(&call, reader, &parameters)).await
+    let reader = opening.await?;
+    merged::serve(&call, reader, &parameters).await
 }
 
 fn partition(given: &str) -> Result<PartitionId, ApiError> {

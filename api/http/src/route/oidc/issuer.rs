@@ -56,7 +56,10 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
         details.push_str("; allowIdTokens=true");
     }
     Record::set_details(&call.request, &details);
-    let provider = Box::pin(call.hub().put_issuer(call.user(), name, settings.clone())).await?;
+    let provider = call
+        .hub()
+        .put_issuer(call.user(), name, settings.clone())
+        .await?;
     let status = if before.is_some() {
         StatusCode::OK
     } else {

@@ -93,7 +93,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let device = call.device_id()?;
     let update: LoginUpdate = call.json().await?;
     if let Err(throttled) = throttle::check(&call) {
-        let view = Box::pin(call.hub().login(&device)).await;
+        let view = call.hub().login(&device).await;
         if !view
             .ok()
             .and_then(|view| view.login)
@@ -122,7 +122,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     LoginGuard::for_call(&call)
         .check_login(call.hub(), &device, &change)
         .await?;
-    let login = Box::pin(change_login(call.hub(), &device, change)).await?;
+    let login = change_login(call.hub(), &device, change).await?;
     respond::document(&MqttLogin::from(Some(login)))
 }
 

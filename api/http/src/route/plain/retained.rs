@@ -114,7 +114,7 @@ pub(crate) async fn delete(call: Call) -> HandlerResult {
     check_topic(topic)
         .map_err(|error| ApiError::invalid(format!("invalid topic {truncated:?}: {error}")))?;
     Record::set_details(&call.request, &format!("topic={truncated:?}"));
-    if !Box::pin(delete_retained(call.edge(), topic)).await? {
+    if !delete_retained(call.edge(), topic).await? {
         return Err(ApiError::new(
             Code::NOT_FOUND,
             format!("the topic {truncated:?} has no retained message"),

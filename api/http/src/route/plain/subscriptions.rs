@@ -49,7 +49,7 @@ impl From<SessionSummary> for MqttSession {
     responses((status = 200, body = Vec<MqttSession>), (status = 404), (status = 503))))]
 pub(crate) async fn list(call: Call) -> HandlerResult {
     let device = call.device_id()?;
-    let sessions = Box::pin(list_sessions(call.edge(), &device)).await?;
+    let sessions = list_sessions(call.edge(), &device).await?;
     respond::array(
         sessions
             .into_iter()

@@ -235,7 +235,7 @@ pub(super) async fn serve_put(mut call: Call, kind: EnrollmentKind) -> HandlerRe
     let id = call.params.get("id");
     if let Err(throttled) = throttle::check(&call) {
         let service = service(&call);
-        let is_revocation = Box::pin(service.is_revocation(kind, id, document.clone())).await;
+        let is_revocation = service.is_revocation(kind, id, document.clone()).await;
         if !is_revocation.unwrap_or(false) {
             return Err(throttled);
         }

@@ -77,7 +77,7 @@ impl DiagnoseArgs {
             "{} exists: give --out another file",
             out.display()
         );
-        let mut bundle = Box::pin(self.collect()).await?;
+        let mut bundle = self.collect().await?;
         let summary =
             json!({"version": env!("CARGO_PKG_VERSION"), "time": time, "missing": bundle.missing});
         bundle

@@ -28,7 +28,7 @@ impl UpgradeArgs {
         let response = client.send_json(Method::POST, &path, &json!({})).await?;
         let ClusterLevel { level } = response.json().await?;
         // A node reports success if the cluster is at the level of its own release, even if other nodes are newer.
-        match Box::pin(nodes(&client)).await {
+        match nodes(&client).await {
             Ok(nodes) => check_releases(level, &nodes)?,
             Err(error) => input::warn(&format!("cannot compare the nodes' releases: {error:#}")),
         }

@@ -246,7 +246,7 @@ async fn preview(
         }
         let lines = lines.join("\n").into_bytes();
         let import = Import::dry_run_of_lines(client.clone(), lines, file, preview);
-        let imported = Box::pin(import.run()).await?;
+        let imported = import.run().await?;
         imported.dry_run.unwrap_or_default().report()?;
     }
     Ok(())

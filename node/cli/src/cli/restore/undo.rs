@@ -111,7 +111,7 @@ impl UndoArgs {
         if !self.files.is_empty() {
             let (saved, hub) = files::read(input, &self.files)?;
             self.confirm_hub(&client, &hub).await?;
-            return Box::pin(files::restore(&client, &saved, &self.files, policy)).await;
+            return files::restore(&client, &saved, &self.files, policy).await;
         }
         let saved = saved::read(input, &self.device, condition.as_ref())?;
         ensure!(

@@ -79,9 +79,9 @@ impl Args {
         let target = self.target.resolve_cluster()?;
         let client = ServiceClient::new(&target)?;
         let primary = Primary::connect(&self.from, &self.from_via, self.from_ca.as_deref());
-        let primary = Box::pin(primary).await.context("cannot use the primary")?;
+        let primary = primary.await.context("cannot use the primary")?;
         let name = primary.name();
-        let checked = Box::pin(self.check_cluster(&target, &client, &primary)).await;
+        let checked = self.check_cluster(&target, &client, &primary).await;
         let (standby, planned) =
             checked.with_context(|| format!("cannot create a standby of {name}"))?;
         self.confirm_discard(name, &planned)?;
@@ -89,7 +89,7 @@ impl Args {
         let registered = primary.client.register_standby(&standby).await;
         let registered = registered.context("the primary has not accepted the standby")?;
         let site = primary.site(&registered);
-        let copied = Box::pin(copy(&primary, &site, &client, &planned)).await;
+        let copied = copy(&primary, &site, &client, &planned).await;
         // Without a cluster key, the hub's owner is the operator, and has the primary's keys once the copy is stored.
         let client = match target.policy() {
             Ok(CLUSTER_KEY_NAME) => client,
@@ -111,7 +111,7 @@ impl Args {
         };
         print_copy(&base, has_replaced);
         print_addresses(name, &standby.addresses, &registered.addresses);
-        let status = Box::pin(wait::until_following(&client, name, base.hub.at)).await?;
+        let status = wait::until_following(&client, name, base.hub.at).await?;
         print_next_steps(name, &status, registered.is_trusted);
         Ok(())
     }
@@ -181,7 +181,7 @@ async fn copy(
     let (writer, body) = body_pipe();
     let output = Output::to_writer("the standby", first_line.into_bytes(), writer);
     let fetching = async move {
-        let fetched = Box::pin(fetch(&source, &output, options)).await;
+        let fetched = fetch(&source, &output, options).await;
         (fetched, output.close().await)
     };
     let storing = Box::pin(standby.create_standby(primary.name(), planned, body));

@@ -277,10 +277,8 @@ async fn send(client: &ServiceClient, path: &[&str], body: Option<&Value>) -> Ou
     let mut attempts = 1;
     loop {
         let result = match body {
-            Some(body) => Box::pin(client.send_json(Method::PUT, path, body))
-                .await
-                .map(drop),
-            None => match Box::pin(client.delete(path)).await {
+            Some(body) => client.send_json(Method::PUT, path, body).await.map(drop),
+            None => match client.delete(path).await {
                 Err(error) if error.is_not_found() => Ok(()),
                 deleted => deleted.map(drop),
             },

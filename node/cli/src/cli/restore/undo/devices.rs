@@ -168,7 +168,9 @@ impl Batch {
         } else {
             Generations::New
         };
-        let imported = Box::pin(import.with_generations(generations).run())
+        let imported = import
+            .with_generations(generations)
+            .run()
             .await
             .context(INCOMPLETE)?;
         totals.generations_refusal = totals.generations_refusal.or(imported.generations_refusal);

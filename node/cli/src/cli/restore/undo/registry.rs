@@ -29,7 +29,7 @@ struct Line {
 
 impl Registry {
     pub(super) async fn fetch(client: &ServiceClient, saved: &Saved) -> anyhow::Result<Self> {
-        let mut file = Box::pin(export_to_temporary(client))
+        let mut file = export_to_temporary(client)
             .await
             .context("cannot read the hub's devices")?;
         file.rewind()?;
