@@ -97,6 +97,19 @@ const MEDIAN_FILE_LINES: usize = 150;
 /// Lines of one function, from its `fn` to its closing brace.
 const MAX_FUNCTION_LINES: usize = 80;
 
+/// The crates that `make dev` optimizes, which take most of the time to build Roost's own code.
+const OPTIMIZED: &[&str] = &[
+    "storage/model",
+    "storage/engine",
+    "storage/partition",
+    "cluster",
+    "actors",
+    "api/edge",
+    "api/mqtt",
+];
+/// Their lines together, without tests. A commit that raises this gives the reason.
+const MAX_OPTIMIZED_LINES: usize = 162_000;
+
 #[test]
 fn a_crate_imports_only_from_lower_layers() {
     let layers: BTreeMap<&str, u8> = LAYERS.iter().copied().collect();
@@ -279,6 +292,22 @@ fn source_files_stay_short() {
     assert!(
         median <= MEDIAN_FILE_LINES,
         "median is {median}, above {MEDIAN_FILE_LINES}:\n{worst}"
+    );
+}
+
+#[test]
+fn the_optimized_crates_stay_within_their_budget() {
+    let mut sources = Source::all();
+    sources.retain(|source| {
+        OPTIMIZED
+            .iter()
+            .any(|folder| source.path.starts_with(folder))
+    });
+    let lines: usize = sources.iter().map(|source| source.lines).sum();
+    println!("the optimized crates have {lines} lines");
+    assert!(
+        (1..=MAX_OPTIMIZED_LINES).contains(&lines),
+        "{lines} lines exceed {MAX_OPTIMIZED_LINES}: put validation, reports and client logic into a crate above `actors`"
     );
 }
 
