@@ -32,7 +32,11 @@ impl Probes {
     /// # Errors
     /// No HTTP client can be made.
     pub fn at(address: SocketAddr) -> anyhow::Result<Self> {
-        let http = http::builder().timeout(REQUEST_TIMEOUT).build()?;
+        let http = http::builder()
+            // The probes are plain HTTP, and loading the system's CA certificates is slow.
+            .tls_certs_only([])
+            .timeout(REQUEST_TIMEOUT)
+            .build()?;
         let base = format!("http://{address}");
         Ok(Self { http, base })
     }
