@@ -61,7 +61,7 @@ pub(super) async fn inject(testbed: &mut Testbed, round: usize) -> anyhow::Resul
     })
 }
 
-/// Leaves every node half of its reserve. Each must refuse events, and serve the registry and twins.
+/// Leaves every node 70 % of its reserve. Each must refuse events, and serve the registry and twins.
 async fn fill_all(testbed: &Testbed) -> anyhow::Result<String> {
     fill_until_refused(testbed).await?;
     testbed.keep_fault_active().await;

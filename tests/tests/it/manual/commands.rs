@@ -31,7 +31,12 @@ pub(super) fn page() -> String {
 fn describe(arguments: &[&str], hub_options: &str, page: &mut String) {
     let help = help(arguments);
     let level = "#".repeat(arguments.len() + 1);
-    let text = help.replace(hub_options, "[hub options]");
+    // The layout of the same options differs between commands.
+    let is_common = |own: &String| own.split_whitespace().eq(hub_options.split_whitespace());
+    let text = match section(&help, "Hub:").filter(is_common) {
+        Some(own) => help.replace(&own, "[hub options]"),
+        None => help.replace(hub_options, "[hub options]"),
+    };
     writeln!(
         page,
         "\n{level} roost {}\n\n```text\n{text}\n```",
