@@ -71,7 +71,7 @@ fn assert_found_with(options: &[&str], name: &str, first_seed: u64, promise: &st
 #[test]
 fn an_acknowledgement_before_the_fsync_is_found() {
     let promise = "replicas do not reach the same position";
-    assert_found(SeededBug::AckBeforeFsync, 16, promise);
+    assert_found(SeededBug::AckBeforeFsync, 29, promise);
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn a_log_that_is_truncated_too_early_is_found() {
 fn an_event_that_is_stored_twice_is_found() {
     assert_found(
         SeededBug::SkippedDedup,
-        1,
+        4,
         "acknowledged events are stored exactly once",
     );
 }

@@ -376,6 +376,9 @@ fn a_rescued_node_gives_way_to_lost_nodes_that_have_had_a_quorum_until_all_are_s
     site.assert_keeps_running(1);
     assert_eq!(site.write_for(2_000), BTreeSet::new());
     site.start(&[2]);
+    // Node 1 remembers its last leaders, and so is ready once node 2 is linked. Elections wait for node 2's lease.
+    let lease = roost_cluster::RaftTimings::default().election_max;
+    site.write_for(lease.as_millis() as u64);
     site.assert_serves_alone(1);
 
     site.stop(&[1, 2]);
