@@ -49,6 +49,12 @@ def figure(part: str, columns: list[str], where: dict[str, str]) -> float:
     raise SystemExit(f"the results of {part} lack {columns[0]!r} for {where}, so {PAGE.name} is left as it is")
 
 
+def sustained_node_mib() -> float:
+    """Returns a node's peak memory in the newest run, which is the table's last column."""
+    label, *_, newest = results.rows(results.README, "sustained")[0]
+    return figure("sustained", [newest], {label: "most memory of a node"})
+
+
 def read_inputs() -> Inputs:
     return Inputs(
         steady_us=figure("cost", ["CPU µs"], {"load": "`steady`"}),
@@ -61,7 +67,7 @@ def read_inputs() -> Inputs:
         partition_limit={
             window: figure("scaling", ["limit", "msg/s"], {"one partition, window": str(window)}) for window in WINDOWS
         },
-        node_mib=figure("soak", ["resident"], {}),
+        node_mib=sustained_node_mib(),
         connection_kib=figure("memory", ["KiB"], {"system": "Roost, 3 nodes"}),
         stored_bytes=figure("scaling", ["stored bytes"], {}),
     )
@@ -100,7 +106,7 @@ def input_rows(inputs: Inputs) -> list[list[str]]:
         row("CPU time of a message at 1,000 a second", "the-cost-of-a-message", inputs.steady_us, "µs"),
         row("CPU time of a message at full load", "scaling", inputs.message_us[1, NODES], "µs"),
         row("CPU time of a connect", "the-cost-of-a-message", inputs.connect_us, "µs"),
-        row("memory of a busy node", "memory-over-ten-million-operations", inputs.node_mib, "MiB"),
+        row("memory of a busy node", "sustained-load", inputs.node_mib, "MiB"),
         row("memory of a connection", "telemetry", inputs.connection_kib, "KiB"),
         row("size of a stored event", "scaling", inputs.stored_bytes, "bytes"),
         row("estimated limit of a partition", "scaling", inputs.partition_limit[1], "messages a second"),
