@@ -130,17 +130,9 @@ impl HubClient {
             query.times = times.clone();
         }
         let budget = self.context.section()?;
-        let collector = if self.level() >= Level::V0_5 {
-            Collector::ExactSeries(series.into())
-        } else {
-            Collector::Series(series)
-        };
+        let collector = self.series_collector(series);
         let scanned = self.scan_all(&queries, budget, collector).await?;
-        let series = match scanned.collector {
-            Collector::Series(series) => series,
-            Collector::ExactSeries(series) => series.into_series(),
-            _ => return Err(wrong_response()),
-        };
+        let series = into_series(scanned.collector)?;
         if let Some(allowed_range) = &scanned.summary.within_budget {
             return Err(over_budget(&budget, allowed_range));
         }
@@ -154,7 +146,36 @@ impl HubClient {
         Ok((series, scanned.summary))
     }
 
-    /// Fills one collector from each query in turn, until a scan ends early. `budget` applies to each query separately.
+    /// Adds the newest messages of `query` to a series, within both `limits` and the hub's budget. `limits` must keep
+    /// the series within [`Series::MAX_POINTS`].
+    ///
+    /// # Errors
+    /// As [`HubClient::history_page`].
+    #[doc(hidden)]
+    pub async fn history_series_page(
+        &self,
+        query: &EventQuery,
+        series: Series,
+        limits: HistorySettings,
+    ) -> Result<(Series, ScanSummary), HubError> {
+        let mut budget: HistorySettings = self.context.section()?;
+        budget.max_events_per_query = budget.max_events_per_query.min(limits.max_events_per_query);
+        budget.max_bytes_per_query = budget.max_bytes_per_query.min(limits.max_bytes_per_query);
+        let collector = self.series_collector(series);
+        let scanned = self.scan_history(query, budget, collector).await?;
+        Ok((into_series(scanned.collector)?, scanned.summary))
+    }
+
+    fn series_collector(&self, series: Series) -> Collector {
+        if self.level() >= Level::V0_5 {
+            Collector::ExactSeries(series.into())
+        } else {
+            Collector::Series(series)
+        }
+    }
+
+    /// Fills one collector from each query in turn, until it is full or a query exceeds `budget`. A scan that has only
+    /// searched too much of the index is continued.
     async fn scan_all(
         &self,
         queries: &[EventQuery],
@@ -166,9 +187,22 @@ impl HubClient {
             summary: ScanSummary::default(),
         };
         for query in queries {
-            scanned = self.scan_history(query, budget, scanned.collector).await?;
-            if !scanned.summary.remaining.is_empty() {
-                break;
+            let mut query = query.clone();
+            let mut budget = budget;
+            loop {
+                scanned = self.scan_history(&query, budget, scanned.collector).await?;
+                let summary = &scanned.summary;
+                if summary.remaining.is_empty() {
+                    break;
+                }
+                if summary.within_budget.is_some() || !needs_more(&scanned.collector) {
+                    return Ok(scanned);
+                }
+                query.sequences = summary.remaining.clone();
+                // With one byte left, the next scan still reads a batch, whose time the error needs.
+                let bytes = budget.max_bytes_per_query.bytes();
+                budget.max_bytes_per_query =
+                    ByteSize::new(bytes.saturating_sub(summary.bytes).max(1));
             }
         }
         Ok(scanned)
@@ -201,6 +235,23 @@ impl HubClient {
             }
         });
         scanning.await
+    }
+}
+
+fn needs_more(collector: &Collector) -> bool {
+    match collector {
+        Collector::Events { limit, events } => events.len() < *limit,
+        Collector::Latest(latest) => latest.needs_more(),
+        Collector::Series(series) => !series.has_too_many_points(),
+        Collector::ExactSeries(series) => !series.has_too_many_points(),
+    }
+}
+
+fn into_series(collector: Collector) -> Result<Series, HubError> {
+    match collector {
+        Collector::Series(series) => Ok(series),
+        Collector::ExactSeries(series) => Ok(series.into_series()),
+        _ => Err(wrong_response()),
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost_cluster::{Fitness, SpawnBoxed as _};
+use roost_model::Level;
 use roost_partition::{PartitionError, Reader};
 use tokio::time::{Instant, timeout};
 
@@ -18,6 +19,10 @@ use crate::wire::reply::ReplyPort;
 pub(super) const MAX_RUNNING_QUERIES: usize = 2;
 /// How long a query waits for a permit before another replica is tried.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(3);
+/// What a window of the index without a match costs, in bytes of the query's budget.
+const MISS_BYTES: u64 = 16 << 10;
+/// The number of such windows that even the smallest budget allows.
+const MIN_MISSES: u64 = 1024;
 
 impl ServeAtNode for ScanEvents {
     fn serve(self, context: &Arc<Context>, reply: ReplyPort<Self::Answer>) {
@@ -36,8 +41,14 @@ async fn respond(context: Arc<Context>, request: ScanEvents, reply: ReplyPort<Sc
         reply.refuse(Refused::NotLeader(None));
         return;
     };
+    // Nodes of earlier releases would take a series that ends in the index for a complete one.
+    let max_misses = if context.meta_state().level >= Level::V0_6 {
+        (request.budget.max_bytes_per_query.bytes() / MISS_BYTES).max(MIN_MISSES)
+    } else {
+        u64::MAX
+    };
     let started = Instant::now();
-    match read_blocking(reader, move |reader| scan(reader, request)).await {
+    match read_blocking(reader, move |reader| scan(reader, request, max_misses)).await {
         Ok(scanned) => {
             metrics::history_scanned(&context.hub, &scanned.summary);
             reply.send(scanned);
@@ -67,11 +78,12 @@ async fn current_reader(context: &Context, request: &ScanEvents) -> Option<Reade
     is_current.then(|| replica.reader().clone())
 }
 
-fn scan(reader: &Reader, request: ScanEvents) -> Result<Scanned, PartitionError> {
+fn scan(reader: &Reader, request: ScanEvents, max_misses: u64) -> Result<Scanned, PartitionError> {
     let mut collector = *request.collector;
     let mut page_bytes = 0;
+    let (query, budget) = (&request.query, &request.budget);
     let summary =
-        reader.scan_events(&request.query, &request.budget, |sequence, time, record| {
+        reader.scan_events_within(query, budget, max_misses, |sequence, time, record| {
             match &mut collector {
                 Collector::Latest(latest) => latest.add(time, &record),
                 Collector::Series(series) => series.add(time, &record),

@@ -66,6 +66,9 @@ pub struct TelemetrySeries {
     /// The time of the oldest event that the device's partition retains.
     pub retained_from: Option<String>,
     pub unknown_fields: Vec<UnknownField>,
+    /// With `paged`: pass it as `cursor`, with the same query, for the earlier points. Absent on the last page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cursor: Option<String>,
 }
 
 /// The requested aggregates of one field in one step. `min`, `max` and `last` keep the digits of a 64-bit integer.
@@ -179,6 +182,7 @@ impl TelemetrySeries {
             ignored: series.ignored,
             retained_from: retained_from.map(Timestamp::to_iso),
             unknown_fields: unknown.collect(),
+            cursor: None,
         }
     }
 

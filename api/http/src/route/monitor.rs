@@ -23,13 +23,13 @@ routes! {
     GET "/devices/{id}/telemetry/latest" ReadEvents => device_telemetry::device_latest
         {extension, bounds(NoBody, Query, NoGrowth)},
     GET "/devices/{id}/telemetry/series" ReadEvents => device_telemetry::device_series
-        ["field" "from" "to" "step" "aggregate"] {extension, bounds(NoBody, Query, NoGrowth)},
+        ["field" "from" "to" "step" "aggregate" "paged" "cursor"] {extension, bounds(NoBody, Query, NoGrowth)},
     GET "/devices/{id}/modules/{mid}/telemetry" ReadEvents => device_telemetry::module_page
         ["from" "to" "order" "max" "source" "cursor" "fields"] {extension, bounds(NoBody, Query, NoGrowth)},
     GET "/devices/{id}/modules/{mid}/telemetry/latest" ReadEvents => device_telemetry::module_latest
         {extension, bounds(NoBody, Query, NoGrowth)},
     GET "/devices/{id}/modules/{mid}/telemetry/series" ReadEvents => device_telemetry::module_series
-        ["field" "from" "to" "step" "aggregate"] {extension, bounds(NoBody, Query, NoGrowth)},
+        ["field" "from" "to" "step" "aggregate" "paged" "cursor"] {extension, bounds(NoBody, Query, NoGrowth)},
     GET "/admin/events"           ReadDevices    => feed::get
         ["device" "category" "level" "text" "from" "last" "cursor" "rate" "max" "wait"]
         {extension, bounds(NoBody, Unthrottled, NoGrowth)},

@@ -1,6 +1,7 @@
 //! `roost telemetry`
 
 mod csv;
+mod series;
 
 use std::time::Duration;
 
@@ -14,10 +15,11 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use self::csv::{CsvWriter, MessageTable};
+use self::series::SeriesPages;
 use super::identity::IdentityArgs;
 use super::monitor_events::render::Renderer;
 use super::time::time;
-use crate::service::{Received, ServiceClient, TargetArgs};
+use crate::service::{Received, ServiceClient, ServiceError, TargetArgs};
 use crate::style;
 
 const DEFAULT_LAST: usize = 20;
@@ -34,6 +36,7 @@ Examples:
   roost telemetry thermostat-1 --from 2026-05-01T22:00:00Z --to 2026-05-02T06:00:00Z
   roost telemetry thermostat-1 --latest
   roost telemetry thermostat-1 --field temperature --step 5m --aggregate avg,min,max
+  roost telemetry thermostat-1 --field temperature --since 30d --newest-first
   roost telemetry thermostat-1 --field '[n=temp].v'
 
 Messages are printed oldest first, with the time at which the hub stored them.";
@@ -73,6 +76,10 @@ pub(super) struct TelemetryArgs {
     #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "field", conflicts_with = "last",
         value_parser = PossibleValuesParser::new(AGGREGATES.iter().copied()))]
     aggregate: Vec<String>,
+
+    /// Print the series from its newest step to its oldest, while it is being read
+    #[arg(long, requires = "field", conflicts_with_all = ["json", "last", "latest"])]
+    newest_first: bool,
 
     /// Print JSON; one line for each message
     #[arg(long)]
@@ -262,33 +269,34 @@ impl TelemetryArgs {
             .collect();
         query.extend(aggregates.iter().map(|name| ("aggregate", *name)));
         query.extend(step.as_deref().map(|step| ("step", step)));
-        let series: Received<TelemetrySeries> = self.get(client, &["series"], &query).await?;
+        let writer = self.csv_writer();
+        let mut page = self.first_series_page(client, &mut query).await?;
+        if let Some(writer) = writer {
+            writer.header(["time", "field"].iter().chain(&aggregates).copied());
+        }
+        let mut pages = SeriesPages::default();
+        loop {
+            if !self.newest_first {
+                pages.add_points(&page);
+            } else if !page.points.is_empty() {
+                series::print(page.points.iter().rev(), &aggregates, writer)?;
+            }
+            pages.add_summary(&page);
+            let Some(cursor) = page.cursor.clone() else {
+                break;
+            };
+            let mut next = query.clone();
+            next.push(("cursor", cursor.as_str()));
+            page = self.get(client, &["series"], &next).await?;
+        }
+        let document = pages.into_document(&page)?;
         if self.json {
-            outln!("{}", pretty_json(&series)?);
+            outln!("{}", pretty_json(&document)?);
             return Ok(());
         }
-        let header = ["time", "field"].iter().chain(&aggregates);
-        if let Some(writer) = self.csv_writer() {
-            writer.header(header.copied());
-            for point in &series.points {
-                writer.point(point, &aggregates)?;
-            }
-        } else {
-            let mut table = Table::with_header(header.copied().map(str::to_owned).collect());
-            for point in &series.points {
-                let mut cells = point.cells(&aggregates);
-                cells[0] = style::event_time(&point.time, &point.time);
-                for cell in &mut cells[2..] {
-                    *cell = style::number(cell);
-                }
-                table.push(
-                    cells
-                        .iter()
-                        .map(|cell| one_line(cell).into_owned())
-                        .collect(),
-                );
-            }
-            out!("{table}");
+        let series: TelemetrySeries = serde_json::from_value(document)?;
+        if !self.newest_first {
+            series::print(series.points.iter(), &aggregates, writer)?;
         }
         self.note_retention(series.retained_from.as_deref());
         if series.ignored > 0 {
@@ -309,6 +317,23 @@ impl TelemetryArgs {
             );
         }
         Ok(())
+    }
+
+    /// Reads the first page of a series, and leaves `query` ready for the next ones. Nodes before release 0.6 refuse
+    /// `paged`, and are asked for the whole series instead.
+    async fn first_series_page(
+        &self,
+        client: &ServiceClient,
+        query: &mut Vec<(&str, &str)>,
+    ) -> anyhow::Result<Received<TelemetrySeries>> {
+        let is_invalid = |error: &ServiceError| error.is(ErrorCode::ArgumentInvalid);
+        query.push(("paged", "true"));
+        match self.get(client, &["series"], query.as_slice()).await {
+            Err(error) if error.downcast_ref::<ServiceError>().is_some_and(is_invalid) => {}
+            page => return page,
+        }
+        query.pop();
+        self.get(client, &["series"], query.as_slice()).await
     }
 
     /// Reports on standard error if the range begins before the stored events.

@@ -54,11 +54,17 @@ impl LatestValues {
             _ => self.ignored += 1,
         }
         self.messages += 1;
-        if self.messages < MAX_MESSAGES {
+        if self.needs_more() {
             ControlFlow::Continue(())
         } else {
             ControlFlow::Break(())
         }
+    }
+
+    /// Returns whether older messages would still be added.
+    #[doc(hidden)]
+    pub fn needs_more(&self) -> bool {
+        self.messages < MAX_MESSAGES
     }
 
     fn add_fields(&mut self, time: Timestamp, fields: &Fields<'_>) {

@@ -6,11 +6,13 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
+use ring::digest::{SHA256, digest};
 use serde_json::Value;
 
 use super::fields::{Fields, ItemNames, MAX_NAME_BYTES};
 use super::number::{large_integer_in, number_in};
 use super::transient::Transient;
+use crate::codec;
 use crate::event::Record;
 use crate::nearest::{Reach, nearest};
 use crate::time::Timestamp;
@@ -19,6 +21,7 @@ use crate::time::Timestamp;
 const MAX_OTHER_NAMES: usize = 256;
 /// The divisor that keeps a sum from overflowing: a power of two greater than any possible count of values.
 const SCALE: f64 = (1u64 << 40) as f64;
+const CHECKSUM_BYTES: usize = 8;
 
 /// The aggregates of some fields in each step that has a value. Steps are aligned to the Unix epoch.
 #[derive(Debug, Clone, Encode, Decode)]
@@ -27,7 +30,7 @@ pub struct Series {
     fields: Vec<String>,
     step_ms: u64,
     /// The aggregates, keyed by the step's start time and the field's index in `fields`.
-    points: BTreeMap<(Timestamp, usize), Aggregates>,
+    points: Points,
     /// The indexes of the fields that some message has, whatever their type.
     seen: BTreeSet<usize>,
     other_names: BTreeSet<String>,
@@ -37,6 +40,7 @@ pub struct Series {
     integers: Transient<Integers>,
 }
 
+type Points = BTreeMap<(Timestamp, usize), Aggregates>;
 type Integers = BTreeMap<(Timestamp, usize), ExactIntegers>;
 
 /// The digits of those [`Aggregates`] that are 64-bit integers, and too large for an `f64`.
@@ -146,6 +150,33 @@ impl Series {
         self.points.len() > Self::MAX_POINTS
     }
 
+    /// Removes the oldest step, to which older messages may still belong, and encodes it for [`Series::resume`].
+    #[doc(hidden)]
+    pub fn take_oldest_step(&mut self) -> Vec<u8> {
+        let oldest = self.points.keys().next();
+        let end = (oldest.map_or(Timestamp::NEVER, |key| key.0), usize::MAX);
+        let points: Points = self.points.extract_if(..end, |_, _| true).collect();
+        let integers: Integers = self.integers.0.extract_if(..end, |_, _| true).collect();
+        let step = codec::encode(1, &(points, integers));
+        [self.checksum(&step), step].concat()
+    }
+
+    /// Starts an empty series with the result of [`Series::take_oldest_step`]. Returns `None` if that is damaged, or
+    /// belongs to other fields or another length of step.
+    #[doc(hidden)]
+    pub fn resume(mut self, encoded: &[u8]) -> Option<Self> {
+        let (checksum, step) = encoded.split_at_checked(CHECKSUM_BYTES)?;
+        let (_, (points, integers)) = codec::decode::<(Points, Integers)>(1, step).ok()?;
+        self.points = points;
+        self.integers.0 = integers;
+        (self.checksum(step) == checksum).then_some(self)
+    }
+
+    fn checksum(&self, step: &[u8]) -> Vec<u8> {
+        let input = codec::encode(1, &(&self.fields, self.step_ms, step));
+        digest(&SHA256, &input).as_ref()[..CHECKSUM_BYTES].to_vec()
+    }
+
     /// Returns each point's start, field and aggregates, oldest first.
     pub fn points(&self) -> impl Iterator<Item = (Timestamp, &str, &Aggregates)> {
         self.points.iter().filter_map(|((start, index), point)| {
@@ -191,6 +222,11 @@ impl ExactSeries {
         flow
     }
 
+    /// As [`Series::has_too_many_points`].
+    pub fn has_too_many_points(&self) -> bool {
+        self.series.has_too_many_points()
+    }
+
     pub fn into_series(mut self) -> Series {
         self.series.integers.0 = self.integers;
         self.series
@@ -234,7 +270,7 @@ impl Aggregates {
     }
 
     fn add_older(&mut self, value: f64) {
-        self.count += 1;
+        self.count = self.count.saturating_add(1);
         self.min = self.min.min(value);
         self.max = self.max.max(value);
         self.sum += value;

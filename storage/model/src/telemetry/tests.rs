@@ -352,3 +352,34 @@ fn large_integers_keep_their_digits_and_only_an_exact_series_encodes_them() {
         [None, expected[1], expected[2]]
     );
 }
+
+#[test]
+fn a_series_that_is_resumed_at_any_message_has_the_same_points() {
+    let empty = |seconds| Series::new(vec!["a".into(), "b".into()], Duration::from_secs(seconds));
+    let describe = |series: &Series| {
+        Vec::from_iter(series.points().map(|(time, field, point)| {
+            let exact = series.exact_integers(time, field);
+            format!("{time} {field} {point:?} {exact:?}")
+        }))
+    };
+    let mut whole = empty(1);
+    let mut page = empty(1);
+    let mut points = Vec::new();
+    for (time, body) in [
+        (3000, r#"{"a":0.1,"b":9007199254740993}"#),
+        (3000, r#"{"a":0.2}"#),
+        (3000, r#"{"a":0.3,"b":9007199254740992}"#),
+        (2999, r#"{"b":1e308}"#),
+        (2000, r#"{"b":1.5e308}"#),
+        (1000, r#"{"a":1}"#),
+    ] {
+        let step = page.take_oldest_step();
+        points = [describe(&page), points].concat();
+        assert!(empty(2).resume(&step).is_none());
+        page = empty(1).resume(&step).unwrap();
+        let record = record("a", 1, &message(body));
+        assert!(page.add(Timestamp(time), &record).is_continue());
+        assert!(whole.add(Timestamp(time), &record).is_continue());
+    }
+    assert_eq!([describe(&page), points].concat(), describe(&whole));
+}

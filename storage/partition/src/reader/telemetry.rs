@@ -36,6 +36,8 @@ struct Scan<'a, F> {
     remaining: Range<SequenceNumber>,
     events: u32,
     bytes: u64,
+    /// The number of windows that had no batch to read.
+    misses: u64,
     /// The time of the last batch that was read.
     last_read_at: Timestamp,
     is_exhausted: bool,
@@ -51,6 +53,22 @@ impl Reader {
         &self,
         query: &EventQuery,
         budget: &HistorySettings,
+        visit: impl FnMut(SequenceNumber, Timestamp, Record) -> ControlFlow<()>,
+    ) -> Result<ScanSummary, PartitionError> {
+        self.scan_events_within(query, budget, u64::MAX, visit)
+    }
+
+    /// Like [`Reader::scan_events`], but also ends after `max_misses` windows of the index without a match. The summary
+    /// then has a remaining range, and no [`ScanSummary::within_budget`].
+    ///
+    /// # Errors
+    /// As [`Reader::scan_events`].
+    #[doc(hidden)]
+    pub fn scan_events_within(
+        &self,
+        query: &EventQuery,
+        budget: &HistorySettings,
+        max_misses: u64,
         visit: impl FnMut(SequenceNumber, Timestamp, Record) -> ControlFlow<()>,
     ) -> Result<ScanSummary, PartitionError> {
         let _guard = self.shared.export_guard();
@@ -70,10 +88,14 @@ impl Reader {
             remaining,
             events: 0,
             bytes: 0,
+            misses: 0,
             last_read_at: Timestamp::NEVER,
             is_exhausted: false,
         };
-        while !scan.remaining.is_empty() && scan.read_span(&lookup)?.is_continue() {}
+        while !scan.remaining.is_empty()
+            && scan.read_span(&lookup)?.is_continue()
+            && scan.misses < max_misses
+        {}
 
         let mut summary = ScanSummary::default();
         if scan.is_exhausted {
@@ -260,6 +282,7 @@ impl<F: FnMut(SequenceNumber, Timestamp, Record) -> ControlFlow<()>> Scan<'_, F>
         if self.query.newest_first {
             reads.reverse();
         }
+        self.misses += u64::from(reads.is_empty());
         for bases in reads {
             if self.read_batches(&lookup.view, bases)?.is_break() {
                 return Ok(ControlFlow::Break(()));
@@ -278,10 +301,9 @@ impl<F: FnMut(SequenceNumber, Timestamp, Record) -> ControlFlow<()>> Scan<'_, F>
         let from = event::suffix(bases.start);
         let to = event::suffix(bases.end);
         let length = bases.end.get() - bases.start.get();
-        // Seeking backwards is slower, and a single row has no order.
-        let reverse = self.query.newest_first && length > 1;
+        let reverse = self.query.newest_first;
         let mut covered = 0;
-        let flow = view.scan(EVENT, &from, &to, reverse, |_, batch| {
+        let mut read = |batch: &[u8]| -> Result<ControlFlow<()>, PartitionError> {
             let header = decode_header(batch)?;
             covered += header
                 .next_sequence()
@@ -289,7 +311,14 @@ impl<F: FnMut(SequenceNumber, Timestamp, Record) -> ControlFlow<()>> Scan<'_, F>
                 .get()
                 .saturating_sub(header.base_sequence.get());
             self.read_batch(&header, &batch[BatchHeader::LEN..])
-        })?;
+        };
+        // For a single row, an iterator would decompress a block of every table file that overlaps its key.
+        let flow = if length == 1 {
+            let batch = view.get(EVENT, &from)?;
+            read(&batch.ok_or(PartitionError::EventMissing(bases.start))?[..])?
+        } else {
+            view.scan(EVENT, &from, &to, reverse, |_, batch| read(batch))?
+        };
         if flow.is_continue() && covered != length {
             return Err(PartitionError::EventMissing(bases.start));
         }

@@ -93,7 +93,7 @@ fn pages(
     loop {
         let scan = replica
             .reader()
-            .scan_events(&query, budget, |sequence, _, _| {
+            .scan_events_within(&query, budget, 2, |sequence, _, _| {
                 found.push(sequence);
                 ControlFlow::Continue(())
             });
@@ -215,6 +215,23 @@ fn only_the_batches_of_the_device_are_read_also_after_a_restore() {
             });
         assert_eq!(scan.unwrap().bytes, one_shot(&device, "x").len() as u64);
     }
+}
+
+#[test]
+fn the_search_for_a_silent_device_ends_early_and_can_be_continued() {
+    let mut replica = fleet(Level::V0_4);
+    send(&mut replica, &[2]);
+    for _ in 0..5 {
+        send(&mut replica, &[0; 7]);
+    }
+    let query = query_of(&replica, &sender(&replica, 2));
+    let budget = HistorySettings::default();
+    let scan = replica
+        .reader()
+        .scan_events_within(&query, &budget, 2, |_, _, _| ControlFlow::Continue(()))
+        .unwrap();
+    assert!(!scan.remaining.is_empty() && scan.within_budget.is_none());
+    assert_eq!(pages(&replica, query, &budget), [SequenceNumber::FIRST]);
 }
 
 #[test]

@@ -114,6 +114,24 @@ async fn check_commands(hub: &TestCluster, newest: &Value) {
     assert_eq!(format!("{earlier}{last}"), all);
 }
 
+/// Checks that the command reads a series beyond the budget, and over a range of more than 10,000 steps.
+async fn check_paged_series(hub: &TestCluster, whole: &Value) {
+    let command = "telemetry pump --since 30d --field env.t --field env.tt --step 1s \
+        --aggregate avg,min,max,sum,count,last";
+    let joined = roost(hub, &format!("{command} --json")).await;
+    assert_eq!(&serde_json::from_str::<Value>(&joined).unwrap(), whole);
+    let ascending = roost(hub, &format!("{command} --csv")).await;
+    let descending = roost(hub, &format!("{command} --csv --newest-first")).await;
+    let mut rows = Vec::from_iter(descending.lines());
+    rows[1..].reverse();
+    assert_eq!(rows, Vec::from_iter(ascending.lines()));
+
+    let page = get(hub, &format!("{SERIES}&paged=true")).await;
+    let cursor = page["cursor"].as_str().unwrap();
+    let other = format!("{PATH}{SERIES}&field=x&paged=true&cursor={cursor}");
+    assert!(refusal(hub, &other, 400).await.contains("cursor must come"));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn the_history_of_a_device_equals_its_routed_events_and_is_found_among_other_events() {
     let hub = hub("routes-history").await;
@@ -169,6 +187,7 @@ async fn the_history_of_a_device_equals_its_routed_events_and_is_found_among_oth
     );
 
     println!("over the budget, a page ends early and a series names a range that fits");
+    let whole = get(&hub, &format!("{SERIES}&field=env.tt")).await;
     roost(&hub, "hub set history.max_events_per_query=5").await;
     let page = get(&hub, "").await;
     assert_eq!(page["events"].as_array().unwrap().len(), 5);
@@ -177,4 +196,5 @@ async fn the_history_of_a_device_equals_its_routed_events_and_is_found_among_oth
     let (_, range) = text.split_once("fits is ").unwrap();
     let range: String = range.split_inclusive('Z').take(2).collect();
     assert_eq!(get(&hub, &format!("{SERIES}&{range}")).await["ignored"], 1);
+    check_paged_series(&hub, &whole).await;
 }

@@ -1,6 +1,7 @@
 //! `/devices/{id}/telemetry`: the stored telemetry of a device or module.
 
 mod parameters;
+mod series_page;
 
 use actix_web::HttpResponse;
 use actix_web::http::header;
@@ -21,6 +22,7 @@ const FIELDS_COST_FACTOR: usize = 16;
 /// The headers that tell why a CSV file lacks points.
 const IGNORED_HEADER: &str = "roost-ignored";
 const UNKNOWN_FIELDS_HEADER: &str = "roost-unknown-fields";
+const CURSOR_HEADER: &str = "roost-cursor";
 
 /// Events of one device or module.
 #[cfg(test)]
@@ -66,6 +68,10 @@ struct SeriesQuery {
     step: Option<String>,
     /// Some of `avg,min,max,sum,count,last`; `avg` by default
     aggregate: Option<String>,
+    /// Whether to return only the newest steps and a `cursor`, so that no range is too long
+    paged: Option<bool>,
+    /// From the previous page of the same query
+    cursor: Option<String>,
 }
 
 /// Reads a device's stored events. Roost extension.
@@ -104,6 +110,7 @@ pub(crate) async fn module_latest(call: Call) -> HandlerResult {
     responses(
         (status = 200, content((TelemetrySeries = "application/json"), (String = "text/csv")),
             headers(("roost-ignored" = u64, description = "With CSV: the value of `ignored`"),
+                ("roost-cursor" = String, description = "With CSV: the value of `cursor`"),
                 ("roost-unknown-fields" = u64, description = "With CSV: the number of `unknownFields`"))),
         (status = 404), (status = 429), (status = 503))))]
 pub(crate) async fn device_series(call: Call) -> HandlerResult {
@@ -174,22 +181,34 @@ async fn series(call: &Call, identity: &Identity) -> HandlerResult {
         times,
         empty,
         aggregates,
+        page_events,
     } = SeriesParameters::parse(&call.query, call.edge().now())?;
-    let (series, scan) = call.hub().history_series(identity, times, empty).await?;
+    let (series, scan, cursor) = if let Some(max_events) = page_events {
+        Box::pin(series_page::read(call, identity, times, empty, max_events)).await?
+    } else {
+        let (series, scan) = call.hub().history_series(identity, times, empty).await?;
+        (series, scan, None)
+    };
     let wants_csv = headers::accepts(call.headers(), "text/csv");
     // Always offload: even for an empty series, suggesting similar field names takes time.
-    let (body, ignored, unknown_fields) = offload::always(move || {
-        let document = TelemetrySeries::new(&series, &aggregates, scan.retained_from);
+    let (body, ignored, unknown_fields, cursor) = offload::always(move || {
+        let mut document = TelemetrySeries::new(&series, &aggregates, scan.retained_from);
+        document.cursor = cursor;
         let body = if wants_csv {
             Ok(document.to_csv(&aggregates).into_bytes())
         } else {
             serde_json::to_vec(&document).map_err(ApiError::internal)
         };
-        body.map(|body| (body, document.ignored, document.unknown_fields.len()))
+        let unknown_fields = document.unknown_fields.len();
+        body.map(|body| (body, document.ignored, unknown_fields, document.cursor))
     })
     .await?;
     if wants_csv {
-        Ok(HttpResponse::Ok()
+        let mut response = HttpResponse::Ok();
+        if let Some(cursor) = cursor {
+            response.insert_header((CURSOR_HEADER, cursor));
+        }
+        Ok(response
             .insert_header((header::CONTENT_TYPE, "text/csv; charset=utf-8"))
             .insert_header((IGNORED_HEADER, ignored.to_string()))
             .insert_header((UNKNOWN_FIELDS_HEADER, unknown_fields.to_string()))

@@ -17,17 +17,30 @@ const REFRESH_MS = 3000;
 const COST_FACTOR = 50;
 const LONGEST_REFRESH_MS = 60_000;
 
+/** Shows a partial result, unless a complete one is shown. Returns whether the rest is still wanted. */
+export type Preview<T> = (data?: T) => boolean;
+
 /** Runs `load` for each new `key`, and again every `interval` milliseconds unless that is 0. No key, no read. */
-export function useLoad<T>(key: string | false, load: () => Promise<T>, interval = REFRESH_MS): Loaded<T> {
-  const [state, setState] = useState<Loaded<T> & { key?: string }>({});
+export function useLoad<T>(
+  key: string | false,
+  load: (preview: Preview<T>) => Promise<T>,
+  interval = REFRESH_MS,
+): Loaded<T> {
+  const [state, setState] = useState<Loaded<T> & { key?: string; isPartial?: boolean }>({});
   const isActive = visible.use() || !interval;
   useLayoutEffect(() => {
     if (!key || !isActive) return;
     let timer: number | undefined;
     let isCurrent = true;
+    const preview: Preview<T> = (data) => {
+      if (isCurrent && data) {
+        setState((last) => (last.key === key && last.data && !last.isPartial ? last : { key, data, isPartial: true }));
+      }
+      return isCurrent;
+    };
     const run = async (): Promise<void> => {
       const began = performance.now();
-      const outcome: Loaded<T> = await load().then(
+      const outcome: Loaded<T> = await load(preview).then(
         (data) => ({ data }),
         (error: Failure) => ({ error }),
       );

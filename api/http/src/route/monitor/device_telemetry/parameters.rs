@@ -32,6 +32,8 @@ pub(super) struct SeriesParameters {
     pub(super) times: Range<Timestamp>,
     pub(super) empty: Series,
     pub(super) aggregates: Vec<&'static str>,
+    /// For a paged series: the number of events that cannot give too many points.
+    pub(super) page_events: Option<u32>,
 }
 
 impl<'a> PageParameters<'a> {
@@ -69,13 +71,11 @@ impl<'a> PageParameters<'a> {
         let Some(cursor) = self.cursor else {
             return Ok(queries);
         };
-        let mut rest = queries.into_iter();
-        let resumed = rest.find_map(|query| query.resume(cursor)).ok_or_else(|| {
+        resume(queries, cursor).ok_or_else(|| {
             ApiError::invalid(
                 "cursor must come from a page with the same device, from, to, order and source",
             )
-        })?;
-        Ok(std::iter::once(resumed).chain(rest).collect())
+        })
     }
 }
 
@@ -85,7 +85,11 @@ impl SeriesParameters {
         let step = step(query)?;
         let length = times.end.min(now).since(times.start);
         let shortest = length / Series::MAX_POINTS as u32;
-        if !times.start.is_never() && step < shortest {
+        let is_paged = query.flag("paged")?;
+        if !is_paged && query.get("cursor")?.is_some() {
+            return Err(ApiError::invalid("cursor needs paged=true"));
+        }
+        if !is_paged && !times.start.is_never() && step < shortest {
             return Err(ApiError::invalid(format!(
                 "step gives more than {} points: must be at least {}s for this range",
                 Series::MAX_POINTS,
@@ -102,12 +106,24 @@ impl SeriesParameters {
         if aggregates.is_empty() {
             aggregates.push("avg");
         }
+        let fields = fields(query)?;
+        // An event adds at most one step, and the cursor brings another.
+        let max_steps = (Series::MAX_POINTS / fields.len()) as u32 - 1;
+        let has_few_steps = times.end.since(times.start) < step * max_steps;
         Ok(Self {
             times,
-            empty: Series::new(fields(query)?, step),
+            empty: Series::new(fields, step),
             aggregates,
+            page_events: is_paged.then_some(if has_few_steps { u32::MAX } else { max_steps }),
         })
     }
+}
+
+/// Returns what remains of `queries` at `cursor`, or `None` if it belongs to none of them.
+pub(super) fn resume(queries: Vec<EventQuery>, cursor: &str) -> Option<Vec<EventQuery>> {
+    let mut rest = queries.into_iter();
+    let resumed = rest.find_map(|query| query.resume(cursor))?;
+    Some(std::iter::once(resumed).chain(rest).collect())
 }
 
 fn times(query: &Query) -> Result<Range<Timestamp>, ApiError> {
@@ -180,6 +196,7 @@ mod tests {
                 "from must not be after to",
             ),
             ("field=t&step=999ms", "step must be 1s"),
+            ("field=t&cursor=1", "cursor needs paged"),
             ("field=t&step=5", "lacks a unit"),
             ("field=t&step=1s&from=2026-05-01T00:00:00Z", "at least 9s"),
             ("field=t&aggregate=avg,median", "median"),

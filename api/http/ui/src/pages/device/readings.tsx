@@ -1,8 +1,8 @@
 // The latest value of each of a device's fields, and charts of the numeric ones.
 import type { VNode } from "preact";
 import { cell, clock, NONE, sum } from "../../core/format";
-import { api, apiExact } from "../../core/http";
-import { type Loaded, part, useLoad } from "../../core/load";
+import { api, apiExact, type Failure } from "../../core/http";
+import { type Loaded, type Preview, part, useLoad } from "../../core/load";
 import { deviceLink, encode, linkWith, withParams } from "../../core/location";
 import { MINUTE, type Range, SECOND, timeStep } from "../../core/scale";
 import { may, now } from "../../core/session";
@@ -21,6 +21,7 @@ const MOST_CHARTS = 12;
 const MOST_POINTS = 360;
 /** A pause of this many usual intervals interrupts a line. */
 const GAP_FACTOR = 5;
+const MOST_THROTTLED_RETRIES = 10;
 
 /** A fixed range, the milliseconds before now, or undefined for the time of the last 100 messages. */
 export type Period = Range | number | undefined;
@@ -55,7 +56,7 @@ function rangeAround({ events }: TelemetryPage): Range {
 
 const seriesStep = (range: Range): number => Math.max(SECOND, timeStep(range, MOST_POINTS));
 
-interface Series extends TelemetrySeries {
+interface Series extends Pick<TelemetrySeries, "points" | "cursor"> {
   range: Range;
   events: Event[];
   /** The newest messages in the range, the oldest first. */
@@ -68,20 +69,41 @@ const messagesOf = (events: Event[]): Series["messages"] =>
     batch.map((event, index) => ({ time: time + index / batch.length, fields: fieldsOf(event) })),
   );
 
-async function loadSeries(path: string, period: Period, names: string[]): Promise<Series> {
+/** Retries a throttled request, because the pages of a long range can exceed the hub's rate of queries. */
+const readPage = <T,>(path: string, retries = MOST_THROTTLED_RETRIES): Promise<T> =>
+  api<T>(path).catch(async (error: Failure) => {
+    if (error.status !== 429 || !retries) throw error;
+    await new Promise((resolve) => setTimeout(resolve, SECOND));
+    return readPage<T>(path, retries - 1);
+  });
+
+async function loadSeries(path: string, period: Period, names: string[], preview: Preview<Series>): Promise<Series> {
   const route = `/devices/${path}/telemetry`;
   const chosen = rangeOf(period);
   const times = chosen && { from: iso(chosen.from), to: iso(chosen.to) };
-  const page = await api<TelemetryPage>(withParams(route, { ...times, fields: "true" }));
+  let page: TelemetryPage | undefined;
+  // The messages of a silent device may be several pages back.
+  do {
+    page = await readPage<TelemetryPage>(withParams(route, { ...times, fields: "true", cursor: page?.cursor }));
+  } while (page.cursor && !page.events.length && preview());
   const range = chosen ?? rangeAround(page);
   const query = withParams(`${route}/series`, {
     from: iso(range.from),
     to: iso(range.to),
     step: `${seriesStep(range) / SECOND}s`,
     aggregate: "avg,min,max,count",
+  }).concat(...names.map((name) => `&field=${encode(name)}`));
+  const newest = await readPage<TelemetrySeries>(`${query}&paged=true`).catch((error: Failure) => {
+    // Behind a load balancer, the request may reach a node before release 0.6, which has no pages.
+    if (error.status !== 400) throw error;
+    return api<TelemetrySeries>(query);
   });
-  const series = await api<TelemetrySeries>(query + names.map((name) => `&field=${encode(name)}`).join(""));
-  return { ...series, range, events: page.events, messages: messagesOf(page.events) };
+  let series: Series = { ...newest, range, events: page.events, messages: messagesOf(page.events) };
+  while (series.cursor && preview(series)) {
+    const { points, cursor } = await readPage<TelemetrySeries>(`${query}&paged=true&cursor=${series.cursor}`);
+    series = { ...series, points: [...points, ...series.points], cursor };
+  }
+  return series;
 }
 
 /** Returns a point for each value if the messages hold all of them, and otherwise one for each step. */
@@ -123,7 +145,8 @@ export function Charts({ id, module, path, latest = [], period, field }: ChartsP
   const range = rangeOf(period);
   const refresh = range && (range.to < now() ? 0 : Math.min(5 * MINUTE, seriesStep(range) + SECOND));
   const key = names.length > 0 && JSON.stringify([path, period, names]);
-  const { data, error } = useLoad(key, () => loadSeries(path, period, names), refresh);
+  const { data, error } = useLoad<Series>(key, (preview) => loadSeries(path, period, names, preview), refresh);
+  const incomplete = data?.cursor && (error ? "Earlier values are missing" : "Loading earlier values…");
   const subject = { id, module, path };
   const rulesOf = useChartRules(subject);
   const zoom = ({ from, to }: Range): void =>
@@ -147,7 +170,10 @@ export function Charts({ id, module, path, latest = [], period, field }: ChartsP
                 points={points}
                 range={data.range}
                 value={reading ? cell(reading.value) : NONE}
-                note={[reading && `Latest, at ${clock(reading.time)}`, !points.length && "No values in this range"]
+                note={[
+                  reading && `Latest, at ${clock(reading.time)}`,
+                  incomplete || (!points.length && "No values in this range"),
+                ]
                   .filter(Boolean)
                   .join(" · ")}
                 longestGap={GAP_FACTOR * Math.max(seriesStep(data.range), medianInterval(points))}
