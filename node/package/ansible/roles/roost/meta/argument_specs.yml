@@ -120,7 +120,7 @@ argument_specs:
         type: bool
         default: true
       roost_timeout:
-        description: The limit in seconds of each wait for a node, for the cluster's health, or for moving replicas.
+        description: The seconds without progress after which a wait for a node, the cluster or the backup fails.
         type: int
         default: 300
       roost_max_clock_offset:

@@ -30,27 +30,8 @@
     state: started
     enabled: true
 
-- name: Wait until the archive can be restored
-  ansible.builtin.command:
-    argv: "{{ [_roost_plan.command, 'backup', 'slot', 'list', '--json'] + _roost_plan.as_owner }}"
-  register: _roost_slots
-  until: >-
-    _roost_slots.stdout | default('[]', true) | from_json | selectattr('name', '==', roost_backup_name)
-    | selectattr('inUse') | selectattr('replicatedTime') | list | length > 0
-  retries: "{{ _roost_retries }}"
-  delay: 2
-  changed_when: false
-  ignore_errors: true
-  delegate_to: localhost
-  vars:
-    ansible_become: false
-
-# The slot may still show the progress of the former process.
-- name: Read the state of the continuous backup
-  ansible.builtin.systemd:
-    name: "{{ _roost_host.backup.unit }}"
-    enabled: true
-  register: _roost_unit
+- name: Wait for the first base
+  ansible.builtin.include_tasks: first_base.yml
 
 - name: Report a continuous backup that does not work
   when: _roost_slots is failed or _roost_unit.status.ActiveState != 'active'

@@ -49,7 +49,7 @@
   block:
     - name: Wait until the cluster is healthy
       ansible.builtin.command:
-        argv: "{{ [_roost_plan.command, 'cluster', 'status'] + _roost_wait + _roost_plan.as_operator }}"
+        argv: "{{ _roost_wait + _roost_check_health }}"
       changed_when: false
 
     - name: Add aliases and floating IPs, or finish the upgrade
@@ -70,7 +70,7 @@
 
 - name: Read the cluster's status
   ansible.builtin.command:
-    argv: "{{ [_roost_plan.command, 'cluster', 'status'] + _roost_wait + _roost_plan.as_operator }}"
+    argv: "{{ _roost_wait + _roost_check_health }}"
   register: _roost_status
   changed_when: false
   run_once: true # noqa: run-once[task]

@@ -17,8 +17,8 @@
     - name: Wait until the cluster can spare {{ _roost_restarting }}
       ansible.builtin.command:
         argv: >-
-          {{ [_roost_plan.command, 'cluster', 'status', '--may-stop', roost_node_id | string]
-          + _roost_wait + _roost_plan.as_operator }}
+          {{ _roost_wait + [_roost_plan.command, 'cluster', 'status', '--may-stop', roost_node_id | string]
+          + _roost_plan.as_operator }}
       when: not roost_allow_downtime | bool
       changed_when: false
       delegate_to: localhost
@@ -42,7 +42,7 @@
 
     - name: Wait until the cluster is healthy with {{ _roost_restarting }}
       ansible.builtin.command:
-        argv: "{{ [_roost_plan.command, 'cluster', 'status'] + _roost_wait + _roost_plan.as_operator }}"
+        argv: "{{ _roost_wait + _roost_check_health }}"
       when: not roost_allow_downtime | bool
       changed_when: false
       delegate_to: localhost

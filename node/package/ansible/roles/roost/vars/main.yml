@@ -4,7 +4,13 @@ _roost_hosts: "{{ (_roost_nodes + groups.get('roost_backup', [])) | unique }}"
 _roost_specification: "{{ lookup('ansible.builtin.file', role_path ~ '/meta/argument_specs.yml') | from_yaml }}"
 # This host's part of the plan.
 _roost_host: "{{ _roost_plan.hosts[inventory_hostname] }}"
-_roost_wait: [--wait, "{{ roost_timeout }}s"]
+# Repeats the command that follows until it succeeds, for as long as replicas are catching up.
+_roost_wait:
+  - "{{ ansible_playbook_python }}"
+  - "{{ role_path }}/files/wait.py"
+  - --timeout={{ roost_timeout }}
+  - --nodes={{ _roost_plan.addresses | join(' ') }}
+_roost_check_health: "{{ [_roost_plan.command, 'cluster', 'status'] + _roost_plan.as_operator }}"
 # For tasks that try every two seconds.
 _roost_retries: "{{ roost_timeout | int // 2 + 1 }}"
 # Exists from before a running node's files change until its restart, so that the next run resumes an interrupted one.

@@ -70,8 +70,7 @@ class Cluster:
         running = [node for node in self.inventory.nodes if node.is_running]
         return is_expired or all(self.pki.differs(node, "server.pem") for node in running)
 
-    def options(self, as_operator: bool, via: str = "") -> list[str]:
+    def options(self, as_operator: bool) -> list[str]:
         """Returns the options with which a command reaches the cluster. They name the file of the key."""
         key = "cluster.key" if as_operator and self.pki.read("cluster.key") else "owner.txt"
-        via = via or self.via
-        return ["--connection-string", str(self.pki.folder / key), "--ca", str(self.pki.server_ca), "--via", via]
+        return ["--connection-string", str(self.pki.folder / key), "--ca", str(self.pki.server_ca), "--via", self.via]

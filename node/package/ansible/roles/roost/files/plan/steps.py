@@ -33,7 +33,7 @@ def plan(inventory: Inventory, pki: Pki, package: Package, cluster: Cluster, rep
         "command": inventory.command,
         "as_operator": cluster.options(as_operator=True),
         "as_owner": cluster.options(as_operator=False),
-        "at_each_node": [cluster.options(as_operator=True, via=node.via) for node in inventory.nodes],
+        "addresses": [node.via for node in inventory.nodes],
         "package": str(package.path),
         "pki": str(pki.folder),
         "pki_commands": pki_commands,
