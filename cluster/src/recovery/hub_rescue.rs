@@ -68,7 +68,8 @@ pub(crate) struct ForkReplica {
 impl PeerCall for ForkReplica {
     const KIND: u8 = message_kinds::FORK;
     const LEVEL: Level = Level::DOCUMENTS;
-    const TIMEOUT: Duration = Duration::from_secs(600);
+    /// A fork's duration grows with the log and the twins. The call fails when the node dies or its disk hangs.
+    const TIMEOUT: Duration = Duration::MAX;
     type Response = ();
 }
 

@@ -188,6 +188,19 @@ impl ServiceClient {
             .await
     }
 
+    /// Sends a `POST` request with a JSON body, for work whose duration grows with the hub's data.
+    ///
+    /// # Errors
+    /// The hub is unreachable or rejects the request.
+    pub(crate) async fn post_without_timeout(
+        &self,
+        path: &[&str],
+        body: &(impl Serialize + Sync),
+    ) -> Result<HubResponse, ServiceError> {
+        let request = self.request(Method::POST, path, &[]).json(body);
+        self.send(request).await
+    }
+
     /// Sends a request with a raw body.
     ///
     /// # Errors

@@ -1,9 +1,6 @@
 //! `roost hub rescue`
 
-use std::time::Duration;
-
 use clap::Args;
-use reqwest::Method;
 use roost::output::{Paint, Table, one_line, outln};
 use roost_admin::{HubRescue, RescuePlan};
 use roost_model::HubName;
@@ -20,9 +17,6 @@ Examples:
 Only for a hub whose partitions have lost their quorum permanently. A rescue can lose data, so bring a
 lost node back instead if you can. The other hubs stay available. If most nodes of the
 cluster are gone, use `roost rescue`. See docs/operations/disaster-recovery.md.";
-
-/// The timeout is long because a rescue applies the log and rewrites the twins of each partition in turn.
-const RESCUE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Rescue a hub that has lost its quorum permanently, while other hubs keep running; needs the cluster key, if there is
 /// one
@@ -89,9 +83,8 @@ impl RescueArgs {
             lost: Some(self.lost),
             accept_loss: Some(self.accept_loss),
         };
-        client
-            .send_json_within(Method::POST, &path, &body, RESCUE_TIMEOUT)
-            .await?;
+        // A rescue applies the log and rewrites the twins of each partition in turn.
+        client.post_without_timeout(&path, &body).await?;
         outln!("{} {name}", Paint::stdout().good("rescued"));
         outln!(
             "  1. `roost cluster status --wait` ends when all partitions have their replicas again"
