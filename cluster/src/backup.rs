@@ -15,12 +15,13 @@ use bytes::Bytes;
 use roost_model::document::DocumentKind;
 use roost_model::lineage::HubLineage;
 use roost_model::{Level, NodeId, PartitionId, SequenceNumber, codec};
-use roost_partition::{Export, PartitionError, Reader};
+use roost_partition::{Export, PartitionError, Reader, compression};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 pub use self::record::{HubRecord, HubRecordReader, InvalidHubRecord};
 use crate::blocking;
+use crate::budget::BackgroundBudget;
 use crate::hub::Hub;
 use crate::meta::MetaState;
 use crate::net::message_kinds;
@@ -33,6 +34,11 @@ const VERSION: u8 = 1;
 const BASE_VERSION: u8 = 2;
 /// The request version for a hub's record with its lineage, which commands of release 0.4 cannot read. Since level 8.
 const LINEAGE_VERSION: u8 = 3;
+/// The request version for rows without the index of events. Since level 9.
+const NO_EVENT_INDEX_VERSION: u8 = 4;
+/// The version of a request that holds one of the other versions and its part, and asks for compressed chunks. Since
+/// level 9.
+const COMPRESSED_VERSION: u8 = 5;
 /// How long a replica may take to confirm that it is up to date.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 const PAGE_BYTES: usize = 512 << 10;
@@ -120,6 +126,44 @@ impl Hub {
         chunks.map_err(|_| SlotError::NoMetaLeader)
     }
 
+    /// Like [`Hub::backup`] of [`BackupPart::Rows`], without the index of events from level 9 on.
+    ///
+    /// # Errors
+    /// Fails if no replica can be read.
+    #[doc(hidden)]
+    pub async fn rows_without_event_index(
+        &self,
+        partition: PartitionId,
+    ) -> Result<mpsc::Receiver<Bytes>, SlotError> {
+        let is_known = self.shared().meta_state().level >= Level::V0_6;
+        let version = if is_known {
+            NO_EVENT_INDEX_VERSION
+        } else {
+            VERSION
+        };
+        let chunks = self
+            .backup_any_replica(BackupPart::Rows(partition), version)
+            .await;
+        chunks.map_err(|_| SlotError::NoLeader(partition))
+    }
+
+    /// Streams the uncompressed pages of [`BackupPart::Events`] from the replica on `node`. The last chunk is empty.
+    pub(crate) async fn events_from(
+        &self,
+        node: NodeId,
+        partition: PartitionId,
+        range: Range<SequenceNumber>,
+    ) -> Option<mpsc::Receiver<Bytes>> {
+        let part = BackupPart::Events(partition, range);
+        self.backup_remote(node, &part, VERSION).await
+    }
+
+    /// Compresses a chunk, at a low priority if it `is_bulk`. The end marker stays empty.
+    #[doc(hidden)]
+    pub async fn compress_chunk(chunk: Bytes, is_bulk: bool) -> Option<Bytes> {
+        convert(chunk, compression::compress, is_bulk).await
+    }
+
     /// Returns the hub's id and ancestry, or `None` once it is deleted.
     #[doc(hidden)]
     pub fn lineage(&self) -> Option<HubLineage> {
@@ -185,6 +229,7 @@ impl Hub {
                 let reader = reader(*id).await?;
                 let export = blocking::run(move || match version {
                     BASE_VERSION => reader.base_rows(),
+                    NO_EVENT_INDEX_VERSION => reader.backup_rows().map(Export::without_event_index),
                     _ => reader.backup_rows(),
                 })
                 .await
@@ -194,7 +239,13 @@ impl Hub {
             BackupPart::Events(id, range) => Source::Events(reader(*id).await?, range.clone()),
         };
         let (send, chunks) = mpsc::channel(READ_AHEAD);
-        self.spawn(async move { source.send_all(send).await.unwrap_or_else(log_failure) });
+        let budget = self.shared().budget.clone();
+        self.spawn(async move {
+            source
+                .send_all(send, budget)
+                .await
+                .unwrap_or_else(log_failure)
+        });
         Some(chunks)
     }
 
@@ -204,15 +255,20 @@ impl Hub {
         part: &BackupPart,
         version: u8,
     ) -> Option<mpsc::Receiver<Bytes>> {
-        let (kind, header) =
-            self.envelope(message_kinds::BACKUP, codec::encode(version, part).into());
+        let is_compressed = self.shared().meta_state().level >= Level::V0_6;
+        let request = if is_compressed {
+            codec::encode(COMPRESSED_VERSION, &(version, part.clone()))
+        } else {
+            codec::encode(version, part)
+        };
+        let (kind, header) = self.envelope(message_kinds::BACKUP, request.into());
         let stream = self.shared().network.open(node, Lane::Bulk, kind, header);
         let mut stream = stream.await.ok()?;
-        let mut chunk = stream.recv().await.ok()??;
+        let mut chunk = receive(&mut stream, is_compressed).await?;
         let (send, chunks) = mpsc::channel(READ_AHEAD);
         spawn_boxed(async move {
             while send.send(chunk).await.is_ok() {
-                let Ok(Some(next)) = stream.recv().await else {
+                let Some(next) = receive(&mut stream, is_compressed).await else {
                     return;
                 };
                 chunk = next;
@@ -255,12 +311,49 @@ impl Hub {
 
 /// Serves [`message_kinds::BACKUP`]. Drops the stream on failure, so that the peer tries another node.
 pub(crate) async fn serve_peer(hub: Hub, header: Bytes, mut stream: Stream) -> Option<()> {
-    let (version, part) = codec::decode::<BackupPart>(LINEAGE_VERSION, &header).ok()?;
+    let is_compressed = codec::version(&header) == Some(COMPRESSED_VERSION);
+    let (version, part) = if is_compressed {
+        codec::decode::<(u8, BackupPart)>(COMPRESSED_VERSION, &header)
+            .ok()?
+            .1
+    } else {
+        codec::decode::<BackupPart>(LINEAGE_VERSION, &header).ok()?
+    };
     let mut chunks = hub.backup_local(&part, version).await?;
-    while let Some(chunk) = chunks.recv().await {
+    while let Some(mut chunk) = chunks.recv().await {
+        if is_compressed {
+            chunk = Hub::compress_chunk(chunk, true).await?;
+        }
         stream.send(chunk).await.ok()?;
     }
     stream.finish().await.ok().map(drop)
+}
+
+async fn receive(stream: &mut Stream, is_compressed: bool) -> Option<Bytes> {
+    let chunk = stream.recv().await.ok()??;
+    if is_compressed {
+        convert(chunk, compression::decompress, true).await
+    } else {
+        Some(chunk)
+    }
+}
+
+/// Compresses or decompresses a chunk on a blocking thread, unless it is the end marker.
+async fn convert(
+    chunk: Bytes,
+    function: fn(&[u8]) -> io::Result<Bytes>,
+    is_bulk: bool,
+) -> Option<Bytes> {
+    if chunk.is_empty() {
+        return Some(chunk);
+    }
+    let work = move || function(&chunk);
+    let converted = if is_bulk {
+        blocking::run_in_background(work).await
+    } else {
+        blocking::run(work).await
+    };
+    converted.ok()?.map_err(log_failure).ok()
 }
 
 fn log_failure(error: impl std::fmt::Display) {
@@ -270,12 +363,20 @@ fn log_failure(error: impl std::fmt::Display) {
 // === impl Source ===
 
 impl Source {
-    async fn send_all(mut self, chunks: mpsc::Sender<Bytes>) -> io::Result<()> {
+    async fn send_all(
+        mut self,
+        chunks: mpsc::Sender<Bytes>,
+        budget: BackgroundBudget,
+    ) -> io::Result<()> {
         loop {
             let chunk;
             (chunk, self) = blocking::run_in_background(move || (self.next_chunk(), self)).await?;
             let chunk = chunk.map_err(io::Error::other)?.unwrap_or_default();
             let is_end = chunk.is_empty();
+            if !is_end && !matches!(self, Source::Hub(_)) {
+                // The delay is bounded as for a repair, because a copy must stay faster than the devices write.
+                budget.spend_on_repair(chunk.len()).await;
+            }
             if chunks.send(chunk).await.is_err() || is_end {
                 return Ok(());
             }

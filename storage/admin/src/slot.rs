@@ -8,6 +8,9 @@ use utoipa::ToSchema;
 /// epoch in which the site must be the primary, or [`ANY_EPOCH`].
 #[doc(hidden)]
 pub const PRIMARY_EPOCH_HEADER: &str = "roost-primary-epoch";
+/// The header with which a request accepts, and its response confirms, that each chunk of a backup is a zstd frame.
+#[doc(hidden)]
+pub const ZSTD_CHUNKS_HEADER: (&str, &str) = ("roost-chunk-encoding", "zstd");
 #[doc(hidden)]
 pub const ANY_EPOCH: &str = "*";
 

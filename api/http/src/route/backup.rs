@@ -10,7 +10,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures::{Stream, StreamExt as _, stream};
 use roost_actors::HubClient;
-use roost_cluster::BackupPart;
+use roost_admin::slot::ZSTD_CHUNKS_HEADER;
+use roost_cluster::{BackupPart, Hub};
 use roost_model::feed::{Category, Operation, Severity};
 use roost_model::file::{FileContent, FilePiece};
 use roost_model::{Level, PartitionId, SequenceNumber};
@@ -25,7 +26,8 @@ const MAX_HOLD_SECONDS: u64 = 600;
 /// Reads settings, policies, CAs and consumer groups for `roost backup`. Roost extension.
 ///
 /// The body is a sequence of chunks, each prefixed with its length (32 bits, little-endian). An empty chunk marks it as
-/// complete.
+/// complete. From level 9, if the request has `roost-chunk-encoding: zstd`, so has the response, and each chunk but
+/// the empty one is a zstd frame.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/hub", operation_id = "backUpHub",
     responses((status = 200, content_type = OCTET_STREAM), (status = 409), (status = 503))))]
 pub(crate) async fn hub(call: Call) -> HandlerResult {
@@ -65,17 +67,27 @@ pub(crate) async fn record(call: Call) -> HandlerResult {
 ///
 /// The body is framed like that of `/admin/backup/hub`.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/partitions/{p}/rows", operation_id = "backUpRows",
-    params(("exact" = Option<bool>, Query, description = "Include the indexes, so that the log can be replayed")),
+    params(
+        ("noEventIndex" = Option<bool>, Query,
+            description = "Omit the index of events. Ignored with `exact`, and below level 9"),
+        ("exact" = Option<bool>, Query, description = "Include the indexes, so that the log can be replayed")),
     responses((status = 200, content_type = OCTET_STREAM), (status = 404), (status = 409), (status = 503))))]
 pub(crate) async fn rows(call: Call) -> HandlerResult {
     let partition = call.partition()?;
-    if !call.query.flag("exact")? {
+    let is_exact = call.query.flag("exact")?;
+    if !call.query.flag("noEventIndex")? && !is_exact {
         return stream_part(&call, BackupPart::Rows(partition)).await;
     }
     let hub = call.edge().unit().clone();
-    let read = Box::pin(async move { hub.base_rows(partition).await });
+    let read = Box::pin(async move {
+        if is_exact {
+            hub.base_rows(partition).await
+        } else {
+            hub.rows_without_event_index(partition).await
+        }
+    });
     let mut pieces = call.on_cluster(|_| read).await??;
-    Ok(respond(
+    Ok(respond_in_background(
         &call,
         stream::poll_fn(move |context| pieces.poll_recv(context)),
     ))
@@ -121,7 +133,7 @@ pub(crate) async fn files(call: Call) -> HandlerResult {
     let pieces = pieces
         .map(|piece| piece.encode())
         .chain(stream::iter([Bytes::new()]));
-    Ok(respond(&call, pieces))
+    Ok(respond_in_background(&call, pieces))
 }
 
 /// Keeps the bytes of deleted and replaced files on the nodes while `roost backup` runs. Roost extension.
@@ -160,7 +172,7 @@ fn file_pieces(
 
 async fn stream_part(call: &Call, part: BackupPart) -> HandlerResult {
     let mut pieces = call.admin()?.backup(part).await?;
-    Ok(respond(
+    Ok(respond_in_background(
         call,
         stream::poll_fn(move |context| pieces.poll_recv(context)),
     ))
@@ -168,6 +180,31 @@ async fn stream_part(call: &Call, part: BackupPart) -> HandlerResult {
 
 /// Streams length-prefixed chunks. The body ends early if the caller's key is revoked.
 pub(super) fn respond(call: &Call, pieces: impl Stream<Item = Bytes> + 'static) -> HttpResponse {
+    stream_chunks(call, pieces.boxed_local(), false)
+}
+
+/// Like [`respond`], but compresses at a low priority.
+fn respond_in_background(call: &Call, pieces: impl Stream<Item = Bytes> + 'static) -> HttpResponse {
+    stream_chunks(call, pieces.boxed_local(), true)
+}
+
+fn stream_chunks(
+    call: &Call,
+    mut pieces: stream::LocalBoxStream<'static, Bytes>,
+    is_bulk: bool,
+) -> HttpResponse {
+    let mut response = HttpResponse::Ok();
+    let (name, zstd) = ZSTD_CHUNKS_HEADER;
+    if call.headers().get(name).is_some_and(|value| value == zstd)
+        && call.hub().level() >= Level::V0_6
+    {
+        response.insert_header(ZSTD_CHUNKS_HEADER);
+        // A failure ends the body before its end marker.
+        pieces = pieces
+            .then(move |piece| Hub::compress_chunk(piece, is_bulk))
+            .scan((), |_, piece| std::future::ready(piece))
+            .boxed_local();
+    }
     let caller = call.caller();
     let body = pieces
         .take_while(move |_| std::future::ready(caller.revalidate().is_ok()))
@@ -180,7 +217,7 @@ pub(super) fn respond(call: &Call, pieces: impl Stream<Item = Bytes> + 'static) 
                     .filter(|bytes| !bytes.is_empty()),
             )
         });
-    HttpResponse::Ok()
+    response
         .insert_header((CONTENT_TYPE, OCTET_STREAM))
         .streaming(body.map(Ok::<_, Infallible>))
 }

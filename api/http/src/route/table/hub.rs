@@ -40,7 +40,7 @@ routes! {
     GET    "/admin/backup/partitions/{p}/files"        ManageHub      => backup::files
         ["contents"] {extension, at_standby, audit("back up files"), bounds(NoBody, Unthrottled, NoGrowth)},
     GET    "/admin/backup/partitions/{p}/rows"         ManageHub      => backup::rows
-        ["exact"] {extension, at_standby, audit("back up partition"), bounds(NoBody, Unthrottled, NoGrowth)},
+        ["exact" "noEventIndex"] {extension, at_standby, audit("back up partition"), bounds(NoBody, Unthrottled, NoGrowth)},
     GET    "/admin/backup/partitions/{p}/log"          ManageHub      => slot::log
         ["slot" "timeline" "from" "wait"] {extension, at_standby, bounds(NoBody, Unthrottled, NoGrowth)},
     GET    "/admin/backup/slots"                       ManageHub      => slot::list
