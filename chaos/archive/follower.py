@@ -1,5 +1,6 @@
 """Runs `roost backup --follow`, and compares what its archive restores with the hub, row by row."""
 
+import ctypes
 import hashlib
 import json
 import os
@@ -13,6 +14,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 TIMEOUT_SECONDS = 180
+MAGIC = b"roost-backup\n"
+MAX_PAYLOAD = 16 << 20
 # Kind, partition and length.
 FRAME_HEAD = struct.Struct("<BHI")
 ROWS, DISCARD, EVENTS, FILES = 2, 3, 4, 6
@@ -50,11 +53,30 @@ def split_varints(row: bytes) -> Iterator[bytes]:
         row = row[length:]
 
 
+def uncompressed(backup: bytes) -> bytes:
+    """Converts a backup to format 1, without correcting its checksums."""
+    if not backup.startswith(MAGIC + b"\x02"):
+        return backup
+    decompress = ctypes.CDLL("libzstd.so.1").ZSTD_decompress
+    decompress.argtypes = [ctypes.c_char_p, ctypes.c_size_t] * 2
+    decompress.restype = ctypes.c_ssize_t
+    buffer = ctypes.create_string_buffer(MAX_PAYLOAD)
+    parts, offset = [MAGIC, b"\x01"], len(MAGIC) + 1
+    while offset < len(backup):
+        kind, partition, length = FRAME_HEAD.unpack_from(backup, offset)
+        offset += FRAME_HEAD.size
+        size = decompress(buffer, MAX_PAYLOAD, backup[offset : offset + length], length)
+        assert size >= 0, f"the frame at byte {offset} is damaged"
+        parts += [FRAME_HEAD.pack(kind, partition, size), ctypes.string_at(buffer, size), bytes(4)]
+        offset += length + 4
+    return b"".join(parts)
+
+
 def read_backup(backup: bytes) -> dict[int, Rows]:
     """Returns each partition's rows, events and files, without its membership, log position and audit log."""
     partitions: dict[int, Rows] = defaultdict(dict)
     content, digest = b"", hashlib.sha256()
-    offset = len(b"roost-backup\n") + 1
+    backup, offset = uncompressed(backup), len(MAGIC) + 1
     while offset < len(backup):
         kind, partition, length = FRAME_HEAD.unpack_from(backup, offset)
         offset += FRAME_HEAD.size

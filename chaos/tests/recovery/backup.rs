@@ -3,6 +3,8 @@ use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::Context;
+use rand::rngs::StdRng;
+use rand::{RngCore as _, SeedableRng as _};
 use reqwest::Method;
 use roost_chaos::harness::until;
 use serde_json::{Value, json};
@@ -117,7 +119,9 @@ async fn a_backup_resumes_after_its_node_is_killed() -> anyhow::Result<()> {
     let mut hub = Hub::new("resumed", 1).await?;
     // Send more data than the socket buffers hold, so that the kill truncates a response.
     for round in 0..8 {
-        hub.send(1, &vec![round; 200_000]).await?;
+        let mut body = vec![0; 200_000];
+        StdRng::seed_from_u64(round).fill_bytes(&mut body);
+        hub.send(1, &body).await?;
     }
     let before = hub.contents(1).await?;
     let file = hub.file("hub.backup");

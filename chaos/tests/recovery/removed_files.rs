@@ -217,8 +217,6 @@ async fn run_case(
     let name = match &*name {
         // Operators know a block by the name of its upload.
         name if name.ends_with(".block") => UPLOAD,
-        // Nothing else in an archive records the names of its bases.
-        name if name.starts_with("base-") && !file.exists() => "no complete base",
         name => name,
     };
     ensure!(error.contains(name), "{name} is not named: {error}");

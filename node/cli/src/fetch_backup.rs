@@ -3,6 +3,9 @@
 //! After a broken connection, events resume where they stopped, and files resume at the start of the current file. A
 //! partition's rows start over, because they must come from one snapshot.
 
+mod events;
+
+use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
@@ -10,12 +13,15 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::{Buf as _, Bytes, BytesMut};
 use reqwest::Response;
-use roost::backup::{Backup, Contents, Frame, Kind, Output};
+use roost::archive::RangeWriter;
+use roost::backup::{Backup, Contents, Frame, Kind, Output, PartialBackup};
 use roost::output::Bar;
+use roost_admin::slot::ZSTD_CHUNKS_HEADER;
 use roost_cluster::rpc::MAX_PAYLOAD;
 use roost_model::file::FileContent;
-use roost_model::{ByteSize, ErrorCode, PartitionId};
+use roost_model::{ByteSize, ErrorCode, PartitionId, SequenceNumber};
 use roost_partition::PartitionBackup;
+use roost_partition::compression::decompress;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::service::{ServiceClient, ServiceError, leave_node, next_chunk};
@@ -47,10 +53,25 @@ pub(crate) struct Options {
     pub(crate) rate: Option<ByteSize>,
 }
 
+/// What a backup's destination can do, and what it has already.
+#[derive(Debug, Default)]
+pub(crate) struct Destination<'a> {
+    /// Whether the output is compressed if the hub has level 9.
+    pub(crate) may_compress: bool,
+    /// The incomplete backup of a killed command.
+    pub(crate) partial: Option<PartialBackup>,
+    /// Takes the events in place of the output.
+    pub(crate) ranges: Option<&'a mut RangeWriter>,
+}
+
 struct Fetch<'a> {
     client: &'a ServiceClient,
     output: &'a Output,
+    destination: Destination<'a>,
     contents: Contents,
+    /// Whether the hub compresses its chunks, which it does from level 9.
+    has_level_9: bool,
+    needs_event_index: bool,
     exact: bool,
     rate: Option<ByteSize>,
     /// The earliest time at which the rate limit allows the next chunk.
@@ -59,6 +80,8 @@ struct Fetch<'a> {
     bar: Bar,
     /// The files of the current request.
     batch: Vec<FileContent>,
+    /// The events of the current request.
+    events: Range<SequenceNumber>,
 }
 
 /// The length-prefixed chunks of a response from a backup route.
@@ -72,7 +95,7 @@ pub(crate) struct Chunks {
 #[error("the hub's response was truncated; check its log for the cause")]
 struct Truncated;
 
-/// Writes a complete backup. Returns its summary and its approximate size in bytes.
+/// Writes a complete backup. Returns its summary and its size before compression.
 ///
 /// # Errors
 /// The hub refuses or remains unreachable, or the output fails.
@@ -81,16 +104,33 @@ pub(crate) async fn fetch(
     output: &Output,
     options: Options,
 ) -> anyhow::Result<(Backup, u64)> {
+    Box::pin(fetch_to(client, output, options, Destination::default())).await
+}
+
+/// Like [`fetch`], but fetches only the events that `destination` lacks.
+///
+/// # Errors
+/// As [`fetch`].
+pub(crate) async fn fetch_to<'a>(
+    client: &'a ServiceClient,
+    output: &'a Output,
+    options: Options,
+    destination: Destination<'a>,
+) -> anyhow::Result<(Backup, u64)> {
     let mut fetch = Fetch {
         client,
         output,
+        destination,
         contents: Contents::default(),
+        has_level_9: false,
+        needs_event_index: options.events,
         exact: options.exact,
         rate: options.rate,
         due: Instant::now(),
         bytes: 0,
         bar: Bar::bytes(None),
         batch: Vec::new(),
+        events: SequenceNumber::FIRST..SequenceNumber::FIRST,
     };
     fetch.part(Kind::Hub, NO_PARTITION).await?;
     let partitions = (0..)
@@ -111,8 +151,7 @@ pub(crate) async fn fetch(
         fetch.bar = Bar::bytes(Some(fetch.bytes + events));
         for id in partitions {
             fetch.bar.say(&format!("events of partition {id}"));
-            fetch
-                .part(Kind::Events, id)
+            Box::pin(fetch.copy_events(id))
                 .await
                 .with_context(|| format!("cannot back up partition {id}"))?;
         }
@@ -225,6 +264,12 @@ impl Fetch<'_> {
     async fn attempt(&mut self, kind: Kind, id: PartitionId) -> anyhow::Result<()> {
         for _ in 0..FILE_ATTEMPTS {
             let mut chunks = Chunks::open(self.request(kind, id)).await?;
+            if self.bytes == 0 && chunks.is_compressed() {
+                self.has_level_9 = true;
+                if self.destination.may_compress {
+                    self.output.compress();
+                }
+            }
             while let Some(piece) = chunks.next().await? {
                 self.store(kind, id, piece).await?;
             }
@@ -249,6 +294,11 @@ impl Fetch<'_> {
                     .download(&partition_path("rows"), &[("exact", "true")])
                     .await?
             }
+            Kind::Rows if self.has_level_9 && !self.needs_event_index => {
+                self.client
+                    .download(&partition_path("rows"), &[("noEventIndex", "true")])
+                    .await?
+            }
             Kind::Rows => self.client.download(&partition_path("rows"), &[]).await?,
             Kind::Files => {
                 let missing = self.contents.partition(id)?.files().missing();
@@ -260,11 +310,8 @@ impl Fetch<'_> {
             }
             Kind::Events => {
                 let missing = self.contents.partition(id)?.missing_events();
-                let from = missing.start.to_string();
-                let to = missing.end.to_string();
-                self.client
-                    .download(&partition_path("events"), &[("from", &from), ("to", &to)])
-                    .await?
+                let start = missing.start.max(self.events.start);
+                request_events(self.client, id, start..self.events.end).await?
             }
             _ => match request_record(self.client).await {
                 // The node runs release 0.2.
@@ -291,7 +338,10 @@ impl Fetch<'_> {
             payload,
         };
         self.contents.add(frame.clone())?;
-        self.output.write(frame).await?;
+        match &mut self.destination.ranges {
+            Some(ranges) if kind == Kind::Events => Box::pin(ranges.push(frame)).await?,
+            _ => self.output.write(frame).await?,
+        }
         self.bytes += length as u64;
         self.bar.set_position(self.bytes);
         if let Some(rate) = self.rate {
@@ -322,8 +372,14 @@ impl Chunks {
         leave_node(&self.response)
     }
 
+    /// Returns whether the chunks are sent compressed, which shows that the hub has level 9.
+    pub(crate) fn is_compressed(&self) -> bool {
+        self.response.headers().contains_key(ZSTD_CHUNKS_HEADER.0)
+    }
+
     /// Returns the next chunk, or `None` at the end marker.
     pub(crate) async fn next(&mut self) -> anyhow::Result<Option<Bytes>> {
+        let is_compressed = self.is_compressed();
         let Self { response, buffered } = self;
         let length = read_exact(response, buffered, size_of::<u32>())
             .await?
@@ -334,7 +390,15 @@ impl Chunks {
                 let _ = timeout(RETRY_DELAY, response.chunk()).await;
                 Ok(None)
             }
-            length @ ..=MAX_PAYLOAD => Ok(Some(read_exact(response, buffered, length).await?)),
+            length @ ..=MAX_PAYLOAD => {
+                let chunk = read_exact(response, buffered, length).await?;
+                if !is_compressed {
+                    return Ok(Some(chunk));
+                }
+                decompress(&chunk)
+                    .map(Some)
+                    .context("the hub's response is damaged")
+            }
             _ => bail!("the response is not part of a backup; is this the hub's HTTPS port?"),
         }
     }
@@ -356,6 +420,22 @@ pub(crate) async fn request_record(client: &ServiceClient) -> Result<Response, S
         Err(error) if error.is(ErrorCode::ArgumentInvalid) => client.download(&path, &[]).await,
         response => response,
     }
+}
+
+async fn request_events(
+    client: &ServiceClient,
+    id: PartitionId,
+    events: Range<SequenceNumber>,
+) -> Result<Response, ServiceError> {
+    let (number, from, to) = (
+        id.to_string(),
+        events.start.to_string(),
+        events.end.to_string(),
+    );
+    let path = ["admin", "backup", "partitions", &number, "events"];
+    client
+        .download(&path, &[("from", &from), ("to", &to)])
+        .await
 }
 
 /// Requests the bytes of at most [`FILES_PER_REQUEST`] files.

@@ -42,6 +42,10 @@ pub(crate) struct PointArgs {
     #[arg(long, value_name = "ID", requires = "point")]
     timeline: Option<String>,
 
+    /// Leave out the archive's damaged or missing events, and the older ones of their partition
+    #[arg(long, requires = "point")]
+    skip_damaged_events: bool,
+
     /// The folder in which --at and --partitions keep up to four unencrypted copies of the hub [default: $TMPDIR, else
     /// /var/tmp]
     #[arg(long, value_name = "DIR", requires = "conversion")]
@@ -85,7 +89,8 @@ impl PointArgs {
             Some(at) => at,
             None => RestoreTime::At(self.ask_hub(target).await?),
         };
-        let plan = archive.resolve(at, self.timeline.as_deref()).await?;
+        let mut plan = archive.resolve(at, self.timeline.as_deref()).await?;
+        plan.skips_damaged_events = self.skip_damaged_events;
         Ok(Some(plan))
     }
 
@@ -115,7 +120,7 @@ impl PointArgs {
 /// Replays the archive that `input` names, and points `input` to the resulting backup. It is written to `out`, or else
 /// to a file in `folder`.
 pub(crate) async fn replay_into(
-    plan: RestorePlan,
+    mut plan: RestorePlan,
     input: &mut InputArgs,
     scope: Scope,
     folder: &TempFolder,
@@ -123,6 +128,10 @@ pub(crate) async fn replay_into(
 ) -> anyhow::Result<()> {
     let file = out.map_or_else(|| folder.path().join("replayed.backup"), Path::to_owned);
     let output = Output::open(&file, Vec::new())?;
+    if plan.is_incremental() && !roost::files::is_standard(&file) {
+        output.compress();
+    }
+    plan.skips_damaged_events |= !scope.events;
     let work = tempfile::tempdir_in(folder.path())?;
     if let Some(warning) = &plan.warning {
         Bar::bytes(None).note(&format!("warning: {warning}"));

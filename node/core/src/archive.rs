@@ -1,4 +1,5 @@
-//! The archive of a continuous backup: full backups ("bases") and log segments, in a folder or a bucket.
+//! The archive of a continuous backup: full backups ("bases"), the ranges of events that they share, and log segments,
+//! in a folder or a bucket.
 //!
 //! ```text
 //!  frames ─► writer ─► object ─► store
@@ -9,12 +10,15 @@
 
 mod base_size;
 mod credentials;
+mod event_range;
 mod late_files;
 mod object;
 mod options;
 mod owner;
 mod plan;
 mod prune;
+mod range_reader;
+mod range_writer;
 mod read_ahead;
 mod retention;
 mod select;
@@ -25,10 +29,12 @@ mod timeline;
 mod verify;
 mod writer;
 
+pub use event_range::EventRange;
 pub use options::{StoreArgs, is_archive, is_bucket};
 pub use owner::{Admission, Subscriber, WrongArchive};
 pub use plan::{LogItem, RestorePlan};
 pub use prune::{CheckedBases, Pruned};
+pub use range_writer::RangeWriter;
 pub use retention::{ArchiveRetention, RetentionRequest};
 pub use select::RestoreTime;
 pub use store::{Archive, WriteLock};

@@ -13,6 +13,8 @@ mod file_restore;
 mod frames;
 mod input;
 mod output;
+pub mod page;
+mod partial;
 mod repartition;
 mod restoring;
 
@@ -27,6 +29,7 @@ pub use input::{InputArgs, is_backup, read_frames};
 #[doc(hidden)]
 pub use input::{OpenBackup, first_record};
 pub use output::Output;
+pub use partial::PartialBackup;
 #[doc(hidden)]
 pub use repartition::check_partition_count;
 pub use repartition::repartition;

@@ -21,7 +21,7 @@ from point_in_time import catch_up, follow, new_hub, options_of, send, serving
 
 # isort: split
 from files import Azurite, Minio
-from follower import read_backup
+from follower import read_backup, uncompressed
 from proxy import Faults, proxy
 from server import PASSWORD, USER
 
@@ -176,6 +176,58 @@ def a_restore_falls_back_on_an_older_base(cluster):
     assert "no such folder" in hub.run("restore", hub.folder / "missing", "--at", "latest", "--out", "-", fails=True)
 
 
+def bases_share_their_events(cluster):
+    hub = new_hub(cluster, "shared")
+
+    def ranges():
+        return sorted(Path(follower.target).glob("*/events-*"))
+
+    send(hub, "the first event")
+    with follow(hub, "shared", "--base-every", "1s") as follower:
+        until("a base", lambda: bases_of(follower))
+        [first] = ranges()
+        send(hub, "the second event")
+        until("a second range", lambda: len(ranges()) == 2)
+        count = len(bases_of(follower))
+        until("two more bases", lambda: len(bases_of(follower)) >= count + 2)
+        follower.compare()
+        follower.kill()
+        equal([path.name.split("-")[2:4] for path in ranges()], [["0", "1"], ["1", "2"]])
+
+        print("a restore avoids a missing range if an older base can")
+        second = ranges()[1]
+        second.unlink()
+        restore = ["restore", follower.target, "--at", "latest", "--out", "-"]
+        restored = follower.attempt(*restore)
+        assert b"the second event" in restored.stdout and second.name.encode() in restored.stderr, restored.stderr
+
+        print("the next base stores it again")
+        follower.start()
+        until("the range", second.exists)
+    assert "is whole" in hub.run("backup", "verify", follower.target)
+    first.unlink()
+    for command in (restore, ["backup", "verify", follower.target]):
+        assert first.name in hub.run(*command, fails=True)
+
+
+def a_backup_reuses_only_the_same_history_from_a_killed_one(cluster):
+    hub, other = new_hub(cluster, "resumed"), new_hub(cluster, "diverged")
+    send(hub, "the same history")
+    send(other, "another history!")
+    file = hub.folder / "resumed.backup"
+    command = follow(hub, "resumed")
+    for source in (hub, other):
+        Path(f"{file}.part").write_bytes(command.run("backup", "-", *options_of(source))[:-20])
+        send(hub, "a later event")
+        done = command.attempt("backup", str(file), *options_of(hub))
+        assert done.returncode == 0 and b"resuming" in done.stderr, done.stderr
+        equal(b"starts over" in done.stderr, source is other)
+        saved = uncompressed(file.read_bytes())
+        assert b"the same history" in saved and b"a later event" in saved and b"another history" not in saved
+        assert file.stat().st_size < len(saved) and "is whole" in hub.run("backup", "verify", file)
+        equal(list(hub.folder.glob("resumed.backup.*")), [])
+
+
 def a_shorter_or_omitted_keep_prunes_nothing_at_once(cluster):
     hub = new_hub(cluster, "kept")
 
@@ -239,6 +291,8 @@ def main():
     stories = [
         azurite_may_fail_one_request_in_twenty,
         a_restore_falls_back_on_an_older_base,
+        bases_share_their_events,
+        a_backup_reuses_only_the_same_history_from_a_killed_one,
         a_shorter_or_omitted_keep_prunes_nothing_at_once,
     ]
     if {"all", "minio"} & set(os.environ.get("ROOST_TARGETS", "").split(",")):

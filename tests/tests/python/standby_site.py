@@ -49,7 +49,7 @@ from standby.uploads import (
 
 # isort: split
 # Importing `point_in_time` has added this module's folder to the path.
-from follower import COUNTERS, read_backup
+from follower import COUNTERS, read_backup, uncompressed
 
 WRONG_KEY = "A" * 43 + "="
 WILL = "a failover publishes no will"
@@ -170,7 +170,7 @@ def a_standby_follows_every_change_and_refuses_clients(pair):
         until("a lag of two seconds", lambda: lag_metric(standby) > 2)
         standby.run("standby", "status", HUB, "--max-lag", "1s", fails=True)
     pair.catch_up()
-    assert b"during the cut" in backup_of(standby)
+    assert b"during the cut" in uncompressed(backup_of(standby))
     equal(lag_metric(primary), 0)
 
 
@@ -376,7 +376,7 @@ def a_forced_failover_keeps_what_it_promises_and_the_old_primary_keeps_the_rest(
     check_refuses_clients(home)
     equal(listed_states(home, "hub", "list"), {HUB: "demoted"})
     assert "--yes" in home.create_standby(away, "--discard", fails=True)
-    assert b"never shipped" in backup_of(home)
+    assert b"never shipped" in uncompressed(backup_of(home))
     assert "--discard" in home.run("standby", "promote", HUB, fails=True)
     assert "--discard" in home.create_standby(away, fails=True)
 

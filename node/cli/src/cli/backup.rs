@@ -12,7 +12,7 @@ use anyhow::{Context, anyhow, ensure};
 use clap::{Args, Subcommand};
 use indicatif::HumanBytes;
 use roost::archive::{Archive, StoreArgs, is_archive};
-use roost::backup::{self, Found, InputArgs, Output, Recipient};
+use roost::backup::{self, Found, InputArgs, Output, PartialBackup, Recipient};
 use roost::clock;
 use roost::files::{self, Access, Target};
 use roost::output::{Paint, out, outln};
@@ -21,7 +21,7 @@ use roost_model::nearest::{Reach, nearest};
 use roost_model::{ByteSize, HubName};
 use roost_partition::BackupRow;
 
-use crate::fetch_backup::{Options, fetch};
+use crate::fetch_backup::{Destination, Options, fetch_to};
 use crate::follow_backup;
 use crate::service::{ServiceClient, TargetArgs};
 use crate::style;
@@ -30,7 +30,7 @@ const EXAMPLES: &str = "\
 Examples:
   roost backup hub.backup
   roost backup /var/backups/roost/ --rate 32MiB    a new file there, named by hub and time
-  roost backup - --no-events | gzip > hub.backup.gz
+  roost backup - --no-events > hub.backup
   roost backup key backup.key                      prints the public key for --encrypt-to
   roost backup verify hub.backup --key backup.key
   roost backup /srv/archive --follow               a continuous backup, until it is stopped
@@ -59,7 +59,7 @@ pub(super) struct BackupArgs {
     #[arg(value_name = "TARGET", required = true)]
     to: Option<PathBuf>,
 
-    /// Leave the events out
+    /// Leave the events and their index out
     #[arg(long)]
     no_events: bool,
 
@@ -71,7 +71,7 @@ pub(super) struct BackupArgs {
     #[arg(long, value_name = "KEY")]
     encrypt_to: Vec<String>,
 
-    /// Maximum read rate per second, such as 32MiB [default: no limit]
+    /// Maximum read rate per second before compression, such as 32MiB [default: no limit]
     #[arg(long, value_name = "SIZE")]
     rate: Option<ByteSize>,
 
@@ -144,23 +144,38 @@ impl BackupArgs {
             exact: false,
             rate: self.rate,
         };
+        let regular_file = match files::target(&file) {
+            Ok(Target::File(path)) => Some(path),
+            _ => None,
+        };
+        let destination = Destination {
+            may_compress: true,
+            partial: regular_file
+                .as_deref()
+                .filter(|_| options.events)
+                .and_then(PartialBackup::open),
+            ranges: None,
+        };
         let mut signals = Signals::listen()?.without_hang_up();
         let output = Output::open(&file, recipients)?;
         let fetched = tokio::select! {
-            fetched = fetch(&client, &output, options) => fetched,
+            fetched = Box::pin(fetch_to(&client, &output, options, destination)) => fetched,
             () = signals.stop() => Err(anyhow!("interrupted; there is no backup")),
         };
         output.close().await?;
         let (backup, bytes) = fetched?;
-        let summary = format!(
-            "{} to {}\n{backup}",
-            HumanBytes(bytes),
-            files::shown(&file, "output")
-        );
-        match files::target(&file) {
+        let summary = format!("to {}\n{backup}", files::shown(&file, "output"));
+        if let Some(path) = regular_file {
+            PartialBackup::remove(&path);
+            let size = HumanBytes(path.metadata().map_or(bytes, |file| file.len()));
+            out!("{} {size} {summary}", Paint::stdout().good("saved"));
+        } else {
             // The backup may be on standard output.
-            Ok(Target::Stream) => eprint!("{} {summary}", Paint::stderr().good("saved")),
-            _ => out!("{} {summary}", Paint::stdout().good("saved")),
+            let saved = Paint::stderr().good("saved");
+            eprint!(
+                "{saved} {} (before compression) {summary}",
+                HumanBytes(bytes)
+            );
         }
         let (_, missing_files) = backup.count_files();
         ensure!(

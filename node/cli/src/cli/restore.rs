@@ -372,7 +372,7 @@ impl RestoreArgs {
                 trial.run().await
             }
             Destination::RunningCluster(cluster) => {
-                upload::restore(&cluster.client, self.input, options).await
+                upload::restore(&cluster, self.input, options).await
             }
             Destination::RunningHub => self.undo.execute(&self.target, &self.input).await,
             Destination::File => Ok(()),

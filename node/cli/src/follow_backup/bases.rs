@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use super::session::{Backoff, Progress, Session, log};
 use super::ship::hub_record;
-use crate::fetch_backup::{Options, fetch};
+use crate::fetch_backup::{Destination, Options, fetch_to};
 use crate::style;
 
 /// The archive is listed at least this often, to prune it and to notice missing objects.
@@ -69,14 +69,14 @@ async fn maintain(
         log(format!("cannot prune: {}", reasons(&error)));
     }
     // A new key can restore nothing until a base is encrypted to it.
-    let base = base.filter(|base| base.has_current_keys);
+    let base = base.filter(|base| base.has_current_keys && base.has_all_ranges);
     let due_in = base.map_or(Duration::ZERO, |base| {
         options
             .base_every
             .saturating_sub(stored.time.since(base.ended))
     });
     if due_in.is_zero() {
-        take_base(session, stored.segment)
+        Box::pin(take_base(session, stored, &pruning.checked))
             .await
             .context("cannot take a base")?;
     }
@@ -126,7 +126,12 @@ async fn store_retention(session: &Session<'_>) -> anyhow::Result<ArchiveRetenti
     Ok(retention)
 }
 
-async fn take_base(session: &Session<'_>, number: u64) -> anyhow::Result<()> {
+async fn take_base(
+    session: &Session<'_>,
+    stored: &Progress,
+    checked: &CheckedBases,
+) -> anyhow::Result<()> {
+    let number = stored.segment;
     log(format!("taking base {number}"));
     let options = Options {
         events: true,
@@ -135,8 +140,18 @@ async fn take_base(session: &Session<'_>, number: u64) -> anyhow::Result<()> {
         rate: session.options.rate,
     };
     let hub = hub_record(session.client).await?;
-    let output = session.writer.sized_for(&hub).await?.create_base(number);
-    let fetched = fetch(session.client, &output, options).await;
+    let writer = session.writer.sized_for(&hub).await?;
+    let (output, mut ranges) = if stored.is_incremental {
+        let (output, ranges) = writer.create_incremental_base(number, checked).await?;
+        (output, Some(ranges))
+    } else {
+        (writer.create_base(number), None)
+    };
+    let destination = Destination {
+        ranges: ranges.as_mut(),
+        ..Destination::default()
+    };
+    let fetched = Box::pin(fetch_to(session.client, &output, options, destination)).await;
     output.close().await?;
     let (backup, bytes) = fetched?;
     log(format!(
@@ -150,8 +165,9 @@ async fn take_base(session: &Session<'_>, number: u64) -> anyhow::Result<()> {
             "base {number} lacks {files} that no node could read: see `roost files status`"
         ));
     }
-    session
-        .progress
-        .send_modify(|progress| progress.base = Some(backup.hub.at));
+    session.progress.send_modify(|progress| {
+        progress.base = Some(backup.hub.at);
+        progress.base_number = Some(number);
+    });
     Ok(())
 }

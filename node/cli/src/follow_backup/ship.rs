@@ -93,6 +93,11 @@ pub(super) async fn run(session: &Session<'_>, positions: &[u64]) -> anyhow::Res
     {
         log(reasons(&error));
     }
+    if session.stop.is_cancelled()
+        && let Err(error) = shipper.writer.mark_end().await
+    {
+        log(reasons(&error));
+    }
     if let Some(time) = session.stored().restorable_time() {
         log(format!("restorable up to {}", format_time(time)));
     }
@@ -190,7 +195,10 @@ impl Shipper<'_> {
         for ids in ids.chunks(CONCURRENT_PAGES) {
             let pages = try_join_all(ids.iter().map(|&id| self.fetch_page(id))).await;
             let pages = pages.context("cannot read the log")?;
-            for (&id, page) in ids.iter().zip(pages) {
+            for (&id, (page, has_level_9)) in ids.iter().zip(pages) {
+                if has_level_9 {
+                    self.writer.set_incremental();
+                }
                 has_caught_up &= page.replicated_at.is_some();
                 self.add_page(id, &page).await?;
             }
@@ -251,7 +259,8 @@ impl Shipper<'_> {
         }
     }
 
-    async fn fetch_page(&self, id: PartitionId) -> anyhow::Result<LogPage> {
+    /// Returns a partition's next page, and whether the hub has level 9.
+    async fn fetch_page(&self, id: PartitionId) -> anyhow::Result<(LogPage, bool)> {
         let number = id.to_string();
         let from = (self.writer.positions()[usize::from(id.get())] + 1).to_string();
         let path = ["admin", "backup", "partitions", &number, "log"];
@@ -266,7 +275,7 @@ impl Shipper<'_> {
             chunks.next().await?.is_none(),
             "the response has several pages"
         );
-        Ok(LogPage::decode(&page)?)
+        Ok((LogPage::decode(&page)?, chunks.is_compressed()))
     }
 
     async fn add_page(&mut self, id: PartitionId, page: &LogPage) -> anyhow::Result<()> {
@@ -344,6 +353,9 @@ impl Shipper<'_> {
     /// Stores the buffered segment, retrying until it succeeds or another writer is detected.
     async fn flush(&mut self) -> anyhow::Result<()> {
         let mut backoff = Backoff::default();
+        if let Some(number) = self.session.stored().base_number {
+            self.writer.set_newest_base(number);
+        }
         let segment = loop {
             match self.writer.flush().await {
                 Err(error) if !error.is::<SecondWriter>() => backoff.wait(&error).await,
@@ -354,6 +366,7 @@ impl Shipper<'_> {
         self.has_changes = false;
         self.session.progress.send_modify(|progress| {
             progress.segment = segment;
+            progress.is_incremental = self.writer.is_incremental();
             progress.positions = self.writer.positions().to_vec();
             progress.time = self.writer.time();
         });

@@ -11,7 +11,7 @@ use std::time::Duration;
 use percent_encoding::utf8_percent_encode;
 use reqwest::header::AUTHORIZATION;
 use reqwest::{Body, Method, RequestBuilder, Response};
-use roost_admin::slot::{ANY_EPOCH, PRIMARY_EPOCH_HEADER};
+use roost_admin::slot::{ANY_EPOCH, PRIMARY_EPOCH_HEADER, ZSTD_CHUNKS_HEADER};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -260,7 +260,7 @@ impl ServiceClient {
         Ok(self.send(request).await?.response)
     }
 
-    /// Sends a `GET` request without a timeout, for a streamed response.
+    /// Sends a `GET` request without a timeout, for a streamed response. The chunks of a backup may be compressed.
     ///
     /// # Errors
     /// The hub is unreachable or rejects the request.
@@ -269,7 +269,8 @@ impl ServiceClient {
         path: &[&str],
         query: &[(&str, &str)],
     ) -> Result<Response, ServiceError> {
-        let request = self.request(Method::GET, path, query);
+        let (name, zstd) = ZSTD_CHUNKS_HEADER;
+        let request = self.request(Method::GET, path, query).header(name, zstd);
         Ok(self.send(request).await?.response)
     }
 

@@ -141,7 +141,7 @@ impl<F: FnMut(FilePiece) -> anyhow::Result<()>> Search<F> {
             }
             Ok(())
         };
-        let backup = read_frames(decode(base.body(), key)?, "cannot use it", |_| {}, visit)?;
+        let backup = read_frames(decode(base, key)?, "cannot use it", |_| {}, visit)?;
         // A file that this base does not list had been deleted, so no later base has it.
         self.wanted.retain(|content| {
             let mut partitions = backup.partitions.iter();

@@ -1,8 +1,8 @@
-//! The layout of an archive object, which is either a base (a full backup) or a log segment.
+//! The layout of an archive object, which is a base (a full backup), a range of events or a log segment.
 //!
 //! ```text
-//! object = body, footer (JSON), u32 LE length of the footer, SHA-256 of the footer, "roost-archive", u8 format (1)
-//! body   = the frames of a backup, compressed with LZ4, then optionally encrypted with age
+//! object = body, footer (JSON), u32 LE length of the footer, SHA-256 of the footer, "roost-archive", u8 format
+//! body   = the frames of a backup, compressed with LZ4 (format 1) or zstd (format 2), then optionally encrypted with age
 //! ```
 
 use std::collections::BTreeSet;
@@ -16,18 +16,28 @@ use ring::digest::{Context, SHA256, digest};
 use roost_model::lineage::HubLineage;
 use serde::{Deserialize, Serialize};
 
+use super::event_range::EventRange;
 use super::read_ahead::ReadAhead;
 use super::store::{Archive, MAX_READ_BYTES};
+use crate::backup::page::Fingerprint;
 use crate::backup::{Frame, FrameWriter, Kind, Recipient, decrypt, encrypt};
 use crate::files::{FileError, is_standard};
 
 const MAGIC: &[u8] = b"roost-archive";
 const FORMAT: u8 = 1;
+/// The format from level 9. Release 0.5 refuses it, and so cannot mistake a base without its ranges for a whole one.
+const INCREMENTAL_FORMAT: u8 = 2;
+/// The size of what follows the footer.
+const TRAILER_BYTES: usize = 4 + 32 + MAGIC.len() + 1;
+/// A footer with a greater length is taken for damage.
+const MAX_FOOTER_BYTES: u64 = 256 << 20;
 /// How much of an object's end is read to find its footer.
 const TAIL_BYTES: u64 = 64 << 10;
 
 pub(super) const BASE: &str = "base";
 pub(super) const LOG: &str = "log";
+/// Marks the last segment of a writer that was stopped.
+pub(super) const END: &str = "end";
 
 /// The plaintext description of an object.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -53,6 +63,18 @@ pub(super) struct Footer {
     pub(super) after: Vec<u64>,
     /// Each partition's last index at the end of the segment.
     pub(super) through: Vec<u64>,
+    /// Whether the object has format 2, which the following fields need.
+    #[serde(skip)]
+    pub(super) is_incremental: bool,
+    /// The number of the newest base when the object was stored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) newest_base: Option<u64>,
+    /// The objects with a base's events, in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) ranges: Vec<EventRange>,
+    /// Identifies the history of a range.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) last_page: Option<Fingerprint>,
 }
 
 /// A stored object whose footer has been checked.
@@ -117,24 +139,35 @@ pub(super) fn write_body(
     out: &mut dyn Write,
     recipients: &[Recipient],
     frames: impl Iterator<Item = Frame>,
+    uses_zstd: bool,
 ) -> io::Result<String> {
     let mut hashing = HashingWriter {
         out,
         hash: Context::new(&SHA256),
     };
     encrypt(&mut hashing, recipients, |out| {
+        if uses_zstd {
+            let mut compressed = zstd::Encoder::new(out, zstd::DEFAULT_COMPRESSION_LEVEL)?;
+            write_frames(&mut compressed, frames)?;
+            return compressed.finish().map(drop);
+        }
         let info = FrameInfo::new().block_size(BlockSize::Max256KB);
         let mut compressed = FrameEncoder::with_frame_info(info, out);
-        let mut writer = FrameWriter::new(&mut compressed)?;
-        for frame in frames {
-            writer.write(&frame)?;
-            if frame.kind == Kind::End {
-                return compressed.try_finish().map_err(io::Error::from);
-            }
-        }
-        Err(io::ErrorKind::UnexpectedEof.into())
+        write_frames(&mut compressed, frames)?;
+        compressed.try_finish().map_err(io::Error::from)
     })?;
     Ok(hex(hashing.hash.finish()))
+}
+
+fn write_frames(out: &mut dyn Write, frames: impl Iterator<Item = Frame>) -> io::Result<()> {
+    let mut writer = FrameWriter::new(out)?;
+    for frame in frames {
+        writer.write(&frame)?;
+        if frame.kind == Kind::End {
+            return Ok(());
+        }
+    }
+    Err(io::ErrorKind::UnexpectedEof.into())
 }
 
 impl Footer {
@@ -149,7 +182,12 @@ impl Footer {
         let json = serde_json::to_vec(self)?;
         let hash = digest(&SHA256, &json);
         let length = (json.len() as u32).to_le_bytes();
-        out.write_all(&[&json[..], &length[..], hash.as_ref(), MAGIC, &[FORMAT][..]].concat())?;
+        let format = if self.is_incremental {
+            INCREMENTAL_FORMAT
+        } else {
+            FORMAT
+        };
+        out.write_all(&[&json[..], &length[..], hash.as_ref(), MAGIC, &[format][..]].concat())?;
         Ok(hex(hash))
     }
 }
@@ -158,6 +196,25 @@ impl Object {
     /// Reads the footer. The error is [`Damaged`] unless the read itself failed or the object has a newer format.
     pub(super) fn open(archive: &Archive, key: &str, size: u64) -> anyhow::Result<Self> {
         Self::open_with_tail(archive, key, size, TAIL_BYTES)
+    }
+
+    /// Like [`Object::open`], for an object that was not listed. A missing one counts as [`Damaged`].
+    pub(super) fn find(archive: &Archive, key: &str) -> anyhow::Result<Self> {
+        match archive.size(key) {
+            Ok(size) => Self::open(archive, key, size),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Err(Damaged {
+                key: key.to_owned(),
+                reason: "is missing",
+            }
+            .into()),
+            Err(error) => Err(error).with_context(|| format!("cannot read {key}")),
+        }
+    }
+
+    /// Verifies the checksum of the body.
+    pub(super) fn check(&self) -> anyhow::Result<()> {
+        io::copy(&mut self.body(), &mut io::sink()).with_context(|| self.footer.key.clone())?;
+        Ok(())
     }
 
     /// Opens segments, given by number and size, ahead of their use. One of up to 2 MiB takes a single request.
@@ -182,15 +239,29 @@ impl Object {
         tail_bytes: u64,
     ) -> anyhow::Result<Self> {
         let start = size.saturating_sub(tail_bytes);
-        let tail = archive
-            .read(key, start..size)
-            .with_context(|| format!("cannot read {key}"))?;
+        let mut tail = Vec::new();
+        for from in (start..size).step_by(MAX_READ_BYTES as usize) {
+            let part = archive.read(key, from..size);
+            tail.extend_from_slice(&part.with_context(|| format!("cannot read {key}"))?);
+        }
+        let tail = Bytes::from(tail);
+        // The footer of a base grows with the number of its ranges.
+        if let Some(needed) = footer_bytes(&tail)
+            && needed > tail_bytes
+            && needed <= size.min(MAX_FOOTER_BYTES)
+        {
+            return Self::open_with_tail(archive, key, size, needed);
+        }
         let damaged = |reason| Damaged {
             key: key.to_owned(),
             reason,
         };
         let (body, json) = split_tail(&tail).ok_or_else(|| damaged("is damaged or cut off"))?;
-        ensure!(tail.last() == Some(&FORMAT), UnknownFormat(key.to_owned()));
+        let is_incremental = tail.last() == Some(&INCREMENTAL_FORMAT);
+        ensure!(
+            is_incremental || tail.last() == Some(&FORMAT),
+            UnknownFormat(key.to_owned())
+        );
         let footer: Footer =
             serde_json::from_slice(json).map_err(|_| damaged("has a malformed footer"))?;
         if footer.key != key {
@@ -198,7 +269,10 @@ impl Object {
         }
         Ok(Self {
             archive: archive.clone(),
-            footer,
+            footer: Footer {
+                is_incremental,
+                ..footer
+            },
             digest: hex(digest(&SHA256, json)),
             size,
             unread_bytes: start,
@@ -235,13 +309,23 @@ impl Object {
     }
 }
 
-/// Decrypts and decompresses a body.
-pub(super) fn decode(
+/// Decrypts and decompresses the body of `object`.
+pub(super) fn decode(object: &Object, key: Option<&Path>) -> anyhow::Result<Box<dyn Read>> {
+    decode_body(object.body(), &object.footer, key)
+}
+
+/// Like [`decode`], for a caller that wraps the body.
+pub(super) fn decode_body(
     body: impl Read + 'static,
+    footer: &Footer,
     key: Option<&Path>,
 ) -> anyhow::Result<Box<dyn Read>> {
     key.map_or(Ok(()), check_key_file)?;
-    Ok(Box::new(FrameDecoder::new(decrypt(body, key)?)))
+    let body = decrypt(body, key)?;
+    if footer.is_incremental {
+        return Ok(Box::new(zstd::Decoder::new(body)?));
+    }
+    Ok(Box::new(FrameDecoder::new(body)))
 }
 
 /// Checks that the file with the secret key exists, and can be read more than once.
@@ -255,6 +339,12 @@ pub(super) fn check_key_file(key: &Path) -> anyhow::Result<()> {
         "--key must name a regular file, because it is read for each object"
     );
     Ok(())
+}
+
+/// Returns the size of the footer and the trailer, as the end of an object states it.
+fn footer_bytes(tail: &[u8]) -> Option<u64> {
+    let length = tail.last_chunk::<TRAILER_BYTES>()?.first_chunk::<4>()?;
+    Some(u64::from(u32::from_le_bytes(*length)) + TRAILER_BYTES as u64)
 }
 
 /// Splits the end of an object into the end of its body and its verified footer.

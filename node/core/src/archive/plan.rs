@@ -3,6 +3,7 @@
 mod preview;
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::path::Path;
 use std::rc::Rc;
@@ -11,12 +12,14 @@ use anyhow::{Context, bail, ensure};
 use roost_cluster::{HubRecord, HubRecordReader};
 use roost_model::file::FilePiece;
 use roost_model::{PartitionId, Timestamp};
-use roost_partition::LogPage;
+use roost_partition::{LogPage, PartitionBackup};
 
-use super::object::{self, Damaged, LOG, Object, decode};
+use super::event_range::EventRange;
+use super::object::{self, Damaged, LOG, Object, decode, decode_body};
+use super::range_reader::{UnusableRange, read_range};
 use super::select::{RestoreTime, select, warn_of_other_hub};
 use super::store::Archive;
-use super::timeline::{Chain, Timeline, format_time};
+use super::timeline::{Chain, Timeline, format_time, is_damage};
 use crate::backup::{Backup, Found, FrameReader, Kind, read_frames_with_context};
 use crate::output::{Bar, reasons};
 
@@ -31,6 +34,9 @@ pub struct RestorePlan {
     pub warning: Option<String>,
     /// The stored size of the base and the segments.
     pub bytes: u64,
+    /// Whether a damaged range is left out, with the older events of its partition, instead of failing its base.
+    pub skips_damaged_events: bool,
+    range_sizes: BTreeMap<EventRange, u64>,
     pub(super) archive: Archive,
     base: Object,
     /// The number and size of each segment.
@@ -89,6 +95,7 @@ impl Archive {
         self.run(move |archive| {
             let (timeline, chain) = select(archive, &timelines, at, timeline_id.as_deref())?;
             let mut plan = RestorePlan::new(archive, timeline, chain, at)?;
+            plan.count_bytes();
             if at == RestoreTime::Latest && timeline_id.is_none() {
                 plan.warning = warn_of_other_hub(timeline, &timelines);
             }
@@ -137,7 +144,9 @@ impl RestorePlan {
             timeline: timeline.id.clone(),
             label: timeline.label(time),
             warning: None,
-            bytes: base.size + segments.iter().map(|(_, size)| size).sum::<u64>(),
+            bytes: 0,
+            skips_damaged_events: false,
+            range_sizes: timeline.event_ranges.clone(),
             archive: archive.clone(),
             base: base.clone(),
             segments,
@@ -171,9 +180,13 @@ impl RestorePlan {
                 ));
             }
             let error = match attempt(&plan) {
-                Err(error) if error.is::<UnusableBase>() => error,
+                Err(error) if error.is::<UnusableBase>() || error.is::<UnusableRange>() => error,
                 result => return result,
             };
+            if let Some(unusable) = error.downcast_ref::<UnusableRange>() {
+                plan.older_bases
+                    .retain(|(_, base)| !base.footer.ranges.contains(&unusable.range));
+            }
             // With a wrong key or an unreachable store, every other base would fail too.
             if !plan.can_read_last_segment(key) || !plan.use_older_base() {
                 return Err(error);
@@ -186,7 +199,7 @@ impl RestorePlan {
         self.segments.last().is_some_and(|&(number, size)| {
             let name = object::key(&self.timeline, LOG, number);
             Object::open(&self.archive, &name, size)
-                .is_ok_and(|segment| decode(segment.body(), key).is_ok())
+                .is_ok_and(|segment| decode(&segment, key).is_ok())
         })
     }
 
@@ -200,10 +213,14 @@ impl RestorePlan {
             .partition_point(|(number, _)| *number < first);
         let mut segments = self.older_segments.split_off(start);
         segments.append(&mut self.segments);
-        self.bytes = base.size + segments.iter().map(|(_, size)| size).sum::<u64>();
         self.base = base;
         self.segments = segments;
+        self.count_bytes();
         true
+    }
+
+    fn count_bytes(&mut self) {
+        self.bytes = self.base_bytes() + self.segments.iter().map(|(_, size)| size).sum::<u64>();
     }
 
     /// Passes everything in the base to `visit`, and the number of stored bytes read to `progress`. Blocks.
@@ -214,7 +231,7 @@ impl RestorePlan {
         &self,
         key: Option<&Path>,
         progress: impl Fn(u64),
-        visit: impl FnMut(Found) -> anyhow::Result<()>,
+        mut visit: impl FnMut(Found) -> anyhow::Result<()>,
     ) -> anyhow::Result<Backup> {
         let unusable = || UnusableBase(self.base.footer.key.clone());
         let count = Rc::new(Cell::new(0));
@@ -222,8 +239,52 @@ impl RestorePlan {
             input: self.base.body(),
             count: Rc::clone(&count),
         };
-        let input = decode(body, key).with_context(unusable)?;
-        read_frames_with_context(input, unusable, |_| progress(count.get()), visit)
+        let input = decode_body(body, &self.base.footer, key).with_context(unusable)?;
+        let on_frame = |_| progress(count.get());
+        let mut base = read_frames_with_context(input, unusable, on_frame, |_| Ok(()), &mut visit)?;
+        let mut position = self.base.size;
+        let mut skipped = Vec::new();
+        for &range in &self.base.footer.ranges {
+            match read_range(
+                &self.archive,
+                &self.timeline,
+                range,
+                key,
+                &mut base,
+                &mut visit,
+            ) {
+                Err(error) if error.is::<UnusableRange>() && self.is_damaged(range) => {
+                    if !self.skips_damaged_events {
+                        return Err(error
+                            .context("events are damaged or missing (see --skip-damaged-events)"));
+                    }
+                    skipped.push((range, error));
+                }
+                read => read?,
+            }
+            position += self.range_sizes.get(&range).copied().unwrap_or(0);
+            progress(position);
+        }
+        for (range, error) in skipped.into_iter().rev() {
+            let partition = base.partitions.get(usize::from(range.partition));
+            if !partition.is_some_and(PartitionBackup::is_exact) {
+                return Err(error.context("the replay needs the newest events of the base"));
+            }
+            Bar::bytes(None).note(&format!(
+                "warning: {}; leaving out the events of partition {} before {}",
+                reasons(&error),
+                range.partition,
+                range.end
+            ));
+        }
+        Ok(base)
+    }
+
+    /// Tells damage from a wrong key or a failed request.
+    fn is_damaged(&self, range: EventRange) -> bool {
+        Object::find(&self.archive, &range.key(&self.timeline))
+            .and_then(|object| object.check())
+            .is_err_and(|error| is_damage(&error))
     }
 
     /// Passes the log to `visit`. Its entries may begin before the base and end after the planned time. Blocks.
@@ -259,7 +320,7 @@ impl RestorePlan {
                 _ => visit(item),
             }
         };
-        let mut position = self.base.size;
+        let mut position = self.base_bytes();
         let mut previous: Option<Object> = None;
         let opened = Object::read_ahead(&self.archive, &self.timeline, self.segments.clone());
         for (&(number, size), segment) in self.segments.iter().zip(opened) {
@@ -298,7 +359,7 @@ pub(super) fn read_segment(
     key: Option<&Path>,
     mut visit: impl FnMut(LogItem) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let mut frames = FrameReader::new(decode(segment.body(), key)?)?;
+    let mut frames = FrameReader::new(decode(segment, key)?)?;
     let mut records = HubRecordReader::default();
     let mut positions = segment.footer.after.clone();
     while let Some(frame) = frames.next()? {

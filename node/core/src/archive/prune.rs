@@ -3,7 +3,7 @@
 //! Each timeline keeps its newest intact base that ended by the cutoff, and everything after it. An earlier timeline
 //! that ended by the cutoff is deleted entirely, but only if the current hub descends from its hub and is restorable.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
@@ -11,14 +11,16 @@ use anyhow::Context;
 use parking_lot::Mutex;
 use roost_model::Timestamp;
 
-use super::object::{BASE, LOG, Object, key};
+use super::event_range::EventRange;
+use super::object::{BASE, END, LOG, Object, key};
 use super::store::Archive;
 use super::timeline::{Chain, Timeline, is_damage};
 use super::writer::TimelineWriter;
 
-/// Remembers whether each base that pruning has read is intact, so that a refused delete causes no further download.
+/// Remembers whether each base (by its digest) and each range (by its key) that pruning has read is intact, so that a
+/// refused delete causes no further download.
 #[derive(Debug, Clone, Default)]
-pub struct CheckedBases(Arc<Mutex<BTreeMap<String, bool>>>);
+pub struct CheckedBases(pub(super) Arc<Mutex<BTreeMap<String, bool>>>);
 
 /// The result of [`TimelineWriter::prune`].
 #[derive(Debug, Default)]
@@ -81,7 +83,24 @@ impl Pruner<'_> {
         }
         for (chain, number, base) in bases_before(timeline, self.cutoff).rev() {
             let has_older_base = timeline.bases.range(..number).next().is_some();
-            if !has_older_base || self.is_intact(timeline, chain, number, base)? {
+            // Deleting the older bases cannot make damage worse in a range that all of them need too.
+            let mut shared = BTreeSet::from_iter(&base.footer.ranges);
+            for (_, older) in timeline
+                .chains
+                .iter()
+                .flat_map(|chain| chain.bases.range(..number))
+            {
+                shared = &shared & &BTreeSet::from_iter(&older.footer.ranges);
+            }
+            let added = base
+                .footer
+                .ranges
+                .iter()
+                .filter(|range| !shared.contains(range));
+            if !has_older_base
+                || (self.is_intact(timeline, chain, number, base)?
+                    && self.are_intact(timeline, added)?)
+            {
                 return self.delete_before(timeline, number);
             }
         }
@@ -90,7 +109,9 @@ impl Pruner<'_> {
 
     fn is_restorable(&mut self, timeline: &Timeline) -> anyhow::Result<bool> {
         for (chain, number, base) in bases_before(timeline, Timestamp::MAX) {
-            if self.is_intact(timeline, chain, number, base)? {
+            if self.is_intact(timeline, chain, number, base)?
+                && self.are_intact(timeline, base.footer.ranges.iter())?
+            {
                 return Ok(true);
             }
         }
@@ -105,15 +126,38 @@ impl Pruner<'_> {
         number: u64,
         base: &Object,
     ) -> anyhow::Result<bool> {
-        if let Some(&is_intact) = self.checked.0.lock().get(&base.digest) {
-            return Ok(is_intact);
-        }
         let segments = timeline.segments.range(number..=*chain.numbers.end());
         let segments = segments.map(|(number, size)| (*number, *size));
-        let segments = Object::read_ahead(self.archive, &timeline.id, segments);
-        let checked =
-            check(base, segments).with_context(|| format!("cannot use {}", base.footer.key));
-        let is_intact = match checked {
+        self.check_once(&base.digest, |archive| {
+            check(base, Object::read_ahead(archive, &timeline.id, segments))
+                .with_context(|| format!("cannot use {}", base.footer.key))
+        })
+    }
+
+    fn are_intact<'r>(
+        &mut self,
+        timeline: &Timeline,
+        ranges: impl Iterator<Item = &'r EventRange>,
+    ) -> anyhow::Result<bool> {
+        for range in ranges {
+            let name = range.key(&timeline.id);
+            if !self.check_once(&name, |archive| Object::find(archive, &name)?.check())? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Returns whether `check` finds no damage, or found none in an earlier call with this `id`.
+    fn check_once(
+        &mut self,
+        id: &str,
+        check: impl FnOnce(&Archive) -> anyhow::Result<()>,
+    ) -> anyhow::Result<bool> {
+        if let Some(&is_intact) = self.checked.0.lock().get(id) {
+            return Ok(is_intact);
+        }
+        let is_intact = match check(self.archive) {
             Ok(()) => true,
             Err(error) if is_damage(&error) => {
                 self.result.problems.push(error);
@@ -121,21 +165,52 @@ impl Pruner<'_> {
             }
             Err(error) => return Err(error),
         };
-        self.checked.0.lock().insert(base.digest.clone(), is_intact);
+        self.checked.0.lock().insert(id.to_owned(), is_intact);
         Ok(is_intact)
     }
 
     fn delete_before(&mut self, timeline: &Timeline, kept: u64) -> anyhow::Result<()> {
         // Delete in this order, so that an interruption leaves neither a base without its log nor a gap in the log.
-        for (kind, sizes) in [(BASE, &timeline.bases), (LOG, &timeline.segments)] {
+        for (kind, sizes) in [(BASE, &timeline.bases), (END, &timeline.ends)] {
             for (&number, _) in sizes.range(..kept) {
-                let name = key(&timeline.id, kind, number);
-                self.archive
-                    .delete(&name)
-                    .with_context(|| format!("cannot delete {name}"))?;
-                self.result.objects += 1;
+                self.delete(&key(&timeline.id, kind, number))?;
             }
         }
+        // A base whose footer is unreadable may need any range.
+        if timeline.unusable_bases.range(kept..).next().is_none() {
+            self.delete_ranges(timeline, kept)?;
+        }
+        for (&number, _) in timeline.segments.range(..kept) {
+            self.delete(&key(&timeline.id, LOG, number))?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the ranges that no base from `kept` on lists, except those that were stored for the next base.
+    fn delete_ranges(&mut self, timeline: &Timeline, kept: u64) -> anyhow::Result<()> {
+        let newest_base = timeline.bases.keys().next_back().copied().max(Some(kept));
+        for (range, &size) in &timeline.event_ranges {
+            let name = range.key(&timeline.id);
+            let is_needed = match timeline.used_ranges.get(range) {
+                Some(&number) => number >= kept,
+                None => match Object::open(self.archive, &name, size) {
+                    Err(error) if is_damage(&error) => false,
+                    object => object?.footer.newest_base >= newest_base,
+                },
+            };
+            if !is_needed {
+                self.delete(&name)?;
+                self.checked.0.lock().remove(&name);
+            }
+        }
+        Ok(())
+    }
+
+    fn delete(&mut self, name: &str) -> anyhow::Result<()> {
+        self.archive
+            .delete(name)
+            .with_context(|| format!("cannot delete {name}"))?;
+        self.result.objects += 1;
         Ok(())
     }
 }
@@ -162,8 +237,7 @@ fn check(
     io::copy(&mut base.body(), &mut io::sink())?;
     for segment in segments {
         let segment = segment?;
-        io::copy(&mut segment.body(), &mut io::sink())
-            .with_context(|| segment.footer.key.clone())?;
+        segment.check()?;
         if segment.footer.time >= base.footer.time {
             break;
         }

@@ -1,5 +1,6 @@
 mod identity;
 mod pruning;
+mod ranges;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -76,7 +77,7 @@ impl Fixture {
                 time: ended * 1000,
                 encrypted: true,
                 recipients_sha256: hash_recipients(&self.writer.recipients),
-                body_sha256: write_body(out, &[], std::iter::once(end))?,
+                body_sha256: write_body(out, &[], std::iter::once(end), false)?,
                 ..Footer::default()
             };
             footer.write(out).map(drop)

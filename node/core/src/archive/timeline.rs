@@ -1,6 +1,6 @@
 //! Finds the restorable ranges from the names of all objects and the footers of a few.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::{self, ErrorKind};
 use std::ops::RangeInclusive;
@@ -9,7 +9,8 @@ use anyhow::{Context, ensure};
 use roost_model::Timestamp;
 use rustix::io::Errno;
 
-use super::object::{BASE, Damaged, LOG, Object, UnknownFormat, key};
+use super::event_range::EventRange;
+use super::object::{BASE, Damaged, END, LOG, Object, UnknownFormat, key};
 use super::read_ahead::ReadAhead;
 use super::store::Archive;
 use crate::output::{one_line, reasons};
@@ -34,6 +35,12 @@ pub struct Timeline {
     pub(super) bases: BTreeMap<u64, u64>,
     /// Maps each object's number to its size.
     pub(super) segments: BTreeMap<u64, u64>,
+    /// Maps each stored range to its size.
+    pub(super) event_ranges: BTreeMap<EventRange, u64>,
+    /// Maps each range that a base lists to the number of the newest such base.
+    pub(super) used_ranges: BTreeMap<EventRange, u64>,
+    /// Maps the number of each end marker to its size.
+    pub(super) ends: BTreeMap<u64, u64>,
     /// Oldest first.
     pub(super) chains: Vec<Chain>,
 }
@@ -86,16 +93,21 @@ impl Archive {
     pub(super) fn scan(&self, only: Option<&str>) -> anyhow::Result<Vec<Timeline>> {
         let mut listed = BTreeMap::<String, Timeline>::new();
         self.list(|id, name, size| {
-            if only.is_none_or(|only| only == id)
-                && let Some((kind @ (BASE | LOG), digits)) = name.split_once('-')
+            if only.is_some_and(|only| only != id) {
+                return;
+            }
+            if let Some(range) = EventRange::parse(name) {
+                let timeline = listed.entry(id.to_owned()).or_default();
+                timeline.event_ranges.insert(range, size);
+            } else if let Some((kind @ (BASE | LOG | END), digits)) = name.split_once('-')
                 && digits.len() == 10
                 && let Ok(number @ 1..) = digits.parse::<u64>()
             {
                 let timeline = listed.entry(id.to_owned()).or_default();
-                let sizes = if kind == BASE {
-                    &mut timeline.bases
-                } else {
-                    &mut timeline.segments
+                let sizes = match kind {
+                    BASE => &mut timeline.bases,
+                    LOG => &mut timeline.segments,
+                    _ => &mut timeline.ends,
                 };
                 sizes.insert(number, size);
             }
@@ -117,7 +129,8 @@ impl Archive {
 impl Timeline {
     /// Returns the stored size.
     pub fn bytes(&self) -> u64 {
-        self.bases.values().chain(self.segments.values()).sum()
+        let sizes = self.bases.values().chain(self.segments.values());
+        sizes.chain(self.event_ranges.values()).sum()
     }
 
     /// Returns the highest number of any object, or 0.
@@ -193,6 +206,9 @@ impl Timeline {
             let mut chains = self.chains.iter_mut();
             match base {
                 Ok(base) => {
+                    let ranges = base.footer.ranges.iter();
+                    self.used_ranges
+                        .extend(ranges.map(|range| (*range, number)));
                     if let Some(chain) = chains.find(|chain| chain.numbers.contains(&number)) {
                         chain.bases.insert(number, base);
                     }
@@ -210,9 +226,45 @@ impl Timeline {
                 Err(error) => return Err(error),
             }
         }
+        self.find_missing(archive)?;
         self.damage.sort();
         self.damage.dedup();
         self.ranges = self.chains.iter().filter_map(Chain::range).collect();
+        Ok(())
+    }
+
+    /// Records the objects that others refer to, and that do not exist.
+    fn find_missing(&mut self, archive: &Archive) -> io::Result<()> {
+        let mut absent = BTreeSet::new();
+        for (range, &number) in &self.used_ranges {
+            if !self.event_ranges.contains_key(range) {
+                absent.insert((number, range.key(&self.id)));
+            }
+        }
+        if let Some(&number) = self.ends.keys().next_back()
+            && self.segments.range(number..).next().is_none()
+        {
+            absent.insert((number, key(&self.id, LOG, number)));
+        }
+        // Pruning deletes the oldest bases first, and never the newest.
+        let oldest = self.bases.keys().next().copied().unwrap_or(0);
+        let bases = self.chains.iter().flat_map(|chain| chain.bases.values());
+        let objects = bases.chain(self.chains.last().map(|chain| &chain.last));
+        for number in objects.filter_map(|object| object.footer.newest_base) {
+            if number > oldest && !self.bases.contains_key(&number) {
+                absent.insert((number, key(&self.id, BASE, number)));
+            }
+        }
+        for (number, name) in absent {
+            match archive.size(&name) {
+                // The object was stored during the listing.
+                Ok(_) => {}
+                Err(error) if error.kind() == ErrorKind::NotFound => {
+                    self.add_damage(number, format!("{name} is missing"));
+                }
+                Err(error) => return Err(error),
+            }
+        }
         Ok(())
     }
 

@@ -1,6 +1,6 @@
-//! Verifies an archive by reading every object.
+//! Verifies an archive by reading every object once.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -9,12 +9,14 @@ use roost_model::Timestamp;
 use roost_model::file::{FileContent, FilePiece};
 use roost_partition::BackupRow;
 
+use super::event_range::EventRange;
 use super::late_files::{FileEnd, FileTracker};
 use super::object::{self, Damaged, LOG, Object, decode};
 use super::plan::{LogItem, read_segment};
+use super::range_reader::read_range;
 use super::store::{Archive, is_failed_request};
 use super::timeline::{Chain, Timeline, format_time};
-use crate::backup::{Found, read_frames};
+use crate::backup::{Backup, Found, read_frames};
 use crate::output::{Bar, reasons};
 
 /// A chain is abandoned once the requests for this many consecutive segments have failed, each after its retries.
@@ -38,6 +40,8 @@ struct Verifier<'a> {
     bytes: u64,
     result: Verification,
     files: Files,
+    /// The stored ranges of the current timeline that have not been read, with their sizes.
+    unread_ranges: BTreeMap<EventRange, u64>,
 }
 
 /// The files of one timeline.
@@ -69,9 +73,11 @@ impl Archive {
                 bytes: 0,
                 result: Verification::default(),
                 files: Files::default(),
+                unread_ranges: BTreeMap::new(),
             };
             for timeline in &timelines {
                 verifier.result.problems.extend_from_slice(&timeline.damage);
+                verifier.unread_ranges.clone_from(&timeline.event_ranges);
                 for chain in &timeline.chains {
                     verifier.check_chain(timeline, chain);
                 }
@@ -112,7 +118,10 @@ impl Verifier<'_> {
             if let Some(base) = chain.bases.get(number) {
                 self.bytes += base.size;
                 match self.check_base(base) {
-                    Ok(()) => base_time = base_time.or(Some(base.footer.time)),
+                    Ok(contents) => {
+                        self.check_ranges(&timeline.id, base, contents);
+                        base_time = base_time.or(Some(base.footer.time));
+                    }
                     Err(error) => self.result.problems.push(format!(
                         "{}: {}",
                         base.footer.key,
@@ -151,9 +160,36 @@ impl Verifier<'_> {
         }
     }
 
-    fn check_base(&mut self, base: &Object) -> anyhow::Result<()> {
+    /// Checks the ranges of `base` that no older base has.
+    fn check_ranges(&mut self, timeline: &str, base: &Object, mut contents: Option<Backup>) {
+        for &range in &base.footer.ranges {
+            let Some(size) = self.unread_ranges.remove(&range) else {
+                continue;
+            };
+            let name = range.key(timeline);
+            let check_rows = |found: Found| match found {
+                Found::Rows(_, rows) => rows
+                    .iter()
+                    .try_for_each(BackupRow::check)
+                    .with_context(|| name.clone()),
+                _ => Ok(()),
+            };
+            let checked = match &mut contents {
+                Some(base) => read_range(self.archive, timeline, range, self.key, base, check_rows),
+                None => Object::find(self.archive, &name).and_then(|object| object.check()),
+            };
+            if let Err(error) = checked {
+                self.result.problems.push(reasons(&error));
+            }
+            self.bytes += size;
+            self.bar.set_position(self.bytes);
+        }
+    }
+
+    /// Returns the contents of the base, unless they need a key.
+    fn check_base(&mut self, base: &Object) -> anyhow::Result<Option<Backup>> {
         if base.footer.encrypted && self.key.is_none() {
-            return self.check_checksum(base);
+            return self.check_checksum(base).map(|()| None);
         }
         let mut tracker = FileTracker::default();
         let mut stored = BTreeSet::new();
@@ -170,19 +206,14 @@ impl Verifier<'_> {
             }
             _ => Ok(()),
         };
-        let backup = read_frames(
-            decode(base.body(), self.key)?,
-            "cannot use it",
-            |_| {},
-            check_rows,
-        )?;
+        let backup = read_frames(decode(base, self.key)?, "cannot use it", |_| {}, check_rows)?;
         let files = &mut self.files;
         files.lacking.retain(|content| !stored.contains(content));
         files.in_base = stored;
         for partition in &backup.partitions {
             files.lacking.extend(partition.files().missing());
         }
-        Ok(())
+        Ok(Some(backup))
     }
 
     fn check_segment(

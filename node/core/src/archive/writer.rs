@@ -1,15 +1,17 @@
 //! Appends log segments and bases (full backups) to a timeline. A timeline is a hub's history between two restores.
 
 use std::io;
+use std::sync::Arc;
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use roost_cluster::HubRecordReader;
 use roost_model::lineage::HubLineage;
 use roost_model::{PartitionId, Timestamp};
 use roost_partition::LogPage;
 
-use super::object::{BASE, Footer, LOG, Object, hash_recipients, key, write_body};
+use super::object::{BASE, END, Footer, LOG, Object, hash_recipients, key, write_body};
 use super::plan::advance;
 use super::store::{Archive, is_timeline};
 use super::timeline::Timeline;
@@ -36,6 +38,8 @@ pub struct Base {
     pub ended: Timestamp,
     /// Whether the base has the same recipients as the writer.
     pub has_current_keys: bool,
+    /// Whether all ranges with its events exist.
+    pub has_all_ranges: bool,
 }
 
 /// Buffers the next segment, and stores it.
@@ -126,6 +130,7 @@ impl TimelineWriter {
         let mut footer = Footer {
             chain_start: number,
             through: positions.to_vec(),
+            newest_base: timeline.bases.keys().next_back().copied(),
             ..self.footer()
         };
         if let Some(last) = timeline.open_chain().map(|chain| &chain.last)
@@ -162,14 +167,25 @@ impl TimelineWriter {
             number,
             ended: Timestamp(base.footer.time),
             has_current_keys: base.footer.recipients_sha256 == hash_recipients(&self.recipients),
+            has_all_ranges: base
+                .footer
+                .ranges
+                .iter()
+                .all(|range| timeline.event_ranges.contains_key(range)),
         }))
     }
 
     /// Starts a base. Segment `number` must be stored before any row is read.
     pub fn create_base(&self, number: u64) -> Output {
+        self.create_base_with(number, Arc::new(Mutex::new(self.footer())))
+    }
+
+    /// Starts a base whose `footer` may get more ranges until the last frame.
+    pub(super) fn create_base_with(&self, number: u64, footer: Arc<Mutex<Footer>>) -> Output {
+        let is_incremental = footer.lock().is_incremental;
         let destination = self.clone();
         let name = key(&self.timeline, BASE, number);
-        Output::spawn(name.clone().into(), move |mut queue| {
+        Output::spawn(name.clone().into(), move |mut queue, _| {
             let is_created = destination.archive.create(&name, |out| {
                 let mut records = HubRecordReader::default();
                 let mut ended = None;
@@ -180,13 +196,13 @@ impl TimelineWriter {
                         ended = Some(hub.at.0);
                     }
                 });
-                let body_sha256 = write_body(out, &destination.recipients, frames)?;
+                let body_sha256 = write_body(out, &destination.recipients, frames, is_incremental)?;
                 let time = ended.ok_or_else(|| io::Error::other("it holds no hub"))?;
                 let footer = Footer {
                     key: name.clone(),
                     time,
                     body_sha256,
-                    ..destination.footer()
+                    ..footer.lock().clone()
                 };
                 footer.write(out).map(drop)
             })?;
@@ -198,7 +214,7 @@ impl TimelineWriter {
         })
     }
 
-    fn footer(&self) -> Footer {
+    pub(super) fn footer(&self) -> Footer {
         Footer {
             hub: self.hub.clone(),
             lineage: self.lineage.clone(),
@@ -239,6 +255,42 @@ impl LogWriter {
     /// Sets the hub's number of devices for the next segments.
     pub fn set_devices(&mut self, count: u64) {
         self.footer.devices = Some(count);
+    }
+
+    /// Selects the format of level 9 for the next segments.
+    pub fn set_incremental(&mut self) {
+        self.footer.is_incremental = true;
+    }
+
+    pub fn is_incremental(&self) -> bool {
+        self.footer.is_incremental
+    }
+
+    /// Names a stored base in the next segments, so that its removal is noticed.
+    pub fn set_newest_base(&mut self, number: u64) {
+        self.footer.newest_base = Some(number);
+    }
+
+    /// Records the number of the last stored segment, so that its removal is noticed. Does nothing below level 9.
+    ///
+    /// # Errors
+    /// The store fails.
+    pub async fn mark_end(&self) -> anyhow::Result<()> {
+        let Some(digest) = self
+            .footer
+            .previous
+            .clone()
+            .filter(|_| self.is_incremental())
+        else {
+            return Ok(());
+        };
+        let name = key(&self.destination.timeline, END, self.number - 1);
+        let stored = self.destination.archive.run(move |archive| {
+            archive
+                .create(&name, |out| out.write_all(digest.as_bytes()))
+                .with_context(|| format!("cannot write {name} to {archive}"))
+        });
+        stored.await.map(drop)
     }
 
     /// Buffers a piece of a file or of the hub's record. All pieces of a record must be in one segment.
@@ -305,14 +357,11 @@ impl LogWriter {
 
     async fn seal(&mut self, key: String) -> anyhow::Result<(Bytes, String)> {
         let mut frames = self.frames.clone();
-        frames.push(Frame {
-            kind: Kind::End,
-            partition: PartitionId(0),
-            payload: Bytes::new(),
-        });
+        frames.push(Frame::end());
         let mut footer = Footer {
             key,
             time: self.time().0,
+            newest_base: self.footer.newest_base.filter(|_| self.is_incremental()),
             ..self.footer.clone()
         };
         let recipients = self.destination.recipients.clone();
@@ -321,7 +370,12 @@ impl LogWriter {
             .archive
             .run(move |_| {
                 let mut bytes = Vec::<u8>::new();
-                footer.body_sha256 = write_body(&mut bytes, &recipients, frames.into_iter())?;
+                footer.body_sha256 = write_body(
+                    &mut bytes,
+                    &recipients,
+                    frames.into_iter(),
+                    footer.is_incremental,
+                )?;
                 let digest = footer.write(&mut bytes)?;
                 Ok((Bytes::from(bytes), digest))
             })

@@ -1,12 +1,14 @@
 //! The layout of a backup.
 //!
 //! ```text
-//! backup = "roost-backup\n", u8 format (1), frames
+//! backup = "roost-backup\n", u8 format (1 or 2), frames
 //! frame  = u8 kind, u16 LE partition, u32 LE length, payload, u32 LE CRC-32C
 //! ```
 //!
 //! Each checksum covers the header and payload of its frame and of all earlier ones, so a missing or reordered frame is
 //! detected like a flipped bit. The last frame has the kind [`Kind::End`].
+//!
+//! In format 2, which hubs get from level 9, each payload that is not empty is a zstd frame.
 
 use std::io::{self, ErrorKind, Read, Write};
 
@@ -14,9 +16,11 @@ use bytes::Bytes;
 use crc32c::crc32c_append;
 use roost_cluster::rpc::MAX_PAYLOAD;
 use roost_model::PartitionId;
+use roost_partition::compression::{compress, decompress};
 
 pub(super) const MAGIC: &[u8; 13] = b"roost-backup\n";
 const FORMAT: u8 = 1;
+const COMPRESSED_FORMAT: u8 = 2;
 
 /// The type of a frame's payload. Numbers are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,37 +72,67 @@ pub(crate) enum FrameError {
 #[derive(Debug)]
 pub(crate) struct FrameWriter<W> {
     out: W,
+    is_compressed: bool,
     checksum: u32,
 }
 
 #[derive(Debug)]
 pub(crate) struct FrameReader<R> {
     input: R,
+    is_compressed: bool,
     checksum: u32,
     /// The number of bytes verified so far.
     verified_bytes: u64,
 }
 
+impl Frame {
+    pub(crate) const fn end() -> Self {
+        Self {
+            kind: Kind::End,
+            partition: PartitionId(0),
+            payload: Bytes::new(),
+        }
+    }
+}
+
 // === impl FrameWriter ===
 
 impl<W: Write> FrameWriter<W> {
-    pub(crate) fn new(mut out: W) -> io::Result<Self> {
+    pub(crate) fn new(out: W) -> io::Result<Self> {
+        Self::with_compression(out, false)
+    }
+
+    pub(crate) fn with_compression(mut out: W, is_compressed: bool) -> io::Result<Self> {
+        let format = if is_compressed {
+            COMPRESSED_FORMAT
+        } else {
+            FORMAT
+        };
         out.write_all(MAGIC)?;
-        out.write_all(&[FORMAT])?;
-        Ok(Self { out, checksum: 0 })
+        out.write_all(&[format])?;
+        Ok(Self {
+            out,
+            is_compressed,
+            checksum: 0,
+        })
     }
 
     pub(crate) fn write(&mut self, frame: &Frame) -> io::Result<()> {
-        let length = u32::try_from(frame.payload.len()).map_err(io::Error::other)?;
+        let payload = if self.is_compressed && !frame.payload.is_empty() {
+            compress(&frame.payload)?
+        } else {
+            frame.payload.clone()
+        };
+        let length = u32::try_from(payload.len()).map_err(io::Error::other)?;
         let header = [
             &[frame.kind as u8][..],
             &frame.partition.get().to_le_bytes(),
             &length.to_le_bytes(),
         ]
         .concat();
-        self.checksum = crc32c_append(crc32c_append(self.checksum, &header), &frame.payload);
+        self.checksum = crc32c_append(crc32c_append(self.checksum, &header), &payload);
         self.out.write_all(&header)?;
-        self.out.write_all(&frame.payload)?;
+        self.out.write_all(&payload)?;
         self.out.write_all(&self.checksum.to_le_bytes())
     }
 }
@@ -109,6 +143,7 @@ impl<R: Read> FrameReader<R> {
     pub(crate) fn new(input: R) -> Result<Self, FrameError> {
         let mut reader = Self {
             input,
+            is_compressed: false,
             checksum: 0,
             verified_bytes: 0,
         };
@@ -116,7 +151,8 @@ impl<R: Read> FrameReader<R> {
         if magic != *MAGIC {
             return Err(FrameError::Foreign);
         }
-        if format != FORMAT {
+        reader.is_compressed = format == COMPRESSED_FORMAT;
+        if format != FORMAT && !reader.is_compressed {
             return Err(FrameError::UnknownFormat(format));
         }
         reader.verified_bytes = MAGIC.len() as u64 + 1;
@@ -153,6 +189,13 @@ impl<R: Read> FrameReader<R> {
         if u32::from_le_bytes(checksum) != self.checksum {
             return Err(FrameError::Damaged(self.verified_bytes));
         }
+        let mut payload = Bytes::from(payload);
+        if self.is_compressed && length > 0 {
+            payload = decompress(&payload)
+                .ok()
+                .filter(|payload| payload.len() <= MAX_PAYLOAD)
+                .ok_or(FrameError::Damaged(self.verified_bytes))?;
+        }
         self.verified_bytes += (header.len() + length + checksum.len()) as u64;
         if kind == Kind::End {
             return match self.input.read(&mut [0]) {
@@ -163,7 +206,7 @@ impl<R: Read> FrameReader<R> {
         Ok(Some(Frame {
             kind,
             partition: PartitionId(u16::from_le_bytes([low, high])),
-            payload: payload.into(),
+            payload,
         }))
     }
 
@@ -224,6 +267,24 @@ mod tests {
             read(&sample_backup()).unwrap(),
             [frame(Kind::Rows, b"one"), frame(Kind::Events, b"two")]
         );
+    }
+
+    #[test]
+    fn compressed_frames_round_trip_and_every_bit_flip_is_detected() {
+        let frames = [frame(Kind::Events, &[7; 9000]), frame(Kind::Discard, b"")];
+        let mut bytes = Vec::new();
+        let mut writer = FrameWriter::with_compression(&mut bytes, true).unwrap();
+        for frame in &frames {
+            writer.write(frame).unwrap();
+        }
+        writer.write(&Frame::end()).unwrap();
+        assert!(bytes.starts_with(b"roost-backup\n\x02") && bytes.len() < 200);
+        assert_eq!(read(&bytes).unwrap(), frames);
+        for bit in 0..bytes.len() * 8 {
+            let mut changed = bytes.clone();
+            changed[bit / 8] ^= 1 << (bit % 8);
+            assert!(read(&changed).is_err(), "bit {bit}");
+        }
     }
 
     #[test]

@@ -11,7 +11,7 @@ use roost_cluster::HubRecord;
 
 use super::contents::{Backup, Contents, Found};
 use super::encryption::decrypt;
-use super::frames::FrameReader;
+use super::frames::{Frame, FrameReader, FrameWriter};
 use crate::files;
 use crate::output::Bar;
 
@@ -50,16 +50,19 @@ impl InputArgs {
     /// # Errors
     /// The backup is unreadable, cannot be decrypted or is incomplete, or `visit` fails.
     pub fn read(&self, visit: impl FnMut(Found) -> anyhow::Result<()>) -> anyhow::Result<Backup> {
-        self.read_and_copy(io::sink(), visit)
+        self.open()?.read(visit)
     }
 
-    /// Like [`InputArgs::read`], and writes the decrypted bytes to `copy` as they are read.
-    pub fn read_and_copy(
-        &self,
-        copy: impl Write,
-        visit: impl FnMut(Found) -> anyhow::Result<()>,
-    ) -> anyhow::Result<Backup> {
-        self.open()?.read_and_copy(copy, visit)
+    /// Checks the backup, and writes it to `out` without encryption as it is read. Blocks.
+    ///
+    /// # Errors
+    /// As [`InputArgs::read`], or `out` fails. The copy then has no end marker.
+    pub fn copy_to(&self, out: impl Write, is_compressed: bool) -> anyhow::Result<Backup> {
+        let input = self.open()?;
+        let mut writer = FrameWriter::with_compression(out, is_compressed)?;
+        let backup = input.read_and_copy(|frame| writer.write(frame), |_| Ok(()))?;
+        writer.write(&Frame::end())?;
+        Ok(backup)
     }
 
     /// Opens the backup, so that reading it needs no further access to the file system.
@@ -83,20 +86,18 @@ impl InputArgs {
 impl OpenBackup {
     /// As [`InputArgs::read`].
     pub fn read(self, visit: impl FnMut(Found) -> anyhow::Result<()>) -> anyhow::Result<Backup> {
-        self.read_and_copy(io::sink(), visit)
+        self.read_and_copy(|_| Ok(()), visit)
     }
 
     fn read_and_copy(
         self,
-        copy: impl Write,
+        copy: impl FnMut(&Frame) -> io::Result<()>,
         visit: impl FnMut(Found) -> anyhow::Result<()>,
     ) -> anyhow::Result<Backup> {
         let bar = Bar::bytes(self.bytes);
-        let input = Tee {
-            input: self.input,
-            copy,
-        };
-        read_frames(input, &self.error_context, |at| bar.set_position(at), visit)
+        let error_context = || self.error_context.clone();
+        let progress = |at| bar.set_position(at);
+        read_frames_with_context(self.input, error_context, progress, copy, visit)
     }
 }
 
@@ -136,19 +137,28 @@ pub fn read_frames(
     progress: impl Fn(u64),
     visit: impl FnMut(Found) -> anyhow::Result<()>,
 ) -> anyhow::Result<Backup> {
-    read_frames_with_context(input, || error_context.to_owned(), progress, visit)
+    read_frames_with_context(
+        input,
+        || error_context.to_owned(),
+        progress,
+        |_| Ok(()),
+        visit,
+    )
 }
 
 /// Like [`read_frames`], with a typed context, by which a caller can tell errors in the backup from those of `visit`.
+/// `copy` receives each frame but the end marker.
 pub(crate) fn read_frames_with_context<C: Display + Send + Sync + 'static>(
     input: impl Read,
     error_context: impl Fn() -> C + Copy,
     progress: impl Fn(u64),
+    mut copy: impl FnMut(&Frame) -> io::Result<()>,
     mut visit: impl FnMut(Found) -> anyhow::Result<()>,
 ) -> anyhow::Result<Backup> {
     let mut frames = FrameReader::new(input).with_context(error_context)?;
     let mut contents = Contents::default();
     while let Some(frame) = frames.next().with_context(error_context)? {
+        copy(&frame)?;
         if let Some(found) = contents.add(frame).with_context(error_context)? {
             if let Found::Hub(hub) = &found {
                 hub.validate().with_context(error_context)?;
@@ -160,20 +170,6 @@ pub(crate) fn read_frames_with_context<C: Display + Send + Sync + 'static>(
     let backup = contents.finish().with_context(error_context)?;
     backup.hub.validate().with_context(error_context)?;
     Ok(backup)
-}
-
-/// A reader that also writes all bytes to `copy`.
-struct Tee<R, W> {
-    input: R,
-    copy: W,
-}
-
-impl<R: Read, W: Write> Read for Tee<R, W> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let length = self.input.read(buffer)?;
-        self.copy.write_all(&buffer[..length])?;
-        Ok(length)
-    }
 }
 
 /// Returns whether a regular file starts with the magic bytes of a backup, encrypted or not.

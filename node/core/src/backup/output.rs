@@ -2,6 +2,8 @@
 
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Context;
 use tokio::sync::mpsc;
@@ -20,6 +22,7 @@ pub struct Output {
     path: PathBuf,
     frames: mpsc::Sender<Frame>,
     writer: JoinHandle<io::Result<()>>,
+    is_compressed: Arc<AtomicBool>,
 }
 
 impl Output {
@@ -30,15 +33,15 @@ impl Output {
         Ok(match files::target(path).map_err(write_error)? {
             Target::Stream => {
                 let stream = files::open_stream(path).map_err(write_error)?;
-                Self::spawn(path.to_owned(), move |queue| {
-                    write_frames(stream, &recipients, queue)
+                Self::spawn(path.to_owned(), move |queue, is_compressed| {
+                    write_frames(stream, &recipients, queue, is_compressed)
                 })
             }
             Target::File(target) => {
                 let part = PartFile::of(target);
                 let file = part.create().map_err(write_error)?;
-                Self::spawn(path.to_owned(), move |queue| {
-                    write_frames(file, &recipients, queue)?;
+                Self::spawn(path.to_owned(), move |queue, is_compressed| {
+                    write_frames(file, &recipients, queue, is_compressed)?;
                     part.commit()
                 })
             }
@@ -48,24 +51,32 @@ impl Output {
     /// Writes `prefix` and then an unencrypted backup to `out`, which may block. `name` stands for it in errors.
     #[doc(hidden)]
     pub fn to_writer(name: &str, prefix: Vec<u8>, mut out: impl Write + Send + 'static) -> Self {
-        Self::spawn(name.into(), move |queue| {
+        Self::spawn(name.into(), move |queue, is_compressed| {
             out.write_all(&prefix)?;
-            write_frames(out, &[], queue)
+            write_frames(out, &[], queue, is_compressed)
         })
     }
 
     /// Runs `write` on a blocking thread. `path` names the output in errors.
     pub(crate) fn spawn(
         path: PathBuf,
-        write: impl FnOnce(mpsc::Receiver<Frame>) -> io::Result<()> + Send + 'static,
+        write: impl FnOnce(mpsc::Receiver<Frame>, &AtomicBool) -> io::Result<()> + Send + 'static,
     ) -> Self {
         let (frames, queue) = mpsc::channel(BUFFERED_FRAMES);
-        let writer = tokio::task::spawn_blocking(move || write(queue));
+        let is_compressed = Arc::new(AtomicBool::new(false));
+        let shared = Arc::clone(&is_compressed);
+        let writer = tokio::task::spawn_blocking(move || write(queue, &shared));
         Self {
             path,
             frames,
             writer,
+            is_compressed,
         }
+    }
+
+    /// Selects the compressed format, which releases before 0.6 cannot read. Call it before the first frame.
+    pub fn compress(&self) {
+        self.is_compressed.store(true, Ordering::Release);
     }
 
     /// Queues a frame, waiting for room. After a failure, [`Output::close`] returns the cause.
@@ -95,15 +106,17 @@ fn write_frames(
     out: impl Write,
     recipients: &[Recipient],
     mut queue: mpsc::Receiver<Frame>,
+    is_compressed: &AtomicBool,
 ) -> io::Result<()> {
     encrypt(BufWriter::new(out), recipients, |out| {
-        let mut writer = FrameWriter::new(out)?;
+        let mut frame = queue.blocking_recv().ok_or(io::ErrorKind::UnexpectedEof)?;
+        let mut writer = FrameWriter::with_compression(out, is_compressed.load(Ordering::Acquire))?;
         loop {
-            let frame = queue.blocking_recv().ok_or(io::ErrorKind::UnexpectedEof)?;
             writer.write(&frame)?;
             if frame.kind == Kind::End {
                 return Ok(());
             }
+            frame = queue.blocking_recv().ok_or(io::ErrorKind::UnexpectedEof)?;
         }
     })
 }

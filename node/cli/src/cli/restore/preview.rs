@@ -26,7 +26,7 @@ impl Preview {
         }
         Ok(Self {
             hub: Some(first_record(|visit| input.read(visit))?),
-            // A backup is not compressed and a database is, so the file's size is no minimum.
+            // A backup may be less compressed than a database, so the file's size is no minimum.
             space: Space {
                 min_bytes: 0,
                 estimated_bytes: input.file.metadata()?.len(),

@@ -6,7 +6,7 @@ use roost_admin::ClusterStatus;
 use roost_cluster::recovery::HubRestore;
 use roost_cluster::{CLUSTER_KEY_NAME, HubAdminError, HubRecord, MetaRejection, MetaState};
 use roost_http::RestoreOptions;
-use roost_model::{HubName, NodeId};
+use roost_model::{HubName, Level, NodeId};
 
 use super::new_cluster::check_home_size;
 use super::space::Space;
@@ -49,6 +49,10 @@ impl RunningCluster {
         cluster.check_names(options.name.iter())?;
         cluster.check_nodes(options.nodes.iter())?;
         Ok(cluster)
+    }
+
+    pub(super) fn reads_compressed_backups(&self) -> bool {
+        self.status.level >= Level::V0_6.0
     }
 
     /// Checks a record to which the options have been applied.

@@ -7,18 +7,20 @@ use roost::backup::{InputArgs, adjust};
 use roost::output::{Paint, one_line, outln};
 use roost_http::{RestoreOptions, RestoredHub};
 
-use crate::service::{ServiceClient, body_pipe};
+use super::running_cluster::RunningCluster;
+use crate::service::body_pipe;
 
 pub(super) async fn restore(
-    client: &ServiceClient,
+    cluster: &RunningCluster,
     input: InputArgs,
     options: RestoreOptions,
 ) -> anyhow::Result<()> {
+    let (client, is_compressed) = (&cluster.client, cluster.reads_compressed_backups());
     // A streamed body cannot be sent again, so first find a node that is still reachable after the replay.
     client.get(&["admin", "addresses"], &[]).await?;
     let (mut copy, body) = body_pipe();
     let reader = tokio::task::spawn_blocking(move || {
-        let read = input.read_and_copy(&mut copy, |_| Ok(()));
+        let read = input.copy_to(&mut copy, is_compressed);
         let read = read.and_then(|backup| Ok(copy.flush().map(|()| backup)?));
         // Prefer a local read error to the node's error, since the node only sees a truncated backup.
         let is_local_error = read.is_err() && !copy.get_ref().is_closed();

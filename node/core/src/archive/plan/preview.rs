@@ -15,9 +15,18 @@ impl RestorePlan {
         &self.archive
     }
 
-    /// Returns the stored size of the base, which is compressed.
+    /// Returns the stored size of the base and its ranges, which are compressed.
     pub fn base_bytes(&self) -> u64 {
+        let ranges = self.base.footer.ranges.iter();
         self.base.size
+            + ranges
+                .filter_map(|range| self.range_sizes.get(range))
+                .sum::<u64>()
+    }
+
+    /// Returns whether the base was taken at level 9 or later.
+    pub fn is_incremental(&self) -> bool {
+        self.base.footer.is_incremental
     }
 
     /// Checks `key`, and reads the hub's record at the start of the base. Returns `None` if only that base is
@@ -36,7 +45,7 @@ impl RestorePlan {
             && let name = object::key(&self.timeline, LOG, number)
             && let Ok(segment) = Object::open(&self.archive, &name, size)
             && segment.footer.recipients_sha256 != self.base.footer.recipients_sha256
-            && let Err(error) = decode(segment.body(), key)
+            && let Err(error) = decode(&segment, key)
         {
             return Err(error.context(format!("cannot use {name}")));
         }
