@@ -10,6 +10,7 @@
 //! Only loopback addresses are accepted as targets; anything else is refused before a socket is opened.
 
 mod amqp;
+mod backfill;
 mod closed_loop;
 mod cluster;
 mod commands;
@@ -32,7 +33,6 @@ mod refusals;
 mod register;
 mod report;
 mod seat;
-mod sensor;
 mod service_twins;
 mod shares;
 mod soak;
@@ -51,6 +51,8 @@ async fn main() -> anyhow::Result<()> {
     match Options::parse().action {
         Action::Publish(options) => publish::run(&options).await,
         Action::Sustained(options) => sustained::run(&options).await,
+        Action::Backfill(options) => backfill::run(&options),
+        Action::Readings(options) => backfill::print(&options),
         Action::Idle(options) => idle::run(&options).await,
         Action::Commands(options) => commands::run(&options).await,
         Action::Twins(options) => twins::run(&options).await,

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 
+use crate::backfill::{Backfill, Readings};
 use crate::fleet::options::Fleet;
 use crate::neighbours::kind::Kind;
 use crate::soak::options::Soak;
@@ -22,8 +23,13 @@ pub(crate) enum Action {
     /// Publish with QoS 1 and measure acknowledgements.
     Publish(Publish),
     /// Publish readings at full speed, reconnect after failures, and print a JSON line for each interval. Then look for
-    /// every acknowledged reading in standard input, such as the output of `roost backup -`.
+    /// every acknowledged reading in standard input, which is the output of `roost backup -`.
     Sustained(Sustained),
+    /// Store the past readings of a steady fleet in a new, stopped cluster of `roost dev`. Raise the hub's retention
+    /// first.
+    Backfill(Backfill),
+    /// Print the readings of a steady fleet, one on each line.
+    Readings(Readings),
     /// Hold idle connections until standard input closes. Prints `ready` when all are connected.
     Idle(Idle),
     /// Patch reported properties of devices of a hub, and measure the response times.
@@ -100,6 +106,9 @@ pub(crate) struct Publish {
     /// Without it every connection sends as fast as its window allows.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) rate: Option<u32>,
+    /// Stop before the end of --seconds when standard input closes.
+    #[arg(long, requires = "rate")]
+    pub(crate) until_stdin_closes: bool,
     /// Make a new connection for every message and close it after the acknowledgement, like devices that
     /// sleep in between; latency counts from the beginning of the connection.
     #[arg(long, conflicts_with_all = ["rate", "window"])]
@@ -231,7 +240,7 @@ pub(crate) struct Kafka {
 }
 
 /// Duration, concurrency and output format of a run.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub(crate) struct Run {
     /// Maximum messages or requests in flight per connection.
     #[arg(long, short = 'w', default_value_t = 1, value_parser = at_least_one)]

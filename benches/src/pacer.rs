@@ -1,5 +1,7 @@
-use std::thread;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use tokio::sync::mpsc;
 
@@ -15,6 +17,7 @@ const BACKLOG: usize = 65_536;
 #[derive(Debug)]
 pub(crate) struct Pacer {
     thread: thread::JoinHandle<u64>,
+    stop: Arc<AtomicBool>,
 }
 
 impl Pacer {
@@ -26,8 +29,19 @@ impl Pacer {
     ) -> (Self, Vec<mpsc::Receiver<Instant>>) {
         let channels = (0..connections).map(|_| mpsc::channel(BACKLOG));
         let (senders, receivers): (Vec<_>, Vec<_>) = channels.unzip();
-        let thread = thread::spawn(move || pace(&senders, rate, phases));
-        (Self { thread }, receivers)
+        let stop = Arc::new(AtomicBool::new(false));
+        let stopped = Arc::clone(&stop);
+        let thread = thread::spawn(move || pace(&senders, rate, phases, &stopped));
+        (Self { thread, stop }, receivers)
+    }
+
+    pub(crate) fn stop_when_stdin_closes(&self) {
+        let stop = Arc::clone(&self.stop);
+        thread::spawn(move || {
+            // An error also ends the input.
+            let _ = io::copy(&mut io::stdin(), &mut io::sink());
+            stop.store(true, Ordering::Relaxed);
+        });
     }
 
     /// Waits for the end of the load and returns the number of messages that were never sent, because their connection
@@ -37,12 +51,12 @@ impl Pacer {
     }
 }
 
-fn pace(senders: &[mpsc::Sender<Instant>], rate: u32, phases: Phases) -> u64 {
+fn pace(senders: &[mpsc::Sender<Instant>], rate: u32, phases: Phases, stop: &AtomicBool) -> u64 {
     let mut skipped = 0;
     let mut connections = senders.iter().cycle();
     for number in 0u64.. {
         let due = phases.start + Duration::from_nanos(number * 1_000_000_000 / u64::from(rate));
-        if due >= phases.until {
+        if due >= phases.until || stop.load(Ordering::Relaxed) {
             break;
         }
         let delay = due.saturating_duration_since(Instant::now());

@@ -1,6 +1,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use roost_chaos::sensor::Sensor;
 use tokio::task::JoinSet;
 
 use crate::connect::{Connection, connect_all};
@@ -9,7 +10,6 @@ use crate::options::Publish;
 use crate::pacer::Pacer;
 use crate::report::Report;
 use crate::seat::ClientSpec;
-use crate::sensor::Sensor;
 use crate::subscriber::Subscriber;
 use crate::{closed_loop, open_loop, visits};
 
@@ -31,14 +31,21 @@ pub(crate) async fn run(options: &Publish) -> anyhow::Result<()> {
             Some((Subscriber::connect(spec, filter).await?, filter))
         }
     };
+    let started_at = Instant::now();
     let (connecting, mut measured) = if options.visits {
         (Duration::ZERO, visit(options, specs).await?)
     } else {
-        let started_at = Instant::now();
         let rate = options.broker.connect_rate;
         let connections = connect_all(specs, rate, options.run.window).await?;
         (started_at.elapsed(), load(options, connections).await?)
     };
+    let mut run = options.run.clone();
+    if options.until_stdin_closes {
+        let elapsed = started_at
+            .elapsed()
+            .saturating_sub(connecting + run.warm_up);
+        run.seconds = run.seconds.min(elapsed);
+    }
     let delivered = match subscriber {
         None => None,
         Some((subscriber, filter)) => {
@@ -51,15 +58,7 @@ pub(crate) async fn run(options: &Publish) -> anyhow::Result<()> {
     };
     let connections = options.broker.connections;
     let rate = options.rate;
-    Report::new(
-        &options.run,
-        connections,
-        rate,
-        &measured,
-        connecting,
-        delivered,
-    )
-    .print(options.run.json)
+    Report::new(&run, connections, rate, &measured, connecting, delivered).print(options.run.json)
 }
 
 async fn visit(options: &Publish, specs: Vec<ClientSpec>) -> anyhow::Result<Measurement> {
@@ -87,6 +86,9 @@ async fn load(options: &Publish, connections: Vec<Connection>) -> anyhow::Result
         }
         Some(rate) => {
             let (pacer, schedules) = Pacer::start(connections.len(), rate, phases);
+            if options.until_stdin_closes {
+                pacer.stop_when_stdin_closes();
+            }
             for (connection, due) in connections.into_iter().zip(schedules) {
                 running.spawn(open_loop::run(
                     connection,

@@ -5,7 +5,9 @@ use std::io::{BufRead, BufReader, stdin};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
+use roost_chaos::sensor::{READING_BYTES, Sensor, identify_reading};
 use roost_mqtt::client::{Client, QoS};
 use serde::Serialize;
 use serde_json::json;
@@ -14,7 +16,6 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use crate::connect::connect_all;
 use crate::options::Sustained;
 use crate::seat::ClientSpec;
-use crate::sensor::{READING_BYTES, Sensor, identify_reading};
 
 /// How long the last acknowledgements may take after the end of the load.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(120);
@@ -129,19 +130,41 @@ impl Device {
 }
 
 /// Looks for the first `acked[n]` readings of each sensor `n`, in order. All that follow a gap count as missing.
-fn count_missing(mut input: impl BufRead, acked: &[usize]) -> std::io::Result<usize> {
+fn count_missing(mut backup: impl BufRead, acked: &[usize]) -> std::io::Result<usize> {
     let mut found = vec![0; acked.len()];
+    // The magic line, and the format. `node/core/src/backup/frames.rs` has the layout.
+    let mut head = [0; 14];
+    backup.read_exact(&mut head)?;
     let mut bytes = Vec::new();
-    while input.read_until(b'}', &mut bytes)? > 0 {
-        if let Some((sensor, sequence)) = identify_reading(&bytes)
-            && found.get(sensor) == Some(&sequence)
-            && sequence < acked[sensor]
-        {
-            found[sensor] += 1;
+    while !backup.fill_buf()?.is_empty() {
+        let payload = read_payload(&mut backup, head[13] > 1)?;
+        let mut rest: &[u8] = &payload;
+        while rest.read_until(b'}', &mut bytes)? > 0 {
+            if let Some((sensor, sequence)) = identify_reading(&bytes)
+                && found.get(sensor) == Some(&sequence)
+                && sequence < acked[sensor]
+            {
+                found[sensor] += 1;
+            }
+            bytes.clear();
         }
-        bytes.clear();
     }
     Ok(acked.iter().sum::<usize>() - found.iter().sum::<usize>())
+}
+
+/// Reads a frame of a backup, and ignores its checksum.
+fn read_payload(backup: &mut impl BufRead, is_compressed: bool) -> std::io::Result<Bytes> {
+    let mut header = [0_u8; 7];
+    backup.read_exact(&mut header)?;
+    let [_, _, _, length @ ..] = header;
+    let mut payload = vec![0; u32::from_le_bytes(length) as usize];
+    backup.read_exact(&mut payload)?;
+    backup.read_exact(&mut [0; 4])?;
+    if is_compressed && !payload.is_empty() {
+        roost_partition::compression::decompress(&payload)
+    } else {
+        Ok(payload.into())
+    }
 }
 
 #[cfg(test)]
@@ -154,7 +177,12 @@ mod tests {
         let readings = [(); 4].map(|()| sensor.next_body());
         let missing = |stored: [usize; 4]| {
             let input = stored.map(|index| readings[index].clone()).join(&0xff);
-            count_missing(input.as_slice(), &[3]).unwrap()
+            let payload = roost_partition::compression::compress(&input).unwrap();
+            let mut backup = b"roost-backup\n\x02\0\0\0".to_vec();
+            backup.extend((payload.len() as u32).to_le_bytes());
+            backup.extend_from_slice(&payload);
+            backup.extend_from_slice(&[0; 4]);
+            count_missing(backup.as_slice(), &[3]).unwrap()
         };
         assert_eq!(missing([0, 1, 2, 3]), 0);
         assert_eq!(missing([0, 1, 1, 2]), 0);

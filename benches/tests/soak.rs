@@ -1,8 +1,8 @@
-//! Checks that `roost-load soak` runs against a real hub, and that the node's gauges account for its memory.
+//! Checks the tools for long periods against real hubs: `roost-load soak` with the gauges of memory, and `backfill`.
 
 use std::net::Ipv4Addr;
 
-use roost_chaos::harness::{DevCluster, DevFile, Probes, Timeout, scratch, until};
+use roost_chaos::harness::{DevCluster, DevFile, Probes, Timeout, roost_binary, scratch, until};
 use tokio::process::Command;
 
 #[tokio::test]
@@ -42,4 +42,37 @@ async fn a_mixed_load_fills_buffers_that_the_allocated_total_includes() {
     })
     .await
     .unwrap();
+}
+
+#[tokio::test]
+async fn a_backfilled_hub_has_equal_replicas_and_old_readings() {
+    let folder = scratch(env!("CARGO_TARGET_TMPDIR"), "backfill");
+    let address = Ipv4Addr::new(127, 0, 67, 11);
+    let roost = async |words: &str| {
+        let mut command = Command::new(roost_binary().unwrap());
+        command.args(words.split(' ')).arg("--data").arg(&folder);
+        let output = command.output().await.unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let backfill = async || {
+        let words = "backfill --readings 2000 --devices 20 --seconds 36000 --row-readings 3 --data";
+        let mut command = Command::new(env!("CARGO_BIN_EXE_roost-load"));
+        command.args(words.split(' ')).arg(&folder);
+        String::from_utf8(command.output().await.unwrap().stderr).unwrap()
+    };
+    let mut cluster = DevCluster::start(&folder, 3, address).unwrap();
+    roost("cluster status --wait").await;
+    cluster.stop();
+    assert_eq!(backfill().await, "");
+    assert!(backfill().await.contains("the hub has events"));
+
+    let _cluster = DevCluster::open(&folder, address).unwrap();
+    roost("device create later").await;
+    roost("cluster status --wait").await;
+    roost("cluster verify").await;
+    let all = roost("telemetry sensor-0000007 --json --since 11h").await;
+    assert_eq!(all.lines().count(), 100);
+    let half = roost("telemetry sensor-0000007 --json --since 5h").await;
+    assert!((45..=55).contains(&half.lines().count()), "{half}");
 }

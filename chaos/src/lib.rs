@@ -5,6 +5,8 @@
 //! checks that every acknowledged message is stored. [`kill`], [`membership`], [`mixed`], [`nemesis`] and [`upgrade`]
 //! inject the faults.
 
+#[doc(hidden)]
+pub mod backfill;
 #[cfg(test)]
 mod entropy;
 pub mod harness;
@@ -15,6 +17,8 @@ pub mod mixed;
 pub mod nemesis;
 mod publish;
 pub mod routes;
+#[doc(hidden)]
+pub mod sensor;
 pub mod sim;
 pub mod upgrade;
 mod uploads;

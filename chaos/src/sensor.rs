@@ -5,15 +5,21 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
-use roost_chaos::harness::now;
 use roost_model::Timestamp;
 
-pub(crate) const READING_BYTES: usize = 256;
+use crate::harness::now;
+
+pub const READING_BYTES: usize = 256;
 const PREFIX: &str = r#"{"deviceId":"sensor-"#;
 /// Positions in a reading. All numbers have a fixed width, so that the next reading only overwrites digits.
 const NUMBER: Range<usize> = 20..27;
 const SEQUENCE: Range<usize> = 36..44;
-const TIMESTAMP: Range<usize> = 58..81;
+const DATE: Range<usize> = 58..68;
+const HOUR: Range<usize> = 69..71;
+const MINUTE: Range<usize> = 72..74;
+const SECOND: Range<usize> = 75..77;
+const MILLISECOND: Range<usize> = 78..81;
+const DAY_MILLIS: u64 = 86_400_000;
 /// The text before each value, and its range in tenths.
 const FIELDS: [(&str, Range<u64>); 6] = [
     (r#","temperature":"#, 150..300),
@@ -25,10 +31,12 @@ const FIELDS: [(&str, Range<u64>); 6] = [
 ];
 
 #[derive(Debug)]
-pub(crate) struct Sensor {
+pub struct Sensor {
     random: SmallRng,
-    sequence: u64,
+    pub(crate) sequence: u64,
     clock: Timestamp,
+    /// The date in `reading`, in days since 1970. Formatting it costs more than all the rest.
+    day: Option<u64>,
     values: Vec<Value>,
     reading: Vec<u8>,
     size: usize,
@@ -44,7 +52,7 @@ struct Value {
 
 impl Sensor {
     /// Creates a sensor whose bodies have `size` bytes. Its `number` has at most seven digits.
-    pub(crate) fn new(number: usize, size: usize) -> Self {
+    pub fn new(number: usize, size: usize) -> Self {
         let mut random = SmallRng::seed_from_u64(number as u64);
         let (site, patch) = (random.random_range(10..50), random.random_range(0..3));
         let mut text = format!(r#"{PREFIX}{number:07}","seq":100000000,"#);
@@ -61,6 +69,7 @@ impl Sensor {
         });
         Self {
             clock: now().saturating_add(Duration::from_millis(random.random_range(0..10_000))),
+            day: None,
             random,
             sequence: 0,
             values: values.into(),
@@ -70,23 +79,30 @@ impl Sensor {
     }
 
     /// Returns the next reading or, for a size other than [`READING_BYTES`], readings that are cut off at that size.
-    pub(crate) fn next_body(&mut self) -> Vec<u8> {
+    pub fn next_body(&mut self) -> Vec<u8> {
         let mut body = Vec::with_capacity(self.size.next_multiple_of(READING_BYTES));
         while body.len() < self.size {
-            self.advance();
-            body.extend_from_slice(&self.reading);
+            self.clock.0 += self.random.random_range(9_990..=10_010_u64);
+            body.extend_from_slice(self.reading_at(self.clock));
         }
         body.truncate(self.size);
         body
     }
 
-    fn advance(&mut self) {
+    /// Returns the next reading, with this timestamp.
+    pub(crate) fn reading_at(&mut self, at: Timestamp) -> &[u8] {
         let reading = self.reading.as_mut_slice();
         write_digits(reading, &SEQUENCE, self.sequence);
         self.sequence += 1;
+        let day = at.0 / DAY_MILLIS;
+        if self.day.replace(day) != Some(day) {
+            reading[DATE].copy_from_slice(&at.to_iso().as_bytes()[..DATE.len()]);
+        }
+        write_digits(reading, &HOUR, at.0 / 3_600_000 % 24);
+        write_digits(reading, &MINUTE, at.0 / 60_000 % 60);
+        write_digits(reading, &SECOND, at.0 / 1_000 % 60);
+        write_digits(reading, &MILLISECOND, at.0 % 1_000);
         let mut noise: u64 = self.random.random();
-        self.clock.0 += 9_990 + noise % 21;
-        reading[TIMESTAMP].copy_from_slice(&self.clock.to_iso().as_bytes()[..TIMESTAMP.len()]);
         for value in &mut self.values {
             noise >>= 8;
             let drifted = value.tenths + noise % 5 - 2;
@@ -94,6 +110,7 @@ impl Sensor {
             write_digits(reading, &value.digits, value.tenths / 10);
             reading[value.digits.end + 1] = b'0' + (value.tenths % 10) as u8;
         }
+        reading
     }
 }
 
@@ -107,7 +124,7 @@ fn write_digits(text: &mut [u8], digits: &Range<usize>, mut number: u64) {
 }
 
 /// If `bytes` end with a reading, returns its sensor's number, and how many readings that sensor made before it.
-pub(crate) fn identify_reading(bytes: &[u8]) -> Option<(usize, usize)> {
+pub fn identify_reading(bytes: &[u8]) -> Option<(usize, usize)> {
     let reading = str::from_utf8(bytes.last_chunk::<READING_BYTES>()?).ok()?;
     let number = |digits: Range<usize>| reading.get(digits)?.parse().ok();
     let numbers = (number(NUMBER)?, number(SEQUENCE)?);
@@ -126,7 +143,8 @@ mod tests {
             assert_eq!(identify_reading(&body), Some((7, sequence)));
             let reading: serde_json::Value = serde_json::from_slice(&body).unwrap();
             assert!((15.0..30.0).contains(&reading["temperature"].as_f64().unwrap()));
-            Timestamp::parse_iso(reading["timestamp"].as_str().unwrap()).unwrap();
+            let at = Timestamp::parse_iso(reading["timestamp"].as_str().unwrap()).unwrap();
+            assert_eq!(at, sensor.clock);
         }
         for size in [0, 64, 1_000] {
             assert_eq!(Sensor::new(7, size).next_body().len(), size);
