@@ -13,7 +13,7 @@ from datetime import datetime
 from pathlib import Path
 from statistics import median
 
-from dev_hub import DevHub, load, new_hub, parse_arguments, print_head, print_row
+from dev_hub import DevHub, clean_environment, load, new_hub, parse_arguments, print_head, print_row
 from side_by_side.processes import cpu_seconds
 
 RATE = ("--rate", "5000")
@@ -42,10 +42,9 @@ def catch_up(hub: DevHub, archive: Path, follower: subprocess.Popen[bytes]) -> N
 @contextmanager
 def following(hub: DevHub, archive: Path, *options: str) -> Iterator[subprocess.Popen[bytes]]:
     archive.mkdir()
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("ROOST_")}
-    command = [str(hub.system.binary), "backup", str(archive), "--follow", "--data", str(hub.system.folder), *options]
+    command = hub.command("backup", str(archive), "--follow", *options)
     with archive.with_suffix(".log").open("w") as log:
-        follower = subprocess.Popen(command, env=environment, stdout=log, stderr=log)
+        follower = subprocess.Popen(command, env=clean_environment(), stdout=log, stderr=log)
     try:
         catch_up(hub, archive, follower)
         yield follower

@@ -32,10 +32,12 @@ class DevHub:
         owner = dict(part.split("=", 1) for part in self.manifest["connection_strings"]["iothubowner"].split(";"))
         self.owner_token = token(self.host, owner["SharedAccessKey"]) + "&skn=iothubowner"
 
+    def command(self, *words: str) -> list[str]:
+        return [str(self.system.binary), *words, "--data", str(self.system.folder)]
+
     def roost(self, *words: str, text: str = "", output: int = subprocess.PIPE) -> str:
         """Runs a command against this hub, whichever hub the environment names."""
-        environment = {name: value for name, value in os.environ.items() if not name.startswith("ROOST_")}
-        command = [str(self.system.binary), *words, "--data", str(self.system.folder)]
+        command, environment = self.command(*words), clean_environment()
         done = subprocess.run(command, env=environment, text=True, input=text, stdout=output, stderr=subprocess.PIPE)
         if done.returncode:
             raise SystemExit(f"roost {' '.join(words)}: {done.stderr}")
@@ -54,6 +56,11 @@ class DevHub:
             return request(connection, method, path, body, {"Authorization": self.owner_token} | (headers or {}))
         finally:
             connection.close()
+
+
+def clean_environment() -> dict[str, str]:
+    """Returns the environment without the variables that would direct a command to another hub."""
+    return {name: value for name, value in os.environ.items() if not name.startswith("ROOST_")}
 
 
 def request(connection: http.client.HTTPSConnection, method: str, path: str, body: object, more: dict[str, str]) -> Any:

@@ -54,6 +54,13 @@ SECTIONS = [
         "--seconds 10",
         chart="--chart benches/sustained.svg",
     ),
+    Section(
+        "month",
+        "20 and 200 million stored readings",
+        120,
+        script("month.py"),
+        "--readings 200000 --missed 20000 --standby-rate 1000",
+    ),
     Section("background", "beside background work", 2.5, script("comparisons.py", "--part background"), "--quick"),
     Section("scaling", "3, 6 and 9 nodes; one partition", 3, script("scaling.py"), f"{BRIEFLY} --nodes 3,6"),
     Section("cost", "the cost of a message", 2, script("comparisons.py", "--part cost"), "--quick"),

@@ -23,6 +23,9 @@ NODES = 3
 CLUSTERS = [3, 6, 9]
 CORES_PER_NODE = 8
 WINDOWS = [1, 16]
+DAY_SECONDS = 86_400
+# How long a returning node was down.
+ABSENCE_SECONDS = 4 * 3600
 
 
 @dataclass
@@ -94,7 +97,7 @@ def machine_row(inputs: Inputs, devices: int) -> list[str]:
     mebibytes = inputs.node_mib + devices / (NODES - 1) * inputs.connection_kib / 1024
     memory = at_least(mebibytes / 1024 / UTILIZATION, GIBIBYTES)
     partitions = at_least(rate / inputs.partition_limit[1] / UTILIZATION, PARTITIONS)
-    daily = rounded(rate * inputs.stored_bytes * 86_400 / 1e9)
+    daily = rounded(rate * inputs.stored_bytes * DAY_SECONDS / 1e9)
     return [f"{devices:,}", f"{rate:,.0f}", str(NODES), str(cores), f"{memory} GiB", f"{daily} GB", str(partitions)]
 
 
@@ -122,13 +125,55 @@ def capacity_rows(inputs: Inputs) -> list[list[str]]:
     return [*rows, ["one partition", *(rounded(inputs.partition_limit[window] * UTILIZATION) for window in WINDOWS)]]
 
 
+def per_reading(name: str, count: str = "readings") -> float | None:
+    """Returns a figure of the largest hub for which it was measured, divided by that run's `count`, if any."""
+    rows = {next(iter(row.values())): list(row.values())[1:] for row in results.rows(results.README, "month")}
+    for column, cell in reversed(list(enumerate(rows.get(name, [])))):
+        if cell[:1].isdigit():
+            return float(cell.replace(",", "")) / (float(rows[count][column].replace(",", "")) if count else 1)
+    return None
+
+
+def gigabytes(size: float) -> str:
+    return f"{rounded(size / 1e9)} GB"
+
+
+def duration(seconds: float) -> str:
+    unit, length = ("h", 3600) if seconds >= 5400 else ("min", 60) if seconds >= 90 else ("s", 1)
+    return f"{rounded(seconds / length)} {unit}"
+
+
+def volume_rows() -> list[list[str]]:
+    """Returns the rows whose inputs have been measured."""
+    disk, month = per_reading("bytes on disk for a reading", ""), 30 * DAY_SECONDS
+    returning = per_reading("returning node, s", "readings that a node missed")
+    rows = [
+        ("disk of a node, for a day", disk, DAY_SECONDS, gigabytes),
+        ("for a week", disk, 7 * DAY_SECONDS, gigabytes),
+        ("for 30 days", disk, month, gigabytes),
+        ("a backup of 30 days", per_reading("bytes in a backup for a reading", ""), month, gigabytes),
+        ("taking it", per_reading("backup, s"), month, duration),
+        ("`cluster verify`, with 30 days", per_reading("cluster verify, s"), month, duration),
+        ("replacing a node, with 30 days", per_reading("new node, s"), month, duration),
+        ("creating a standby, with 30 days", per_reading("standby create, s"), month, duration),
+        ("a node catches up after four hours", returning, ABSENCE_SECONDS, duration),
+    ]
+    return [
+        [name, *(show(cost * seconds * devices / SECONDS_PER_MESSAGE) for devices in FLEETS)]
+        for name, cost, seconds, show in rows
+        if cost is not None
+    ]
+
+
 def main() -> None:
     inputs = read_inputs()
-    head = ["devices", "messages a second", "nodes", "cores each", "memory each", "events a day, each", "partitions"]
+    head = ["devices", "messages a second", "nodes", "cores each", "memory each", "raw events a day", "partitions"]
     results.write(PAGE, "machines", table(head, [machine_row(inputs, devices) for devices in FLEETS]))
     results.write(PAGE, "inputs", table(["input", "value"], input_rows(inputs), text_columns=1))
     head = ["messages a second", *(f"{window} in flight for each device" for window in WINDOWS)]
     results.write(PAGE, "capacity", table(head, capacity_rows(inputs), text_columns=1))
+    if rows := volume_rows():
+        results.write(PAGE, "volume", table(["devices", *(f"{devices:,}" for devices in FLEETS)], rows, text_columns=1))
 
 
 if __name__ == "__main__":

@@ -40,12 +40,12 @@ def addresses(site: DevHub) -> list[str]:
     return [node["address"] for node in site.manifest["nodes"]]
 
 
-def wait_until(what: str, condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + TIMEOUT
+def wait_until(what: str, condition: Callable[[], bool], timeout: float = TIMEOUT, interval: float = 0.1) -> None:
+    deadline = time.monotonic() + timeout
     while not condition():
         if time.monotonic() > deadline:
             raise SystemExit(f"gave up waiting for {what}")
-        time.sleep(0.1)
+        time.sleep(interval)
 
 
 class Operator:

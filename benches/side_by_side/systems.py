@@ -45,13 +45,13 @@ class Roost(System):
     first_address = "127.0.30.1"
     folder_name = "roost"
 
-    def __init__(self, binary: Path, partitions: int | None = None):
+    def __init__(self, binary: Path, partitions: int | None = None, folder: Path | None = None):
         self.binary = binary
         self.shape = ["--partitions", str(partitions)] if partitions else []
         # Additional variables for the nodes.
         self.environment: dict[str, str] = {}
-        self.folder = DATA / self.folder_name
-        self.log = DATA / f"{self.folder_name}.log"
+        self.folder = folder or DATA / self.folder_name
+        self.log = self.folder.with_suffix(".log")
         self.file = self.folder / "dev.json"
         self.process = None
         super().__init__(
@@ -69,7 +69,7 @@ class Roost(System):
         self.run([])
 
     def run(self, more: list[str]) -> None:
-        DATA.mkdir(parents=True, exist_ok=True)
+        self.folder.parent.mkdir(parents=True, exist_ok=True)
         self.file.unlink(missing_ok=True)
         command = [self.binary, "dev", "--nodes", str(self.nodes), "--first-address", self.first_address]
         command += ["--data", self.folder, "--until-stdin-closes", *more]
