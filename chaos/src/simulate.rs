@@ -56,26 +56,26 @@ pub(crate) struct Arguments {
 #[derive(Debug, Clone, Copy)]
 enum Bug {
     Hub(SeededBug),
-    Failover(SeededSiteBug),
+    Site(SeededSiteBug),
 }
 
 impl Bug {
     fn all() -> impl Iterator<Item = Bug> {
-        let failover = SeededSiteBug::ALL.map(Bug::Failover);
-        SeededBug::ALL.map(Bug::Hub).into_iter().chain(failover)
+        let others = SeededSiteBug::ALL.map(Bug::Site);
+        SeededBug::ALL.map(Bug::Hub).into_iter().chain(others)
     }
 
     fn name(self) -> &'static str {
         match self {
             Bug::Hub(bug) => bug.name(),
-            Bug::Failover(bug) => bug.name(),
+            Bug::Site(bug) => bug.name(),
         }
     }
 
     fn plant(self) {
         match self {
             Bug::Hub(bug) => bug.plant(),
-            Bug::Failover(bug) => bug.plant(),
+            Bug::Site(bug) => bug.plant(),
         }
     }
 }

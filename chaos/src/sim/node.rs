@@ -188,6 +188,12 @@ impl SimNode {
         self.plan.config.newest_level = level;
     }
 
+    /// Replaces the Raft timings of the next process.
+    #[cfg(test)]
+    pub(super) fn set_raft_timings(&mut self, timings: roost_cluster::RaftTimings) {
+        self.plan.config.raft = timings;
+    }
+
     pub(super) fn disk(&mut self) -> &mut Disk {
         &mut self.disk
     }

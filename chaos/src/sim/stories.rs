@@ -2,6 +2,8 @@
 
 mod alarms;
 mod beginnings;
+mod copies;
+mod counters;
 mod device_actors;
 mod divergence;
 mod drain;
@@ -142,7 +144,10 @@ fn a_departing_replica_votes_after_a_restart_until_it_is_removed() {
 }
 
 fn world_with_devices(seed: u64, name: &str) -> (World, Workload) {
-    let mut world = formed(seed, name);
+    with_devices(formed(seed, name), seed)
+}
+
+fn with_devices(mut world: World, seed: u64) -> (World, Workload) {
     let mut workload = Workload::new(seed, FIRST_HUB, world.history().clone(), false);
     assert!(
         world

@@ -30,12 +30,14 @@ pub enum SeededBug {
     OwnClock,
 }
 
-/// A deliberate violation of a guarantee of failovers. It is a separate type because [`SeededBug`] is exhaustive.
+/// A deliberate violation of a guarantee of failovers or copies. It is a separate type because [`SeededBug`] is exhaustive.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SeededSiteBug {
     /// A partition accepts writes after its log is sealed.
     UnsealedFailover,
+    /// A snapshot reuses events by their sequence numbers, without comparing their content.
+    UncomparedRange,
 }
 
 impl SeededBug {
@@ -78,13 +80,14 @@ impl SeededBug {
 }
 
 impl SeededSiteBug {
-    /// All seeded bugs of failovers.
-    pub const ALL: [Self; 1] = [Self::UnsealedFailover];
+    /// All seeded bugs of this type.
+    pub const ALL: [Self; 2] = [Self::UnsealedFailover, Self::UncomparedRange];
 
     /// Same as [`SeededBug::name`].
     pub fn name(self) -> &'static str {
         match self {
             Self::UnsealedFailover => "unsealed-failover",
+            Self::UncomparedRange => "uncompared-range",
         }
     }
 

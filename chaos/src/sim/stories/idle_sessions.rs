@@ -1,49 +1,14 @@
 //! A leader change with many sessions: nodes must send the new leader only the sessions that differ from its state.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-
-use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
 use roost_edge::Delivery;
 use roost_model::twin::{Patch, SectionChange, TwinLimits};
 use roost_model::{Limits, Precondition};
 use roost_partition::UpdateTwin;
 
+use super::counters::Counters;
 use super::*;
 
 const SESSIONS: usize = 300;
-
-/// Counts the work of confirming sessions, on all nodes together.
-#[derive(Default)]
-struct Work {
-    listed_sessions: Arc<AtomicU64>,
-    differing_buckets: Arc<AtomicU64>,
-}
-
-impl Recorder for Work {
-    fn describe_counter(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
-    fn describe_gauge(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
-    fn describe_histogram(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
-
-    fn register_counter(&self, key: &Key, _: &Metadata<'_>) -> Counter {
-        match key.name() {
-            "roost_link_sessions_confirmed_total" => {
-                Counter::from_arc(Arc::clone(&self.listed_sessions))
-            }
-            "roost_link_buckets_differed_total" => {
-                Counter::from_arc(Arc::clone(&self.differing_buckets))
-            }
-            _ => Counter::noop(),
-        }
-    }
-
-    fn register_gauge(&self, _: &Key, _: &Metadata<'_>) -> Gauge {
-        Gauge::noop()
-    }
-
-    fn register_histogram(&self, _: &Key, _: &Metadata<'_>) -> Histogram {
-        Histogram::noop()
-    }
-}
 
 /// Connects [`SESSIONS`] new devices of one partition, and subscribes them to their desired properties.
 fn connect_fleet(
@@ -114,7 +79,7 @@ fn a_new_leader_receives_only_the_sessions_that_differ() {
     };
     let proposed = async move { handle.propose_many(term, commands).await };
     command(&mut world, leader.0, |_| proposed).unwrap();
-    let work = Work::default();
+    let work = Counters::default();
     metrics::with_local_recorder(&work, || {
         world.crash(leader, Loss::Nothing).unwrap();
         // Wait for longer than the session grace period.
@@ -138,8 +103,8 @@ fn a_new_leader_receives_only_the_sessions_that_differ() {
         );
     }
     // The ended session is still in the edge's table, so each further leader change lists it again.
-    let listed = work.listed_sessions.load(Ordering::Relaxed);
+    let listed = work.get("roost_link_sessions_confirmed_total");
     assert!((1..=3).contains(&listed), "{listed}");
-    let buckets = work.differing_buckets.load(Ordering::Relaxed);
+    let buckets = work.get("roost_link_buckets_differed_total");
     assert!((2..=4).contains(&buckets), "{buckets}");
 }

@@ -6,7 +6,7 @@ use std::fs;
 use bytes::Bytes;
 use roost_actors::IdentityDraft;
 use roost_cluster::recovery::{Rescue, Restore};
-use roost_cluster::{BackupPart, HubRecord};
+use roost_cluster::{BackupPart, ClusterSettings, HubRecord};
 use roost_partition::PartitionBackup;
 
 use super::*;
@@ -42,9 +42,7 @@ struct Write {
 struct Site {
     world: World,
     seed: u64,
-    record: HubRecord,
-    /// The chunks of each partition's rows.
-    rows: Vec<Vec<Bytes>>,
+    backup: Backup,
     writes: Arc<Mutex<Vec<Write>>>,
 }
 
@@ -53,15 +51,11 @@ impl Site {
         let mut world = formed(seed, name);
         world.keeps_removed_nodes = true;
         advance_time(&mut world, 2_000);
-        let record = read_part(&mut world, BackupPart::HubWithDocuments);
-        let rows =
-            (0..PARTITIONS).map(|id| read_part(&mut world, BackupPart::Rows(PartitionId(id))));
-        let rows = rows.collect();
+        let backup = Backup::take(&mut world);
         let mut site = Site {
             world,
             seed,
-            record: HubRecord::from_bytes(&record[0]).unwrap(),
-            rows,
+            backup,
             writes: Arc::default(),
         };
         site.stop(&ALL);
@@ -76,36 +70,14 @@ impl Site {
     }
 
     fn prepare_node(&mut self, id: u64, data: Data) {
-        let dir = self.world.nodes[&NodeId(id)].current_folder();
-        let config = plan::draw(self.seed, id, &ALL).unwrap().config;
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .build()
-            .unwrap();
-        if matches!(data, Data::Empty | Data::Restored) {
-            fs::remove_dir_all(dir.parent().unwrap()).unwrap();
-            fs::create_dir_all(&dir).unwrap();
-        }
+        let node = &self.world.nodes[&NodeId(id)];
         match data {
-            Data::Old | Data::Empty => {}
+            Data::Old => {}
+            Data::Empty => erase(node),
+            Data::Restored => self.backup.restore(node),
             Data::Rescued => {
-                let rescue = Rescue::inspect(&config, &dir, &[]).unwrap();
-                runtime.block_on(rescue.commit(self.record.at)).unwrap();
-            }
-            Data::Restored => {
-                let restore = Restore::begin(&dir).unwrap();
-                let mut partitions = Vec::new();
-                for (id, chunks) in (0..).map(PartitionId).zip(&self.rows) {
-                    let mut partition = PartitionBackup::new(id);
-                    for chunk in chunks {
-                        let rows = partition.read_rows(chunk.clone()).unwrap();
-                        restore.write(FIRST_HUB, id, &rows).unwrap();
-                    }
-                    partitions.push(partition);
-                }
-                let hubs = vec![(self.record.clone(), partitions)];
-                runtime
-                    .block_on(restore.commit(hubs, &config, self.record.at))
-                    .unwrap();
+                let rescue = Rescue::inspect(&settings(node), &node.current_folder(), &[]).unwrap();
+                block_on(rescue.commit(self.backup.record.at)).unwrap();
             }
         }
     }
@@ -224,6 +196,72 @@ impl Site {
             );
         }
     }
+}
+
+/// A backup of the first hub.
+pub(super) struct Backup {
+    record: HubRecord,
+    /// The chunks of each partition's rows, and the pages of its events.
+    partitions: Vec<(Vec<Bytes>, Vec<Bytes>)>,
+}
+
+impl Backup {
+    /// Reads an idle hub through node 1.
+    pub(super) fn take(world: &mut World) -> Backup {
+        let record = read_part(world, BackupPart::HubWithDocuments);
+        let partitions = (0..PARTITIONS).map(PartitionId).map(|id| {
+            let rows = read_part(world, BackupPart::Rows(id));
+            let replica = cluster(world, 1).first_hub().partition(id).unwrap();
+            let bounds = replica.reader().bounds();
+            if bounds.is_empty() {
+                return (rows, Vec::new());
+            }
+            let events = BackupPart::Events(id, bounds.begin..bounds.next);
+            (rows, read_part(world, events))
+        });
+        Backup {
+            record: HubRecord::from_bytes(&record[0]).unwrap(),
+            partitions: partitions.collect(),
+        }
+    }
+
+    /// Replaces the data of a stopped node.
+    pub(super) fn restore(&self, node: &SimNode) {
+        erase(node);
+        let restore = Restore::begin(&node.current_folder()).unwrap();
+        let mut partitions = Vec::new();
+        for (id, (chunks, pages)) in (0..).map(PartitionId).zip(&self.partitions) {
+            let mut partition = PartitionBackup::new(id);
+            for chunk in chunks {
+                let rows = partition.read_rows(chunk.clone()).unwrap();
+                restore.write(FIRST_HUB, id, &rows).unwrap();
+            }
+            for page in pages {
+                let rows = partition.read_events(page.clone()).unwrap();
+                restore.write(FIRST_HUB, id, &rows).unwrap();
+            }
+            partitions.push(partition);
+        }
+        let hubs = vec![(self.record.clone(), partitions)];
+        block_on(restore.commit(hubs, &settings(node), self.record.at)).unwrap();
+    }
+}
+
+/// Empties the data folder of a stopped node.
+pub(super) fn erase(node: &SimNode) {
+    let dir = node.current_folder();
+    fs::remove_dir_all(dir.parent().unwrap()).unwrap();
+    fs::create_dir_all(&dir).unwrap();
+}
+
+/// Returns a node's settings for a recovery, which uses none that depend on the seed.
+fn settings(node: &SimNode) -> ClusterSettings {
+    plan::draw(0, node.id().get(), &ALL).unwrap().config
+}
+
+fn block_on<T>(task: impl Future<Output = T>) -> T {
+    let runtime = tokio::runtime::Builder::new_current_thread().build();
+    runtime.unwrap().block_on(task)
 }
 
 fn read_part(world: &mut World, part: BackupPart) -> Vec<Bytes> {
