@@ -3,6 +3,7 @@
 //! ```text
 //! 1 is upgraded ─► 2 and 1 are killed in turn, and need snapshots from the other release ─► 1 goes back
 //!      ─► all are upgraded ─► all go back ─► all are upgraded, permanently ─► rollback is refused
+//!      ─► 3 is killed, and its snapshots reuse the events that the earlier release has stored
 //! ```
 //!
 //! After each step the cluster must recover with equal replicas. At the end the invariants are checked against the
@@ -12,6 +13,7 @@
 //! If both releases have the same level (format version), `roost cluster upgrade` must change nothing, and a rollback
 //! stays possible.
 
+mod old_events;
 mod plan;
 mod report;
 mod routed;
@@ -40,6 +42,7 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     }
     scenario.upgrade_all().await?;
     scenario.finish_and_try_rollback(3).await?;
+    scenario.catch_up_without_old_events().await?;
     scenario.end().await
 }
 
@@ -56,5 +59,6 @@ pub async fn run_short(plan: &Plan) -> anyhow::Result<Report> {
     scenario.roll_back(1).await?;
     scenario.upgrade_all().await?;
     scenario.finish_and_try_rollback(3).await?;
+    scenario.catch_up_without_old_events().await?;
     scenario.end().await
 }

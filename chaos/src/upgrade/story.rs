@@ -7,6 +7,7 @@ use anyhow::{Context, bail, ensure};
 use roost_model::Level;
 use tokio::time::Instant;
 
+use super::old_events::OldEvents;
 use super::plan::{NODES, WAIT_TIMEOUT};
 use super::routed::Routed;
 use super::{Plan, Report, Step};
@@ -45,6 +46,7 @@ pub(super) struct Scenario {
     checks: Checks,
     workload_size: WorkloadSize,
     work: Work,
+    old_events: OldEvents,
     /// The routing workload, or `None` if the earlier release has no routes.
     routed: Option<Routed>,
     earlier: Release,
@@ -83,6 +85,7 @@ impl Scenario {
             fleet.install(node, &plan.earlier);
         }
         fleet.start_all(1..=NODES).await?;
+        let old_events = Box::pin(OldEvents::store(&fleet, partitions)).await?;
         let routed = if has_routes {
             Some(Routed::start(&mut fleet).await?)
         } else {
@@ -101,6 +104,7 @@ impl Scenario {
             checks,
             workload_size,
             work,
+            old_events,
             routed,
             earlier: plan.earlier.clone(),
             current: Release::current()?,
@@ -137,8 +141,8 @@ impl Scenario {
         self.finish_step(what, &[node], begin).await
     }
 
-    /// Kills a leader and restarts it after the others have purged the entries that it lacks. Node `from`, of the other
-    /// release, must send it snapshots.
+    /// Kills a leader and restarts it after the others have purged the entries that it lacks. Node `from` must
+    /// send it snapshots.
     pub(super) async fn force_snapshots(&mut self, node: u64, from: u64) -> anyhow::Result<()> {
         let snapshots_sent = async |fleet: &Fleet| fleet.probes(from)?.metric(SNAPSHOTS_SENT).await;
         self.wait_until_settled().await?;
@@ -153,6 +157,18 @@ impl Scenario {
             }
         }
         bail!("node {from} sent no snapshot to node {node} in {SNAPSHOT_ATTEMPTS} attempts")
+    }
+
+    /// Forces snapshots to the last node, which still has the earlier release's files. They must reuse its events.
+    pub(super) async fn catch_up_without_old_events(&mut self) -> anyhow::Result<()> {
+        self.force_snapshots(NODES, 1).await?;
+        if self.earlier.is("0.5").await? {
+            let mut files = std::fs::read_dir(self.fleet.data(NODES).join("state"))?.flatten();
+            let has_blobs =
+                files.any(|file| file.path().extension().is_some_and(|it| it == "blob"));
+            ensure!(has_blobs, "node {NODES} has no events in blob files");
+        }
+        OldEvents::check_not_resent(&self.fleet, NODES).await
     }
 
     /// Kills `node`, and restarts it once a partition led by node `from` has purged entries that `node` lacks.
@@ -318,6 +334,7 @@ impl Scenario {
             .work
             .finish(&self.fleet, 1, Vec::new(), self.exemptions)
             .await?;
+        self.old_events.read_back(&self.fleet, NODES).await?;
         let deliveries = match self.routed {
             Some(routed) => routed.finish(&work.journals).await?,
             None => Vec::new(),
