@@ -31,6 +31,7 @@ use crate::meta::MetaRejection;
 use crate::storage_error::StorageError;
 
 pub use hub_rescue::{HubRescue, RescuedPartition};
+pub(crate) use hub_restore::receive_events;
 pub use hub_restore::{HubRestore, ReplacedHub};
 pub use rescue::Rescue;
 pub use restore::Restore;

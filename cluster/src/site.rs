@@ -3,6 +3,7 @@
 //! The record says what the site should be. The layer above reconciles each partition's mode with it.
 
 mod copy;
+pub(crate) mod events;
 pub(crate) mod gauges;
 pub(crate) mod modes;
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use actix_web::web::Bytes;
 use futures::future::BoxFuture;
 use roost_admin::ClientPorts;
-use roost_admin::standby::StandbyCopy;
+use roost_admin::standby::{CopyStep, StandbyCopy};
 use roost_cluster::{BackupPart, Hub};
 use roost_model::{HubName, NodeId, PartitionId};
 use serde_json::Value;
@@ -104,6 +104,8 @@ pub struct StandbyOptions {
     pub discard_unrelated: bool,
     /// Whether to check only.
     pub is_dry_run: bool,
+    /// `None` if the body holds the whole copy.
+    pub step: Option<CopyStep>,
 }
 
 /// Options for restoring a hub from a backup.

@@ -11,6 +11,8 @@
 //! A standby is created in the same way, without the fork. It may also take the place of an existing hub.
 
 mod base;
+mod event_writer;
+mod events_first;
 mod replacement;
 mod standby;
 
@@ -39,6 +41,7 @@ use crate::meta::{
 };
 use crate::replica::raft::encoding::voters_bytes;
 use crate::shared::{Cluster, Shared};
+pub(crate) use event_writer::receive_events;
 pub use standby::ReplacedHub;
 
 /// A restore stops before it leaves the node less free space than this.
@@ -53,6 +56,8 @@ pub struct HubRestore {
     source_time: Timestamp,
     /// The hub that a standby replaces.
     replaced: Option<HubId>,
+    /// The nodes that stage each partition's events. Empty if the events arrive with the rows.
+    event_placement: Vec<Vec<NodeId>>,
     writer: RowWriter,
     runtime: Handle,
 }
@@ -95,6 +100,7 @@ impl HubRestore {
             hub: hub_id.ok_or(MetaRejection::RestoreAbandoned)?,
             source_time,
             replaced: None,
+            event_placement: Vec::new(),
             writer: RowWriter::default(),
             runtime: Handle::current(),
         })

@@ -155,6 +155,41 @@ pub struct StandbyCopy {
     pub replaced_role: Option<SiteRole>,
     /// Whether that hub may have devices and is no copy of the primary. Replacing it needs `discardUnrelated`.
     pub has_unrelated_data: bool,
+    /// Whether the cluster can take the events before the base, with `step`.
+    pub can_stage_events: bool,
+    /// For `step=events`: the events that each partition had before the request, in an internal format.
+    pub held_events: Vec<Vec<u8>>,
+}
+
+/// A request of a copy that sends the events first. Its body is a [`PrimarySite`] in one line, followed by parts that are
+/// framed like the response of a backup route.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CopyStep {
+    /// Gives the hub the role `replacing`. The only part is the hub's record.
+    Prepare,
+    /// Stages events. The record is followed by the events of each partition, or by nothing.
+    Events,
+    /// Makes the hub a standby. A base without events is followed by the remaining events of each partition.
+    Finish,
+}
+
+impl CopyStep {
+    /// Returns the value of the parameter `step`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Prepare => "prepare",
+            Self::Events => "events",
+            Self::Finish => "finish",
+        }
+    }
+
+    /// Reverses [`CopyStep::name`].
+    pub fn parse(name: &str) -> Option<Self> {
+        [Self::Prepare, Self::Events, Self::Finish]
+            .into_iter()
+            .find(|step| step.name() == name)
+    }
 }
 
 /// Makes a site the primary.

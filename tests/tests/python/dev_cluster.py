@@ -89,10 +89,14 @@ class DevCluster:
 
         until("a ready node", is_ready)
 
-    def command(self, *arguments, stdin=None):
+    def command_environment(self):
         environment = {**os.environ, "ROOST_DATA": str(self.folder)}
         for name in ["ROOST_CONNECTION_STRING", "ROOST_CONTEXT", "ROOST_CA"]:
             environment.pop(name, None)
+        return environment
+
+    def command(self, *arguments, stdin=None):
+        environment = self.command_environment()
         command = [self.binary, *map(str, arguments)]
         return subprocess.run(command, input=stdin, capture_output=True, text=True, env=environment)
 

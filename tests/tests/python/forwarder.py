@@ -7,6 +7,7 @@ As a program, it prints a line once it listens, and ends with its standard input
 
 import asyncio
 import contextlib
+import math
 import sys
 import threading
 import time
@@ -26,6 +27,8 @@ class Forwarder:
 
     def __init__(self, listen: Address, target: Address | None, round_trip: float = 0) -> None:
         self.target, self.round_trip = target, round_trip
+        # Forwarding pauses while this is not positive.
+        self.bytes_left = math.inf
         self.relays: set[asyncio.Task[None]] = set()
         self.loop = asyncio.new_event_loop()
         threading.Thread(target=self.loop.run_forever, daemon=True).start()
@@ -88,6 +91,9 @@ class Forwarder:
             if not chunk:
                 sink.write_eof()
                 return
+            while self.bytes_left <= 0:
+                await asyncio.sleep(0.01)
+            self.bytes_left -= len(chunk)
             sink.write(chunk)
             await sink.drain()
 

@@ -39,6 +39,7 @@ from standby.data import (
     routed,
     writing,
 )
+from standby.many_events import copy_after_a_forced_failover, copy_with_an_interruption
 from standby.sites import HUB, two_sites
 from standby.uploads import (
     begin_overwrites,
@@ -393,6 +394,16 @@ def a_forced_failover_keeps_what_it_promises_and_the_old_primary_keeps_the_rest(
         site.run("cluster", "verify", "--hub", HUB)
 
 
+def a_copy_of_many_events_continues_and_reuses_what_both_sites_share(pair):
+    for make_copy in (copy_with_an_interruption, copy_after_a_forced_failover):
+        make_copy(pair)
+        pair.catch_up()
+        check_same_rows(pair)
+        pair.standby.run("cluster", "status", "--wait")
+        pair.standby.run("cluster", "verify", "--hub", HUB)
+    pair.fail_over()
+
+
 def create(pair):
     home, away = pair.home, pair.away
     pair.webhook = Webhook(home.nodes[0])
@@ -421,6 +432,7 @@ def main():
         both_sites_restart_node_by_node_while_following,
         a_standby_whose_slot_is_lost_needs_a_new_copy,
         a_forced_failover_keeps_what_it_promises_and_the_old_primary_keeps_the_rest,
+        a_copy_of_many_events_continues_and_reuses_what_both_sites_share,
     ]
     with two_sites(binary, folder, first_address) as pair:
         create(pair)

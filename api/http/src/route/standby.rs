@@ -47,11 +47,7 @@ pub(crate) async fn register(mut call: Call) -> HandlerResult {
         (status = 200, content_type = "application/octet-stream"),
         (status = 409), (status = 413), (status = 503))))]
 pub(crate) async fn serve_peer(mut call: Call) -> HandlerResult {
-    let request = call.body().await?;
-    if request.len() > MAX_PEER_REQUEST_BYTES {
-        let text = format!("the body is larger than {MAX_PEER_REQUEST_BYTES} bytes");
-        return Err(ApiError::new(ErrorCode::MessageTooLarge, text));
-    }
+    let request = read_peer_request(&mut call).await?;
     let hub = call.hub().clone();
     let serve = Box::pin(async move { hub.serve_site(request).await });
     let chunks = call.on_cluster(|_| serve).await?.map_err(to_api_error)?;
@@ -61,6 +57,34 @@ pub(crate) async fn serve_peer(mut call: Call) -> HandlerResult {
         tracing::warn!(hub, %error, "a response to the other site was cut short");
     });
     Ok(backup::respond(&call, chunks))
+}
+
+/// Reads the events of a partition that a new standby lacks, for `roost standby create`. Roost extension.
+///
+/// The request is an item of the standby's `heldEvents`, of at most 64 KiB. The response is framed like that of
+/// `/admin/backup/hub`. Needs level 9.
+#[cfg_attr(test, utoipa::path(post, path = "/admin/hub/standby/events/{p}", operation_id = "copyEventsToStandby",
+    request_body(content_type = "application/octet-stream"),
+    responses(
+        (status = 200, content_type = "application/octet-stream"),
+        (status = 404), (status = 409), (status = 413), (status = 503))))]
+pub(crate) async fn events(mut call: Call) -> HandlerResult {
+    let partition = call.partition()?;
+    let held = read_peer_request(&mut call).await?;
+    let hub = call.edge().unit().clone();
+    let read = Box::pin(async move { hub.missing_events(partition, &held).await });
+    let mut chunks = call.on_cluster(|_| read).await??;
+    let chunks = stream::poll_fn(move |context| chunks.poll_recv(context));
+    Ok(backup::respond(&call, chunks))
+}
+
+async fn read_peer_request(call: &mut Call) -> Result<Bytes, ApiError> {
+    let request = call.body().await?;
+    if request.len() > MAX_PEER_REQUEST_BYTES {
+        let text = format!("the body is larger than {MAX_PEER_REQUEST_BYTES} bytes");
+        return Err(ApiError::new(ErrorCode::MessageTooLarge, text));
+    }
+    Ok(request)
 }
 
 /// Stops serving the hub at this site, which keeps its data. Roost extension.

@@ -24,6 +24,14 @@ pub(super) struct StagedBase {
     pub(super) taken_at: Timestamp,
 }
 
+/// Where the events of a base are.
+pub(super) enum BaseEvents {
+    /// With its rows. The base is checked, and has about this size.
+    Included { bytes: u64 },
+    /// In the groups of the hub that is being replaced.
+    Staged(Vec<PartitionBackup>),
+}
+
 impl StagedBase {
     /// Checks that the primary's log can be replayed on every partition. Returns their approximate size. Blocks.
     pub(super) fn check(&self, partitions: &[PartitionBackup]) -> Result<u64, RecoveryError> {
@@ -55,6 +63,28 @@ impl StagedBase {
             }
             import.finish()?;
             target.adopt(import)?;
+        }
+        Ok(())
+    }
+
+    /// Like [`StagedBase::copy_to`], for a base whose events are staged in those groups. Checks the result. Blocks.
+    pub(super) fn join_events_of(
+        &self,
+        hub: HubId,
+        mut partitions: Vec<PartitionBackup>,
+    ) -> Result<(), RecoveryError> {
+        let state = &self.shared.storage.state;
+        for id in self.ids() {
+            check_room(&self.shared, 0)?;
+            partitions
+                .get_mut(usize::from(id.get()))
+                .ok_or_else(|| RecoveryError::Inconsistent(id, "it is missing".to_owned()))?
+                .join_staged_events(
+                    state,
+                    partition_group(self.staged, id),
+                    partition_group(hub, id),
+                )?;
+            open_checked(state, hub, id)?;
         }
         Ok(())
     }

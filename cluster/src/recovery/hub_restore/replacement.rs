@@ -14,11 +14,11 @@ use std::io;
 use roost_model::HubId;
 use roost_model::document::SiteRole;
 
-use super::base::StagedBase;
+use super::base::{BaseEvents, StagedBase};
 use super::check_room;
 use crate::backup::HubRecord;
 use crate::blocking;
-use crate::control::hosting::replacement::EraseReplicas;
+use crate::control::hosting::replacement::{EraseReplicas, Erased};
 use crate::control::hub_admin::HubAdminError::{self, Impossible};
 use crate::meta::{MetaEntry, MetaOutcome, MetaRejection, RestoredUnit, SiteChange};
 use crate::recovery::RecoveryError;
@@ -32,7 +32,7 @@ pub(super) struct Replacement {
     pub(super) hub: HubId,
     /// The hub's role when the replacement was planned.
     pub(super) role: SiteRole,
-    copy: RestoredUnit,
+    pub(super) copy: RestoredUnit,
 }
 
 impl Replacement {
@@ -65,38 +65,63 @@ impl Replacement {
         })
     }
 
-    /// Replaces the hub with a checked base of about `bytes`, and returns the hub's id.
-    pub(super) async fn run(
-        self,
-        base: &StagedBase,
-        bytes: u64,
-        move_files: MoveFiles,
-    ) -> Result<HubId, RecoveryError> {
-        let Self { hub, role, copy } = self;
-        let shared = &base.shared;
-        let staged = base.staged;
-        // A failed attempt has left no data to protect, and its closed replicas cannot be measured.
+    /// Gives the hub the role `Replacing` under the reservation `staged`, and erases its replicas.
+    pub(super) async fn erase(
+        &self,
+        shared: &Shared,
+        staged: HubId,
+        keeps_events: bool,
+    ) -> Result<Erased, HubAdminError> {
+        let (hub, role) = (self.hub, self.role);
+        let revision = propose(shared, hub, SiteChange::BeginReplacement { staged, role }).await?;
         if role != SiteRole::Replacing {
-            // The base is on the disk twice until the commit, in place of the old data.
-            let old_bytes = local_bytes(shared, hub).await?;
-            check_room(shared, bytes.saturating_sub(old_bytes))?;
+            let name = shared.meta_state().hub_label(hub);
+            tracing::warn!(hub = name, "discarding the hub's data for a new copy");
         }
-
-        let begin = SiteChange::BeginReplacement { staged, role };
-        let revision = propose(shared, hub, begin).await?;
-        let name = shared.meta_state().hub_label(hub);
-        tracing::warn!(hub = name, "discarding the hub's data for a new copy");
         let erase = EraseReplicas {
             hub,
             staged,
             revision,
         };
-        let min_term = erase.at_all_nodes(shared).await?;
+        let placement = if keeps_events {
+            &self.copy.placement[..]
+        } else {
+            &[]
+        };
+        erase.at_all_nodes(shared, placement).await
+    }
+
+    /// Replaces the hub with a base, and returns the hub's id.
+    pub(super) async fn run(
+        self,
+        base: &StagedBase,
+        events: BaseEvents,
+        move_files: MoveFiles,
+    ) -> Result<HubId, RecoveryError> {
+        let hub = self.hub;
+        let shared = &base.shared;
+        let staged = base.staged;
+        // A failed attempt has left no data to protect, and its closed replicas cannot be measured.
+        if self.role != SiteRole::Replacing
+            && let BaseEvents::Included { bytes } = events
+        {
+            // The base is on the disk twice until the commit, in place of the old data.
+            let old_bytes = local_bytes(shared, hub).await?;
+            check_room(shared, bytes.saturating_sub(old_bytes))?;
+        }
+
+        let keeps_events = matches!(events, BaseEvents::Staged(_));
+        let erased = self.erase(shared, staged, keeps_events).await?;
         let rows = base.clone();
-        blocking::run(move || rows.copy_to(hub)).await??;
+        blocking::run(move || match events {
+            BaseEvents::Included { .. } => rows.copy_to(hub),
+            BaseEvents::Staged(partitions) => rows.join_events_of(hub, partitions),
+        })
+        .await??;
         blocking::run(move || move_files(hub)).await??;
-        base.start_groups(hub, &copy.placement, min_term).await?;
-        let copy = Box::new(copy);
+        base.start_groups(hub, &self.copy.placement, erased.term + 1)
+            .await?;
+        let copy = Box::new(self.copy);
         propose(shared, hub, SiteChange::CommitReplacement { staged, copy }).await?;
         Ok(hub)
     }

@@ -9,7 +9,7 @@ use roost_model::lineage::Relation;
 use roost_model::{HubId, Level, PartitionId};
 use roost_partition::{BackupCounts, PartitionBackup};
 
-use super::base::StagedBase;
+use super::base::{BaseEvents, StagedBase};
 use super::replacement::Replacement;
 use super::{HubRestore, check_room, plan};
 use crate::backup::{BackupPart, HubRecord};
@@ -33,7 +33,7 @@ pub struct ReplacedHub {
 }
 
 /// How the cluster takes a standby.
-enum Plan {
+pub(super) enum Plan {
     NewHub(Box<RestoredUnit>),
     InPlace(Box<Replacement>),
 }
@@ -128,8 +128,13 @@ impl HubRestore {
             epoch: site.epoch,
             taken_at: self.source_time,
         };
-        let checked = base.clone();
-        let bytes = blocking::run(move || checked.check(&partitions)).await??;
+        let events = if self.event_placement.is_empty() {
+            let checked = base.clone();
+            let bytes = blocking::run(move || checked.check(&partitions)).await??;
+            BaseEvents::Included { bytes }
+        } else {
+            BaseEvents::Staged(partitions)
+        };
         Arc::make_mut(&mut hub.documents).make_standby(&site);
         self.stage_documents(&hub.documents).await?;
         shared.record_usage().await;
@@ -147,7 +152,7 @@ impl HubRestore {
                 self.hub
             }
             Plan::InPlace(replacement) => {
-                Box::pin(replacement.run(&base, bytes, Box::new(move_files))).await?
+                Box::pin(replacement.run(&base, events, Box::new(move_files))).await?
             }
         };
         shared.await_leaders(id, FIRST_ELECTION_TIMEOUT).await;
@@ -156,7 +161,11 @@ impl HubRestore {
 }
 
 impl Plan {
-    async fn of(cluster: &Cluster, hub: &HubRecord, discard: bool) -> Result<Self, HubAdminError> {
+    pub(super) async fn of(
+        cluster: &Cluster,
+        hub: &HubRecord,
+        discard: bool,
+    ) -> Result<Self, HubAdminError> {
         let shared = cluster.shared();
         let level = HubRestore::required_level(hub).max(Level::V0_5);
         cluster.require_level(level).await?;

@@ -1,11 +1,11 @@
 //! Requests about a hub's pair of sites: a primary and its standby.
 
-use reqwest::{Body, Method};
+use reqwest::{Body, Method, Response};
 use roost_admin::standby::{
-    NewStandby, PeerChange, Promotion, RegisteredStandby, StandbyCopy, StandbyStatus,
+    CopyStep, NewStandby, PeerChange, Promotion, RegisteredStandby, StandbyCopy, StandbyStatus,
 };
 use roost_cluster::HubRecord;
-use roost_model::HubName;
+use roost_model::{HubName, PartitionId};
 
 use super::client::{REQUEST_TIMEOUT, ServiceClient};
 use super::error::ServiceError;
@@ -40,16 +40,29 @@ impl ServiceClient {
         &self,
         hub: &HubName,
         planned: &StandbyCopy,
+        step: Option<CopyStep>,
         body: Body,
     ) -> Result<StandbyCopy, ServiceError> {
         let discard = planned.replaces_hub.to_string();
         let discard_unrelated = planned.has_unrelated_data.to_string();
-        let query = [
+        let mut query = vec![
             ("discard", discard.as_str()),
             ("discardUnrelated", discard_unrelated.as_str()),
         ];
+        query.extend(step.map(|step| ("step", step.name())));
         let request = self.request(Method::PUT, &standby_path(hub), &query);
         self.send(request.body(body)).await?.json().await
+    }
+
+    /// Streams the events of a partition that are not among those that a standby has described as `held`.
+    pub(crate) async fn missing_events(
+        &self,
+        id: PartitionId,
+        held: &[u8],
+    ) -> Result<Response, ServiceError> {
+        let number = id.to_string();
+        let path = ["admin", "hub", "standby", "events", &number];
+        self.upload(&path, &[], held.to_vec().into()).await
     }
 
     /// Returns this site's view of the pair. With `checks_endpoints`, the site also dials the routing endpoints.

@@ -144,6 +144,7 @@ DELETE /admin/hubs/{name}/standby                                      O
 POST   /admin/hubs/{name}/standby/promote                              O
 PUT    /admin/hub/standby                                              O
 POST   /admin/hub/standby/peer                                         O
+POST   /admin/hub/standby/events/{p}                                   O
 POST   /admin/hub/demote                                               O
 GET    /admin/hubs/{name}/ceilings                                     O
 PATCH  /admin/hubs/{name}/ceilings                                     O

@@ -46,6 +46,11 @@ impl MetaState {
                 "{name} is failing over to this site: wait for that, or stop it with `roost standby demote`"
             ));
         }
+        if !discard && role == SiteRole::Replacing {
+            return Err(format!(
+                "this cluster has an unfinished copy of {name}: add --discard to continue it"
+            ));
+        }
         if !discard {
             return Err(format!(
                 "this cluster already has a hub {name}, whose role is {}: save what you need of it with `roost \

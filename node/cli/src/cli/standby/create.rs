@@ -5,7 +5,10 @@
 //! ```
 
 mod addresses;
+mod events_first;
 mod primary;
+mod progress;
+mod upload;
 mod wait;
 
 use std::path::PathBuf;
@@ -37,10 +40,14 @@ dials the other's addresses, and verifies its certificate for the hub's name: th
 --from-ca, the standby's with --ca. If the hub has its own certificate, --from-ca applies to both.
 The copy passes through this machine.
 
---discard replaces a hub of the same name once the new copy is complete: a standby, a demoted
-primary, or a hub without devices. All nodes of its cluster must be up. The hub keeps its nodes, its
-number of replicas, its floating IPs and its ceilings. A standby or a demoted primary may have
-writes that the primary lacks, so the command asks for the hub's name, and a script needs --yes.";
+--discard replaces a hub of the same name: a standby, a demoted primary, or a hub without devices.
+All nodes of its cluster must be up. The hub keeps its nodes, its number of replicas, its floating
+IPs and its ceilings. A standby or a demoted primary may have writes that the primary lacks, so the
+command asks for the hub's name, and a script needs --yes.
+
+If the primary has 32 MiB of events or more, they are copied first. --discard then erases the old
+data at the start, except for the events that both sites share. To continue an interrupted copy,
+repeat the command with --discard.";
 
 /// Copy a hub from another cluster, and follow it as its standby; needs the cluster key, if there is one
 #[derive(Debug, clap::Args)]
@@ -84,12 +91,21 @@ impl Args {
         let checked = self.check_cluster(&target, &client, &primary).await;
         let (standby, planned) =
             checked.with_context(|| format!("cannot create a standby of {name}"))?;
-        self.confirm_discard(name, &planned)?;
+        let is_events_first = events_first::applies(&primary, &planned);
+        self.confirm_discard(name, &planned, is_events_first)?;
 
         let registered = primary.client.register_standby(&standby).await;
         let registered = registered.context("the primary has not accepted the standby")?;
         let site = primary.site(&registered);
-        let copied = copy(&primary, &site, &client, &planned).await;
+        let copied = if is_events_first {
+            let base = Box::pin(events_first::copy(
+                &primary, site, &standby, &client, &planned,
+            ))
+            .await;
+            base.map(|base| (base, planned.replaces_hub))
+        } else {
+            copy(&primary, &site, &client, &planned).await
+        };
         // Without a cluster key, the hub's owner is the operator, and has the primary's keys once the copy is stored.
         let client = match target.policy() {
             Ok(CLUSTER_KEY_NAME) => client,
@@ -117,7 +133,12 @@ impl Args {
     }
 
     /// Asks before data is erased that the primary may lack.
-    fn confirm_discard(&self, name: &HubName, planned: &StandbyCopy) -> anyhow::Result<()> {
+    fn confirm_discard(
+        &self,
+        name: &HubName,
+        planned: &StandbyCopy,
+        is_events_first: bool,
+    ) -> anyhow::Result<()> {
         let risk = match planned.replaced_role {
             _ if planned.has_unrelated_data => {
                 "is not a copy of the primary: they only share the name, as after a reinstallation"
@@ -129,8 +150,13 @@ impl Args {
             }
             _ => return Ok(()),
         };
+        let when = if is_events_first {
+            " before the copy begins"
+        } else {
+            ""
+        };
         let warning = format!(
-            "This cluster's {name} {risk}.\nIts devices and events will be erased; `roost backup` saves them."
+            "This cluster's {name} {risk}.\nIts devices and events will be erased{when}; `roost backup` saves them."
         );
         self.confirm.ask_for_name(name.as_str(), &warning)
     }
@@ -156,7 +182,7 @@ impl Args {
         };
         // Any node may receive the copy.
         if let Some(free_bytes) = status.nodes.iter().filter_map(|node| node.free_bytes).max() {
-            primary.warn_if_larger_than(free_bytes).await?;
+            primary.warn_if_larger_than(free_bytes);
         }
         Ok((standby, planned))
     }
@@ -184,7 +210,7 @@ async fn copy(
         let fetched = fetch(&source, &output, options).await;
         (fetched, output.close().await)
     };
-    let storing = Box::pin(standby.create_standby(primary.name(), planned, body));
+    let storing = Box::pin(standby.create_standby(primary.name(), planned, None, body));
     let ((fetched, sent), stored) = tokio::join!(fetching, storing);
     match (fetched, stored) {
         // The standby has only seen a truncated base.
@@ -200,7 +226,7 @@ async fn copy(
 fn describe_leftovers(name: &HubName, role: Option<SiteRole>) -> String {
     let repeat = match role {
         Some(SiteRole::Replacing) => {
-            "This cluster has discarded the hub's old data: repeat this command with --discard"
+            "This cluster has only an unfinished copy: continue it by repeating this command with --discard"
                 .to_owned()
         }
         Some(SiteRole::Standby) => format!(
@@ -214,7 +240,7 @@ fn describe_leftovers(name: &HubName, role: Option<SiteRole>) -> String {
         _ => "Repeat this command".to_owned(),
     };
     format!(
-        "the primary has registered the standby: it retains its log, and has the policy `standby`. {repeat}, or run \
+        "the primary has registered the standby: it may retain its log, and has the policy `standby`. {repeat}, or run \
          `roost standby remove {name}` at the primary"
     )
 }

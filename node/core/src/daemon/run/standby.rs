@@ -1,6 +1,9 @@
 //! Creates a standby in the running cluster from a base of its primary that arrives over HTTPS.
 //!
 //! The body is a [`PrimarySite`] as one line of JSON, followed by the base. That of a dry run is the hub's record alone.
+//! [`CopyStep`] describes the bodies of a copy that sends the events first.
+
+mod part;
 
 use std::cell::Cell;
 use std::io::{BufRead, BufReader, Read};
@@ -8,17 +11,18 @@ use std::io::{BufRead, BufReader, Read};
 use anyhow::{Context as _, ensure};
 use bytes::Bytes;
 use roost_actors::FileStorage;
-use roost_admin::standby::{PrimarySite, StandbyCopy};
+use roost_admin::standby::{CopyStep, PrimarySite, StandbyCopy};
 use roost_cluster::recovery::{HubRestore, RecoveryError, ReplacedHub};
 use roost_cluster::{Cluster, HubAdminError, HubRecord};
 use roost_http::{AdminError, StandbyOptions};
-use roost_model::HubName;
 use roost_model::document::{PeerSite, SiteRecord, SiteRole};
 use roost_model::x509::certificates_from;
+use roost_model::{HubName, PartitionId};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 
+use self::part::Part;
 use super::restore::{Upload, receive, to_admin_error};
 
 /// The size limit of the first line, which may hold a bundle of CAs.
@@ -38,18 +42,25 @@ pub(super) async fn create_standby(
     cluster: Cluster,
     files: FileStorage,
     chunks: mpsc::Receiver<Bytes>,
-    options: StandbyOptions,
+    mut options: StandbyOptions,
 ) -> Result<StandbyCopy, AdminError> {
     let input = Upload::new(chunks);
+    let mut copy = StandbyCopy::default();
+    copy.can_stage_events = HubRestore::can_stage_events(&cluster);
+    // These steps are refused unless the hub's old data is gone already.
+    options.discard |= matches!(options.step, Some(CopyStep::Events | CopyStep::Finish));
     let replaced = if options.is_dry_run {
         Box::pin(dry_run(&cluster, input, &options)).await
     } else {
-        let created = Box::pin(create(&cluster, files, input, options)).await;
+        let created = if matches!(options.step, None | Some(CopyStep::Finish)) {
+            Box::pin(create(&cluster, files, input, options)).await
+        } else {
+            Box::pin(stage(&cluster, input, &options, &mut copy)).await
+        };
         created.inspect_err(|error| {
             tracing::warn!(error = format!("{error:#}"), "a standby was not created");
         })
     };
-    let mut copy = StandbyCopy::default();
     if let Some(replaced) = replaced.map_err(|error| to_admin_error(&cluster, &error))? {
         copy.replaces_hub = true;
         copy.replaced_role = Some(replaced.role.into());
@@ -70,6 +81,65 @@ async fn dry_run(
     check(cluster, &hub, options).await
 }
 
+/// Handles the steps before the base. Returns the hub that the standby replaces.
+async fn stage(
+    cluster: &Cluster,
+    input: Upload,
+    options: &StandbyOptions,
+    copy: &mut StandbyCopy,
+) -> anyhow::Result<Option<ReplacedHub>> {
+    let reading = spawn_blocking(move || {
+        let mut input = BufReader::new(input);
+        let site = read_site(&mut input).context("cannot use the description of the primary")?;
+        let hub = read_record(Part::new(&mut input)).context("cannot use the hub's record")?;
+        check_origin(&site, &hub)?;
+        let has_events = !input.fill_buf()?.is_empty();
+        anyhow::Ok((site, hub, has_events.then_some(input)))
+    });
+    let (site, hub, events) = reading.await??;
+    let replaced = check(cluster, &hub, options).await?;
+    if options.step == Some(CopyStep::Prepare) {
+        ensure!(
+            events.is_none(),
+            "the body continues after the hub's record"
+        );
+        let prepared = Box::pin(HubRestore::prepare_standby(
+            cluster,
+            hub,
+            &site,
+            options.discard,
+        ));
+        prepared.await.map_err(RecoveryError::from)?;
+        tracing::info!(hub = %options.name, "receiving the events of a new standby");
+        return Ok(replaced);
+    }
+    let continued = Box::pin(HubRestore::continue_standby(cluster, &hub)).await;
+    let (restore, held) = continued.map_err(RecoveryError::from)?;
+    copy.held_events = held;
+    if let Some(input) = events {
+        spawn_blocking(move || stage_events(&restore, &hub, true, input)).await??;
+    }
+    Ok(replaced)
+}
+
+/// Stages the rest of the body, which has one part for each partition. Blocks.
+fn stage_events(
+    restore: &HubRestore,
+    hub: &HubRecord,
+    with_peers: bool,
+    mut input: BufReader<Upload>,
+) -> anyhow::Result<()> {
+    for id in (0..hub.unit.partitions).map(PartitionId) {
+        let staged = restore.stage_events(id, with_peers, &mut Part::new(&mut input));
+        staged.with_context(|| format!("cannot store the events of partition {id}"))?;
+    }
+    ensure!(
+        input.fill_buf()?.is_empty(),
+        "the body continues after the last partition"
+    );
+    Ok(())
+}
+
 /// Returns the hub that the standby has replaced.
 async fn create(
     cluster: &Cluster,
@@ -84,15 +154,25 @@ async fn create(
         let mut input = BufReader::new(input);
         let site = read_site(&mut input).context("cannot use the description of the primary")?;
         let replaced = Cell::new(None);
-        let received = receive(&node, storage, input, |hub| {
-            ensure!(
-                site.peer.iter().all(|peer| peer.cluster == hub.cluster),
-                "the base is from another cluster than the primary: check that all its addresses lead to one site"
-            );
+        let begin = |hub: HubRecord| -> anyhow::Result<HubRestore> {
+            check_origin(&site, &hub)?;
             replaced.set(runtime.block_on(check(&node, &hub, &options))?);
-            let begun = runtime.block_on(HubRestore::begin_standby(&node, &hub, options.discard));
+            let begun = if options.step.is_some() {
+                let continued = runtime.block_on(HubRestore::continue_standby(&node, &hub));
+                continued.map(|(restore, _)| restore)
+            } else {
+                runtime.block_on(HubRestore::begin_standby(&node, &hub, options.discard))
+            };
             Ok(begun.map_err(RecoveryError::from)?)
-        })?;
+        };
+        let received = if options.step.is_some() {
+            let (restore, base) = receive(&node, storage, Part::new(&mut input), begin)?;
+            // The other nodes get these events with their snapshots.
+            stage_events(&restore, &base.hub, false, input)?;
+            (restore, base)
+        } else {
+            receive(&node, storage, input, begin)?
+        };
         anyhow::Ok((site, replaced.get(), received))
     });
     let (site, replaced, (restore, base)) = receiving.await??;
@@ -130,6 +210,14 @@ async fn check(
         return Err(refuse(UNRELATED_HUB).into());
     }
     Ok(Some(replaced))
+}
+
+fn check_origin(site: &SiteRecord, hub: &HubRecord) -> anyhow::Result<()> {
+    ensure!(
+        site.peer.iter().all(|peer| peer.cluster == hub.cluster),
+        "the base is from another cluster than the primary: check that all its addresses lead to one site"
+    );
+    Ok(())
 }
 
 fn check_name(hub: &HubRecord, expected: &HubName) -> anyhow::Result<()> {

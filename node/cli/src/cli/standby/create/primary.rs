@@ -22,6 +22,9 @@ pub(super) struct Primary {
     /// Names the hub itself, because an alias may be local to the primary's site.
     pub(super) credential: Credential,
     pub(super) record: HubRecord,
+    /// The uncompressed size of its events.
+    pub(super) event_bytes: u64,
+    pub(super) has_level_9: bool,
     addresses: Vec<String>,
     /// The CAs of its certificate, in PEM.
     ca: Option<String>,
@@ -68,13 +71,20 @@ impl Primary {
             client = ServiceClient::by_hub_name(&target).await?.at_primary(None);
             client.get(&["admin", "whoami"], &[]).await?;
         }
-        Ok(Self {
+        let mut primary = Self {
             client,
             credential: target.credential,
             record,
             addresses: listed.addresses,
             ca,
-        })
+            event_bytes: 0,
+            has_level_9: false,
+        };
+        for id in (0..primary.record.unit.partitions).map(PartitionId) {
+            let measured = Box::pin(primary.measure(id)).await;
+            measured.with_context(|| format!("cannot read partition {id}"))?;
+        }
+        Ok(primary)
     }
 
     pub(super) fn name(&self) -> &HubName {
@@ -105,24 +115,18 @@ impl Primary {
     }
 
     /// Warns if the events alone exceed `free_bytes`. That is no refusal, because they are compressed on the disk.
-    pub(super) async fn warn_if_larger_than(&self, free_bytes: u64) -> anyhow::Result<()> {
-        let mut bytes = 0;
-        for id in (0..self.record.unit.partitions).map(PartitionId) {
-            let size = self.event_bytes(id).await;
-            bytes += size.with_context(|| format!("cannot read partition {id} of the primary"))?;
-        }
-        if bytes > free_bytes {
+    pub(super) fn warn_if_larger_than(&self, free_bytes: u64) {
+        if self.event_bytes > free_bytes {
             input::warn(&format!(
                 "the node with the most room has {} free, and the copy may need {}",
                 HumanBytes(free_bytes),
-                HumanBytes(bytes)
+                HumanBytes(self.event_bytes)
             ));
         }
-        Ok(())
     }
 
     /// Reads only the first chunk of a partition's rows, which holds its counters.
-    async fn event_bytes(&self, id: PartitionId) -> anyhow::Result<u64> {
+    async fn measure(&mut self, id: PartitionId) -> anyhow::Result<()> {
         let number = id.to_string();
         let path = ["admin", "backup", "partitions", &number, "rows"];
         let mut chunks = Chunks::open(self.client.download(&path, &[])).await?;
@@ -130,6 +134,8 @@ impl Primary {
         if let Some(chunk) = chunks.next().await? {
             partition.read_rows(chunk)?;
         }
-        Ok(partition.event_bytes())
+        self.event_bytes += partition.event_bytes();
+        self.has_level_9 = chunks.is_compressed();
+        Ok(())
     }
 }
