@@ -31,8 +31,9 @@ else:
 }
 source=$(crate_dir librocksdb-sys)
 lz4=$(dirname "$(find "$(crate_dir lz4-sys)" -name lz4.h | head -n 1)")
+zstd=$(crate_dir zstd-sys)/zstd/lib
 
-flags="-std=c++20 -O2 -g0 -fPIC -DNDEBUG -DLZ4=1 -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION
+flags="-std=c++20 -O2 -g0 -fPIC -DNDEBUG -DLZ4=1 -DZSTD=1 -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION
   -DOS_LINUX -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX -DROCKSDB_SCHED_GETCPU_PRESENT
   -DROCKSDB_AUXV_GETAUXVAL_PRESENT -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT
   -include cstdint -w"
@@ -75,10 +76,10 @@ echo "building RocksDB once into $out" >&2
 
 compile() { # source file; an interrupted build goes on where it stopped
   [ -f "$1.o" ] || { c++ $FLAGS -I"$CORRECTED" -I"$SOURCE/rocksdb/include" -I"$SOURCE/rocksdb" -I"$SOURCE" -I"$LZ4" \
-    -c "$1" -o "$1.part" && mv "$1.part" "$1.o"; }
+    -I"$ZSTD" -c "$1" -o "$1.part" && mv "$1.part" "$1.o"; }
 }
 export -f compile
-export FLAGS=$(tr '\n' ' ' <<<"$flags") CORRECTED=$out/corrected SOURCE=$source LZ4=$lz4
+export FLAGS=$(tr '\n' ' ' <<<"$flags") CORRECTED=$out/corrected SOURCE=$source LZ4=$lz4 ZSTD=$zstd
 # In the order of their names, the largest units start early and the smallest last.
 printf '%s\0' "$objects"/*.cc | xargs -0 -n 1 -P "$(nproc)" bash -c 'compile "$1"' _
 

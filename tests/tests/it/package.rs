@@ -152,7 +152,7 @@ fn assert_third_parties_are_described(folder: &Path, sums: &str, has_site: bool)
         .map(|component| component["name"].as_str().unwrap())
         .collect();
     let linked = ["tokio", "Rust standard library", "preact", "tzdata"];
-    let vendored = ["rocksdb", "lz4", "jemalloc", "BoringSSL"];
+    let vendored = ["rocksdb", "lz4", "zstd", "jemalloc", "BoringSSL"];
     for name in linked.into_iter().chain(vendored) {
         assert!(names.contains(name), "the SBOM lacks {name}");
     }
