@@ -11,10 +11,20 @@ use crate::error::EngineError;
 
 /// A store's fatal error. It is never cleared: after a failed write or fsync the disk's contents are unknown,
 /// and damaged rows stay damaged.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Failure {
     error: OnceLock<EngineError>,
     wakers: Mutex<Vec<Waker>>,
+    note_damage: OnceLock<Box<DamageHandler>>,
+}
+
+/// Takes the message of a read that has found damage. Returns `None` if that cannot be repaired.
+type DamageHandler = dyn Fn(&str) -> Option<()> + Send + Sync;
+
+impl std::fmt::Debug for Failure {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Failure").field(&self.error).finish()
+    }
 }
 
 /// Resolves to the error that put a store out of service; pending for as long as the store works.
@@ -43,11 +53,21 @@ impl Failure {
         }
     }
 
-    /// Converts a read error. Corruption puts the store out of service, because a leader would otherwise fail forever
-    /// on rows that other replicas have intact.
+    pub(crate) fn tolerate(&self, handler: impl Fn(&str) -> Option<()> + Send + Sync + 'static) {
+        self.note_damage.get_or_init(|| Box::new(handler));
+    }
+
+    /// Converts a read error. Corruption that cannot be repaired puts the store out of service, because a leader would
+    /// otherwise fail forever on rows that other replicas have intact.
     pub(crate) fn on_read(&self, error: rocksdb::Error) -> EngineError {
         let error = EngineError::from(error);
-        if matches!(error, EngineError::Corruption(_)) {
+        if let EngineError::Corruption(message) = &error
+            && self
+                .note_damage
+                .get()
+                .and_then(|note| note(message))
+                .is_none()
+        {
             self.set(&error);
         }
         error

@@ -38,5 +38,7 @@ pub use seeded::SeededBug;
 #[doc(hidden)]
 pub use seeded::SeededSiteBug;
 pub use state::{BulkWriter, Cursor, Row, Scan, StateStore, View};
+#[doc(hidden)]
+pub use state::{DamagedFile, FileRepair};
 pub use sync_times::recent_sync_micros;
 pub use table::{Shard, TableId, TableSpec};

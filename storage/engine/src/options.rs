@@ -44,12 +44,15 @@ const DISPOSABLE: &str =
 /// The length of the key prefix that a group's entries share. Metadata keys, such as a vote's, have the same length.
 const LOG_PREFIX_BYTES: usize = 5;
 /// The length of the key prefix that the rows of a replica share.
-const STATE_PREFIX_BYTES: usize = 8;
+pub(crate) const STATE_PREFIX_BYTES: usize = 8;
 
 /// The size of the first level of a log's or an event table's files. Each compaction of flushed files rewrites that
 /// level. Most log entries are purged before they reach it; events leave it in files of a few megabytes or more.
 const LOG_LEVEL_BYTES: u64 = 128 << 20;
 const EVENT_LEVEL_BYTES: u64 = 64 << 20;
+/// The same for other tables. Flushes are small and frequent, and with RocksDB's 256 MiB every fourth one would rewrite
+/// the index of 30 million events.
+const TABLE_LEVEL_BYTES: u64 = 32 << 20;
 /// The size of the blocks in which events are compressed together.
 const EVENT_BLOCK_BYTES: usize = 32 << 10;
 /// The manifest is rewritten at this size, or at six times that of its live content. RocksDB's default is 1 GiB.
@@ -170,6 +173,8 @@ impl StateOptions {
             options.set_blob_cache(cache);
         } else {
             blocks.set_bloom_filter(10.0, false);
+            options.set_max_bytes_for_level_base(TABLE_LEVEL_BYTES);
+            options.set_target_file_size_base(TABLE_LEVEL_BYTES / 2);
         }
         options.set_block_based_table_factory(&blocks);
         options.set_write_buffer_size(self.write_buffer_bytes);
@@ -177,12 +182,12 @@ impl StateOptions {
         options.set_compression_type(DBCompressionType::Lz4);
         options
     }
+}
 
-    pub(crate) fn shard(&self, spec: &TableSpec, cache: &Cache) -> Options {
-        let mut options = self.table(spec, cache);
-        options.set_arena_block_size(SHARD_ARENA_BYTES);
-        options
-    }
+/// Adapts the options of a table to one of its shards.
+pub(crate) fn for_shard(mut options: Options) -> Options {
+    options.set_arena_block_size(SHARD_ARENA_BYTES);
+    options
 }
 
 /// Returns how many files the two databases keep open in a process with this limit of open files. Scans and compactions

@@ -6,14 +6,17 @@
 //! [`StateStore::drop_shard`] change files and so are durable at once.
 
 mod bulk;
+mod compression;
 mod cursor;
 mod families;
 mod files;
 mod memory;
+mod repair;
 mod scan;
 mod shards;
 mod view;
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -33,6 +36,7 @@ use crate::table::{TableId, TableSpec};
 pub use bulk::BulkWriter;
 pub use cursor::Cursor;
 use families::{Database, Families, Family};
+pub use repair::{DamagedFile, FileRepair};
 pub use scan::{Row, Scan};
 pub use view::View;
 use view::Views;
@@ -71,6 +75,8 @@ struct Inner {
     /// The value of `writes` that the last flush covered. Locked during a flush.
     flushed: Mutex<u64>,
     stall_wrapper: OnceLock<StallWrapper>,
+    zstd_tables: Mutex<BTreeSet<TableId>>,
+    damaged_files: Mutex<BTreeSet<DamagedFile>>,
 }
 
 /// A function that runs a stalled write, by calling its argument exactly once.
@@ -109,6 +115,8 @@ impl StateStore {
             written_bytes: metrics::state_bytes(),
             flushed: Mutex::new(0),
             stall_wrapper: OnceLock::new(),
+            zstd_tables: Mutex::default(),
+            damaged_files: Mutex::default(),
         };
         Ok(StateStore {
             inner: Arc::new(inner),

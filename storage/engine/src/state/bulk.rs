@@ -12,7 +12,7 @@ use crate::table::TableId;
 const FILE_BYTES: u64 = 64 << 20;
 
 self_cell!(
-    struct OpenFile {
+    pub(super) struct OpenFile {
         owner: Options,
         #[not_covariant]
         dependent: SstFileWriter,
@@ -39,6 +39,16 @@ impl std::fmt::Debug for BulkWriter {
         f.debug_struct("BulkWriter")
             .field("dir", &self.dir)
             .finish_non_exhaustive()
+    }
+}
+
+impl OpenFile {
+    pub(super) fn create(options: Options, path: &Path) -> Result<Self, EngineError> {
+        Self::try_new(options, |options| {
+            let writer = SstFileWriter::create(options);
+            writer.open(path)?;
+            Ok(writer)
+        })
     }
 }
 
@@ -123,11 +133,7 @@ impl BulkWriter {
         let path = self
             .dir
             .join(format!("{:03}-{:06}.sst", table.0, self.count));
-        let file = OpenFile::try_new(rows.options.clone(), |options| {
-            let writer = SstFileWriter::create(options);
-            writer.open(&path)?;
-            Ok::<_, EngineError>(writer)
-        })?;
+        let file = OpenFile::create(rows.options.clone(), &path)?;
         self.count += 1;
         rows.files.push(path);
         Ok(file)

@@ -17,7 +17,7 @@ use rocksdb::{
 use self_cell::self_cell;
 
 use crate::error::EngineError;
-use crate::options::StateOptions;
+use crate::options::{StateOptions, for_shard};
 use crate::table::{Shard, TableId, TableSpec};
 
 /// A database whose column families can be created and dropped while it is shared.
@@ -76,7 +76,10 @@ impl Families {
             .iter()
             .map(|spec| ColumnFamilyDescriptor::new(spec.name, options.table(spec, cache)));
         let shard_families = shards().map(|(name, shard)| {
-            ColumnFamilyDescriptor::new(name, options.shard(&specs[shard.table.0], cache))
+            ColumnFamilyDescriptor::new(
+                name,
+                for_shard(options.table(&specs[shard.table.0], cache)),
+            )
         });
         let db =
             Database::open_cf_descriptors(&database, path, table_families.chain(shard_families))?;

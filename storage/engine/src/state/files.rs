@@ -20,12 +20,9 @@ impl StateStore {
     /// # Errors
     /// [`EngineError`] when the directory cannot be made.
     pub fn bulk_writer(&self, dir: &Path) -> Result<BulkWriter, EngineError> {
-        let inner = &self.inner;
-        let tables = inner.families.specs().iter();
-        BulkWriter::create(
-            dir,
-            tables.map(|spec| inner.options.table(spec, &inner.cache)),
-        )
+        let tables = (0..self.inner.families.specs().len()).map(TableId);
+        let options: Result<Vec<_>, _> = tables.map(|table| self.table_options(table)).collect();
+        BulkWriter::create(dir, options?.into_iter())
     }
 
     /// Moves finished files into the database. Durable when this returns, and so is everything that was written before.

@@ -2,6 +2,7 @@
 
 use super::StateStore;
 use crate::error::EngineError;
+use crate::options::for_shard;
 use crate::table::Shard;
 
 impl StateStore {
@@ -31,7 +32,7 @@ impl StateStore {
                 spec.name, shard.prefix
             )));
         }
-        let options = inner.options.shard(spec, &inner.cache);
+        let options = for_shard(self.table_options(shard.table)?);
         self.poison_on_error(inner.families.create_shard(shard, &options))
     }
 

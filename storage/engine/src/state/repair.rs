@@ -1,0 +1,174 @@
+//! Replaces a damaged file of a table with large values, while the store stays in service.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use rocksdb::{IngestExternalFileOptions, LiveFile};
+
+use super::StateStore;
+use super::bulk::OpenFile;
+use super::families::Families;
+use crate::error::EngineError;
+use crate::options::STATE_PREFIX_BYTES;
+use crate::table::TableId;
+
+/// A file in which a read has found a damaged block. All its keys have the same prefix.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct DamagedFile {
+    pub path: PathBuf,
+    pub first_key: Vec<u8>,
+    pub last_key: Vec<u8>,
+    table: TableId,
+}
+
+/// Writes the file that replaces a damaged one. It must get every live row from the first key to the last.
+pub struct FileRepair {
+    store: StateStore,
+    damaged: DamagedFile,
+    path: PathBuf,
+    file: OpenFile,
+    is_finished: bool,
+}
+
+impl std::fmt::Debug for FileRepair {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("FileRepair").field(&self.damaged).finish()
+    }
+}
+
+impl DamagedFile {
+    /// Returns `None` for a file that cannot be replaced. RocksDB cannot drop files of level 0.
+    fn of(families: &Families, file: LiveFile) -> Option<Self> {
+        let name = file.column_family_name.split('.').next()?;
+        let mut specs = families.specs().iter();
+        let table = specs.position(|spec| spec.large_values && spec.name == name)?;
+        let (first_key, last_key) = (file.start_key?, file.end_key?);
+        let has_one_prefix = last_key.starts_with(first_key.get(..STATE_PREFIX_BYTES)?);
+        (file.level > 0 && has_one_prefix).then(|| Self {
+            path: families.db().path().join(file.name.trim_start_matches('/')),
+            first_key,
+            last_key,
+            table: TableId(table),
+        })
+    }
+}
+
+#[doc(hidden)]
+impl StateStore {
+    /// Keeps the store in service when a read finds damage in a file that can be replaced. The read still fails. The
+    /// caller must watch [`StateStore::damaged_files`].
+    pub fn tolerate_damaged_files(&self) {
+        let store = Arc::downgrade(&self.inner);
+        self.inner.failure.tolerate(move |message| {
+            let inner = store.upgrade()?;
+            // RocksDB names the file only in the text of its error.
+            let is_named = |file: &DamagedFile| message.contains(&*file.path.to_string_lossy());
+            // A scan may still read a file that has been replaced.
+            if inner.damaged_files.lock().iter().any(is_named) {
+                return Some(());
+            }
+            let mut files = inner.families.db().live_files().ok()?.into_iter();
+            let file = files.find(|file| message.contains(&file.name))?;
+            let file = DamagedFile::of(&inner.families, file)?;
+            if inner.damaged_files.lock().insert(file) {
+                tracing::error!(error = message, "a file of events is damaged");
+            }
+            Some(())
+        });
+    }
+
+    /// Returns the damaged files that are still part of the database.
+    pub fn damaged_files(&self) -> Vec<DamagedFile> {
+        let mut damaged = Vec::from_iter(self.inner.damaged_files.lock().iter().cloned());
+        if !damaged.is_empty()
+            && let Ok(live) = self.db().live_files()
+        {
+            let names = || live.iter().map(|file| file.name.trim_start_matches('/'));
+            damaged.retain(|file| names().any(|name| file.path.ends_with(name)));
+        }
+        damaged
+    }
+
+    /// Begins to write a file's replacement in `dir`, which should be on the database's file system. Only one repair
+    /// may run at a time, and no call of [`StateStore::compact`] beside it.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be created.
+    pub fn repair_file(
+        &self,
+        damaged: &DamagedFile,
+        dir: &Path,
+    ) -> Result<FileRepair, EngineError> {
+        std::fs::create_dir_all(dir)?;
+        let path = dir.join("repair.sst");
+        // A leftover may be a hard link to a file of the database.
+        if path.try_exists()? {
+            std::fs::remove_file(&path)?;
+        }
+        Ok(FileRepair {
+            store: self.clone(),
+            damaged: damaged.clone(),
+            file: OpenFile::create(self.table_options(damaged.table)?, &path)?,
+            path,
+            is_finished: false,
+        })
+    }
+}
+
+impl FileRepair {
+    /// Adds a row. Keys must ascend.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be written.
+    pub fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), EngineError> {
+        Ok(self
+            .file
+            .with_dependent_mut(|_, file| file.put(key, value))?)
+    }
+
+    /// Adds the new file to the database, and then drops the damaged one, so that a crash loses no row. Returns `false`
+    /// if a view is open, because it would see neither.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub fn install(&mut self) -> Result<bool, EngineError> {
+        let Self { store, damaged, .. } = self;
+        if !self.is_finished {
+            // This tombstone replaces those of the damaged file, and spares the rows of its own file. Files are dropped by
+            // key range, so it also makes the new file reach beyond that range.
+            let beyond = [&damaged.last_key[..], &[0]].concat();
+            self.file.with_dependent_mut(|_, file| {
+                file.delete_range(&damaged.first_key, &beyond)
+                    .and_then(|()| file.finish())
+            })?;
+            // Rows that were left out must stay deleted after a crash.
+            store.flush()?;
+            self.is_finished = true;
+        }
+        let _family_set = store.freeze_family_set();
+        store.inner.views.run_if_none_open(|| {
+            if store.damaged_files().contains(damaged) {
+                store.poison_on_error(replace(store, damaged, &self.path))?;
+            }
+            Ok(())
+        })
+    }
+}
+
+fn replace(store: &StateStore, damaged: &DamagedFile, new: &Path) -> Result<(), EngineError> {
+    let (db, family) = (
+        store.db(),
+        &store.family(damaged.table, &damaged.first_key)?,
+    );
+    // A compaction of the two files would fail on the damaged block.
+    db.set_options_cf(family, &[("disable_auto_compactions", "true")])?;
+    let mut options = IngestExternalFileOptions::default();
+    options.set_move_files(true);
+    db.ingest_external_file_cf_opts(family, &options, vec![new])?;
+    db.delete_file_in_range_cf(family, &damaged.first_key, &damaged.last_key)?;
+    if store.damaged_files().contains(damaged) {
+        let path = damaged.path.display();
+        return Err(EngineError::damaged(format!("{path} cannot be replaced")));
+    }
+    Ok(db.set_options_cf(family, &[("disable_auto_compactions", "false")])?)
+}
