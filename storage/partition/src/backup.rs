@@ -12,6 +12,7 @@
 mod check;
 mod files;
 mod jobs;
+mod staged_events;
 
 use std::ops::Range;
 
@@ -30,8 +31,7 @@ use crate::hub;
 use crate::table::mark::{self, Mark};
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::rows::Rows;
-use crate::table::window::Window;
-use crate::table::{self, EVENT, IDENTITY, PARTITION, TWIN, entry, event};
+use crate::table::{self, EVENT, IDENTITY, PARTITION, TWIN, entry, event, window};
 
 /// Validates one partition's part of a backup, and tracks how much of it has been read.
 #[derive(Debug)]
@@ -95,6 +95,7 @@ impl PartitionBackup {
                 Vec::new()
             }
             Content::End { .. } => return Err(SnapshotError::CountMismatch.into()),
+            Content::Plan(_) | Content::Events(_) => return Err(SnapshotError::Malformed.into()),
         };
         self.rows += rows.len() as u64;
         for row in rows.iter().filter(|row| row.table == PARTITION) {
@@ -230,17 +231,14 @@ impl PartitionBackup {
         let from = self.row.begin;
         let to = row.begin;
         let mut batch = Batch::default();
-        batch.delete_range(EVENT, &key(&event::suffix(from)), &key(&event::suffix(to)));
+        let event_key = |sequence| rows.key(EVENT, &event::suffix(sequence));
+        batch.delete_range(EVENT, &event_key(from), &event_key(to));
         batch.delete_range(
             PARTITION,
             &key(&mark::suffix(from)),
             &key(&mark::suffix(to.next())),
         );
-        for window in Window::up_to(&rows, to) {
-            for suffix in window?.suffixes() {
-                batch.delete(PARTITION, &key(&suffix));
-            }
-        }
+        window::retain(&rows, to, row.next, &mut batch)?;
         batch.put(PARTITION, &key(&partition_row::KEY_SUFFIX), &row.encode());
         Ok(store.write(batch)?)
     }
@@ -280,10 +278,10 @@ impl BackupRow {
         group: GroupId,
     ) -> Result<(), PartitionError> {
         hub::ensure_event_shard(store, group)?;
-        let prefix = Rows::current(store, group)?.prefix;
+        let stored = Rows::current(store, group)?;
         let mut batch = Batch::default();
         for row in rows {
-            batch.put(row.table, &prefix.key(&row.suffix), &row.value);
+            batch.put(row.table, &stored.key(row.table, &row.suffix), &row.value);
         }
         Ok(store.write(batch)?)
     }

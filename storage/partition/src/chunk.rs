@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! chunk = u8      version, 1
-//!         u8      kind: 0 rows, 1 end
+//!         u8      kind: 0 rows, 1 end, 2 plan, 3 events
 //!         u32 LE  number of the chunk, from 0
 //!         u32 LE  length of the content
 //!         …       content
@@ -12,15 +12,22 @@
 //! end   = u64 LE  number of rows
 //!         u64 LE  checksum over the checksums of all chunks before
 //! ```
+//!
+//! From level 9, a [copy of the missing events](crate::event_copy) comes first: a plan, and pages that are laid out like
+//! rows. Each chunk of such a stream is sent as the version 2, followed by the chunk in a zstd frame.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
+use crate::compression;
 use crate::digest::Digest;
 use crate::error::SnapshotError;
 
 const VERSION: u8 = 1;
 const ROWS: u8 = 0;
 const END: u8 = 1;
+const PLAN: u8 = 2;
+const EVENTS: u8 = 3;
+const COMPRESSED_VERSION: u8 = 2;
 const HEADER: usize = 10;
 const CHECKSUM: usize = 8;
 const ROW_HEADER: usize = 9;
@@ -28,6 +35,8 @@ const ROW_HEADER: usize = 9;
 /// The content of a chunk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Content {
+    Plan(Bytes),
+    Events(Bytes),
     Rows(Bytes),
     End { rows: u64, digest: u64 },
 }
@@ -43,6 +52,14 @@ impl Sequence {
     /// Encodes a chunk of rows.
     pub(crate) fn rows(&mut self, content: &[u8]) -> Bytes {
         self.seal(ROWS, content)
+    }
+
+    pub(crate) fn plan(&mut self, content: &[u8]) -> Bytes {
+        self.seal(PLAN, content)
+    }
+
+    pub(crate) fn events(&mut self, content: &[u8]) -> Bytes {
+        self.seal(EVENTS, content)
     }
 
     /// Encodes the last chunk.
@@ -97,6 +114,8 @@ impl Sequence {
             return Err(SnapshotError::Truncated);
         }
         let content = match kind {
+            PLAN => Content::Plan(chunk),
+            EVENTS => Content::Events(chunk),
             ROWS => Content::Rows(chunk),
             END if chunk.len() == 16 => {
                 let rows = chunk.get_u64_le();
@@ -115,6 +134,20 @@ impl Sequence {
     fn advance(&mut self, checksum: u64) {
         self.next += 1;
         self.digest.update(&checksum.to_le_bytes());
+    }
+}
+
+pub(crate) fn compress(chunk: &[u8]) -> std::io::Result<Bytes> {
+    Ok([&[COMPRESSED_VERSION], &compression::compress(chunk)?[..]]
+        .concat()
+        .into())
+}
+
+/// Reverses [`compress`], and returns any other chunk as it is.
+pub(crate) fn decompress(chunk: Bytes) -> Result<Bytes, SnapshotError> {
+    match chunk.strip_prefix(&[COMPRESSED_VERSION]) {
+        Some(frame) => compression::decompress(frame).map_err(|_| SnapshotError::Damaged),
+        None => Ok(chunk),
     }
 }
 

@@ -3,16 +3,17 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use roost_engine::TableId;
+use roost_engine::{EngineError, TableId};
 use roost_model::PartitionId;
 
 use crate::chunk::{self, Sequence};
 use crate::error::PartitionError;
+use crate::event_copy::{EventSender, HeldEvents};
 use crate::position::Applied;
 use crate::read_view::ReadView;
 use crate::shared::{ExportGuard, Shared};
-use crate::table::is_site_row;
 use crate::table::rows::Rows;
+use crate::table::{BASE_TABLES, is_site_row};
 
 /// A chunk is closed once it has this many bytes.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -24,6 +25,11 @@ pub struct Export {
     view: ReadView,
     tables: &'static [TableId],
     includes_site_rows: bool,
+    /// Whether the rows include the events and their index.
+    includes_stream: bool,
+    /// Sends the missing events before the rows.
+    events: Option<EventSender>,
+    source: Rows,
     sequence: Sequence,
     rows: u64,
     cursor: Cursor,
@@ -39,6 +45,33 @@ enum Cursor {
     EndChunk,
     /// The end chunk was returned.
     Exhausted,
+}
+
+#[doc(hidden)]
+impl Export {
+    /// Sends the events that the receiver lacks before the other rows, and compresses all chunks. Must precede the first
+    /// chunk. The receiver needs level 9.
+    ///
+    /// # Errors
+    /// Fails on a database error or corrupt rows.
+    pub fn resume(&mut self, held: &HeldEvents) -> Result<(), PartitionError> {
+        let other_bytes = self.source.disk_bytes(&BASE_TABLES, false)?;
+        self.events = Some(EventSender::new(&self.view, held, other_bytes)?);
+        self.includes_stream = false;
+        Ok(())
+    }
+
+    /// Ends after the events of [`Export::resume`]. The receiver stages them for a later export.
+    pub fn without_rows(mut self) -> Self {
+        self.cursor = Cursor::Exhausted;
+        self
+    }
+
+    /// Omits the index of events from the rows of a backup.
+    pub fn without_event_index(mut self) -> Self {
+        self.includes_stream = false;
+        self
+    }
 }
 
 impl Export {
@@ -58,6 +91,9 @@ impl Export {
             view,
             tables,
             includes_site_rows: true,
+            includes_stream: true,
+            events: None,
+            source: rows.clone(),
             sequence: Sequence::default(),
             rows: 0,
             cursor,
@@ -81,6 +117,18 @@ impl Export {
     /// # Errors
     /// Fails on a database error.
     pub fn next_chunk(&mut self) -> Result<Option<Bytes>, PartitionError> {
+        let Some(events) = &mut self.events else {
+            return self.next_rows();
+        };
+        let chunk = match events.next_chunk(&self.view, &mut self.sequence, CHUNK_BYTES)? {
+            None => self.next_rows()?,
+            page => page,
+        };
+        let compressed = chunk.map(|chunk| chunk::compress(&chunk)).transpose();
+        Ok(compressed.map_err(EngineError::from)?)
+    }
+
+    fn next_rows(&mut self) -> Result<Option<Bytes>, PartitionError> {
         let mut content = BytesMut::new();
         while content.len() < CHUNK_BYTES {
             let Cursor::Rows {
@@ -96,18 +144,20 @@ impl Export {
             };
             let mut next = Vec::new();
             let mut rows = 0;
-            let finished = self.view.walk(*table, from, |suffix, value| {
-                if content.len() >= CHUNK_BYTES {
-                    next = suffix.to_vec();
-                    return false;
-                }
-                if !self.includes_site_rows && is_site_row(*table, suffix) {
-                    return true;
-                }
-                chunk::put_row(&mut content, table.0, suffix, value);
-                rows += 1;
-                true
-            })?;
+            let finished =
+                self.view
+                    .walk(*table, from, self.includes_stream, |suffix, value| {
+                        if content.len() >= CHUNK_BYTES {
+                            next = suffix.to_vec();
+                            return false;
+                        }
+                        if !self.includes_site_rows && is_site_row(*table, suffix) {
+                            return true;
+                        }
+                        chunk::put_row(&mut content, table.0, suffix, value);
+                        rows += 1;
+                        true
+                    })?;
             self.rows += rows;
             self.cursor = if finished {
                 let from = self

@@ -32,6 +32,7 @@ use self::stream::skip_event_numbers;
 use crate::error::PartitionError;
 use crate::position::Position;
 use crate::sessions::Sessions;
+use crate::staging::Staging;
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::pending_will::{self, PendingWill};
 use crate::table::rows::Rows;
@@ -109,6 +110,7 @@ pub fn fork_in_term(
 ) -> Result<Position, PartitionError> {
     let rows = Rows::current(store, group)?;
     let mut row = PartitionRow::read(&rows, id)?;
+    Staging::read(&rows)?.discard(&rows, &row)?;
     let mut batch = Batch::default();
     let mut progress = ForkProgress::default();
     while let Some(next) = ForkStep::new(&rows, &mut row, &mut batch, at).run(&progress)? {

@@ -32,11 +32,14 @@ mod announcement;
 mod backup;
 mod change_feed;
 mod chunk;
+#[doc(hidden)]
+pub mod compression;
 mod context;
 mod desired_change;
 mod desired_change_buffer;
 mod digest;
 mod error;
+mod event_copy;
 mod export;
 mod file_rows;
 mod flusher;
@@ -63,6 +66,7 @@ mod reader;
 mod reclaim;
 mod rejection;
 mod released;
+mod repair;
 mod repartition;
 pub mod retention;
 mod scrub;
@@ -72,6 +76,7 @@ mod sessions;
 mod settings;
 mod shared;
 mod site;
+mod staging;
 mod table;
 mod transaction;
 mod value_monitor;
@@ -85,6 +90,8 @@ pub use backup::{BackupCounts, BackupFiles, BackupRow, PartitionBackup, suspend_
 pub use change_feed::ChangeFeed;
 pub use desired_change::DesiredChange;
 pub use error::{PartitionError, SnapshotError};
+#[doc(hidden)]
+pub use event_copy::{CopySize, HeldEvents};
 pub use export::Export;
 pub use flusher::Flusher;
 #[doc(hidden)]
@@ -96,6 +103,8 @@ pub use fork::{
 pub use hub::{destroy_unit, stored_units};
 pub use hub_events::HubEvents;
 pub use import::Import;
+#[doc(hidden)]
+pub use import::ImportProgress;
 pub use index::IndexPath;
 pub use log_entry::LogEntry;
 pub use log_page::LogPage;
@@ -135,6 +144,8 @@ pub use rejection::{AppendRejection, Rejection};
 pub use released::KeptLetter;
 pub use released::command::{Command, EntryCommand, Envelope, QueueCommand};
 pub use released::outcome::{Answer, Outcome, QueueOutcome};
+#[doc(hidden)]
+pub use repair::EventRepair;
 pub use repartition::Repartition;
 pub use roost_model::DetachReason;
 pub use scrub::{PendingView, RowCursor, SliceChecksum};
@@ -144,6 +155,8 @@ pub use settings::{AppendHook, Cadence, HubLabel, PartitionSettings};
 #[doc(hidden)]
 pub use site::FileWrite;
 pub use table::checkpoint::Checkpoint;
+#[doc(hidden)]
+pub use table::enable_zstd;
 pub use table::route_worker::StoredLane;
 #[doc(hidden)]
 pub use table::site::{ForkProgress, SiteMode};

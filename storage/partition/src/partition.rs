@@ -27,12 +27,14 @@ use crate::position::Applied;
 use crate::reader::Reader;
 use crate::settings::PartitionSettings;
 use crate::shared::{Published, Shared};
+use crate::staging::Staging;
 use crate::table::PARTITION_TABLES;
 use crate::table::partition_row::PartitionRow;
 use crate::table::pointer;
 use crate::table::prefix::Prefix;
 use crate::table::rows::Rows;
 use crate::table::site::SiteMode;
+use crate::table::staged::StagedEvents;
 
 /// A replica's state machine. Its owner applies the log; other threads read through [`Partition::reader`].
 #[derive(Debug)]
@@ -41,7 +43,6 @@ pub struct Partition {
     id: PartitionId,
     settings: PartitionSettings,
     rows: Rows,
-    copy: u32,
     row: PartitionRow,
     site: SiteMode,
     applied: Applied,
@@ -67,14 +68,10 @@ impl Partition {
         settings: PartitionSettings,
     ) -> Result<Self, PartitionError> {
         hub::ensure_event_shard(&store, group)?;
-        let copy = pointer::read(&store, group)?;
-        recovery::clear_other_copies(&store, group, copy)?;
-        let rows = Rows {
-            store,
-            prefix: Prefix::new(group, copy),
-        };
+        let rows = Rows::current(&store, group)?;
         let loaded = recovery::load(&rows, id)?;
-        recovery::clear_trimmed_events(&rows, &loaded.row)?;
+        let staging = Staging::read(&rows)?;
+        staging.clear_unused(&rows, &loaded.row, true)?;
         let published = Published {
             prefix: rows.prefix,
             row: loaded.row,
@@ -85,12 +82,11 @@ impl Partition {
             id,
             settings,
             rows,
-            copy,
             row: loaded.row,
             site: loaded.site,
             applied: loaded.applied,
             catalog: loaded.catalog,
-            shared: Shared::new(published, loaded.sessions, loaded.open_window),
+            shared: Shared::new(published, loaded.sessions, loaded.open_window, staging),
             counters: Box::default(),
             stopped: false,
         })
@@ -125,8 +121,8 @@ impl Partition {
     /// # Errors
     /// A database or file error.
     pub fn import(&self, staging: &Path) -> Result<Import, PartitionError> {
-        let target = self.copy.saturating_add(1);
-        Import::new(&self.rows.store, self.group, self.id, target, staging)
+        let target = Prefix::new(self.group, self.rows.prefix.copy().saturating_add(1));
+        Import::new(&self.rows.store, &self.shared, self.id, target, staging)
     }
 
     /// Removes a closed group's data. Rows that linger on disk cannot reappear in a new replica of the group.
@@ -134,14 +130,22 @@ impl Partition {
     /// # Errors
     /// Fails on a database error.
     pub fn destroy(store: &StateStore, group: GroupId) -> Result<(), PartitionError> {
-        let copy = pointer::read(store, group)?;
-        let next = copy.saturating_add(1);
-        let mut batch = Batch::default();
-        pointer::put(&mut batch, group, next);
-        store.write(batch)?;
-        store.flush()?;
-        recovery::clear_other_copies(store, group, next)?;
-        Ok(())
+        erase(&Rows::current(store, group)?, None)
+    }
+
+    /// Like [`Partition::destroy`], but keeps the events as staged ones, which the next snapshot can reuse. Needs level 9.
+    ///
+    /// # Errors
+    /// Fails on a database error or corrupt rows.
+    #[doc(hidden)]
+    pub fn destroy_except_events(
+        store: &StateStore,
+        group: GroupId,
+        id: PartitionId,
+    ) -> Result<(), PartitionError> {
+        let rows = Rows::current(store, group)?;
+        let held = Staging::read(&rows)?.held(rows.prefix, &PartitionRow::read(&rows, id)?);
+        erase(&rows, Some(held))
     }
 
     fn publish(&self) {
@@ -150,6 +154,28 @@ impl Partition {
             row: self.row,
         };
     }
+}
+
+impl Drop for Partition {
+    fn drop(&mut self) {
+        self.shared.staging.lock().is_closed = true;
+    }
+}
+
+/// Makes an empty copy current, and deletes all other rows except the `kept` events.
+fn erase(rows: &Rows, kept: Option<StagedEvents>) -> Result<(), PartitionError> {
+    let (store, group) = (&rows.store, rows.prefix.group());
+    let mut batch = Batch::default();
+    // The next copy may have rows of an unfinished snapshot.
+    pointer::put(
+        &mut batch,
+        Prefix::new(group, rows.prefix.copy().saturating_add(2)),
+    );
+    StagedEvents::put(&mut batch, group, kept.as_ref());
+    store.write(batch)?;
+    store.flush()?;
+    let rows = Rows::current(store, group)?;
+    Staging::read(&rows)?.clear_unused(&rows, &PartitionRow::new(PartitionId(0)), true)
 }
 
 /// Lets tests compare replicas row by row.

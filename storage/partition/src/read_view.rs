@@ -2,18 +2,20 @@
 
 use std::ops::{ControlFlow, Range};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use roost_engine::{TableId, View};
 use roost_model::{PartitionId, SequenceNumber};
 
+use crate::chunk;
 use crate::digest::Digest;
 use crate::error::PartitionError;
 use crate::position::Applied;
+use crate::table::mark::{self, Mark};
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::prefix::Prefix;
-use crate::table::{self, EVENT, PARTITION, PARTITION_TABLES, membership};
+use crate::table::{EVENT, PARTITION, PARTITION_TABLES, event, membership, window};
 
-/// A consistent view of a replica's rows, with its decoded partition row.
+/// A consistent view of a replica's rows, with its decoded partition row. It hides staged events.
 #[derive(Debug)]
 pub(crate) struct ReadView {
     view: View,
@@ -57,10 +59,51 @@ impl ReadView {
         self.row.begin..self.row.next
     }
 
+    /// Shows `events` and their index instead of the retained ones.
+    pub(crate) fn with_events(mut self, events: Range<SequenceNumber>) -> Self {
+        self.row.begin = events.start;
+        self.row.next = events.end;
+        self.row.sessions_written_at = events.end;
+        self
+    }
+
+    /// Returns the size of the retained records before `sequence`, rounded down to a mark.
+    pub(crate) fn bytes_before(&self, sequence: SequenceNumber) -> Result<u64, PartitionError> {
+        let mut bytes = self.row.appended_bytes;
+        if sequence < self.row.next {
+            let (from, to) = (mark::suffix(self.row.begin), mark::suffix(sequence.next()));
+            let found = self.scan(PARTITION, &from, &to, true, |suffix, value| {
+                Mark::decode(suffix, value).map(ControlFlow::Break)
+            })?;
+            bytes = found.break_value().map_or(0, |mark| mark.bytes);
+        }
+        Ok(bytes.saturating_sub(self.row.trimmed_bytes))
+    }
+
+    /// Returns about `bytes` of the batches that begin in `range`, as the rows of a chunk, and the next page's start.
+    pub(crate) fn event_page(
+        &self,
+        range: Range<SequenceNumber>,
+        bytes: usize,
+    ) -> Result<(BytesMut, SequenceNumber), PartitionError> {
+        let mut page = BytesMut::with_capacity(bytes + bytes / 4);
+        let mut next = range.start;
+        let (from, to) = (event::suffix(range.start), event::suffix(range.end));
+        let _ = self.scan(EVENT, &from, &to, false, |suffix, value| {
+            event::advance(&mut next, suffix, value)?;
+            chunk::put_row(&mut page, EVENT.0, suffix, value);
+            Ok(continue_if(page.len() < bytes))
+        })?;
+        if page.is_empty() && !range.is_empty() {
+            return Err(PartitionError::EventMissing(next));
+        }
+        Ok((page, next))
+    }
+
     /// Returns the key suffix at which a table's live rows begin. Rows of trimmed events may linger on disk.
     pub(crate) fn first_suffix(&self, table: TableId) -> Vec<u8> {
         if table == EVENT {
-            table::event::suffix(self.row.begin).to_vec()
+            event::suffix(self.row.begin).to_vec()
         } else {
             Vec::new()
         }
@@ -71,33 +114,40 @@ impl ReadView {
         table: TableId,
         suffix: &[u8],
     ) -> Result<Option<Bytes>, PartitionError> {
-        Ok(self.view.get(table, &self.prefix.key(suffix))?)
+        if self.is_staged(table, suffix) {
+            return Ok(None);
+        }
+        Ok(self
+            .view
+            .get(table, &self.prefix.of(table, suffix).key(suffix))?)
+    }
+
+    fn is_staged(&self, table: TableId, suffix: &[u8]) -> bool {
+        match table {
+            EVENT => suffix >= &event::suffix(self.row.next)[..],
+            PARTITION => window::is_after(suffix, self.row.sessions_written_at),
+            _ => false,
+        }
     }
 
     /// Calls `visit` with each row's key suffix and value, starting at `from`, until it returns `false`. Returns
-    /// whether the end of the table was reached.
+    /// whether the end of the table was reached. Skips the events and their index unless `with_stream` is set.
     pub(crate) fn walk(
         &self,
         table: TableId,
         from: &[u8],
+        with_stream: bool,
         mut visit: impl FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<bool, PartitionError> {
-        let mut is_complete = true;
-        self.view.scan(
-            table,
-            &self.prefix.key(from),
-            &self.prefix.end(),
-            |key, value| {
-                is_complete = visit(self.prefix.suffix(key), value);
-                let next = if is_complete {
-                    ControlFlow::Continue(())
-                } else {
-                    ControlFlow::Break(())
-                };
-                Ok::<_, PartitionError>(next)
-            },
-        )?;
-        Ok(is_complete)
+        for keys in self.prefix.key_ranges(table, from, with_stream) {
+            let flow = self.scan_keys(table, keys, false, |suffix, value| {
+                Ok(continue_if(visit(suffix, value)))
+            })?;
+            if flow.is_break() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Calls `visit` with the key suffix and value of each row in `from..to`, until it breaks. Bypasses the block
@@ -108,13 +158,30 @@ impl ReadView {
         from: &[u8],
         to: &[u8],
         reverse: bool,
+        visit: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<T>, PartitionError>,
+    ) -> Result<ControlFlow<T>, PartitionError> {
+        let prefix = self.prefix.of(table, from);
+        self.scan_keys(table, prefix.key(from)..prefix.key(to), reverse, visit)
+    }
+
+    fn scan_keys<T>(
+        &self,
+        table: TableId,
+        keys: Range<Vec<u8>>,
+        reverse: bool,
         mut visit: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<T>, PartitionError>,
     ) -> Result<ControlFlow<T>, PartitionError> {
-        let from = self.prefix.key(from);
-        let to = self.prefix.key(to);
+        let (from, mut to) = (keys.start, keys.end);
+        if table == EVENT {
+            to = to.min(self.prefix.stream().key(&event::suffix(self.row.next)));
+        }
         let mut result = ControlFlow::Continue(());
         let visit_row = |key: &[u8], value: &[u8]| {
-            let flow = visit(self.prefix.suffix(key), value)?;
+            let suffix = self.prefix.suffix(key);
+            if self.is_staged(table, suffix) {
+                return Ok(ControlFlow::Continue(()));
+            }
+            let flow = visit(suffix, value)?;
             Ok::<_, PartitionError>(flow.map_break(|found| result = ControlFlow::Break(found)))
         };
         if reverse {
@@ -129,12 +196,20 @@ impl ReadView {
     pub(crate) fn fingerprint(&self) -> Result<u64, PartitionError> {
         let mut digest = Digest::default();
         for table in PARTITION_TABLES {
-            self.walk(table, &self.first_suffix(table), |suffix, value| {
+            self.walk(table, &self.first_suffix(table), true, |suffix, value| {
                 add_row(&mut digest, table, suffix, value);
                 true
             })?;
         }
         Ok(digest.finish())
+    }
+}
+
+pub(crate) fn continue_if(condition: bool) -> ControlFlow<()> {
+    if condition {
+        ControlFlow::Continue(())
+    } else {
+        ControlFlow::Break(())
     }
 }
 

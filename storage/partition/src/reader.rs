@@ -43,9 +43,9 @@ use crate::position::Position;
 use crate::read_view::ReadView;
 use crate::scrub::PendingView;
 use crate::shared::{Published, Shared};
+use crate::table::BASE_TABLES;
 use crate::table::partition_row::PartitionRow;
 use crate::table::rows::Rows;
-use crate::table::{EVENT, PARTITION_TABLES};
 
 /// Reads a partition. Cheap to clone. Reading rows blocks on the disk.
 #[derive(Debug, Clone)]
@@ -127,14 +127,7 @@ impl Reader {
     /// # Errors
     /// Fails on a database error.
     pub fn approximate_bytes(&self) -> Result<u64, PartitionError> {
-        let prefix = self.shared.published().prefix;
-        let mut bytes = self.event_bytes();
-        for table in PARTITION_TABLES.into_iter().filter(|table| *table != EVENT) {
-            bytes += self
-                .store
-                .approximate_size(table, &prefix.start(), &prefix.end())?;
-        }
-        Ok(bytes)
+        self.read(|rows, _| Ok(self.event_bytes() + rows.disk_bytes(&BASE_TABLES, true)?))
     }
 
     pub(crate) fn row(&self) -> PartitionRow {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use roost_engine::{EngineError, StateStore};
 
 use crate::shared::Shared;
+use crate::table::prefix::Prefix;
 use crate::table::{self, EVENT};
 
 /// Less disk space than this is not worth a flush or a compaction.
@@ -28,14 +29,17 @@ impl TrimmedRange {
         shared: &Arc<Shared>,
     ) -> Result<Option<Self>, EngineError> {
         let published = shared.published();
+        // An empty replica may have staged events in an earlier copy.
+        if published.row.position.is_none() {
+            return Ok(None);
+        }
+        let stream = published.prefix.stream();
         let range = Self {
             store: store.clone(),
             shared: Arc::clone(shared),
-            from: published.prefix.first_copy().start(),
-            to: published
-                .prefix
-                .key(&table::event::suffix(published.row.begin)),
-            retained_end: published.prefix.end(),
+            from: Prefix::new(stream.group(), 0).start(),
+            to: stream.key(&table::event::suffix(published.row.begin)),
+            retained_end: stream.end(),
         };
         let has_grown = *shared.reclaimed_to.read() != range.to;
         Ok((has_grown && range.disk_bytes()? >= MIN_BYTES).then_some(range))

@@ -8,7 +8,7 @@ use crate::error::PartitionError;
 use crate::index_waiters::AwaitedView;
 use crate::read_view::add_row;
 use crate::shared::ExportGuard;
-use crate::table::PARTITION_TABLES;
+use crate::table::{EVENT, PARTITION_TABLES};
 
 /// Where a slice begins; by default at the first row.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -33,6 +33,21 @@ pub struct PendingView {
     pub(crate) _guard: ExportGuard,
 }
 
+#[doc(hidden)]
+impl RowCursor {
+    pub fn is_in_events(&self) -> bool {
+        PARTITION_TABLES.get(usize::from(self.table)) == Some(&EVENT)
+    }
+
+    /// Returns the start of the next table.
+    pub fn next_table(&self) -> Self {
+        Self {
+            table: self.table.saturating_add(1),
+            suffix: Vec::new(),
+        }
+    }
+}
+
 impl PendingView {
     /// Checksums about `bytes` of rows, starting at `from`. Returns `None` if the entry has not been applied yet.
     ///
@@ -54,7 +69,7 @@ impl PendingView {
             if number == from.table {
                 first = first.max(from.suffix.clone());
             }
-            view.walk(table, &first, |suffix, value| {
+            view.walk(table, &first, true, |suffix, value| {
                 if read >= bytes {
                     next = Some(RowCursor {
                         table: number,

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use roost_model::memory::Buffer;
 
 use crate::change_feed::ChangeFeeds;
 use crate::desired_change_buffer::DesiredChangeBuffer;
 use crate::index_waiters::IndexWaiters;
 use crate::sessions::Sessions;
+use crate::staging::Staging;
 use crate::table::partition_row::PartitionRow;
 use crate::table::prefix::Prefix;
 use crate::table::window::OpenWindow;
@@ -29,6 +30,8 @@ pub(crate) struct Shared {
     /// The size of the file content that was recorded since the replica was opened. It is ahead of the store too.
     pub(crate) file_bytes_written: AtomicU64,
     exports: AtomicUsize,
+    /// Locked while entries are applied or a snapshot is adopted, and while events are staged.
+    pub(crate) staging: Mutex<Staging>,
     /// The key below which the files of trimmed events were last dropped.
     pub(crate) reclaimed_to: RwLock<Vec<u8>>,
 }
@@ -51,6 +54,7 @@ impl Shared {
         published: Published,
         sessions: Sessions,
         open_window: OpenWindow,
+        staging: Staging,
     ) -> Arc<Self> {
         let shared = Arc::new(Self {
             published: RwLock::new(published),
@@ -62,6 +66,7 @@ impl Shared {
             expired_messages: AtomicU64::new(0),
             file_bytes_written: AtomicU64::new(0),
             exports: AtomicUsize::new(0),
+            staging: Mutex::new(staging),
             reclaimed_to: RwLock::default(),
         });
         Buffer::DesiredChanges.track(&shared, |shared| shared.desired_changes.read().bytes());

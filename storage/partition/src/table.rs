@@ -16,6 +16,7 @@
 //!                 9                             Slots
 //!                 10                            SiteMode, unless it is the default
 //!  0  partition   (no copy, no suffix)          pointer: the current copy
+//!  0  partition   (no copy) 0                   StagedEvents
 //!  1  identity    identity key                  IdentityRecord
 //!  2  session     identity key                  SessionState
 //!  3  event       base sequence number u64 BE   batch header, records
@@ -30,7 +31,8 @@
 //! ```
 //!
 //! A group has one *current* copy of its data. A snapshot is staged as the next copy and becomes current when the
-//! pointer is updated; rows of any other copy are garbage.
+//! pointer is updated; rows of any other copy are garbage. From level 9, the *stream* (the events and their index) can stay
+//! in an earlier copy, so that a snapshot need not bring it again.
 //!
 //! Ids and tags are never reused. Values begin with a version byte.
 
@@ -55,12 +57,15 @@ pub(crate) mod rows;
 pub(crate) mod session;
 pub(crate) mod site;
 pub(crate) mod slot;
+pub(crate) mod staged;
 pub(crate) mod target_record;
 pub(crate) mod topic_postings;
 pub(crate) mod twin;
 pub(crate) mod window;
 
-use roost_engine::{TableId, TableSpec};
+use roost_engine::{StateStore, TableId, TableSpec};
+
+use crate::error::PartitionError;
 
 /// The partition's own rows.
 pub(crate) const PARTITION: TableId = TableId(0);
@@ -152,6 +157,14 @@ pub fn tables() -> Vec<TableSpec> {
         small("feedback"),
         small("index"),
     ]
+}
+
+/// Compresses events with zstd from now on, which needs level 9.
+///
+/// # Errors
+/// Fails on a database error.
+pub fn enable_zstd(store: &StateStore) -> Result<(), PartitionError> {
+    Ok(store.enable_zstd(EVENT)?)
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ mod backups;
 mod bulk;
 mod checkpoints;
 mod edge;
+mod event_copies;
 mod events;
 mod feedback;
 mod files;

@@ -166,7 +166,7 @@ impl<'a> Transaction<'a> {
     }
 
     pub(crate) fn put_unread(&mut self, table: TableId, suffix: &[u8], value: &[u8]) {
-        self.batch.put(table, &self.rows.prefix.key(suffix), value);
+        self.batch.put(table, &self.rows.key(table, suffix), value);
     }
 
     /// Like [`Transaction::put_unread`], for a value that is `head` followed by a long `body`.
@@ -177,16 +177,16 @@ impl<'a> Transaction<'a> {
         head: &[u8],
         body: &[u8],
     ) {
-        let key = self.rows.prefix.key(suffix);
+        let key = self.rows.key(table, suffix);
         self.batch.put_concatenated(table, &key, head, body);
     }
 
     pub(crate) fn delete_unread(&mut self, table: TableId, suffix: &[u8]) {
-        self.batch.delete(table, &self.rows.prefix.key(suffix));
+        self.batch.delete(table, &self.rows.key(table, suffix));
     }
 
     pub(crate) fn delete_range_unread(&mut self, table: TableId, from: &[u8], to: &[u8]) {
-        let prefix = self.rows.prefix;
+        let prefix = self.rows.prefix.of(table, from);
         self.batch
             .delete_range(table, &prefix.key(from), &prefix.key(to));
     }

@@ -1,6 +1,6 @@
 //! Appends to and trims the event stream.
 
-use roost_model::{BatchError, BatchHeader, Level, SequenceNumber, Timestamp};
+use roost_model::{BatchError, BatchHeader, Level, Record, SequenceNumber, Timestamp};
 
 use super::Context;
 use crate::error::PartitionError;
@@ -8,18 +8,46 @@ use crate::table::mark::{self, Mark};
 use crate::table::window::{self, OpenWindow, Window};
 use crate::table::{self, EVENT, PARTITION, SESSION};
 
+/// From level 9, only a batch of one record is larger. A device's history reads a whole batch for each message.
+const MAX_BATCH_BYTES: usize = 8 << 10;
+
 impl Context<'_> {
     /// Returns the enqueue time for new events: the envelope's time, clamped to be monotonic.
     pub(crate) fn enqueue_time(&self) -> Timestamp {
         self.at.max(self.row.last_enqueued_at)
     }
 
-    /// Stores `count` encoded records as one batch and returns the first sequence number.
+    /// Stores `count` encoded records and returns the first sequence number.
     pub(crate) fn store_events(
         &mut self,
         count: u32,
         records: &[u8],
     ) -> Result<SequenceNumber, PartitionError> {
+        let base = self.row.next;
+        let (mut left, mut rest) = (count, records);
+        if self.level >= Level::V0_6 && records.len() > MAX_BATCH_BYTES {
+            let (mut taken, mut bytes) = (0, 0);
+            for (_, record) in Record::frames(records) {
+                if taken > 0 && bytes + record.len() > MAX_BATCH_BYTES {
+                    self.store_batch(taken, &rest[..bytes])?;
+                    (left, rest) = (left - taken, &rest[bytes..]);
+                    (taken, bytes) = (0, 0);
+                }
+                (taken, bytes) = (taken + 1, bytes + record.len());
+            }
+        }
+        self.store_batch(left, rest)?;
+        self.tally.stored(count, records.len());
+        let row = &self.row;
+        if row.next.get() - row.sessions_written_at.get() >= self.cadence.events
+            || row.appended_bytes - row.sessions_written_bytes >= self.cadence.bytes
+        {
+            self.write_sessions();
+        }
+        Ok(base)
+    }
+
+    fn store_batch(&mut self, count: u32, records: &[u8]) -> Result<(), PartitionError> {
         debug_assert!(count > 0, "two batches would have the same key");
         let base = self.row.next;
         let header = BatchHeader::new(base, self.enqueue_time(), count);
@@ -34,14 +62,7 @@ impl Context<'_> {
         self.row.next = next;
         self.row.last_enqueued_at = header.enqueued_at;
         self.row.appended_bytes += records.len() as u64;
-        self.tally.stored(count, records.len());
-        let row = &self.row;
-        if row.next.get() - row.sessions_written_at.get() >= self.cadence.events
-            || row.appended_bytes - row.sessions_written_bytes >= self.cadence.bytes
-        {
-            self.write_sessions();
-        }
-        Ok(base)
+        Ok(())
     }
 
     /// Writes the dirty session rows and a [`Mark`], and closes the current window (a range of events) of the

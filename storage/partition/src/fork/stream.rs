@@ -91,7 +91,7 @@ fn close_window(
     window.range.end = next;
     // The cluster's level is unknown here, so the window gets no topic postings.
     for (suffix, value) in window.into_rows(Level::V0_4) {
-        batch.put(PARTITION, &rows.prefix.key(&suffix), &value);
+        batch.put(PARTITION, &rows.key(PARTITION, &suffix), &value);
     }
     Ok(())
 }
@@ -112,15 +112,18 @@ pub(super) fn skip_event_numbers(
         row.begin = next;
         row.next = next;
     } else {
-        let key = |suffix: &[u8]| rows.prefix.key(suffix);
         while row.next < next {
             let count = u32::try_from(next.get() - row.next.get()).unwrap_or(u32::MAX);
             let gap = BatchHeader::new(row.next, row.last_enqueued_at, count);
             let value = event::encode_header(&gap);
-            batch.put(EVENT, &key(&event::suffix(row.next)), &value);
+            batch.put(EVENT, &rows.key(EVENT, &event::suffix(row.next)), &value);
             row.next = gap.next_sequence();
         }
-        batch.put(PARTITION, &key(&mark::suffix(next)), &end.encode());
+        batch.put(
+            PARTITION,
+            &rows.prefix.key(&mark::suffix(next)),
+            &end.encode(),
+        );
     }
     row.sessions_written_at = end.sequence;
     row.sessions_written_bytes = end.bytes;

@@ -1,14 +1,16 @@
 //! Installs another replica's snapshot.
 
+use std::sync::Arc;
+
 use roost_engine::Batch;
 
 use super::{Partition, recovery};
 use crate::desired_change_buffer::DesiredChangeBuffer;
 use crate::error::{PartitionError, SnapshotError};
 use crate::import::Import;
-use crate::table::pointer;
-use crate::table::prefix::Prefix;
 use crate::table::rows::Rows;
+use crate::table::staged::StagedEvents;
+use crate::table::{pointer, window};
 
 impl Partition {
     /// Replaces the whole state by a finished import.
@@ -22,14 +24,19 @@ impl Partition {
     pub fn adopt(&mut self, import: Import) -> Result<(), PartitionError> {
         let staged = import.into_staged()?;
         if staged.applied.position < self.applied.position
-            || staged.copy != self.copy.saturating_add(1)
+            || staged.prefix.copy() != self.rows.prefix.copy().saturating_add(1)
         {
             return Err(SnapshotError::Stale.into());
         }
         let store = self.rows.store.clone();
-        let old = self.rows.prefix;
-        let new = Prefix::new(self.group, staged.copy);
-        recovery::clear(&store, &new.start(), &new.end(), true)?;
+        let new = staged.prefix;
+        let shared = Arc::clone(&self.shared);
+        let mut staging = shared.staging.lock();
+        match &staged.events {
+            Some(events) => staging.check(&events.claim)?,
+            None => staging.discard(&self.rows, &self.row)?,
+        }
+        staging.clear_unused(&self.rows, &self.row, true)?;
         store.ingest_with_prefix(&new.start(), staged.files)?;
         let rows = Rows {
             store: store.clone(),
@@ -41,12 +48,14 @@ impl Partition {
         }
 
         let mut batch = Batch::default();
-        pointer::put(&mut batch, self.group, staged.copy);
+        pointer::put(&mut batch, new);
+        StagedEvents::put(&mut batch, self.group, None);
+        window::retain(&rows, loaded.row.begin, loaded.row.next, &mut batch)?;
         store.write(batch)?;
         store.flush()?;
 
         self.rows = rows;
-        self.copy = staged.copy;
+        staging.events = None;
         self.row = loaded.row;
         self.site = loaded.site;
         self.applied = loaded.applied;
@@ -62,7 +71,6 @@ impl Partition {
         }
         (self.settings.on_append)(self.row.next);
         tracing::info!(group = self.group.0, position = ?self.row.position, "snapshot adopted");
-        recovery::clear(&store, &old.start(), &old.end(), !self.shared.has_exports())?;
-        Ok(())
+        staging.clear_unused(&self.rows, &self.row, !shared.has_exports())
     }
 }

@@ -76,6 +76,16 @@ impl Partition {
         &mut self,
         mut entries: IntoIter<(Position, Payload)>,
     ) -> Result<Vec<Vec<OperationResult>>, PartitionError> {
+        let shared = Arc::clone(&self.shared);
+        let mut staging = shared.staging.lock();
+        // The log may continue with other events than the staged ones.
+        if entries
+            .as_slice()
+            .last()
+            .is_some_and(|(last, _)| !staging.includes(*last))
+        {
+            staging.discard(&self.rows, &self.row)?;
+        }
         let prepared = self.prepare(&mut entries)?;
         let mut results = self.commit(prepared)?;
         while !entries.as_slice().is_empty() {

@@ -1,18 +1,21 @@
-//! Reads for a backup; [`crate::backup`] has the format.
+//! Reads for [backups](crate::backup) and other copies.
 
 use std::ops::Range;
+use std::path::Path;
 
-use bytes::{Bytes, BytesMut};
-use roost_model::{BatchHeader, SequenceNumber};
+use bytes::Bytes;
+use roost_engine::DamagedFile;
+use roost_model::SequenceNumber;
 
 use super::Reader;
-use crate::chunk;
 use crate::error::PartitionError;
+use crate::event_copy::HeldEvents;
 use crate::export::Export;
 use crate::read_view::ReadView;
+use crate::repair::EventRepair;
 use crate::table::site::SiteMode;
 use crate::table::slot::{self, Slots};
-use crate::table::{BACKUP_TABLES, BASE_TABLES, EVENT, PARTITION, event};
+use crate::table::{BACKUP_TABLES, BASE_TABLES, PARTITION};
 
 impl Reader {
     /// Exports the current state, except events and indexes.
@@ -66,21 +69,33 @@ impl Reader {
         if from >= range.end {
             return Ok(None);
         }
-        let mut page = BytesMut::with_capacity(bytes + bytes / 4);
-        let mut next = from;
-        view.walk(EVENT, &event::suffix(from), |suffix, value| {
-            let header = BatchHeader::decode(value).ok();
-            let Some(header) = header.filter(|header| header.base_sequence == next) else {
-                return false;
-            };
-            chunk::put_row(&mut page, EVENT.0, suffix, value);
-            next = header.next_sequence();
-            next < range.end && page.len() < bytes
-        })?;
-        if page.is_empty() {
-            Err(PartitionError::EventMissing(from))
-        } else {
-            Ok(Some((page.freeze(), next)))
-        }
+        let (page, next) = view.event_page(from..range.end, bytes)?;
+        Ok(Some((page.freeze(), next)))
+    }
+}
+
+#[doc(hidden)]
+impl Reader {
+    /// Describes the events that a snapshot need not bring, for [`Export::resume`].
+    ///
+    /// # Errors
+    /// Fails on a database error or corrupt rows.
+    pub fn held_events(&self) -> Result<HeldEvents, PartitionError> {
+        let staging = self.shared.staging.lock();
+        let (view, own_end) = self.read(|rows, row| staging.view(rows, row))?;
+        drop(staging);
+        HeldEvents::read(&view, own_end)
+    }
+
+    /// Begins to repair a file in the directory `staging`. Returns `None` unless it holds this replica's events.
+    ///
+    /// # Errors
+    /// Fails on a file error.
+    pub fn repair_events(
+        &self,
+        file: &DamagedFile,
+        staging: &Path,
+    ) -> Result<Option<EventRepair>, PartitionError> {
+        EventRepair::begin(&self.store, self.shared.published(), file, staging)
     }
 }

@@ -55,7 +55,7 @@ impl RegistryView {
         let mut records = Vec::new();
         let mut size = 0;
         let mut next = None;
-        self.view.walk(IDENTITY, &from, |suffix, record| {
+        self.view.walk(IDENTITY, &from, false, |suffix, record| {
             if size >= bytes {
                 next = Some(suffix.to_vec());
                 return false;

@@ -58,15 +58,12 @@ impl Reader {
                 MIN_RATE_PERIOD
             };
             let seconds = now.since(since).max(min_period).as_secs_f64();
-            let (start, end) = (rows.prefix.start(), rows.prefix.end());
-            let sizes =
-                PARTITION_TABLES.map(|table| self.store.approximate_size(table, &start, &end));
             Ok(EventUsage {
                 history: now.since(oldest),
                 is_trimmed,
                 bytes: row.appended_bytes - row.trimmed_bytes,
                 bytes_per_second: row.appended_bytes.saturating_sub(bytes_before) as f64 / seconds,
-                disk_bytes: sizes.into_iter().sum::<Result<_, _>>()?,
+                disk_bytes: rows.disk_bytes(&PARTITION_TABLES, true)?,
             })
         })
     }

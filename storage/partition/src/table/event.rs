@@ -26,14 +26,34 @@ pub(crate) fn is_gap(batch: &StoredBatch) -> bool {
 
 /// Decodes a row and checks that its key matches its header.
 pub(crate) fn decode(suffix: &[u8], value: Bytes) -> Result<StoredBatch, PartitionError> {
-    let batch = StoredBatch::decode(value).map_err(|error| PartitionError::row("event", error))?;
-    if self::suffix(batch.header.base_sequence) != suffix {
+    decode_header(suffix, &value)?;
+    StoredBatch::decode(value).map_err(|error| PartitionError::row("event", error))
+}
+
+/// Like [`decode`], for the header alone.
+pub(crate) fn decode_header(suffix: &[u8], value: &[u8]) -> Result<BatchHeader, PartitionError> {
+    let header = BatchHeader::decode(value).map_err(|error| PartitionError::row("event", error))?;
+    if self::suffix(header.base_sequence) != suffix {
         return Err(PartitionError::row(
             "event",
             "a batch's key does not match its header",
         ));
     }
-    Ok(batch)
+    Ok(header)
+}
+
+/// Checks that a row begins at `next`, and advances `next` past it.
+pub(crate) fn advance(
+    next: &mut SequenceNumber,
+    suffix: &[u8],
+    value: &[u8],
+) -> Result<(), PartitionError> {
+    let header = decode_header(suffix, value)?;
+    if header.base_sequence != *next {
+        return Err(PartitionError::EventMissing(*next));
+    }
+    *next = header.next_sequence();
+    Ok(())
 }
 
 /// Returns the batches whose first event is in `from..to`, ascending.

@@ -24,12 +24,33 @@ impl Rows {
     pub(crate) fn current(store: &StateStore, group: GroupId) -> Result<Self, PartitionError> {
         Ok(Self {
             store: store.clone(),
-            prefix: Prefix::new(group, pointer::read(store, group)?),
+            prefix: pointer::read(store, group)?,
         })
     }
 
+    pub(crate) fn key(&self, table: TableId, suffix: &[u8]) -> Vec<u8> {
+        self.prefix.of(table, suffix).key(suffix)
+    }
+
+    /// Estimates the size on disk of the flushed rows of `tables`, with or without the events and their index.
+    pub(crate) fn disk_bytes(
+        &self,
+        tables: &[TableId],
+        with_stream: bool,
+    ) -> Result<u64, EngineError> {
+        let mut bytes = 0;
+        for table in tables {
+            for keys in self.prefix.key_ranges(*table, &[], with_stream) {
+                bytes += self
+                    .store
+                    .approximate_size(*table, &keys.start, &keys.end)?;
+            }
+        }
+        Ok(bytes)
+    }
+
     pub(crate) fn get(&self, table: TableId, suffix: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        self.store.get(table, &self.prefix.key(suffix))
+        self.store.get(table, &self.key(table, suffix))
     }
 
     /// Writes one row of a group that is not open.
@@ -40,14 +61,14 @@ impl Rows {
         value: &[u8],
     ) -> Result<(), PartitionError> {
         let mut batch = Batch::default();
-        batch.put(table, &self.prefix.key(suffix), value);
+        batch.put(table, &self.key(table, suffix), value);
         Ok(self.store.write(batch)?)
     }
 
     /// Deletes one row of a group that is not open.
     pub(crate) fn delete(&self, table: TableId, suffix: &[u8]) -> Result<(), PartitionError> {
         let mut batch = Batch::default();
-        batch.delete(table, &self.prefix.key(suffix));
+        batch.delete(table, &self.key(table, suffix));
         Ok(self.store.write(batch)?)
     }
 
@@ -58,8 +79,8 @@ impl Rows {
         from: &[u8],
         to: &[u8],
     ) -> impl Iterator<Item = Result<Row, PartitionError>> + use<'s> {
-        let from = self.prefix.key(from);
-        let to = self.prefix.key(to);
+        let prefix = self.prefix.of(table, from);
+        let (from, to) = (prefix.key(from), prefix.key(to));
         self.scan_keys(table, &from, &to)
     }
 
@@ -69,8 +90,8 @@ impl Rows {
         table: TableId,
         from: &[u8],
     ) -> impl Iterator<Item = Result<Row, PartitionError>> + use<'s> {
-        let from = self.prefix.key(from);
-        self.scan_keys(table, &from, &self.prefix.end())
+        let ranges = self.prefix.key_ranges(table, from, true).into_iter();
+        ranges.flat_map(move |keys| self.scan_keys(table, &keys.start, &keys.end))
     }
 
     fn scan_keys<'s>(
@@ -93,8 +114,8 @@ impl Rows {
         from: &[u8],
         to: &[u8],
     ) -> Result<Option<Row>, EngineError> {
-        let from = self.prefix.key(from);
-        let to = self.prefix.key(to);
+        let prefix = self.prefix.of(table, from);
+        let (from, to) = (prefix.key(from), prefix.key(to));
         let row = self.store.last_before(table, &from, &to)?;
         Ok(row.map(|(key, value)| (self.prefix.suffix(&key).into(), value)))
     }

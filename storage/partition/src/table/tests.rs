@@ -146,16 +146,16 @@ fn the_pointer_reads_back_and_is_zero_before_it_is_written() {
     let dir = tempfile::TempDir::new().unwrap();
     let store = StateStore::open(dir.path(), &tables(), StateOptions::default()).unwrap();
     let group = GroupId(7);
-    assert_eq!(pointer::read(&store, group).unwrap(), 0);
-    let mut batch = Batch::default();
-    pointer::put(&mut batch, group, 5);
-    store.write(batch).unwrap();
-    assert_eq!(pointer::read(&store, group).unwrap(), 5);
-    let value = store
-        .get(PARTITION, &group.0.to_be_bytes())
-        .unwrap()
-        .unwrap();
-    assert_eq!(hex(&value), "0105");
+    assert_eq!(pointer::read(&store, group).unwrap().copy(), 0);
+    for (stream, bytes) in [(5, "0105"), (3, "020503")] {
+        let prefix = super::prefix::Prefix::new(group, 5).with_stream(stream);
+        let mut batch = Batch::default();
+        pointer::put(&mut batch, prefix);
+        store.write(batch).unwrap();
+        assert_eq!(pointer::read(&store, group).unwrap(), prefix);
+        let value = store.get(PARTITION, &group.0.to_be_bytes()).unwrap();
+        assert_eq!(hex(&value.unwrap()), bytes);
+    }
 }
 
 #[test]

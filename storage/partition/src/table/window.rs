@@ -16,6 +16,7 @@
 
 use std::ops::Range;
 
+use roost_engine::Batch;
 use roost_model::{BatchHeader, Level, Record, SequenceNumber, codec};
 
 use super::rows::Rows;
@@ -24,7 +25,7 @@ use super::{PARTITION, identity};
 use crate::digest::Digest;
 use crate::error::PartitionError;
 
-pub(crate) const TAG: u8 = 8;
+pub(crate) const TAG: u8 = super::prefix::INDEX_TAG;
 const VERSION: u8 = 1;
 /// The version of a window's row if the window has topic postings.
 const TOPICS_VERSION: u8 = 2;
@@ -144,6 +145,52 @@ fn first_match(
         let base = first.checked_add(posting >> 32)?;
         (base >= from && predicate(posting as u32)).then_some(base)
     })
+}
+
+/// Returns whether a row of the table belongs to a window after `boundary`, at which a window ends.
+pub(crate) fn is_after(suffix: &[u8], boundary: SequenceNumber) -> bool {
+    let boundary = &boundary.get().to_be_bytes()[..];
+    match suffix {
+        [TAG, BUCKETS, end @ ..] => end > boundary,
+        [TAG, _, first @ ..] => first >= boundary,
+        _ => false,
+    }
+}
+
+/// Deletes all windows except those that end after `after` and at or before `until`. The batch does not grow with their
+/// number.
+pub(crate) fn retain(
+    rows: &Rows,
+    after: SequenceNumber,
+    until: SequenceNumber,
+    batch: &mut Batch,
+) -> Result<(), PartitionError> {
+    const END: SequenceNumber = SequenceNumber(u64::MAX - 1);
+    let boundary = |at| {
+        Window::first_ending_after(rows, at)
+            .map(|found| found.map_or(END, |window| window.range.start))
+    };
+    let ranges = [
+        boundary(SequenceNumber::FIRST)?..boundary(after)?,
+        boundary(until)?..END,
+    ];
+    for range in ranges.iter().filter(|range| !range.is_empty()) {
+        let mut delete = |from: KeySuffix, to: KeySuffix| {
+            batch.delete_range(
+                PARTITION,
+                &rows.key(PARTITION, &from),
+                &rows.key(PARTITION, &to),
+            );
+        };
+        delete(suffix(range.start.next()), suffix(range.end.next()));
+        for bucket in (0..BUCKETS).flat_map(|bucket| [bucket, FIRST_TOPIC_BUCKET + bucket]) {
+            delete(
+                bucket_suffix(bucket, range.start),
+                bucket_suffix(bucket, range.end),
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Checks that a row decodes.

@@ -1,0 +1,77 @@
+//! Replaces a damaged file of events with the same rows from another replica.
+
+use std::ops::Range;
+use std::path::Path;
+
+use bytes::Bytes;
+use roost_engine::{DamagedFile, FileRepair, StateStore};
+use roost_model::SequenceNumber;
+
+use crate::chunk;
+use crate::error::PartitionError;
+use crate::shared::Published;
+use crate::table::event;
+use crate::table::prefix::Prefix;
+
+/// Collects the retained events of a damaged file.
+#[derive(Debug)]
+pub struct EventRepair {
+    file: FileRepair,
+    prefix: Prefix,
+    missing: Range<SequenceNumber>,
+}
+
+impl EventRepair {
+    /// Returns `None` unless all rows of the file are this replica's events, retained or trimmed.
+    pub(crate) fn begin(
+        store: &StateStore,
+        Published { prefix, row }: Published,
+        file: &DamagedFile,
+        staging: &Path,
+    ) -> Result<Option<Self>, PartitionError> {
+        let prefix = prefix.stream();
+        if file.first_key[..] < prefix.start()[..]
+            || file.last_key >= prefix.key(&event::suffix(row.next))
+        {
+            return Ok(None);
+        }
+        let sequence_of = |key: &[u8]| {
+            let bytes = prefix.suffix(key).first_chunk().copied();
+            SequenceNumber(bytes.map_or(0, u64::from_be_bytes))
+        };
+        Ok(Some(Self {
+            missing: sequence_of(&file.first_key).max(row.begin)
+                ..sequence_of(&file.last_key).next(),
+            file: store.repair_file(file, staging)?,
+            prefix,
+        }))
+    }
+
+    /// Returns the events that are still needed.
+    pub fn missing(&self) -> Range<SequenceNumber> {
+        self.missing.clone()
+    }
+
+    /// Adds a page of [`Reader::backup_events`](crate::Reader::backup_events).
+    ///
+    /// # Errors
+    /// Fails if the page does not begin with the first missing event, or on a file error.
+    pub fn push(&mut self, mut page: Bytes) -> Result<(), PartitionError> {
+        while let Some((_, suffix, value)) = chunk::take_row(&mut page)? {
+            event::advance(&mut self.missing.start, &suffix, &value)?;
+            self.file.put(&self.prefix.key(&suffix), &value)?;
+        }
+        Ok(())
+    }
+
+    /// Replaces the file. Returns `false`, and can be repeated, if an open view prevents that.
+    ///
+    /// # Errors
+    /// Fails if events are missing, or on a database error.
+    pub fn install(&mut self) -> Result<bool, PartitionError> {
+        if !self.missing.is_empty() {
+            return Err(PartitionError::EventMissing(self.missing.start));
+        }
+        Ok(self.file.install()?)
+    }
+}
