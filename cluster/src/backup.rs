@@ -39,6 +39,8 @@ const NO_EVENT_INDEX_VERSION: u8 = 4;
 /// The version of a request that holds one of the other versions and its part, and asks for compressed chunks. Since
 /// level 9.
 const COMPRESSED_VERSION: u8 = 5;
+/// The request version for a base without the index of events. Since level 9.
+const BASE_NO_EVENT_INDEX_VERSION: u8 = 6;
 /// How long a replica may take to confirm that it is up to date.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 const PAGE_BYTES: usize = 512 << 10;
@@ -134,12 +136,14 @@ impl Hub {
     pub async fn rows_without_event_index(
         &self,
         partition: PartitionId,
+        is_base: bool,
     ) -> Result<mpsc::Receiver<Bytes>, SlotError> {
         let is_known = self.shared().meta_state().level >= Level::V0_6;
-        let version = if is_known {
-            NO_EVENT_INDEX_VERSION
-        } else {
-            VERSION
+        let version = match (is_known, is_base) {
+            (true, true) => BASE_NO_EVENT_INDEX_VERSION,
+            (true, false) => NO_EVENT_INDEX_VERSION,
+            (false, true) => return self.base_rows(partition).await,
+            (false, false) => VERSION,
         };
         let chunks = self
             .backup_any_replica(BackupPart::Rows(partition), version)
@@ -229,6 +233,9 @@ impl Hub {
                 let reader = reader(*id).await?;
                 let export = blocking::run(move || match version {
                     BASE_VERSION => reader.base_rows(),
+                    BASE_NO_EVENT_INDEX_VERSION => {
+                        reader.base_rows().map(Export::without_event_index)
+                    }
                     NO_EVENT_INDEX_VERSION => reader.backup_rows().map(Export::without_event_index),
                     _ => reader.backup_rows(),
                 })

@@ -37,9 +37,10 @@ use crate::clock::Clock;
 use crate::config::{ClusterSettings, StorageConfig};
 use crate::control::{
     addresses, bootstrap, clock_sync, disk_probe, disk_space, divergence, drain, failover, healing,
-    hosting, maintenance, membership, missing_files, moves, other_cluster, reclaim, watchdog,
+    hosting, maintenance, membership, missing_files, moves, other_cluster, watchdog,
 };
 use crate::disk::Disks;
+use crate::event_files;
 use crate::ids::{FIRST_HUB, META_GROUP};
 use crate::inbound::Inbound;
 use crate::lateness::{Lateness, SAMPLE_INTERVAL};
@@ -382,7 +383,8 @@ impl Shared {
     fn spawn_disk_tasks(self: &Arc<Shared>, reserve: Option<u64>) {
         self.spawn(disk_space::run(self.clone(), reserve));
         self.spawn(disk_space::give_up_leaderships(self.clone()));
-        self.spawn(reclaim::run(self.clone()));
+        self.spawn(event_files::enable_zstd(self.clone()));
+        self.spawn(event_files::run(self.clone()));
         self.spawn_on(&self.serving, disks::run(self.clone()));
         missing_files::watch(self);
     }

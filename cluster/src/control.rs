@@ -20,7 +20,6 @@ pub(crate) mod moves;
 pub(crate) mod other_cluster;
 pub(crate) mod propose;
 pub(crate) mod quorum_loss;
-pub(crate) mod reclaim;
 pub(crate) mod removal;
 pub(crate) mod report;
 pub(crate) mod server_certificates;

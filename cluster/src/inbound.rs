@@ -22,7 +22,7 @@ use crate::net::peer_call::serve;
 use crate::net::refusal::{MALFORMED, NOT_READY, refused};
 use crate::net::rpc::{Acceptor, Refused, Responder, Stream};
 use crate::observe::{comparing, disks, scrub};
-use crate::recovery::hub_rescue;
+use crate::recovery::{hub_rescue, receive_events};
 use crate::replica::confirm;
 use crate::shared::{Cluster, Shared};
 use crate::site;
@@ -135,6 +135,9 @@ impl Acceptor for Inbound {
                     server.snapshot(header, stream, disk_bytes, rate_of).await;
                 });
             }
+            message_kinds::STAGE_EVENTS => {
+                spawn_boxed(receive_events(shared, header, stream));
+            }
             message_kinds::CONNECTIONS => {
                 spawn_boxed(addresses::receive_connections(shared, header, stream));
             }
@@ -224,6 +227,9 @@ async fn handle_slow_call(
             })
             .await
         }
+        message_kinds::ERASE_EXCEPT_EVENTS => {
+            hosting::replacement::handle_except_events(shared, payload).await
+        }
         message_kinds::DRAIN => {
             serve(payload, |call| drain::handle_request(shared, from, call)).await
         }
@@ -235,6 +241,9 @@ async fn handle_slow_call(
         }
         message_kinds::DISK_REPORT => {
             serve(payload, |call| disks::handle_request(shared, call)).await
+        }
+        message_kinds::HELD_EVENTS => {
+            serve(payload, |call| hosting::handle_held_events(shared, call)).await
         }
         message_kinds::SCRUB => serve(payload, |call| scrub::handle_request(shared, call)).await,
         message_kinds::FORK => {
@@ -281,6 +290,9 @@ fn on_hub_stream(cluster: &Cluster, from: NodeId, kind: u8, header: Bytes, strea
             }
         }
         message_kinds::LOG_PAGE => drop(spawn_boxed(slot::log::serve_peer(hub, header, stream))),
+        message_kinds::MISSING_EVENTS => {
+            spawn_boxed(site::events::serve_peer(hub, header, stream));
+        }
         message_kinds::BACKUP => drop(spawn_boxed(backup::serve_peer(hub, header, stream))),
         kind => tracing::warn!(%from, kind, "a stream of an unknown kind is reset"),
     }

@@ -36,6 +36,7 @@ mod config;
 mod control;
 mod disk;
 mod drains;
+mod event_files;
 mod hub;
 mod ids;
 mod inbound;

@@ -387,6 +387,8 @@ tests:
       - { series: 'roost_hub_refusing_events{instance="n1",hub="brief"}', values: 0+0x158 1 0+0x40 }
       - { series: 'roost_early_trims_total{instance="n1",hub="h"}', values: 1+1x200 }
       - { series: 'roost_hub_retention_limited{instance="n1",hub="h"}', values: 1+0x200 }
+      - { series: 'roost_storage_repaired_files_total{instance="n1"}', values: 0+0x20 1+0x180 }
+      - { series: 'roost_storage_repaired_files_total{instance="n2"}', values: 0+0x200 }
       - { series: 'roost_storage_file_removed{instance="n1"}', values: 1+0x200 }
       - { series: 'roost_storage_file_removed{instance="n2"}', values: 0+0x200 }
     alert_rule_test:
@@ -415,6 +417,12 @@ tests:
           - exp_labels: { severity: warning, hub: h }
             exp_annotations:
               summary: "retention.partition_size of h is too small for its retention.age; `roost cluster status` suggests a size"
+      - alertname: RoostEventsDamaged
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: n1 }
+            exp_annotations:
+              summary: "n1 has found damaged events: check its disk, and `roost cluster status` for the repair"
       - alertname: RoostDataFileRemoved
         eval_time: 40m
         exp_alerts:

@@ -87,6 +87,11 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "another program has removed a database file of {{ $labels.instance }}; `roost cluster status` names it"
+      - alert: RoostEventsDamaged
+        expr: roost_storage_damaged_files > 0 or increase(roost_storage_repaired_files_total[1d]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has found damaged events: check its disk, and `roost cluster status` for the repair"
       - alert: RoostOpenFilesNearLimit
         expr: roost_connection_files > 0.9 * roost_connection_files_allowed
         for: 5m

@@ -14,8 +14,6 @@ use crate::node::files::RepairProgress;
 
 /// How long a check waits for a repair pass. After that it reports the progress so far.
 pub(super) const PASS_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a verification reads files. After that, it checks only that the remaining files exist.
-const READ_BUDGET: Duration = Duration::from_secs(600);
 const FULL_PASS_TIMEOUT: Duration = Duration::from_secs(300);
 
 pub(crate) async fn defects(context: &Context, check: Check) -> Vec<Defect> {
@@ -62,10 +60,7 @@ async fn defect(context: &Context, replica: &PartitionHandle, check: Check) -> O
             if current.missing.repairable > 0 {
                 current
             } else {
-                is_unverified = matches!(
-                    timeout(READ_BUDGET, read_all(context, replica, newest)).await,
-                    Ok(Err(_))
-                );
+                is_unverified = read_all(context, replica, newest).await.is_err();
                 context.files.requests.send_modify(|requests| {
                     *requests.verifications.entry(partition).or_default() += 1
                 });

@@ -2,6 +2,7 @@
 
 mod aged_backup;
 mod backup;
+mod damaged_events;
 mod failover;
 mod files;
 mod follower;

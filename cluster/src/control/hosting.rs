@@ -22,8 +22,8 @@ use openraft::RaftState;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use roost_engine::GroupId;
 use roost_model::document::SiteRole;
-use roost_model::{HubId, NodeId, PartitionId, SequenceNumber};
-use roost_partition::{Partition, PartitionSettings};
+use roost_model::{HubId, Level, NodeId, PartitionId, SequenceNumber};
+use roost_partition::{HeldEvents, Partition, PartitionSettings};
 use tokio::sync::watch;
 
 use self::eraser::Eraser;
@@ -31,9 +31,11 @@ use crate::blocking;
 use crate::control::bootstrap;
 use crate::control::divergence;
 use crate::control::membership::leads;
-use crate::ids::{FIRST_HUB, partition_group};
+use crate::ids::{FIRST_HUB, partition_group, partition_of_group};
 use crate::meta::{MetaState, UnitRecord};
 use crate::net::message_kinds;
+use crate::net::refusal::{NO_SUCH_GROUP, refused};
+use crate::net::rpc::Refused;
 use crate::replica::group::{Group, Role};
 use crate::replica::health::ReplicaHealth;
 use crate::replica::hosted_hub::HostedHub;
@@ -42,6 +44,7 @@ use crate::replica::proposer::Proposer;
 use crate::replica::raft::encoding::Malformed;
 use crate::replica::raft::log_store::LogStore;
 use crate::replica::raft::machine::Machine;
+use crate::replica::raft::snapshot::HeldEventsRequest;
 use crate::replica::raft::types::TypeConfig;
 use crate::shared::Shared;
 use crate::spawn::spawn_boxed;
@@ -361,6 +364,21 @@ async fn is_released(shared: &Shared, partition: &PartitionHandle) -> bool {
         }
     }
     false
+}
+
+pub(crate) async fn handle_held_events(
+    shared: &Shared,
+    HeldEventsRequest(group): HeldEventsRequest,
+) -> Result<Option<HeldEvents>, Refused> {
+    let replica = partition_of_group(GroupId(group))
+        .and_then(|(hub, id)| shared.hosted_hub(hub)?.replica(id));
+    let replica = replica.ok_or_else(|| refused(NO_SUCH_GROUP, "no replica of this group here"))?;
+    if shared.meta_state().level < Level::V0_6 {
+        return Ok(None);
+    }
+    let held = blocking::run(move || replica.reader().held_events()).await;
+    // Events that cannot be read are sent again.
+    Ok(Some(held.ok().and_then(Result::ok).unwrap_or_default()))
 }
 
 /// Handles `RELEASED`. Responds 1 if this node leads and has committed a membership without `caller`, otherwise 0.

@@ -24,7 +24,8 @@ pub(crate) struct CheckStores(Check);
 impl PeerCall for CheckStores {
     const KIND: u8 = message_kinds::STORES;
     const LEVEL: Level = Level::V0_4;
-    const TIMEOUT: Duration = Duration::from_secs(20 * 60);
+    /// A verification grows with the files. Other checks have [`REPORT_TIMEOUT`].
+    const TIMEOUT: Duration = Duration::MAX;
     type Response = Vec<StoreHealth>;
 }
 

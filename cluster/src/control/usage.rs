@@ -168,7 +168,10 @@ async fn measure_replica(
         hub: partition.unit(),
         partition: partition.id().get(),
         bytes: bytes as f64,
-        received_bytes: shared.server.received(group.id).unwrap_or(0) as f64,
+        received_bytes: shared
+            .server
+            .received(group.id)
+            .map_or(0, |snapshot| snapshot.bytes) as f64,
         events_per_second,
         lead: leads(group).then(|| describe_lead(shared, group)),
     })

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use metrics::{Unit, describe_gauge, gauge};
+use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
 use roost_admin::storage::EventStorage;
 
 use crate::disk::DiskSpace;
@@ -26,6 +26,14 @@ pub(super) fn describe() {
     describe_gauge!(
         "roost_storage_file_removed",
         "1 if another program has recently removed a database file"
+    );
+    describe_gauge!(
+        "roost_storage_damaged_files",
+        "damaged files of events that wait for their repair"
+    );
+    describe_counter!(
+        "roost_storage_repaired_files_total",
+        "damaged files of events that were repaired from another replica"
     );
     describe_gauge!(
         "roost_hub_refusing_events",
@@ -84,4 +92,14 @@ pub(super) fn forget_hub(hub: String) {
         hub,
         ..EventStorage::default()
     });
+}
+
+pub(crate) fn damaged_files(count: usize) {
+    gauge!("roost_storage_damaged_files").set(count as f64);
+    // Without an earlier zero, an alert on the counter's increase would miss the first repair.
+    counter!("roost_storage_repaired_files_total").increment(0);
+}
+
+pub(crate) fn file_repaired() {
+    counter!("roost_storage_repaired_files_total").increment(1);
 }

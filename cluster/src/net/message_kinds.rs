@@ -64,6 +64,10 @@ pub(crate) const ERASE_REPLICAS: u8 = 42;
 pub(crate) const DISK_NOTICE: u8 = 43;
 /// Call: fetches the use of the peer's disk. Since level 9.
 pub(crate) const DISK_REPORT: u8 = 44;
+/// Call: asks which events the peer's replica has, before a snapshot. Since level 9.
+pub(crate) const HELD_EVENTS: u8 = 45;
+/// Call: like [`ERASE_REPLICAS`], but the peer keeps and describes its events. Since level 9.
+pub(crate) const ERASE_EXCEPT_EVENTS: u8 = 50;
 
 /// Stream: append requests of a group and their responses, in order.
 pub(crate) const APPEND_STREAM: u8 = 1;
@@ -75,6 +79,10 @@ pub(crate) const BACKUP: u8 = 3;
 pub(crate) const CONNECTIONS: u8 = 4;
 /// Stream: a page of a partition's log for a subscriber. Since level 7.
 pub(crate) const LOG_PAGE: u8 = 5;
+/// Stream: the events that a new standby lacks, from the peer to the caller. Since level 9.
+pub(crate) const MISSING_EVENTS: u8 = 8;
+/// Stream: events that the peer stages for a new standby. Since level 9.
+pub(crate) const STAGE_EVENTS: u8 = 9;
 /// Stream: a stream for a hub's `Service`.
 pub(crate) const SERVICE_STREAM: u8 = 16;
 

@@ -29,8 +29,6 @@ const VERSION: u8 = 1;
 const INDEX_OFFSETS: [u64; 6] = [0, 16, 0, 256, 0, 4096];
 /// How long a replica waits for the target entry.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a replica may take to read all its rows.
-const SCAN_TIMEOUT: Duration = Duration::from_secs(20 * 60);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Checksums over all rows of each replica of a partition, at the same log index.
@@ -135,7 +133,8 @@ impl Hub {
     ) -> Option<ReplicaChecksum> {
         let deadline = match request.at {
             None => QUERY_TIMEOUT,
-            Some(_) => SCAN_TIMEOUT,
+            // The scan grows with the data. The call fails when the node dies or its disk hangs.
+            Some(_) => Duration::MAX,
         };
         let bytes = codec::encode(VERSION, &request).into();
         let (kind, bytes) = self.envelope(message_kinds::CHECKSUM, bytes);
@@ -157,7 +156,8 @@ impl Hub {
                 checksum: None,
             });
         };
-        let read = blocking::run(move || reader.fingerprint_at(at, CATCH_UP_TIMEOUT)).await;
+        let read =
+            blocking::run_in_background(move || reader.fingerprint_at(at, CATCH_UP_TIMEOUT)).await;
         let read = read.map_err(|error| refused(NOT_READY, error))?;
         let checksum = read.map_err(|error| refused(NOT_READY, error))?;
         Ok(ReplicaChecksum { applied, checksum })

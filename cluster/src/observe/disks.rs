@@ -7,7 +7,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use futures::future::join_all;
 use roost_admin::monitor::{Problem, ProblemKind};
-use roost_admin::storage::{DiskStatus, EventStorage, StorageStatus};
+use roost_admin::storage::{CopyStatus, DiskStatus, EventStorage, StorageStatus};
 use roost_engine::{GroupId, recent_sync_micros};
 use roost_model::document::{DiskSettings, DocumentKey, WhenFull};
 use roost_model::duration::to_rough_text;
@@ -25,6 +25,7 @@ use crate::net::peer_call::{self, PeerCall};
 use crate::net::refusal::{STOPPED, refused};
 use crate::net::rpc::Refused;
 use crate::observe::forecast;
+use crate::replica::raft::snapshot_receiver::SnapshotProgress;
 use crate::shared::{Cluster, Shared};
 
 const METRICS_INTERVAL: Duration = Duration::from_secs(15);
@@ -52,6 +53,9 @@ pub(crate) struct DiskReport {
     median_sync_micros: u32,
     refused_snapshot_bytes: Option<u64>,
     missing_file: Option<FileWarning>,
+    /// The paths of the files that wait for their repair.
+    damaged_files: Vec<String>,
+    snapshots: Vec<(HubId, u16, SnapshotProgress)>,
     /// The node's replicas, by group.
     replicas: BTreeMap<u32, EventUsage>,
 }
@@ -74,6 +78,18 @@ impl Cluster {
                 full_in_seconds: report.time_until_full(&meta).map(|time| time.as_secs()),
             });
             problems.extend(report.problems(*node, &meta));
+            let copies = report
+                .snapshots
+                .iter()
+                .map(|(hub, partition, progress)| CopyStatus {
+                    node: node.get(),
+                    hub: meta.hub_label(*hub),
+                    partition: *partition,
+                    bytes: progress.bytes,
+                    total_bytes: progress.total_bytes,
+                    seconds_left: progress.seconds_left,
+                });
+            status.copies.extend(copies);
             for (group, usage) in report.replicas {
                 // Prefer the leader's figures, because another replica may be far behind.
                 let leader = shared
@@ -95,6 +111,8 @@ impl Cluster {
             .iter()
             .filter_map(|hub| hub.retention_warning.clone());
         problems.extend(warnings.map(|text| Problem::warning(ProblemKind::Cluster, text)));
+        let copies = status.copies.iter().map(describe_copy);
+        problems.extend(copies.map(|text| Problem::warning(ProblemKind::Node, text)));
         (status, problems)
     }
 }
@@ -130,6 +148,11 @@ pub(crate) async fn handle_request(
 ) -> Result<DiskReport, Refused> {
     let mut partitions = shared.partitions();
     partitions.retain(|partition| group.is_none_or(|group| group == partition.inner.group.id.0));
+    let snapshots = Vec::from_iter(partitions.iter().filter_map(|partition| {
+        let progress = shared.server.received(partition.inner.group.id)?;
+        Some((partition.unit(), partition.id().get(), progress))
+    }));
+    let damaged = shared.storage.state.damaged_files();
     let now = shared.time.now();
     let replicas = blocking::run(move || {
         let measured = partitions.iter().filter_map(|partition| {
@@ -146,6 +169,11 @@ pub(crate) async fn handle_request(
         median_sync_micros: recent_sync_micros().map_or(0, |(median, _)| median),
         refused_snapshot_bytes: shared.disks.refused_snapshot(),
         missing_file: shared.disks.missing_file(),
+        damaged_files: damaged
+            .iter()
+            .map(|file| file.path.display().to_string())
+            .collect(),
+        snapshots,
         replicas,
     })
 }
@@ -202,6 +230,9 @@ impl DiskReport {
                 bytes / 1_000_000
             )
         });
+        let damaged = (!self.damaged_files.is_empty()).then(|| {
+            format!("node {node} has damaged events, which it repairs as soon as another replica can send them: {}", self.damaged_files.join(", "))
+        });
         let file = self.missing_file.clone();
         let is_file_lost = file.as_ref().is_some_and(|file| file.is_lost);
         let findings = [
@@ -211,6 +242,7 @@ impl DiskReport {
             ),
             (self.describe_speed(node), false),
             (no_room, true),
+            (damaged, true),
             (file.map(|file| file.text), is_file_lost),
         ];
         findings.into_iter().filter_map(|(text, is_error)| {
@@ -245,6 +277,24 @@ impl DiskReport {
             format!("the disk of node {node} is slow: a write to its log takes {millis} ms")
         })
     }
+}
+
+fn describe_copy(copy: &CopyStatus) -> String {
+    let CopyStatus {
+        node,
+        hub,
+        partition,
+        ..
+    } = copy;
+    let mut text = format!(
+        "node {node} is receiving partition {partition} of {hub}: it has {} MB",
+        copy.bytes / 1_000_000
+    );
+    if let Some((total, seconds)) = copy.total_bytes.zip(copy.seconds_left) {
+        let left = to_rough_text(Duration::from_secs(seconds));
+        text += &format!(" of {} MB, and needs about {left} more", total / 1_000_000);
+    }
+    text
 }
 
 fn describe_hub(shared: &Shared, meta: &MetaState, id: HubId) -> Option<Problem> {

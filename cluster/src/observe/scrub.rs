@@ -3,6 +3,8 @@
 //! Once a second, a node picks the next partition that it leads. Every replica of that partition checksums the next
 //! slice (a range of rows) as of the same log entry. A slice that differs is checked repeatedly, so the status and
 //! metrics show the difference until the replicas agree, even after a change of leader.
+//!
+//! Events can arrive faster than they are compared, so a pass reads only a share of many events, and all other rows.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,6 +28,10 @@ use crate::{blocking, metrics};
 
 const SLICE_BYTES: usize = 1 << 20;
 const SLICE_INTERVAL: Duration = Duration::from_secs(1);
+/// A node shortens that interval in proportion if it leads more events than it would read in a day.
+const BYTES_PER_DAY: u64 = 86_400 * SLICE_BYTES as u64;
+/// A pass reads an eighth of the events, but at least this many slices.
+const MIN_EVENT_SLICES: u64 = 256;
 /// The interval between two passes over one partition.
 const PASS_INTERVAL: Duration = Duration::from_secs(60);
 /// Period over which the apply rate is sampled, to choose how far ahead the compared entry is.
@@ -51,8 +57,9 @@ impl PeerCall for ReadSlice {
 
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut last = None;
+    let mut interval = SLICE_INTERVAL;
     loop {
-        sleep(SLICE_INTERVAL).await;
+        sleep(interval).await;
         let mut due = shared.partitions();
         due.retain(|partition| {
             let mut state = partition.inner.scrub.lock();
@@ -64,6 +71,11 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 .finished
                 .is_none_or(|at| at.elapsed() >= PASS_INTERVAL)
         });
+        let bytes: u64 = due
+            .iter()
+            .map(|partition| partition.reader().event_bytes())
+            .sum();
+        interval = SLICE_INTERVAL / (1 + bytes / BYTES_PER_DAY) as u32;
         let next = due
             .iter()
             .find(|partition| Some(partition.inner.group.id) > last);
@@ -141,7 +153,8 @@ fn record(
         state.finished = Some(Instant::now());
         metrics::scrub_pass_finished(meta.hub_label(partition.unit()));
     }
-    state.cursor = next.unwrap_or_default();
+    let slices = partition.reader().event_bytes() / SLICE_BYTES as u64;
+    state.advance(next.unwrap_or_default(), MIN_EVENT_SLICES.max(slices / 8));
 }
 
 pub(crate) async fn handle_request(

@@ -40,10 +40,34 @@ pub(crate) struct PartitionReplica {
 pub(crate) struct ScrubState {
     /// The start of the next slice of rows to compare. Followers track it too, so that a new leader resumes there.
     pub(crate) cursor: RowCursor,
+    /// Where the next pass continues in the events.
+    pub(crate) events_cursor: RowCursor,
+    /// The number of slices of events in this pass.
+    pub(crate) event_slices: u64,
     /// The nodes grouped by their checksum of that slice; empty if all agree.
     pub(crate) difference: Vec<Vec<NodeId>>,
     /// When the last pass ended.
     pub(crate) finished: Option<Instant>,
+}
+
+// === impl ScrubState ===
+
+impl ScrubState {
+    /// Moves to the slice at `next`. Leaves the events after `max_event_slices`, and continues there in the next pass.
+    pub(crate) fn advance(&mut self, mut next: RowCursor, max_event_slices: u64) {
+        if next.is_in_events() {
+            next = next.max(self.events_cursor.clone());
+            self.events_cursor = next.clone();
+            self.event_slices += 1;
+            if self.event_slices > max_event_slices {
+                self.event_slices = 0;
+                next = next.next_table();
+            }
+        } else if self.cursor.is_in_events() {
+            (self.events_cursor, self.event_slices) = Default::default();
+        }
+        self.cursor = next;
+    }
 }
 
 // === impl PartitionHandle ===
@@ -145,5 +169,28 @@ impl PartitionHandle {
         append: AppendEvents,
     ) -> Result<oneshot::Receiver<Result<Exceptions, ProposeError>>, ProposeError> {
         self.inner.proposer.append(term, append).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pass_reaches_the_tables_after_endless_events() {
+        let mut tables =
+            std::iter::successors(Some(RowCursor::default()), |at| Some(at.next_table()));
+        let events = tables.find(RowCursor::is_in_events).unwrap();
+        let mut state = ScrubState::default();
+        for expected in [&events, &events, &events.next_table()] {
+            state.advance(events.clone(), 2);
+            assert_eq!(state.cursor, *expected);
+        }
+        state.advance(RowCursor::default(), 2);
+        assert_eq!(state.events_cursor, events);
+
+        state.advance(events.clone(), 2);
+        state.advance(events.next_table(), 2);
+        assert_eq!(state.events_cursor, RowCursor::default());
     }
 }

@@ -23,6 +23,7 @@ mod proposal;
 mod runtime;
 pub(crate) mod server;
 pub(crate) mod snapshot;
+pub(crate) mod snapshot_receiver;
 pub(crate) mod state_machine;
 #[cfg(test)]
 mod suite;

@@ -48,6 +48,7 @@ pub(crate) struct Options {
     pub(crate) events: bool,
     pub(crate) files: bool,
     /// Whether the backup must have all the state needed to replay the log on top of it, as a continuous backup does.
+    /// Without `events`, it needs level 9, and the caller copies the events and their index.
     pub(crate) exact: bool,
     /// The maximum bytes per second.
     pub(crate) rate: Option<ByteSize>,
@@ -159,7 +160,9 @@ pub(crate) async fn fetch_to<'a>(
     fetch.part(Kind::Hub, NO_PARTITION).await?;
     let backup = std::mem::take(&mut fetch.contents).finish()?;
     ensure!(
-        !options.exact || backup.partitions.iter().all(PartitionBackup::is_exact),
+        !options.exact
+            || !options.events
+            || backup.partitions.iter().all(PartitionBackup::is_exact),
         "events required for replay expired during the backup"
     );
     fetch.store(Kind::End, NO_PARTITION, Bytes::new()).await?;
@@ -289,6 +292,12 @@ impl Fetch<'_> {
         let number = id.to_string();
         let partition_path = |resource| ["admin", "backup", "partitions", &number, resource];
         Ok(match kind {
+            Kind::Rows if self.exact && !self.needs_event_index => {
+                let query = [("exact", "true"), ("noEventIndex", "true")];
+                self.client
+                    .download(&partition_path("rows"), &query)
+                    .await?
+            }
             Kind::Rows if self.exact => {
                 self.client
                     .download(&partition_path("rows"), &[("exact", "true")])

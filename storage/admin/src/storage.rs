@@ -8,6 +8,22 @@ use serde::{Deserialize, Serialize};
 pub struct StorageStatus {
     pub disks: Vec<DiskStatus>,
     pub events: Vec<EventStorage>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub copies: Vec<CopyStatus>,
+}
+
+/// A replica that is receiving a snapshot. Sizes are uncompressed.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CopyStatus {
+    pub node: u64,
+    pub hub: String,
+    pub partition: u16,
+    /// What has arrived, and the events that the replica had before.
+    pub bytes: u64,
+    /// An estimate; `None` until the cluster's upgrade to 0.6 is finished.
+    pub total_bytes: Option<u64>,
+    pub seconds_left: Option<u64>,
 }
 
 /// The data disk of one node.

@@ -69,21 +69,22 @@ pub(crate) async fn record(call: Call) -> HandlerResult {
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/partitions/{p}/rows", operation_id = "backUpRows",
     params(
         ("noEventIndex" = Option<bool>, Query,
-            description = "Omit the index of events. Ignored with `exact`, and below level 9"),
+            description = "Omit the index of events. Ignored below level 9"),
         ("exact" = Option<bool>, Query, description = "Include the indexes, so that the log can be replayed")),
     responses((status = 200, content_type = OCTET_STREAM), (status = 404), (status = 409), (status = 503))))]
 pub(crate) async fn rows(call: Call) -> HandlerResult {
     let partition = call.partition()?;
     let is_exact = call.query.flag("exact")?;
-    if !call.query.flag("noEventIndex")? && !is_exact {
+    let has_event_index = !call.query.flag("noEventIndex")?;
+    if has_event_index && !is_exact {
         return stream_part(&call, BackupPart::Rows(partition)).await;
     }
     let hub = call.edge().unit().clone();
     let read = Box::pin(async move {
-        if is_exact {
+        if has_event_index {
             hub.base_rows(partition).await
         } else {
-            hub.rows_without_event_index(partition).await
+            hub.rows_without_event_index(partition, is_exact).await
         }
     });
     let mut pieces = call.on_cluster(|_| read).await??;

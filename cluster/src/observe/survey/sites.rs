@@ -68,7 +68,9 @@ pub(super) fn of_slot(meta: &MetaState, hub: HubId, slot: Option<&SlotStatus>) -
     }
     let subject = format!("the standby site of {}", meta.hub_label(hub));
     let Some(slot) = slot else {
-        let text = format!("{subject} does not follow, because it has no slot: {RECREATE}");
+        let text = format!(
+            "{subject} does not follow, because it has no slot: unless a copy is under way, {RECREATE}"
+        );
         return site.peer.map(|_| note(text));
     };
     let lag = duration::to_text(slot.lag);

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use bytes::Bytes;
-use roost_partition::{Applied, Partition, Payload, Position};
+use roost_partition::{Applied, ImportProgress, Partition, Payload, Position};
 
 use super::types::Reply;
 use crate::meta::MetaMachine;
@@ -129,6 +129,24 @@ impl Import {
                 Ok(())
             }
             Import::Partition(import) => import.push(chunk).map_err(io::Error::other),
+        }
+    }
+
+    pub(crate) fn progress(&self) -> ImportProgress {
+        match self {
+            Import::Meta(bytes) => ImportProgress {
+                received: bytes.len() as u64,
+                ..ImportProgress::default()
+            },
+            Import::Partition(import) => import.progress(),
+        }
+    }
+
+    /// Keeps the events of a stream that has broken off.
+    pub(crate) fn suspend(self) -> Result<(), io::Error> {
+        match self {
+            Import::Meta(_) => Ok(()),
+            Import::Partition(import) => import.suspend().map_err(io::Error::other),
         }
     }
 

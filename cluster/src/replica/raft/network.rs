@@ -30,12 +30,13 @@ use super::feeder::Feeder;
 use super::guard::{Excluded, HistoryGuard};
 use super::log_store::{LogStore, LogTail};
 use super::machine::Export;
-use super::snapshot::SnapshotData;
+use super::snapshot::{HeldEventsRequest, SnapshotData};
 use super::types::{LogId, TypeConfig, Vote};
 use crate::blocking;
 use crate::ids::META_GROUP;
 use crate::metrics;
 use crate::net::message_kinds;
+use crate::net::peer_call::{PeerCallError, call_peer};
 use crate::net::rpc::{CallError, Lane, Network, Stream as RpcStream, StreamReceiver};
 
 /// How long a peer's match position may be reused in place of a response. Bounded because responses also prove
@@ -194,6 +195,21 @@ impl PeerClient {
         self.matched.is_some().then_some(last)
     }
 
+    /// Leaves the events that the peer has out of a partition's snapshot.
+    async fn omit_held_events(&self, export: Export) -> io::Result<Export> {
+        let Export::Partition(mut export) = export else {
+            return Ok(export);
+        };
+        match call_peer(&self.network, self.target, &HeldEventsRequest(self.group.0)).await {
+            Ok(Some(held)) => {
+                let resumed = blocking::run(move || export.resume(&held).map(|()| export)).await?;
+                resumed.map(Export::Partition).map_err(io::Error::other)
+            }
+            Ok(None) | Err(PeerCallError::OlderRelease) => Ok(Export::Partition(export)),
+            Err(error) => Err(io::Error::other(error)),
+        }
+    }
+
     async fn send_snapshot(
         &self,
         vote: Vote,
@@ -204,6 +220,9 @@ impl PeerClient {
             return Err(StreamingError::Unreachable(Unreachable::new(&error)));
         };
         self.admit(&vote).await?;
+        let export = self.omit_held_events(export).await;
+        let export =
+            export.map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))?;
         let mut header = BytesMut::new();
         header.put_u32_le(self.group.0);
         put_vote(&mut header, &vote);

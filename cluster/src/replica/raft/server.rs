@@ -1,47 +1,37 @@
 //! The follower's side of Raft traffic: dispatches peers' requests to the local replicas.
 
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bytes::{Buf as _, Bytes, BytesMut};
+use bytes::{Buf as _, Bytes};
 use dashmap::DashMap;
 use futures::StreamExt as _;
 use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, VoteRequest};
 use roost_engine::GroupId;
 use roost_model::NodeId;
-use tokio::sync::Mutex;
 use tokio::task::unconstrained;
 use tokio::time::Instant;
 
 use super::Raft;
 use super::encoding::{
-    Malformed, append_request_from, append_result_bytes, get_snapshot_meta, get_vote, put_vote,
-    transfer_request_from, vote_request_from, vote_response_bytes,
+    Malformed, append_request_from, append_result_bytes, transfer_request_from, vote_request_from,
+    vote_response_bytes,
 };
 use super::guard::HistoryGuard;
 use super::intake::{ApplyStep, CATCH_UP_BYTES, Intake, operations};
 use super::log_store::LogStore;
 use super::pacemaker::Pacemaker;
-use super::snapshot::SnapshotData;
-use super::throttle::Throttle;
+use super::snapshot_receiver::{Incoming, SnapshotProgress, SnapshotReceiver};
 use super::types::{LogId, TypeConfig, proposal_bytes};
-use crate::blocking;
 use crate::budget::{BackgroundBudget, LatencySource, has_device_write};
 use crate::disk::Disks;
 use crate::ids::META_GROUP;
 use crate::lateness::Lateness;
-use crate::metrics;
 use crate::net::message_kinds;
 use crate::net::refusal::{BEHIND, MALFORMED, NO_SUCH_GROUP, STOPPED, refused};
 use crate::net::rpc::{Refused, Stream};
 use crate::replica::pipeline::Pipeline;
-
-type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotData>;
-
-/// How long a snapshot waits for another import to finish. After that, its sender retries.
-const IMPORT_LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum requests per append stream that may wait for the disk.
 const MAX_PIPELINED: usize = 64;
@@ -53,15 +43,9 @@ const REQUESTS_PER_SAMPLE: u32 = 4;
 #[derive(Clone, Default)]
 pub(crate) struct RaftServer {
     groups: Arc<DashMap<GroupId, Replica>>,
-    /// Serializes snapshot imports, because each needs disk space next to the data that it replaces.
-    import_lock: Arc<Mutex<()>>,
-    /// A separate lock for rate-limited snapshots, so that they do not delay repairs.
-    throttled_import_lock: Arc<Mutex<()>>,
-    throttle: Throttle,
+    snapshots: Arc<SnapshotReceiver>,
     budget: BackgroundBudget,
     disks: Arc<Disks>,
-    /// Bytes received so far of each incoming snapshot.
-    received: Arc<DashMap<GroupId, u64>>,
 }
 
 #[derive(Clone)]
@@ -88,9 +72,10 @@ impl std::fmt::Debug for RaftServer {
 impl RaftServer {
     pub(crate) fn new(budget: BackgroundBudget, disks: Arc<Disks>) -> Self {
         Self {
+            groups: Arc::default(),
+            snapshots: Arc::new(SnapshotReceiver::new(budget.clone(), disks.clone())),
             budget,
             disks,
-            ..Self::default()
         }
     }
 
@@ -150,10 +135,6 @@ impl RaftServer {
         let replica = self.groups.get(&GroupId(group));
         let replica = replica.map(|replica| replica.clone());
         replica.ok_or_else(|| refused(NO_SUCH_GROUP, "no replica of this group here"))
-    }
-
-    fn raft(&self, from: &mut Bytes) -> Result<Raft, Refused> {
-        self.replica(from).map(|replica| replica.raft)
     }
 
     /// Whether the last vote of this node's replica of a group is for `leader` in `term`.
@@ -244,7 +225,7 @@ impl RaftServer {
             raft: raft.clone(),
             log,
             disks: self.disks.clone(),
-            throttle: self.throttle.clone(),
+            throttle: self.snapshots.throttle.clone(),
             rate_of,
             step: ApplyStep::default(),
         });
@@ -307,88 +288,34 @@ impl RaftServer {
         result
     }
 
-    /// Returns the bytes received so far of a group's incoming snapshot.
-    pub(crate) fn received(&self, group: GroupId) -> Option<u64> {
-        self.received.get(&group).map(|bytes| *bytes)
+    /// Returns the progress of a group's incoming snapshot.
+    pub(crate) fn received(&self, group: GroupId) -> Option<SnapshotProgress> {
+        self.snapshots
+            .progress
+            .get(&group)
+            .map(|progress| *progress)
     }
 
-    /// Receives and installs a snapshot, and responds with this replica's vote. `rate_of` returns a group's rate limit
-    /// in bytes per second, if any. `disk_bytes` is the space that the snapshot is expected to take.
+    /// Serves a snapshot stream. `rate_of` returns a group's rate limit in bytes per second, if any. `disk_bytes` is the
+    /// space that the sender's replica takes.
     pub(crate) async fn snapshot(
         &self,
-        header: Bytes,
-        stream: Stream,
-        disk_bytes: u64,
-        rate_of: impl Fn(GroupId) -> Option<u64>,
-    ) {
-        let Ok(group) = header.clone().try_get_u32_le().map(GroupId) else {
-            return;
-        };
-        let rate = rate_of(group);
-        let import_lock = rate.map_or(&self.import_lock, |_| &self.throttled_import_lock);
-        // Bound the wait: a blocked sender holds a database snapshot that keeps its disk space from being reclaimed.
-        let Ok(_guard) = tokio::time::timeout(IMPORT_LOCK_TIMEOUT, import_lock.lock()).await else {
-            return tracing::debug!("a snapshot is postponed: others are still being installed");
-        };
-        if !self.disks.has_room_for_snapshot(group, disk_bytes) {
-            return self.disks.note_refused_snapshot(disk_bytes);
-        }
-        if let Err(error) = self.try_snapshot(group, header, stream, rate_of).await {
-            tracing::warn!(%error, "a snapshot was not installed");
-        }
-        self.received.remove(&group);
-    }
-
-    async fn try_snapshot(
-        &self,
-        group: GroupId,
         mut header: Bytes,
         stream: Stream,
-        rate_of: impl Fn(GroupId) -> Option<u64>,
-    ) -> Result<(), io::Error> {
-        let raft = self.raft(&mut header).map_err(io::Error::other)?;
-        let vote = get_vote(&mut header)?;
-        let meta = get_snapshot_meta(&mut header)?;
-        let mut import = raft
-            .with_state_machine(|machine| {
-                let import = machine.begin_import();
-                Box::pin(async move { import })
-            })
-            .await
-            .map_err(io::Error::other)??;
-        let (mut sender, mut receiver) = stream.split();
-        let mut meter = self.budget.meter();
-        while let Some(chunk) = receiver.recv().await.map_err(io::Error::other)? {
-            if !self.disks.has_room_for_snapshot(group, 0) {
-                return Err(io::ErrorKind::StorageFull.into());
-            }
-            let bytes = chunk.len();
-            let since = Instant::now();
-            *self.received.entry(group).or_default() += bytes as u64;
-            metrics::snapshot_bytes_received(bytes as u64);
-            import =
-                blocking::run_in_background(move || import.push(chunk).map(|()| import)).await??;
-            if let Some(rate) = rate_of(group) {
-                meter.spend(bytes).await;
-                self.throttle.admit(bytes, rate, since).await;
-            } else {
-                self.budget.spend_on_repair(bytes).await;
-            }
+        disk_bytes: u64,
+        rate_of: impl Fn(GroupId) -> Option<u64> + Sync,
+    ) {
+        let group = header.clone().try_get_u32_le().map(GroupId);
+        if let (Ok(group), Ok(Replica { raft, .. })) = (group, self.replica(&mut header)) {
+            let rate = || rate_of(group);
+            let incoming = Incoming {
+                group,
+                raft,
+                disk_bytes,
+                rate: &rate,
+            };
+            self.snapshots.serve(incoming, header, stream).await;
         }
-        let import = blocking::run(move || import.finish().map(|()| import)).await??;
-        let snapshot = Snapshot {
-            meta,
-            snapshot: SnapshotData::Received(import),
-        };
-        let response = raft
-            .install_full_snapshot(vote, snapshot)
-            .await
-            .map_err(io::Error::other)?;
-        metrics::snapshot_installed();
-        let mut out = BytesMut::new();
-        put_vote(&mut out, &response.vote);
-        sender.send(out.freeze()).await.map_err(io::Error::other)?;
-        sender.finish().await.map_err(io::Error::other)
     }
 }
 

@@ -14,7 +14,7 @@ use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use roost_engine::{SeededBug, StateStore};
 use roost_partition::{Applied, Payload};
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::encoding::{get_membership, log_id, position, put_membership};
 use super::machine::{Export, Import, Machine};
@@ -40,6 +40,8 @@ pub(crate) struct StateMachine {
     busy: BusyTime,
     /// Cancelled when nothing more will be applied.
     pub(crate) dropped: CancellationToken,
+    /// Last, because dropping the machine waits for the write of an import.
+    _dropped_guard: DropGuard,
 }
 
 /// The last index flushed since the replica was opened. openraft's last snapshot is no substitute: after a restart it
@@ -81,13 +83,15 @@ impl StateMachine {
         staging: PathBuf,
         flushed: Flushed,
     ) -> StateMachine {
+        let dropped = CancellationToken::new();
         StateMachine {
             machine,
             store,
             staging,
             flushed,
             busy: BusyTime::new(Step::Apply),
-            dropped: CancellationToken::new(),
+            _dropped_guard: dropped.clone().drop_guard(),
+            dropped,
         }
     }
 
@@ -122,12 +126,6 @@ impl StateMachine {
     /// Begins to receive a snapshot beside the live state.
     pub(crate) fn begin_import(&self) -> Result<Import, io::Error> {
         self.machine.import(&self.staging)
-    }
-}
-
-impl Drop for StateMachine {
-    fn drop(&mut self) {
-        self.dropped.cancel();
     }
 }
 

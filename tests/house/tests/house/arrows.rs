@@ -53,7 +53,7 @@ const CLUSTER: Layers = &[
     &["slot"],
     &["control"],
     &["backup"],
-    &["site"],
+    &["event_files", "site"],
     &["observe"],
     &["recovery"],
     &["inbound"],

@@ -71,6 +71,8 @@ routes! {
         {extension, audit("register standby"), bounds(Buffered, Unthrottled, Slots)},
     POST   "/admin/hub/standby/peer"                   ManageHub      => standby::serve_peer
         {extension, at_standby, bounds(Buffered, Unthrottled, NoGrowth)},
+    POST   "/admin/hub/standby/events/{p}"             ManageHub      => standby::events
+        {extension, audit("back up events"), bounds(Buffered, Unthrottled, NoGrowth)},
     POST   "/admin/hub/demote"                         ManageHub      => standby::demote
         {extension, at_standby, audit("demote site"), bounds(Buffered, Unthrottled, NoGrowth)},
     GET    "/admin/routing"                            ManageHub      => routing::get

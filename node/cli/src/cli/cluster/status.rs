@@ -18,6 +18,7 @@ use report::{PartitionReport, Report};
 
 /// The polling interval of `--wait`.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const DEFAULT_WAIT: Duration = Duration::from_secs(300);
 
 /// Show the nodes, the hubs, and the cluster's health
 ///
@@ -37,9 +38,9 @@ pub(super) struct StatusArgs {
     #[arg(long, value_name = "NODE")]
     may_stop: Option<u64>,
 
-    /// Wait until the check passes, for at most the given time, or 5 minutes if none is given
-    #[arg(long, value_name = "TIME", num_args = 0..=1, default_missing_value = "5m", value_parser = duration)]
-    wait: Option<Duration>,
+    /// Wait until the check passes, for at most the given time; without one, for 5 minutes after the last progress of a snapshot
+    #[arg(long, value_name = "TIME", num_args = 0..=1, value_parser = duration)]
+    wait: Option<Option<Duration>>,
 
     #[command(flatten)]
     target: TargetArgs,
@@ -96,11 +97,18 @@ impl StatusArgs {
         &self,
         client: &mut ServiceClient,
         hub: Option<&str>,
-        limit: Duration,
+        limit: Option<Duration>,
     ) -> anyhow::Result<Received<ClusterStatus>> {
-        let deadline = tokio::time::Instant::now() + limit;
+        let mut deadline = tokio::time::Instant::now() + limit.unwrap_or(DEFAULT_WAIT);
+        let mut copies = Vec::new();
         loop {
             let response = fetch_status(client, hub).await;
+            if let (None, Ok(status)) = (limit, &response)
+                && status.list("copies") != copies
+            {
+                copies = status.list("copies").to_vec();
+                deadline = tokio::time::Instant::now() + DEFAULT_WAIT;
+            }
             let has_passed = matches!(&response, Ok(status) if self.failure(status).is_none());
             let error = response
                 .as_ref()

@@ -11,12 +11,9 @@ use roost_admin::{ClusterStatus, ReplicaChecksums};
 use super::hub_query;
 use crate::service::{Received, ServiceClient, TargetArgs};
 
-/// How long the replicas of one partition may take to read all their rows.
-const SCAN_TIMEOUT: Duration = Duration::from_secs(30 * 60);
-
 /// Compare all replicas of each partition, row by row: of all hubs, or of the one in --hub
 ///
-/// Each replica also reads its uploaded files, for up to ten minutes per partition, and repairs what it can.
+/// Each replica also reads its uploaded files, and repairs what it can. There is no time limit.
 #[derive(Debug, Args)]
 pub(super) struct VerifyArgs {
     /// Only this partition, of the first hub or of the one in --hub
@@ -47,7 +44,7 @@ impl VerifyArgs {
             let path = ["admin", "cluster", "partitions", &id, "checksums"];
             let comparison = async {
                 client
-                    .get_within(&path, &query, SCAN_TIMEOUT)
+                    .get_within(&path, &query, Duration::MAX)
                     .await?
                     .json::<Received<ReplicaChecksums>>()
                     .await

@@ -1,10 +1,14 @@
-//! Frees the disk space of trimmed events, with one flush for all partitions.
+//! Maintains the files of events: frees the space of trimmed ones with one flush for all partitions, and starts their
+//! compression and repair.
+
+mod repair;
 
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use roost_engine::{EngineError, StateStore};
+use roost_model::Level;
 use roost_partition::TrimmedRange;
 use tokio::time::sleep;
 
@@ -16,11 +20,31 @@ use crate::shared::Shared;
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 pub(crate) async fn run(shared: Arc<Shared>) {
+    shared.storage.state.tolerate_damaged_files();
     loop {
         sleep(CHECK_INTERVAL).await;
+        // In this task, because no compaction may run beside it.
+        repair::repair_all(&shared).await;
         if let Err(error) = reclaim(&shared).await {
             tracing::warn!(%error, "cannot free the disk space of trimmed events");
         }
+    }
+}
+
+/// Switches to zstd once no node can be rolled back to a release without it.
+pub(crate) async fn enable_zstd(shared: Arc<Shared>) {
+    let mut meta = shared.meta_state.clone();
+    while meta
+        .wait_for(|meta| meta.level >= Level::V0_6)
+        .await
+        .is_ok()
+    {
+        let state = shared.storage.state.clone();
+        match blocking::run(move || roost_partition::enable_zstd(&state)).await {
+            Ok(Err(error)) => tracing::warn!(%error, "cannot enable zstd for events"),
+            _ => return,
+        }
+        sleep(CHECK_INTERVAL).await;
     }
 }
 
@@ -31,6 +55,10 @@ async fn reclaim(shared: &Shared) -> io::Result<()> {
     let dropped = blocking::run(move || drop_files(&state, &partitions)).await?;
     drop(hosting);
     for range in dropped.map_err(io::Error::other)? {
+        // Compacting a damaged block would stop the node.
+        if !shared.storage.state.damaged_files().is_empty() {
+            break;
+        }
         let is_disk_low = shared.disks.own().pressure >= DiskPressure::Low;
         let compacted = blocking::run(move || range.compact(is_disk_low)).await?;
         compacted.map_err(io::Error::other)?;
