@@ -60,8 +60,11 @@ impl ClusterBuilder {
         if let Some(base) = base {
             base.copy_files(&path)?;
         }
+        let state = StateStore::open(&path, &roost_partition::tables(), StateOptions::default())?;
+        // The new cluster has the newest level.
+        roost_partition::enable_zstd(&state)?;
         Ok(ClusterBuilder {
-            state: StateStore::open(&path, &roost_partition::tables(), StateOptions::default())?,
+            state,
             work,
             dir: dir.to_owned(),
         })

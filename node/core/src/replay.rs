@@ -107,9 +107,11 @@ impl<'a> Replay<'a> {
             disposable: true,
             ..StateOptions::default()
         };
+        let store = StateStore::open(&folder.join("state"), &roost_partition::tables(), options)?;
+        roost_partition::enable_zstd(&store)?;
         Ok(Self {
             scope,
-            store: StateStore::open(&folder.join("state"), &roost_partition::tables(), options)?,
+            store,
             spool: Spool::create(folder.join("files"))?,
             partition_count: 0,
             unfinished: BTreeMap::new(),

@@ -47,6 +47,7 @@ impl Repartition {
     /// Starts a conversion to `count` partitions in a new folder, which the caller removes afterwards.
     pub fn open(dir: &Path, count: u16) -> Result<Self, PartitionError> {
         let store = StateStore::open(dir, &table::tables(), StateOptions::default())?;
+        table::enable_zstd(&store)?;
         Ok(Self { store, count })
     }
 

@@ -6,19 +6,16 @@ use super::StateStore;
 use crate::error::EngineError;
 use crate::table::TableId;
 
-/// Flushed files and the first level are rewritten often, and keep the faster LZ4. Rows are compressed with zstd once,
-/// when they leave that level, or while it is the only one.
+/// All levels use zstd, because RocksDB assumes a file's compression from its level when it moves the file down. The
+/// first level is rewritten often, so it shrinks with the rows.
 const ZSTD: [(&str, &str); 3] = [
-    (
-        "compression_per_level",
-        "kLZ4Compression:kLZ4Compression:kZSTD",
-    ),
-    ("bottommost_compression", "kZSTD"),
+    ("compression", "kZSTD"),
     ("compression_opts", "{level=1}"),
+    ("max_bytes_for_level_base", "33554432"),
 ];
 
 impl StateStore {
-    /// Makes compactions and bulk writers use zstd for a table and its shards, until the store is closed.
+    /// Makes flushes, compactions and bulk writers use zstd for a table and its shards, until the store is closed.
     ///
     /// # Errors
     /// Fails if the new options cannot be saved. The call can be repeated.

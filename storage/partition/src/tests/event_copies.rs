@@ -231,17 +231,14 @@ fn batches_are_split_only_from_level_9() {
 }
 
 #[test]
-fn old_events_use_zstd_only_once_it_is_enabled() {
+fn events_use_zstd_only_once_it_is_enabled() {
     let [lz4, zstd] = [false, true].map(|is_enabled| {
-        let replica = source(30);
+        let mut replica = source(0);
         if is_enabled {
             crate::enable_zstd(&replica.store).unwrap();
         }
+        send(&mut replica, 0, 30);
         replica.store.flush().unwrap();
-        replica
-            .store
-            .compact(crate::table::EVENT, &[], &[u8::MAX])
-            .unwrap();
         replica.store.file_bytes()
     });
     assert!(zstd < lz4 * 3 / 4, "{zstd} and {lz4} bytes");
@@ -252,6 +249,8 @@ fn a_damaged_file_is_replaced_while_the_replica_applies_entries() {
     let mut source = source(30);
     let mut target = Replica::new();
     catch_up(&source, &mut target);
+    // Reopening empties the block cache.
+    let mut target = target.crashed();
     let files = std::fs::read_dir(target.dir.path().join("state")).unwrap();
     let files = files
         .map(|file| file.unwrap().path())
