@@ -93,8 +93,8 @@ impl FreeSpace {
     }
 
     /// Returns the reserve of a node whose databases have `used` bytes. Flushes and compactions copy data before they
-    /// delete it, so a node with little data needs little, however large its disk is. They copy no less on a small
-    /// disk, so up to half of that is reserved.
+    /// delete it, so a node with little data needs little, however large its disk is. A small disk reserves at most
+    /// half of its size.
     pub(crate) fn default_reserve(self, used: u64) -> u64 {
         let share_of_disk = (512_u64 << 20).clamp(self.size / 4, self.size / 2);
         ((128 << 20) + used)

@@ -185,7 +185,7 @@ async fn evacuate(
     let mut no_room = BTreeSet::new();
     let mut copies = new_replicas(meta, command(&no_room));
     if !copies.is_empty() {
-        let usage = shared.query_usage(None).await;
+        let usage = shared.query_disk_usage(None).await;
         no_room = shared.query_stores(Check::Known).await.unwritable_nodes();
         copies = new_replicas(meta, command(&no_room));
         while let Some(node) = find_node_without_space(&copies, &usage) {

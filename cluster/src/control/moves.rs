@@ -73,7 +73,7 @@ impl Cluster {
             )));
         }
         if let Some(moving) = &planned.moving {
-            check_disk_space(&planned, moving, &shared.query_usage(Some(hub)).await)?;
+            check_disk_space(&planned, moving, &shared.query_disk_usage(Some(hub)).await)?;
             if !moving.to.is_empty() {
                 for (ip, _) in planned.addresses_of(hub) {
                     shared.eligible_holders(ip, &moving.to).await?;

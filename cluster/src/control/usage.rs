@@ -22,6 +22,10 @@ use crate::shared::Shared;
 use crate::store::Check;
 
 const VERSION: u8 = 1;
+/// The version of a request that names a [`SizeKind`]. Since level 9.
+const SIZE_KIND_VERSION: u8 = 2;
+/// An allowance for a replica's rows that are not flushed yet.
+const UNFLUSHED_BYTES: u64 = 64 << 20;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// A disk counts as full when less than this share of it is free...
 const MIN_FREE_RATIO: f64 = 0.15;
@@ -34,6 +38,13 @@ const BYTES_PER_WEIGHT: f64 = (1u64 << 30) as f64;
 const RATE_PER_WEIGHT: f64 = 100.0;
 /// Minimum period over which the event rate is averaged.
 const MIN_RATE_PERIOD: Duration = Duration::from_secs(600);
+
+/// How replicas are measured.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+enum SizeKind {
+    Uncompressed,
+    OnDisk,
+}
 
 /// One node's usage. Sizes are floats because their fixed-length encoding keeps the simulation deterministic.
 #[derive(Debug, Default, Encode, Decode)]
@@ -70,12 +81,34 @@ pub(crate) struct LeaderProgress {
 impl Shared {
     /// Collects the usage of one hub, or of all hubs, from the nodes that respond.
     pub(crate) async fn query_usage(&self, hub: Option<HubId>) -> BTreeMap<NodeId, NodeUsage> {
+        self.query_usage_by(hub, SizeKind::Uncompressed).await
+    }
+
+    /// Like [`Shared::query_usage`], but from level 9 with the disk space that replicas take.
+    pub(crate) async fn query_disk_usage(&self, hub: Option<HubId>) -> BTreeMap<NodeId, NodeUsage> {
+        let is_known = self.meta_state().level >= Level::V0_6;
+        let kind = if is_known {
+            SizeKind::OnDisk
+        } else {
+            SizeKind::Uncompressed
+        };
+        self.query_usage_by(hub, kind).await
+    }
+
+    async fn query_usage_by(
+        &self,
+        hub: Option<HubId>,
+        kind: SizeKind,
+    ) -> BTreeMap<NodeId, NodeUsage> {
         let meta = self.meta_state();
         let query = async |node: &NodeId| {
             if *node == self.me {
-                return Some((*node, measure(self, hub).await.ok()?));
+                return Some((*node, measure(self, hub, kind).await.ok()?));
             }
-            let request = codec::encode(VERSION, &hub).into();
+            let request = Bytes::from(match kind {
+                SizeKind::Uncompressed => codec::encode(VERSION, &hub),
+                SizeKind::OnDisk => codec::encode(SIZE_KIND_VERSION, &(hub, kind)),
+            });
             let response = self
                 .network
                 .call(*node, message_kinds::USAGE, request, QUERY_TIMEOUT);
@@ -132,17 +165,28 @@ fn summarize(nodes: &BTreeMap<NodeId, NodeUsage>, reserve_bytes: Option<u64>) ->
 
 /// Handles [`message_kinds::USAGE`].
 pub(crate) async fn handle_usage(shared: &Shared, request: Bytes) -> Result<Bytes, Refused> {
-    let (_, hub) = codec::decode(VERSION, &request).map_err(|error| refused(MALFORMED, error))?;
-    let usage = measure(shared, hub).await;
+    let decoded = if codec::version(&request) == Some(VERSION) {
+        codec::decode::<Option<HubId>>(VERSION, &request)
+            .map(|(_, hub)| (hub, SizeKind::Uncompressed))
+    } else {
+        codec::decode::<(Option<HubId>, SizeKind)>(SIZE_KIND_VERSION, &request)
+            .map(|(_, fields)| fields)
+    };
+    let (hub, kind) = decoded.map_err(|error| refused(MALFORMED, error))?;
+    let usage = measure(shared, hub, kind).await;
     Ok(codec::encode(VERSION, &usage.map_err(|error| refused(STOPPED, error))?).into())
 }
 
-async fn measure(shared: &Shared, hub: Option<HubId>) -> std::io::Result<NodeUsage> {
+async fn measure(
+    shared: &Shared,
+    hub: Option<HubId>,
+    kind: SizeKind,
+) -> std::io::Result<NodeUsage> {
     let mut partitions = shared.partitions();
     partitions.retain(|partition| hub.is_none_or(|hub| hub == partition.unit()));
     let mut replicas = Vec::new();
     for partition in partitions {
-        replicas.push(measure_replica(shared, &partition).await?);
+        replicas.push(measure_replica(shared, &partition, kind).await?);
     }
     let log = &shared.storage.log;
     Ok(NodeUsage {
@@ -155,11 +199,17 @@ async fn measure(shared: &Shared, hub: Option<HubId>) -> std::io::Result<NodeUsa
 async fn measure_replica(
     shared: &Shared,
     partition: &PartitionHandle,
+    kind: SizeKind,
 ) -> std::io::Result<ReplicaUsage> {
     let reader = partition.reader().clone();
     let now = shared.time.now();
-    let measured =
-        blocking::run(move || Ok((reader.approximate_bytes()?, event_rate(&reader, now)?)));
+    let measured = blocking::run(move || {
+        let mut bytes = reader.approximate_bytes()?;
+        if kind == SizeKind::OnDisk {
+            bytes = bytes.min(reader.event_usage(now)?.disk_bytes + UNFLUSHED_BYTES);
+        }
+        Ok((bytes, event_rate(&reader, now)?))
+    });
     let (bytes, events_per_second) = measured
         .await?
         .map_err(std::io::Error::other::<PartitionError>)?;
