@@ -61,7 +61,8 @@ impl ServiceClient {
         request: Request,
     ) -> Result<(Response, Arc<Node>), ServiceError> {
         let is_repeatable = is_repeatable(&request);
-        let deadline = Instant::now() + request.timeout().copied().unwrap_or(REQUEST_TIMEOUT);
+        let started = Instant::now();
+        let timeout = request.timeout().copied().unwrap_or(REQUEST_TIMEOUT);
         let mut failed = Vec::new();
         let mut next = Some(request);
         while let Some(request) = next.take()
@@ -88,7 +89,7 @@ impl ServiceClient {
                 address: node.address.to_string(),
                 error: Arc::new(error),
             });
-            next = copy.filter(|_| Instant::now() < deadline);
+            next = copy.filter(|_| started.elapsed() < timeout);
         }
         Err(ServiceError::from_attempts(failed))
     }
