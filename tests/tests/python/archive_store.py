@@ -192,7 +192,8 @@ def bases_share_their_events(cluster):
         until("two more bases", lambda: len(bases_of(follower)) >= count + 2)
         follower.compare()
         follower.kill()
-        equal([path.name.split("-")[2:4] for path in ranges()], [["0", "1"], ["1", "2"]])
+        numbers = [int(number) for path in ranges() for number in path.name.split("-")[2:4]]
+        equal([number - numbers[0] for number in numbers], [0, 1, 1, 2])
 
         print("a restore avoids a missing range if an older base can")
         second = ranges()[1]

@@ -258,6 +258,14 @@ impl Story {
     /// Lets the receiver `copy` events that the senders then lose in a rollback, and replace by others. Their logs are
     /// purged, so that only the events show the divergence. Returns the first sequence number that was used twice.
     fn diverge(&mut self, copy: impl FnOnce(&mut Story, SequenceNumber)) -> SequenceNumber {
+        // The senders would refuse the receiver if their rollback also undid one of its starts.
+        self.receive_until("replicas in sync", |world, _| {
+            invariant::replicas_are_in_sync(world, FIRST_HUB, PARTITIONS)
+        });
+        Fault::Isolate { node: RECEIVER }
+            .install(&mut self.world)
+            .unwrap();
+        self.start_senders();
         let first = reader(&self.world, SENDERS[0]).unwrap().bounds().next;
         let shared = self.expected.len();
         for node in SENDERS {
