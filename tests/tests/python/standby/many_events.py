@@ -7,7 +7,6 @@ import subprocess
 
 from plain.harness import equal, until
 from point_in_time import send
-
 from standby.sites import HUB, LINK_PORT, Pair, Site
 
 
