@@ -228,7 +228,7 @@ impl Story {
             // It loses these pages, but not those of earlier attempts.
             return before.unwrap();
         }
-        self.wait_for("staged events", |world| held_end(world) > before);
+        self.wait_for("staged events", |world| held_end(world) != before);
         self.start_senders();
         let end = held_end(&self.world).unwrap();
         assert!(
