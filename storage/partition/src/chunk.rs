@@ -151,6 +151,14 @@ pub(crate) fn decompress(chunk: Bytes) -> Result<Bytes, SnapshotError> {
     }
 }
 
+/// Returns the length that [`decompress`] would return, without decompressing.
+pub(crate) fn decompressed_len(chunk: &[u8]) -> Result<usize, SnapshotError> {
+    match chunk.strip_prefix(&[COMPRESSED_VERSION]) {
+        Some(frame) => compression::content_size(frame).map_err(|_| SnapshotError::Damaged),
+        None => Ok(chunk.len()),
+    }
+}
+
 /// Appends a row to a chunk's content.
 pub(crate) fn put_row(out: &mut BytesMut, table: usize, suffix: &[u8], value: &[u8]) {
     out.reserve(ROW_HEADER + suffix.len() + value.len());

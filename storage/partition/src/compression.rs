@@ -25,8 +25,13 @@ pub fn compress(bytes: &[u8]) -> io::Result<Bytes> {
 /// # Errors
 /// Fails if the frame is damaged, or holds more than 64 MiB.
 pub fn decompress(frame: &[u8]) -> io::Result<Bytes> {
+    Ok(zstd::bulk::decompress(frame, content_size(frame)?)?.into())
+}
+
+/// Returns the uncompressed size that a frame's header states.
+pub(crate) fn content_size(frame: &[u8]) -> io::Result<usize> {
     match get_frame_content_size(frame) {
-        Ok(Some(size @ ..=MAX_BYTES)) => Ok(zstd::bulk::decompress(frame, size as usize)?.into()),
+        Ok(Some(size @ ..=MAX_BYTES)) => Ok(size as usize),
         _ => Err(io::Error::new(
             io::ErrorKind::InvalidData,
             "a compressed chunk is damaged or too large",

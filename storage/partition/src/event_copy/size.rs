@@ -34,8 +34,8 @@ impl CopySize {
     /// Returns the uncompressed size of any chunk.
     ///
     /// # Errors
-    /// The chunk is damaged.
-    pub fn of_chunk(compressed: Bytes) -> Result<u64, SnapshotError> {
-        Ok(chunk::decompress(compressed)?.len() as u64)
+    /// The chunk's header is damaged.
+    pub fn of_chunk(compressed: &[u8]) -> Result<u64, SnapshotError> {
+        Ok(chunk::decompressed_len(compressed)? as u64)
     }
 }

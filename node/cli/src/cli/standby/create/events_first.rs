@@ -185,7 +185,7 @@ impl Transfer<'_> {
                 Chunks::open(self.source.missing_events(PartitionId(id), held)).await?;
             while let Some(chunk) = chunks.next().await? {
                 upload.send(&chunk).await?;
-                progress.add(CopySize::of_chunk(chunk)?);
+                progress.add(CopySize::of_chunk(&chunk)?);
             }
             upload.end_part().await?;
         }
