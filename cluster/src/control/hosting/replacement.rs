@@ -42,7 +42,7 @@ impl PeerCall for EraseReplicas {
     const KIND: u8 = message_kinds::ERASE_REPLICAS;
     const LEVEL: Level = Level::V0_5;
     /// Erasing grows with the data. The call fails as soon as the node stops or its link breaks.
-    const TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
+    const TIMEOUT: Duration = Duration::MAX;
     type Response = u64;
 }
 
