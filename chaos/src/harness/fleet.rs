@@ -108,8 +108,10 @@ pub struct Fleet {
     owner: String,
     /// Connection string of the cluster key, once there is one.
     cluster_key: Option<String>,
-    /// The CA certificate, as PEM.
+    /// The CA certificates that clients trust, as PEM.
     ca_pem: String,
+    /// The file that holds `ca_pem`.
+    ca_file: PathBuf,
     running: BTreeMap<u64, NodeProcess>,
     /// Per-node overrides of address, data folder and launcher.
     places: BTreeMap<u64, Place>,
@@ -158,7 +160,8 @@ impl Fleet {
             server.extend(["--ip", address]);
         }
         pki(&server)?;
-        let ca_pem = fs::read_to_string(plan.folder.join("ca.pem"))?;
+        let ca_file = plan.folder.join("ca.pem");
+        let ca_pem = fs::read_to_string(&ca_file)?;
         Ok(Self {
             plan,
             hub: HUB,
@@ -169,6 +172,7 @@ impl Fleet {
             owner,
             cluster_key: None,
             ca_pem,
+            ca_file,
             running: BTreeMap::new(),
             places: BTreeMap::new(),
             zones: BTreeMap::new(),
@@ -399,7 +403,7 @@ impl Fleet {
         Operator {
             binary: self.release.binary.clone(),
             connection_string: self.cluster_key.as_ref().unwrap_or(&self.owner).clone(),
-            ca: self.plan.folder.join("ca.pem"),
+            ca: self.ca_file.clone(),
             via: (self.address(via), 443).into(),
         }
     }

@@ -1,5 +1,5 @@
 //! Runs the mixed workload through planned failovers between two sites, while nodes die and the link between the sites
-//! fails.
+//! fails. Some failovers first meet an obstacle, and must be refused.
 //!
 //! ```text
 //!                              ┌─► site a, three nodes ◄─┐
@@ -11,7 +11,9 @@
 
 mod fault;
 mod forwarder;
+mod obstacle;
 mod probe;
+mod provisioning;
 mod sites;
 
 use std::net::Ipv4Addr;
@@ -31,6 +33,7 @@ use super::work::{Work, WorkloadSize};
 use super::{NODES, RATE, WAIT_TIMEOUT};
 use crate::load::Pace;
 use fault::Faults;
+use obstacle::Obstacle;
 use probe::Probes;
 use sites::Sites;
 
@@ -57,8 +60,8 @@ const DISCONNECT_GRACE: Duration = Duration::from_secs(2);
 /// Runs the scenario on two new clusters.
 ///
 /// # Errors
-/// The clusters cannot be started, a failover does not finish, or the workload stalls. A violated guarantee is not an
-/// error here but is recorded in the report.
+/// The clusters cannot be started, a failover does not finish or is not refused, a provisioned device changes, or the
+/// workload stalls. Other violated guarantees are recorded in the report.
 pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     let mut sites = Box::pin(Sites::start(&plan.folder, plan.first_address)).await?;
     let size = WorkloadSize {
@@ -77,15 +80,30 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     let mut random = StdRng::seed_from_u64(plan.seed);
     let failovers = plan.failovers.next_multiple_of(2);
     let mut exemptions = Vec::new();
+    let mut provisioned = Vec::new();
     for number in 1..=failovers {
         let faults = Faults::choose(&mut random);
         println!("failover {number}: {faults}");
+        if let Some(obstacle) = Obstacle::before(number) {
+            // No exemption covers this time, so the primary must keep its connections.
+            obstacle.inject(&mut sites, &work).await?;
+            obstacle.expect_refusal(&sites).await?;
+            work.wait_for_progress(WAIT_TIMEOUT).await?;
+            probes.wait_for_progress(sites.primary()).await?;
+            obstacle.remove(&mut sites).await?;
+        }
         let from = Instant::now();
         let outcome = Box::pin(round(&mut sites, &faults, &work, &probes)).await;
         outcome.with_context(|| format!("failover {number}"))?;
         let to = Instant::now() + DISCONNECT_GRACE;
         exemptions.extend((1..=NODES).map(|node| Exemption { node, from, to }));
         tunnels.wait_for_progress(WAIT_TIMEOUT).await?;
+        if number == 1 {
+            provisioned = provisioning::enroll(&sites).await?;
+        }
+        for device in &mut provisioned {
+            device.check(&sites, number).await?;
+        }
     }
 
     let mut violations = probes.finish(&sites, failovers).await?;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::Ipv4Addr;
+use std::path::PathBuf;
 
 use super::{Fleet, FleetPlan, HUB, address_of, claim, pki};
 
@@ -15,16 +16,20 @@ impl Fleet {
         self.hub
     }
 
+    /// Returns two folders of a second site, each with a CA and a server certificate for both sites. The nodes use the first.
+    pub(crate) fn pki_folders(&self) -> [PathBuf; 2] {
+        [self.folder().to_owned(), self.folder().join("other-pki")]
+    }
+
     /// Prepares a fleet that has this one's CA and another first hub. Its server certificate is also valid for this
-    /// fleet's hub and addresses.
+    /// fleet's hub and addresses. The clients of both fleets then trust the CAs in its [`Fleet::pki_folders`].
     ///
     /// # Errors
     /// As for [`Fleet::prepare`].
-    pub(crate) async fn prepare_second_site(&self, plan: FleetPlan) -> anyhow::Result<Self> {
+    pub(crate) async fn prepare_second_site(&mut self, plan: FleetPlan) -> anyhow::Result<Self> {
         let mut second = plan.prepare().await?;
         second.hub = SPARE_HUB;
         second.owner = second.owner.replace(HUB, SPARE_HUB);
-        second.ca_pem.clone_from(&self.ca_pem);
         for file in ["ca.pem", "ca-key.pem"] {
             fs::copy(self.folder().join(file), second.folder().join(file))?;
         }
@@ -36,7 +41,23 @@ impl Fleet {
         for address in &addresses {
             words.extend(["--ip", address]);
         }
-        pki(&[], &second.release.binary, second.folder(), &words)?;
+        let folders = second.pki_folders();
+        pki(
+            &[],
+            &second.release.binary,
+            &folders[1],
+            &["init", "--hub", HUB],
+        )?;
+        let mut trusted = String::new();
+        for folder in &folders {
+            pki(&[], &second.release.binary, folder, &words)?;
+            trusted.push_str(&fs::read_to_string(folder.join("ca.pem"))?);
+        }
+        for fleet in [self, &mut second] {
+            fleet.ca_pem.clone_from(&trusted);
+            fleet.ca_file = fleet.folder().join("trusted.pem");
+            fs::write(&fleet.ca_file, &trusted)?;
+        }
         Ok(second)
     }
 
@@ -59,6 +80,7 @@ impl Fleet {
             owner: self.owner.clone(),
             cluster_key: self.cluster_key.clone(),
             ca_pem: self.ca_pem.clone(),
+            ca_file: self.ca_file.clone(),
             running: BTreeMap::new(),
             places: BTreeMap::new(),
             zones: BTreeMap::new(),

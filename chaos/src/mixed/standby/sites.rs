@@ -1,7 +1,7 @@
 //! The two clusters, the link between them, and the hub's name.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use tokio::time::timeout;
@@ -45,6 +45,8 @@ pub(super) struct Sites {
     names: Vec<(Forwarder, u64, u16)>,
     /// The link's forwarders, each with its target.
     links: Vec<(Forwarder, SocketAddr)>,
+    /// The folders of the CA that has issued the current certificate, and of the next one.
+    pki_folders: [PathBuf; 2],
 }
 
 /// The command for a planned failover. It borrows no site, so that faults can be injected meanwhile.
@@ -57,7 +59,7 @@ pub(super) struct Promotion {
 impl Site {
     pub(super) const BOTH: [Self; 2] = [Self::A, Self::B];
 
-    fn other(self) -> Self {
+    pub(super) fn other(self) -> Self {
         match self {
             Self::A => Self::B,
             Self::B => Self::A,
@@ -104,6 +106,7 @@ impl Sites {
             }
         }
         Ok(Self {
+            pki_folders: b.pki_folders(),
             name,
             a,
             b,
@@ -114,22 +117,60 @@ impl Sites {
     }
 
     pub(super) async fn create_standby(&self) -> anyhow::Result<()> {
-        let ca = self.a.folder().join("ca.pem").display().to_string();
+        let ca = self.pki_file("ca.pem");
         let [from_via, own_via] = [&self.a, &self.b]
             .map(|fleet| join_addresses(fleet, |address| format!("{address}:{LINK_PORT}")));
         let mut words = vec!["standby", "create", "--from", self.a.connection_string()];
         words.extend(["--from-ca", &ca, "--from-via", &from_via]);
         words.extend(["--own-via", &own_via]);
         self.b.operator(1).run(&words).await?;
-        let trust = ["standby", "set", self.a.hub()];
-        self.a.operator(1).run(&trust).await.map(drop)
+        self.trust_certificate().await
+    }
+
+    /// Gives the hub a certificate from the CA that the sites do not trust.
+    pub(super) async fn replace_certificate(&mut self) -> anyhow::Result<()> {
+        self.pki_folders.reverse();
+        let [chain, key] = ["server.pem", "server-key.pem"].map(|name| self.pki_file(name));
+        let words = ["hub", "certificate", "set", &chain, "--key", &key];
+        self.owner().run(&words).await.map(drop)
+    }
+
+    /// Makes both sites trust only the CA of the current certificate.
+    pub(super) async fn trust_certificate(&self) -> anyhow::Result<()> {
+        let ca = self.pki_file("ca.pem");
+        let words = ["standby", "set", self.a.hub(), "--peer-ca", &ca];
+        for site in Site::BOTH {
+            self.fleet(site).operator(1).run(&words).await?;
+        }
+        Ok(())
+    }
+
+    fn pki_file(&self, name: &str) -> String {
+        self.pki_folders[0].join(name).display().to_string()
+    }
+
+    /// Kills all nodes of the standby, and starts them with these environment variables.
+    pub(super) async fn restart_standby(&mut self, variables: &[&str]) -> anyhow::Result<()> {
+        let standby = self.primary.other();
+        let fleet = self.fleet_mut(standby);
+        for node in 1..=NODES {
+            fleet.kill(node)?;
+            fleet.set_launcher(node, ["env"].iter().chain(variables).copied());
+        }
+        fleet.start_all(1..=NODES).await
+    }
+
+    /// Returns the command line of the hub's owner at the primary.
+    pub(super) fn owner(&self) -> Operator {
+        let operator = self.fleet(self.primary).operator(1);
+        operator.with_connection_string(self.a.connection_string())
     }
 
     pub(super) fn primary(&self) -> Site {
         self.primary
     }
 
-    fn fleet(&self, site: Site) -> &Fleet {
+    pub(super) fn fleet(&self, site: Site) -> &Fleet {
         match site {
             Site::A => &self.a,
             Site::B => &self.b,
@@ -185,8 +226,7 @@ impl Sites {
             // An upload selects its hub by the host that it dials, and a standby copies no alias that is an address.
             let aliases = join_addresses(&self.name, |address| address.to_string());
             let setting = format!("aliases={aliases}");
-            let owner = self.b.operator(1);
-            let owner = owner.with_connection_string(self.a.connection_string());
+            let owner = self.owner();
             let words = ["hub", "set", setting.as_str()];
             until("the hub's aliases", WAIT_TIMEOUT, || owner.run(&words)).await?;
         }
