@@ -4,10 +4,12 @@ use anyhow::bail;
 use clap::Args;
 use reqwest::Method;
 use roost::output::{Paint, outln};
-use roost_admin::{ClusterLevel, ClusterStatus, NodeStatus};
-use roost_model::Level;
+use roost_admin::standby::SiteRole;
+use roost_admin::{ClusterLevel, ClusterStatus, HubReport, NodeStatus};
+use roost_model::{HubName, Level};
 use serde_json::json;
 
+use crate::cli::confirm::Confirm;
 use crate::cli::input;
 use crate::service::{ServiceClient, TargetArgs};
 
@@ -15,8 +17,13 @@ use crate::service::{ServiceClient, TargetArgs};
 ///
 /// Every node must run the new release. Until you finish the upgrade, which has no deadline, each node can roll back to
 /// the previous release; afterwards none can.
+///
+/// If a hub has a standby site, finish the upgrade there first. Otherwise the command warns, and asks on a terminal.
 #[derive(Debug, Args)]
 pub(super) struct UpgradeArgs {
+    #[command(flatten)]
+    confirm: Confirm,
+
     #[command(flatten)]
     target: TargetArgs,
 }
@@ -24,12 +31,20 @@ pub(super) struct UpgradeArgs {
 impl UpgradeArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
+        // If the cluster does not answer, the request below reports why.
+        let warnings = standby_warnings(&client).await.unwrap_or_default();
+        for warning in &warnings {
+            input::warn(warning);
+        }
+        if !warnings.is_empty() {
+            self.confirm.ask("Finish the upgrade here first?")?;
+        }
         let path = ["admin", "cluster", "upgrade"];
         let response = client.send_json(Method::POST, &path, &json!({})).await?;
         let ClusterLevel { level } = response.json().await?;
         // A node reports success if the cluster is at the level of its own release, even if other nodes are newer.
-        match nodes(&client).await {
-            Ok(nodes) => check_releases(level, &nodes)?,
+        match cluster_status(&client).await {
+            Ok(status) => check_releases(level, &status.nodes)?,
             Err(error) => input::warn(&format!("cannot compare the nodes' releases: {error:#}")),
         }
         let outcome = Paint::stdout().good("the upgrade is finished");
@@ -45,9 +60,37 @@ impl UpgradeArgs {
     }
 }
 
-async fn nodes(client: &ServiceClient) -> anyhow::Result<Vec<NodeStatus>> {
-    let status: ClusterStatus = client.get(&["admin", "cluster"], &[]).await?.json().await?;
-    Ok(status.nodes)
+async fn cluster_status(client: &ServiceClient) -> anyhow::Result<ClusterStatus> {
+    Ok(client.get(&["admin", "cluster"], &[]).await?.json().await?)
+}
+
+/// Returns a warning for each standby that the upgrade may stop. A refusal would block two clusters that hold each other's
+/// standbys.
+async fn standby_warnings(client: &ServiceClient) -> anyhow::Result<Vec<String>> {
+    let mut warnings = Vec::new();
+    let cluster = cluster_status(client).await?;
+    let levels = cluster.nodes.iter().filter_map(|node| node.newest_level);
+    let Some(next) = levels.min().filter(|next| *next > cluster.level) else {
+        return Ok(warnings);
+    };
+    let hubs: Vec<HubReport> = client.get(&["admin", "hubs"], &[]).await?.json().await?;
+    for hub in hubs {
+        if !hub.has_other_site || hub.site_role != SiteRole::Primary {
+            continue;
+        }
+        let name = HubName::parse(&hub.status.name)?;
+        let status = client.standby_status(&name, false).await.ok();
+        let state = match status.and_then(|status| status.peer?.level) {
+            Some(level) if level >= next => continue,
+            Some(level) => format!("has level {level}"),
+            None => "did not report its level".to_owned(),
+        };
+        warnings.push(format!(
+            "the standby of {name} {state}, and needs level {next} to follow after this upgrade: upgrade its nodes, \
+             and run `roost cluster upgrade` there"
+        ));
+    }
+    Ok(warnings)
 }
 
 /// Fails if a node supports a higher level than the cluster's.
