@@ -97,15 +97,24 @@ fn an_archive_begins_after_the_upgrade_from_older_release_0_3() {
     run_archive_story("36eda4f", "an_archive_begins_after_the_upgrade");
 }
 
-/// Runs a story of `point_in_time.py` on a cluster that the release `commit` has created.
+#[test]
+#[ignore = "needs the binary of release 0.5"]
+fn two_sites_are_upgraded_from_an_older_release_in_either_order() {
+    for story in ["standby_first", "primary_first", "forced_failovers"] {
+        run_story("standby_upgrade.py", "upgrade-sites", "483524f", story);
+    }
+}
+
 fn run_archive_story(commit: &str, story: &str) {
-    let name = format!("upgrade-archive-{commit}");
-    let script = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../tests/tests/python/point_in_time.py"
-    );
+    run_story("point_in_time.py", "upgrade-archive", commit, story);
+}
+
+/// Runs a story of a Python script on clusters that the release `commit` has created.
+fn run_story(script: &str, name: &str, commit: &str, story: &str) {
+    let name = format!("{name}-{commit}");
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/tests/python");
     let status = std::process::Command::new(python().unwrap())
-        .args(["-B", script])
+        .args(["-B", &format!("{folder}/{script}")])
         .arg(roost_binary().unwrap())
         .arg(Release::released(commit).unwrap().binary)
         .arg(scratch(env!("CARGO_TARGET_TMPDIR"), &name))
