@@ -15,7 +15,7 @@ pub struct HttpConfig {
     /// Load balancers in front of the listener. All listeners of a node share this setting.
     #[serde(skip)]
     pub proxies: ProxyConfig,
-    /// Address of the plain listener with `/metrics`, `/healthz` and `/readyz`; none by default.
+    /// Address of the plain listener with `/metrics`, `/healthz`, `/readyz` and `/primaryz`; none by default.
     pub probes: Option<SocketAddr>,
     /// Threads that serve requests, at least 1.
     pub workers: usize,

@@ -65,6 +65,8 @@ pub use dashboard::{DashboardConfig, serve_dashboard};
 pub use enrollment_file::read_enrollment;
 pub use export::{export_lines, export_lines_with_logins};
 pub use openapi::openapi;
+#[doc(hidden)]
+pub use probes::serve_node_probes;
 pub use probes::{Probes, serve_probes, serve_probes_within};
 pub use server::{ServerHandle, StartError, serve};
 pub use state::HttpState;

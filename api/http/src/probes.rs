@@ -3,11 +3,12 @@
 
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use actix_web::http::{StatusCode, header};
 use actix_web::{HttpRequest, HttpResponse, web};
+use roost_cluster::Cluster;
 use roost_edge::FileBudget;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
@@ -16,7 +17,7 @@ use crate::error::{ApiError, Code};
 use crate::observe::RouteLabel;
 use crate::respond::{self, HandlerResult};
 use crate::server::{ListenerSettings, ServerHandle, StartError, launch};
-use crate::{HttpConfig, observe};
+use crate::{HttpConfig, observe, readiness};
 
 /// The default connection limit.
 const MAX_CONNECTIONS: usize = 256;
@@ -66,6 +67,20 @@ pub fn serve_probes_within(
     max_connections: usize,
     shutdown: CancellationToken,
 ) -> Result<ServerHandle, StartError> {
+    serve_node_probes(address, probes, Arc::default(), max_connections, shutdown)
+}
+
+/// Like [`serve_probes_within`], with the cluster whose roles `/primaryz` reports. That probe fails until it is set.
+///
+/// Errors: [`StartError`], before anything is served.
+#[doc(hidden)]
+pub fn serve_node_probes(
+    address: SocketAddr,
+    probes: Probes,
+    cluster: Arc<OnceLock<Cluster>>,
+    max_connections: usize,
+    shutdown: CancellationToken,
+) -> Result<ServerHandle, StartError> {
     let defaults = HttpConfig::default();
     let keep_alive = if max_connections < MAX_CONNECTIONS {
         SHORT_KEEP_ALIVE
@@ -86,15 +101,17 @@ pub fn serve_probes_within(
         files: FileBudget::default(),
         shutdown,
     };
-    launch(settings, move |service| routes(service, &probes))
+    launch(settings, move |service| routes(service, &probes, &cluster))
 }
 
-fn routes(service: &mut web::ServiceConfig, probes: &Probes) {
+fn routes(service: &mut web::ServiceConfig, probes: &Probes, cluster: &Arc<OnceLock<Cluster>>) {
     service
         .app_data(web::Data::new(probes.clone()))
+        .app_data(web::Data::from(Arc::clone(cluster)))
         .route("/metrics", web::get().to(metrics))
         .route("/healthz", web::get().to(healthz))
         .route("/readyz", web::get().to(readyz))
+        .route(readiness::PRIMARY_PATH, web::get().to(primaryz))
         .default_service(web::to(unknown));
 }
 
@@ -117,7 +134,22 @@ async fn healthz(request: HttpRequest) -> HttpResponse {
 
 async fn readyz(request: HttpRequest, probes: web::Data<Probes>) -> HandlerResult {
     RouteLabel::set(&request, "/readyz");
-    let reasons = (probes.not_ready)();
+    readiness_response((probes.not_ready)())
+}
+
+async fn primaryz(
+    request: HttpRequest,
+    probes: web::Data<Probes>,
+    cluster: web::Data<OnceLock<Cluster>>,
+) -> HandlerResult {
+    RouteLabel::set(&request, readiness::PRIMARY_PATH);
+    let meta = cluster.get().map(Cluster::meta_state).unwrap_or_default();
+    let mut reasons = (probes.not_ready)();
+    reasons.extend(readiness::not_primary_reasons(&request, &meta)?);
+    readiness_response(reasons)
+}
+
+fn readiness_response(reasons: Vec<String>) -> HandlerResult {
     let ready = reasons.is_empty();
     let status = if ready {
         StatusCode::OK
@@ -134,7 +166,7 @@ async fn readyz(request: HttpRequest, probes: web::Data<Probes>) -> HandlerResul
 async fn unknown() -> HandlerResult {
     Err(ApiError::new(
         Code::NOT_FOUND,
-        "this listener serves only /metrics, /healthz and /readyz",
+        "this listener serves only /metrics, /healthz, /readyz and /primaryz",
     ))
 }
 

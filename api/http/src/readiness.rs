@@ -1,18 +1,67 @@
-//! `GET /readyz` on the HTTPS listener, with which commands choose a node. It needs no credentials, so it gives no
-//! reasons.
+//! `GET /readyz` and `GET /primaryz` on the HTTPS listener, with which commands and load balancers choose a node. They
+//! need no credentials, so they give no reasons.
 
 use actix_web::{HttpRequest, HttpResponse, web};
+use roost_cluster::MetaState;
 
+use crate::error::ApiError;
 use crate::observe::{ExpectedErrorStatus, RouteLabel};
+use crate::query::Query;
+use crate::respond::HandlerResult;
 use crate::state::Shared;
 
 pub(crate) const PATH: &str = "/readyz";
+pub(crate) const PRIMARY_PATH: &str = "/primaryz";
 
 /// Responds with 200 if the node is ready, and otherwise with 503.
 pub(crate) async fn respond(request: HttpRequest, shared: web::Data<Shared>) -> HttpResponse {
     RouteLabel::set(&request, PATH);
+    empty_response(is_ready(&shared))
+}
+
+/// Responds with 200 if the node is ready and its site is the primary, and otherwise with 503.
+pub(crate) async fn respond_primary(
+    request: HttpRequest,
+    shared: web::Data<Shared>,
+) -> HandlerResult {
+    RouteLabel::set(&request, PRIMARY_PATH);
+    let meta = shared.state.edge.unit().cluster().meta_state();
+    let is_primary = not_primary_reasons(&request, &meta)?.is_empty();
+    Ok(empty_response(is_primary && is_ready(&shared)))
+}
+
+/// Returns why this site is not the primary of the hub in the parameter `hub`, or without it of all its hubs. `Host` is
+/// ignored, because a node's address names the first hub, which may be another one at each site.
+///
+/// Errors: ArgumentInvalid for any other parameter.
+pub(crate) fn not_primary_reasons(
+    request: &HttpRequest,
+    meta: &MetaState,
+) -> Result<Vec<String>, ApiError> {
+    let query = Query::parse(request.query_string())?;
+    query.only(&["hub"])?;
+    let hubs = match query.get("hub")? {
+        Some(name) => Vec::from_iter(meta.hub_named(name)),
+        None => Vec::from_iter(meta.units.keys().copied()),
+    };
+    if hubs.is_empty() {
+        return Ok(vec!["this node does not know the hub".to_owned()]);
+    }
+    let reasons = hubs.into_iter().filter_map(|hub| {
+        let name = meta.hub_name(hub)?;
+        let role = meta.site_role(hub);
+        (!role.is_primary()).then(|| format!("this site's role for {name} is {}", role.name()))
+    });
+    Ok(reasons.collect())
+}
+
+fn is_ready(shared: &Shared) -> bool {
     let cluster = shared.state.edge.unit().cluster();
-    if !shared.shutdown.is_cancelled() && cluster.readiness().is_ready() {
+    !shared.shutdown.is_cancelled() && cluster.readiness().is_ready()
+}
+
+fn empty_response(passes: bool) -> HttpResponse {
+    if passes {
         return HttpResponse::Ok().finish();
     }
     let mut response = HttpResponse::ServiceUnavailable().finish();

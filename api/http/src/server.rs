@@ -76,6 +76,10 @@ pub fn serve(
         service
             .app_data(shared.clone())
             .route(readiness::PATH, web::get().to(readiness::respond))
+            .route(
+                readiness::PRIMARY_PATH,
+                web::get().to(readiness::respond_primary),
+            )
             .default_service(web::to(dispatch));
     })
 }

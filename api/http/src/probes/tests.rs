@@ -46,6 +46,8 @@ async fn the_probes_report_metrics_liveness_and_readiness() {
         (200, r#"{"ready":true,"reasons":[]}"#)
     );
 
+    assert_eq!(client.get("/primaryz").await.status, 503);
+    assert_eq!(client.get("/primaryz?hbu=a").await.status, 400);
     assert_eq!(client.get("/devices").await.status, 404);
     shutdown.cancel();
     drop(client);

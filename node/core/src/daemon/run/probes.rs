@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use metrics_exporter_prometheus::PrometheusHandle;
 use roost_cluster::Cluster;
-use roost_http::{HttpConfig, Probes, serve_probes_within};
+use roost_http::{HttpConfig, Probes, serve_node_probes};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -25,7 +25,7 @@ pub(super) struct State {
 
 struct Shared {
     recorder: PrometheusHandle,
-    cluster: OnceLock<Cluster>,
+    cluster: Arc<OnceLock<Cluster>>,
     hub_labels: OnceLock<watch::Receiver<HubLabels>>,
     stopping: AtomicBool,
 }
@@ -36,7 +36,7 @@ impl State {
         Self {
             shared: Arc::new(Shared {
                 recorder,
-                cluster: OnceLock::new(),
+                cluster: Arc::default(),
                 hub_labels: OnceLock::new(),
                 stopping,
             }),
@@ -121,7 +121,14 @@ pub(super) fn serve(
         metrics: Arc::new(move || metrics.render()),
         not_ready: Arc::new(move || readiness.not_ready_reasons()),
     };
+    let cluster = Arc::clone(&state.shared.cluster);
     // The handle is dropped, because a failure of this listener must not stop the node.
-    serve_probes_within(address, probes, max_connections, shutdown.child_token())?;
+    serve_node_probes(
+        address,
+        probes,
+        cluster,
+        max_connections,
+        shutdown.child_token(),
+    )?;
     Ok(())
 }
