@@ -105,6 +105,11 @@ pub(crate) trait ServeAtLeader: Request<Server = AtLeader, Address = PartitionId
     /// Whether a site that is not the primary serves the request too, because its own upkeep needs it.
     const IS_SERVED_AT_STANDBY: bool = false;
 
+    /// Like [`Self::IS_SERVED_AT_STANDBY`], for a request whose content decides.
+    fn is_served_at_standby(&self) -> bool {
+        Self::IS_SERVED_AT_STANDBY
+    }
+
     fn serve(self, leadership: &Leadership) -> impl Future<Output = Answer<Self>> + Send;
 }
 

@@ -1,6 +1,7 @@
 //! Serves key-value entries and connection histories at the leader.
 
 use roost_model::ETag;
+use roost_model::kv::Keyspace;
 use roost_partition::operation::{CommitEntries, RecordCloseCause, RemoveRetained};
 
 use super::{Leadership, ServeAtLeader};
@@ -13,6 +14,10 @@ use crate::wire::error::{not_found, storage_error};
 use crate::wire::request::Answer;
 
 impl ServeAtLeader for ReadEntries {
+    fn is_served_at_standby(&self) -> bool {
+        matches!(self.0.as_slice(), [key] if key.keyspace == Keyspace::Audit)
+    }
+
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
         let reader = leadership.reader().clone();
@@ -37,6 +42,10 @@ impl ServeAtLeader for ReadEntryPage {
 }
 
 impl ServeAtLeader for ListEntries {
+    fn is_served_at_standby(&self) -> bool {
+        self.prefix.keyspace == Keyspace::Audit
+    }
+
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
         let Self {

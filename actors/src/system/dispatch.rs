@@ -120,7 +120,7 @@ impl<R: ServeAtNode> Route<R, AtNode> for Router<'_> {
 impl<R: ServeAtLeader> Route<R, AtLeader> for Router<'_> {
     fn route(&self, partition: PartitionId, request: R, reply: ReplyPort<R::Answer>) {
         self.with_leadership(partition, reply, |leadership, reply| {
-            if !R::IS_SERVED_AT_STANDBY
+            if !request.is_served_at_standby()
                 && let Err(refused) = leadership.check_serving()
             {
                 return reply.refuse(refused);

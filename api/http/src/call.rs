@@ -12,6 +12,7 @@ use roost_actors::client::HubClient;
 use roost_cluster::Cluster;
 use roost_edge::client_exceptions::http::HttpClient;
 use roost_edge::{Credential, Edge, Principal, Refusal};
+use roost_model::document::SiteRole;
 use roost_model::pool::SharedPool;
 use roost_model::{
     Action, Actions, DeviceId, ErrorCode, Identity, ModuleId, PartitionId, SasToken,
@@ -59,11 +60,16 @@ pub(crate) struct Call {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct HideKeys;
 
+/// Marks a request that a demoted site serves, for as long as it stays demoted.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ServedWhileDemoted;
+
 /// The caller of a long-running request, whose rights are revalidated while it runs.
 #[derive(Debug, Clone)]
 pub(crate) struct Caller {
     edge: Edge,
     principal: Option<Principal>,
+    is_served_while_demoted: bool,
     /// Whether to end a stream without an error when the token expires.
     pub(crate) ends_silently_on_expiry: bool,
 }
@@ -119,7 +125,9 @@ impl Caller {
         let mut work = std::pin::pin!(work);
         let mut meta = self.edge.unit().cluster().meta();
         loop {
-            self.edge.check_primary()?;
+            if !self.is_served_while_demoted || self.edge.unit().site_role() != SiteRole::Demoted {
+                self.edge.check_primary()?;
+            }
             // Wait in short steps, because the clock may be adjusted in the meantime.
             let remaining = if ends_with_token {
                 self.edge.token_left(principal).min(REVALIDATION_INTERVAL)
@@ -195,9 +203,11 @@ impl Call {
         if let Some(principal) = &mut principal {
             principal.rely_on(self.granted.get());
         }
+        let is_served_while_demoted = self.request.extensions().contains::<ServedWhileDemoted>();
         Caller {
             edge: self.edge().clone(),
             principal,
+            is_served_while_demoted,
             ends_silently_on_expiry: self.back_end().needs_silent_expiry(),
         }
     }

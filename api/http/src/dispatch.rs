@@ -11,7 +11,7 @@ use roost_edge::{ClientKind, Edge, Protocol};
 use roost_model::{DeviceId, ErrorCode, Identity};
 
 use crate::audit::{self, PendingRecord, Record};
-use crate::call::Call;
+use crate::call::{Call, ServedWhileDemoted};
 use crate::error::ApiError;
 use crate::feed::RequestTimer;
 use crate::observe::{RouteLabel, mask_tokens};
@@ -123,6 +123,7 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Han
     let handler = found.route.handler;
     let device = (found.route.access == Access::Device).then(|| identity(&found.params));
     let device_check = device_check(&request, &found, &edge);
+    let is_gated = kind.is_some() && !request.extensions().contains::<ServedWhileDemoted>();
     let mut call = Call::new(
         request,
         payload,
@@ -143,7 +144,7 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Han
     call.unknown_fields = found.route.unknown_fields();
     call.size = found.route.bounds().map(|bounds| bounds.size);
     let outcome = handler(call).await.map_err(|mut error| {
-        if kind.is_some() {
+        if is_gated {
             error = site::excuse_failover(error, found.route, &edge);
         }
         if is_long_poll {

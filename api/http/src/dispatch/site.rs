@@ -7,14 +7,23 @@ use roost_edge::Edge;
 use roost_model::ErrorCode;
 use roost_model::document::SiteRole;
 
+use crate::call::ServedWhileDemoted;
 use crate::error::ApiError;
 use crate::observe::PrimaryOnly;
+use crate::query::Query;
 use crate::route::Route;
 
 /// Fails with 503001 if only the primary may serve the request and this site is not it. Fails with 412001 if the request
 /// is for the primary of another epoch, and with 409000 if it is for a backup of data that is being replaced.
 pub(super) fn check(request: &HttpRequest, route: &Route, edge: &Edge) -> Result<(), ApiError> {
     let epoch = request.headers().get(PRIMARY_EPOCH_HEADER);
+    if epoch.is_none()
+        && reads_audit_log(request, route)
+        && edge.unit().site_role() == SiteRole::Demoted
+    {
+        request.extensions_mut().insert(ServedWhileDemoted);
+        return Ok(());
+    }
     if epoch.is_some() || !route.is_served_at_standby() {
         edge.check_primary()?;
     }
@@ -31,6 +40,15 @@ pub(super) fn check(request: &HttpRequest, route: &Route, edge: &Edge) -> Result
         Some(asked) => check_epoch(asked, edge.unit().site().epoch),
         None => Ok(()),
     }
+}
+
+/// Returns whether the request reads only the audit log, which at a demoted site lists the changes that the new primary
+/// lacks. The handler requires the owner's permissions for it.
+fn reads_audit_log(request: &HttpRequest, route: &Route) -> bool {
+    route.template == "/admin/events"
+        && Query::parse(request.query_string()).is_ok_and(|query| {
+            matches!(query.get("category"), Ok(Some(name)) if name.eq_ignore_ascii_case("Administrative"))
+        })
 }
 
 fn check_epoch(asked: &HeaderValue, own: u64) -> Result<(), ApiError> {
