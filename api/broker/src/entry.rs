@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bincode::{Decode, Encode};
 use roost_actors::HubClient;
 use roost_edge::Refusal;
-use roost_model::kv::{Key, Keyspace, Transaction};
+use roost_model::kv::{ForkPoint, Key, Keyspace, Transaction};
 use roost_model::{ETag, ErrorCode, Identity, Level, PartitionId, codec};
 
 /// The format version of the values that this crate stores, unless a type defines its own version.
@@ -43,6 +43,15 @@ impl StoredEntry {
             .map_or("", |module| module.as_str());
         let key = Key::of_device(Keyspace::KeptSession, &identity.device, module.as_bytes());
         Self::partitioned_by(client, identity.device.as_str(), key)
+    }
+
+    /// Returns the entry with the [`ForkPoint`] of the partition that assigns the identity's connection epochs.
+    pub(crate) fn of_fork_point(client: &HubClient, identity: &Identity) -> Self {
+        Self {
+            partition: client.partition_of_name(identity.device.as_str()),
+            client: client.clone(),
+            key: ForkPoint::key(),
+        }
     }
 
     pub(crate) async fn read<T: Decode<()>>(&self) -> Result<Option<T>, Refusal> {

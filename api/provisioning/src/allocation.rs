@@ -9,8 +9,9 @@ use crate::enrollment::{AllocationPolicy, Enrollment};
 use crate::error::Error;
 use crate::id::Id;
 use crate::settings::{HubRef, Settings};
+use crate::site::Presence;
 
-/// Returns the hubs to which a device may be assigned; never empty.
+/// Returns the hubs to which a device may be assigned; never empty. Fails with 503001 if only the other site has one.
 pub(crate) fn candidates(
     own_hub: &Edge,
     settings: &Settings,
@@ -30,8 +31,13 @@ pub(crate) fn candidates(
         [] => settings.hubs(),
         configured => configured.to_vec(),
     };
-    hubs.retain(|hub| settings.has_hub(own_hub, hub));
+    hubs.retain(|hub| settings.presence(own_hub, hub) == Presence::Present);
     if hubs.is_empty() {
+        if let Err(error) = settings.check_not_missing(own_hub, configured) {
+            return current
+                .map(|current| vec![current.hub.clone()])
+                .ok_or(error);
+        }
         let names: Vec<String> = configured.iter().map(|hub| hub.name(own_hub)).collect();
         let cause = format!(
             "none of the enrollment's hubs is linked: {}",

@@ -3,6 +3,7 @@
 mod delay;
 mod ownership;
 mod payload;
+mod site;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -140,7 +141,7 @@ impl Applicant {
     ///
     /// # Errors
     /// As [`Applicant::authenticate`]; 400004 for an invalid body, 429001 if the hub's connection rate limit
-    /// does not admit it within 20 s.
+    /// does not admit it within 20 s, 503001 if this site lacks the device's linked hub.
     pub async fn register(&self, body: &[u8]) -> Result<Reply, Error> {
         let payload = Arc::new(self.0.parse_payload(body));
         let was_admitted = Arc::new(AtomicBool::new(false));
@@ -157,10 +158,18 @@ impl Applicant {
                     // The enrollment may have changed meanwhile.
                     caller = claim.attest(token_time).await?;
                 }
-                claim.register_boxed(caller, payload.as_ref()).await
+                // `serve` must not retry this refusal, which lasts until an operator acts.
+                if let Err(error) = caller.check_hubs(&claim.edge) {
+                    metrics::refused(claim.edge.hub_label(), error.code());
+                    return Ok(Err(error));
+                }
+                claim.register_boxed(caller, payload.as_ref()).await.map(Ok)
             }
         });
-        Ok(Reply::new(number.await?, self.0.minimal_state("assigning")))
+        Ok(Reply::new(
+            number.await??,
+            self.0.minimal_state("assigning"),
+        ))
     }
 
     /// Returns the state of an operation, or of a later one that has replaced it.

@@ -13,7 +13,7 @@
 //! | module | holds |
 //! |---|---|
 //! | `applicant`, `attest` | the device's three requests, and the check of its credential |
-//! | `allocation`, `webhook` | the choice of a hub |
+//! | `allocation`, `webhook`, `site` | the choice of a hub |
 //! | `operation` | the idempotent steps of a registration, and the task that resumes them |
 //! | `admin` | the service API |
 //! | `enrollment`, `registration`, `settings` | the stored types |
@@ -36,6 +36,7 @@ mod registration;
 mod reply;
 mod service;
 mod settings;
+mod site;
 mod store;
 mod webhook;
 
@@ -51,4 +52,6 @@ pub use reply::Reply;
 #[doc(hidden)]
 pub use service::with_configured_aliases;
 pub use service::with_webhook;
+#[doc(hidden)]
+pub use site::missing_linked_hubs;
 pub use webhook::Webhook;

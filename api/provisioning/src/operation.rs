@@ -54,9 +54,12 @@ pub(crate) fn start(edge: &Edge, registration: &Registration) -> bool {
     true
 }
 
-/// Resumes an operation that has stalled.
+/// Resumes an operation that has stalled, unless it needs a hub that this site lacks.
 pub(crate) fn resume_if_stalled(edge: &Edge, registration: &Registration) {
-    if registration.is_stalled(edge.now()) && start(edge, registration) {
+    if registration.is_stalled(edge.now())
+        && registration.check_hubs(edge).is_ok()
+        && start(edge, registration)
+    {
         metrics::resumed(edge);
     }
 }
@@ -89,6 +92,7 @@ async fn run_step(edge: &Edge, id: &Id, number: u64) -> Result<bool, Error> {
     let Some(operation) = row.value.operation() else {
         return Ok(false);
     };
+    row.value.check_hubs(edge)?;
     let catalog = Catalog::of(edge)?;
     let placement = Placement {
         own_hub: edge,

@@ -12,6 +12,7 @@ use roost_model::{Action, Actions, ErrorCode, HubName, KeyFingerprint, Level, Ti
 
 use crate::error::Error;
 use crate::id::check_scope;
+use crate::site::Presence;
 
 /// The default name of the first hub that `roost dev` creates.
 const DEVELOPMENT_NAME: &str = "roost.local";
@@ -139,16 +140,9 @@ impl Settings {
         std::iter::once(HubRef::Own).chain(linked).collect()
     }
 
-    /// Returns whether a hub is still linked, and exists.
+    /// Returns whether a hub is still linked, and was not deleted.
     pub(crate) fn has_hub(&self, own_hub: &Edge, hub: &HubRef) -> bool {
-        let HubRef::Linked(name) = hub else {
-            return true;
-        };
-        let is_deleted = |code| code == ErrorCode::IotHubNotFound;
-        self.links.iter().any(|link| link.hub == *name)
-            && !own_hub
-                .named(name)
-                .is_err_and(|refusal| is_deleted(refusal.code()))
+        self.presence(own_hub, hub) != Presence::Removed
     }
 
     /// Returns the edge of a hub. Fails with 400208 if the hub is not linked, or with an error of [`Link::open`].

@@ -11,6 +11,7 @@ mod alarms;
 mod backup;
 mod ceilings;
 mod continuous_backup;
+mod deleted_hubs;
 mod device_configuration;
 mod disks;
 mod files;
@@ -41,6 +42,8 @@ pub use self::backup::BackupSettings;
 pub use self::ceilings::Ceilings;
 #[doc(hidden)]
 pub use self::continuous_backup::ContinuousBackup;
+#[doc(hidden)]
+pub use self::deleted_hubs::DeletedHubs;
 pub use self::device_configuration::{
     AppliedConfiguration, ConfigurationCounts, ConfigurationRemovals, ConfigurationStatus,
     ContentKind, Deployment, DeviceConfiguration, Layer, Layering, ModulesContent, PathOwner,
@@ -234,4 +237,5 @@ kinds! {
     KnownUsers "known users", since Level::V0_5;
     SiteRecord "role of the site", since Level::V0_5;
     DiskSettings "settings of disks", since Level::V0_6;
+    DeletedHubs "deleted hubs", since Level::V0_6;
 }

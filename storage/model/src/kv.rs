@@ -4,12 +4,28 @@
 
 use bincode::{Decode, Encode};
 
-use crate::IdentityRecord;
 use crate::etag::ETag;
 use crate::id::DeviceId;
+use crate::{ConnectionEpoch, IdentityRecord};
 
 /// The first byte of a group's key in [`Keyspace::SharedSubscription`].
 pub const SHARED_GROUP_TAG: u8 = b'g';
+
+/// A partition's counters at the end of its latest forced failover. Stored from level 9.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct ForkPoint {
+    /// Only sessions that began after the failover have a higher epoch.
+    pub epoch: ConnectionEpoch,
+    /// Higher than any entity tag that the former primary has assigned.
+    pub etag: ETag,
+}
+
+impl ForkPoint {
+    pub fn key() -> Key {
+        Key::new(Keyspace::Partition, "fork point")
+    }
+}
 
 /// The namespace of an entry. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]

@@ -128,6 +128,7 @@ impl DocumentKind {
             | Self::BackupSettings
             | Self::Ceilings
             | Self::ContinuousBackup
+            | Self::DeletedHubs
             | Self::DiskSettings
             | Self::FileStoreSettings
             | Self::FormerPartitions

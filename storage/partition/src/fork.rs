@@ -58,7 +58,7 @@ fn floor(at: Timestamp) -> u64 {
 
 /// Raises a counter to its floor, or by `JUMP` if it is already there. Always adding `JUMP` would give two forks of the
 /// same data equal counters, which could also exceed those of a hub created later.
-fn raise(counter: u64, at: Timestamp) -> u64 {
+pub fn raise(counter: u64, at: Timestamp) -> u64 {
     match floor(at) {
         floor if counter < floor => floor,
         _ => counter.saturating_add(JUMP),

@@ -95,7 +95,7 @@ pub use event_copy::{CopySize, HeldEvents};
 pub use export::Export;
 pub use flusher::Flusher;
 #[doc(hidden)]
-pub use fork::begin_following;
+pub use fork::{begin_following, raise as raise_counter};
 pub use fork::{
     begin_stream_at, first_event_at, fork, fork_in_term, fork_twin, save_last_messages,
     schedule_wills,

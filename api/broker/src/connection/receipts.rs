@@ -9,13 +9,14 @@ use std::time::Duration;
 
 use roost_actors::HubClient;
 use roost_edge::Refusal;
-use roost_model::kv::{Key, Keyspace, Transaction};
+use roost_model::kv::{ForkPoint, Key, Keyspace, Transaction};
 use roost_model::plain::{Publish, PublishDigest, ReceiptRequest};
 use roost_model::{DeviceId, ErrorCode, Event, Identity, PartitionId};
 use tokio::time::sleep;
 
 use super::Connection;
 use super::unreleased::{Arrival, Unreleased};
+use crate::entry::StoredEntry;
 use crate::filter::excerpt;
 use crate::kept::ReceiptRow;
 use crate::task::{self, Task};
@@ -132,6 +133,11 @@ impl Connection {
                 let receipts = self.receipts.get_or_insert_default();
                 receipts.unreleased.restore(receipt, digest);
             }
+        }
+        if let Some(receipts) = &mut self.receipts {
+            let entry = StoredEntry::of_fork_point(client, identity);
+            let fork = entry.read::<ForkPoint>().await?;
+            receipts.unreleased.fork_epoch = fork.map_or(0, |fork| fork.epoch.get());
         }
         Ok(())
     }

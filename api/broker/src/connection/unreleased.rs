@@ -30,6 +30,8 @@ pub(super) struct Unreleased {
     removals: VecDeque<Removal>,
     /// The number of leading `removals` whose receipts have been deleted.
     deleted: usize,
+    /// Receipts with a lower connection epoch are from before a forced failover.
+    pub(super) fork_epoch: u64,
 }
 
 #[derive(Debug)]
@@ -68,9 +70,11 @@ impl Unreleased {
     }
 
     /// Classifies a PUBLISH. Another message without DUP is new, because its client has lost its state, for example by
-    /// a restart.
+    /// a restart. So is the same message without DUP after a forced failover, which may have lost the PUBREL.
     pub(super) fn classify(&self, id: NonZeroU16, digest: PublishDigest, has_dup: bool) -> Arrival {
+        let predates_fork = |receipt: ReceiptRow| receipt.epoch < self.fork_epoch;
         match self.publishes.get(&id) {
+            Some(known) if !has_dup && known.receipt.is_some_and(predates_fork) => Arrival::New,
             Some(known) if known.digest.is_none_or(|known| known == digest) => Arrival::Duplicate,
             Some(_) if has_dup => Arrival::ChangedDuplicate,
             _ => Arrival::New,

@@ -200,6 +200,7 @@ impl MetaState {
         if hub > self.last_unit {
             return Err(MetaRejection::UnknownUnit);
         }
+        self.record_deletion(hub);
         self.units.remove(&hub);
         self.certificates.remove(&hub);
         self.routing.remove(&hub);

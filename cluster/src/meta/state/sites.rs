@@ -7,10 +7,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use roost_model::document::{
-    Document as _, DocumentKey, DocumentKind, RestoreGrace, SiteRecord, SiteRole, StoredDocument,
+    DeletedHubs, Document as _, DocumentKey, DocumentKind, RestoreGrace, SiteRecord, SiteRole,
+    StoredDocument,
 };
-use roost_model::{ETag, HubConfiguration, HubId, HubName, Timestamp, codec};
-use roost_partition::SiteMode;
+use roost_model::{ETag, HubConfiguration, HubId, HubName, Level, Timestamp, codec};
+use roost_partition::{SiteMode, raise_counter};
 
 use super::MetaState;
 use crate::meta::command::MetaCommand;
@@ -21,7 +22,11 @@ use crate::meta::settings::HubCertificate;
 use crate::meta::site_change::SiteChange;
 
 /// The kinds of documents that belong to one site. A standby may change them, and never copies them.
-const SITE_LOCAL_KINDS: [DocumentKind; 2] = [DocumentKind::SiteRecord, DocumentKind::Ceilings];
+const SITE_LOCAL_KINDS: [DocumentKind; 3] = [
+    DocumentKind::SiteRecord,
+    DocumentKind::Ceilings,
+    DocumentKind::DeletedHubs,
+];
 
 impl MetaState {
     /// Returns a hub's site record. A record that cannot be read counts as demoted, so that the site does not serve.
@@ -193,8 +198,8 @@ impl MetaState {
         Ok(())
     }
 
-    /// Returns the revision of the meta state. That of the hub's settings stays, because leaders revalidate all
-    /// sessions when it changes.
+    /// Returns the revision of the meta state. That of the hub's settings changes only in a forced promotion, because
+    /// leaders then revalidate all sessions.
     fn replace_site(
         &mut self,
         hub: HubId,
@@ -209,6 +214,7 @@ impl MetaState {
         let forced = SiteRole::Promoting { is_forced: true };
         if next.role == forced && next.epoch != expected.epoch {
             self.fork_lineage(hub, next.epoch);
+            self.raise_etags(hub, at)?;
         }
         // Like a restore, a forced promotion loses the newest records of staged blocks. The grace period marks them as
         // incomplete for all earlier files, so it starts only when the last entry has been replayed.
@@ -229,6 +235,43 @@ impl MetaState {
             id.cluster = id.cluster.wrapping_add(u128::from(epoch));
         }
         Arc::make_mut(self.documents.entry(hub).or_default()).set(&parent.child(id));
+    }
+
+    /// Makes the sources of the settings' entity tags jump past those that the former primary has given to lost changes.
+    fn raise_etags(&mut self, hub: HubId, at: Timestamp) -> Result<(), MetaRejection> {
+        if self.level >= Level::V0_6 {
+            let settings = self.settings_mut(hub)?;
+            settings.revision = raise_counter(settings.revision, at);
+            let routing = Arc::make_mut(self.routing.entry(hub).or_default());
+            routing.etag = ETag(raise_counter(routing.etag.0, at));
+        }
+        Ok(())
+    }
+
+    /// Records the names of a hub that is about to be deleted, in every hub that may have a link to it. Deleting a copy
+    /// that is not the primary does not count, because the hub still exists at the other site.
+    pub(super) fn record_deletion(&mut self, hub: HubId) {
+        let Some(record) = self.units.get(&hub).filter(|_| self.level >= Level::V0_6) else {
+            return;
+        };
+        let is_deleted = self.site_role(hub).is_primary();
+        for documents in self.documents.values_mut() {
+            if documents
+                .of_kind(DocumentKind::ProvisioningSettings)
+                .next()
+                .is_none()
+            {
+                continue;
+            }
+            let stored = documents.get(&DocumentKey::of::<DeletedHubs>(""));
+            let mut names = stored
+                .and_then(|stored| stored.read::<DeletedHubs>().ok())
+                .unwrap_or_default();
+            for name in record.settings.hosts() {
+                names.set(name, is_deleted);
+            }
+            Arc::make_mut(documents).set(&names);
+        }
     }
 
     fn stored_site(&self, hub: HubId) -> Option<&StoredDocument> {

@@ -91,6 +91,19 @@ impl Twin {
 
     /// Returns the bytes of the same twin, with `raise` applied to its entity tag and to each of its versions.
     pub fn with_versions_raised(&self, raise: impl Fn(u64) -> u64) -> Vec<u8> {
+        self.with_counters(|counters| counters.map(raise))
+    }
+
+    /// Returns the same twin with another entity tag.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_etag(&self, etag: ETag) -> Self {
+        let bytes = self
+            .with_counters(|[_, version, desired, reported]| [etag.0, version, desired, reported]);
+        Self(Some(bytes.into()))
+    }
+
+    fn with_counters(&self, change: impl FnOnce([u64; 4]) -> [u64; 4]) -> Vec<u8> {
         let twin = self.view();
         let counters = [
             twin.etag.0,
@@ -99,7 +112,7 @@ impl Twin {
             twin.reported_version,
         ];
         let mut out = Vec::new();
-        put_counters(&mut out, counters.map(raise));
+        put_counters(&mut out, change(counters));
         for section in TwinSection::ALL.map(|section| twin.section(section)) {
             put_head(&mut out, OBJECT, section.stamp);
             // The cast cannot truncate: the length was decoded from a `u32`.

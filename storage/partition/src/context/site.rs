@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use roost_model::Level;
+use roost_model::kv::ForkPoint;
+
 use super::Context;
 use crate::error::PartitionError;
 use crate::fork::ForkStep;
@@ -59,6 +62,13 @@ impl Context<'_> {
             ForkStage::Indexes => self.catalog = Arc::default(),
             ForkStage::Counters => *self.open_window.write() = OpenWindow::new(self.row.next),
             _ => {}
+        }
+        if next.is_none() && self.level >= Level::V0_6 {
+            let fork = ForkPoint {
+                epoch: self.row.last_epoch,
+                etag: self.row.last_etag,
+            };
+            self.put_entry(&ForkPoint::key(), &fork);
         }
         Ok(next)
     }

@@ -1,6 +1,7 @@
 //! Reads and writes twins while log entries are applied.
 
-use roost_model::{Identity, Twin, TwinRef, identity_key};
+use roost_model::kv::ForkPoint;
+use roost_model::{Identity, Level, Twin, TwinRef, identity_key};
 
 use super::Context;
 use crate::change_feed::Change;
@@ -14,6 +15,19 @@ impl Context<'_> {
     pub(crate) fn twin(&self, identity: &Identity) -> Result<Twin, PartitionError> {
         let row = self.tx.get(TWIN, &identity_key(identity))?;
         row.map_or_else(|| Ok(Twin::default()), table::twin::decode)
+    }
+
+    /// Decodes the result of a back end's update. After a forced failover, a new twin's entity tag jumps with its first
+    /// change, because the former primary may have created and changed a twin of the same name.
+    pub(crate) fn updated_twin(&self, bytes: Vec<u8>) -> Result<Twin, PartitionError> {
+        let twin = table::twin::decode(bytes.into())?;
+        if self.level >= Level::V0_6
+            && twin.view().etag == TwinRef::NEW.etag.next()
+            && let Some(fork) = self.entry::<ForkPoint>(&ForkPoint::key())?
+        {
+            return Ok(twin.with_etag(fork.etag));
+        }
+        Ok(twin)
     }
 
     pub(crate) fn put_twin(

@@ -10,7 +10,6 @@ use crate::context::{Context, Stop};
 use crate::desired_change::DesiredChange;
 use crate::error::PartitionError;
 use crate::rejection::Rejection;
-use crate::table;
 
 /// The twin of an imported identity. Absent sections stay unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
@@ -58,7 +57,7 @@ impl ImportedTwin {
         let updated = updated.map_err(map_update_error)?;
         let before = before.unwrap_or(TwinRef::NEW);
         Ok(Prepared {
-            twin: table::twin::decode(updated.bytes.into())?,
+            twin: context.updated_twin(updated.bytes)?,
             from: before.desired_version,
             tags: updated.tags,
             desired: updated.desired,

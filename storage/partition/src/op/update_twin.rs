@@ -7,7 +7,6 @@ use crate::context::{Context, Stop};
 use crate::desired_change::DesiredChange;
 use crate::error::PartitionError;
 use crate::rejection::Rejection;
-use crate::table;
 
 /// Updates tags and desired properties atomically. A no-op if both are absent.
 ///
@@ -66,7 +65,7 @@ impl UpdateTwin {
         let updated = update
             .apply(&old, context.at, self.limits)
             .map_err(map_update_error)?;
-        let twin = table::twin::decode(updated.bytes.into())?;
+        let twin = context.updated_twin(updated.bytes)?;
         let new = twin.view();
         debug_assert_eq!(new.version, old.version.saturating_add(1));
         debug_assert!(new.desired_version >= old.desired_version);

@@ -1,7 +1,7 @@
 //! Decides where each row goes when the number of partitions changes.
 
 use roost_engine::TableId;
-use roost_model::kv::Keyspace;
+use roost_model::kv::{ForkPoint, Keyspace};
 use roost_model::plain::Retained;
 use roost_model::{DeviceId, Identity, PartitionId, partition_of};
 
@@ -94,6 +94,7 @@ fn of_entry(suffix: &[u8], value: &[u8], count: u16) -> Result<Owner, PartitionE
         }
         Keyspace::Partition if key == entry::child_index_key() => Owner::Rebuilt,
         Keyspace::Partition if key == entry::retained_limits_key() => Owner::All,
+        Keyspace::Partition if key == ForkPoint::key() => Owner::Source,
         // Like events, past alarms stay where they were written.
         Keyspace::Partition if key == alarm::cursor_key() || key == alarm::history_head_key() => {
             Owner::Source

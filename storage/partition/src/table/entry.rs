@@ -11,7 +11,7 @@
 //!
 //! | keyspace | key | value |
 //! |---|---|---|
-//! | `Partition` | a name | [`RetainedLimits`], [`ChildIndex`], [wills](pending_will), [`AlarmCursor`], [`HistoryHead`] |
+//! | `Partition` | a name | [`RetainedLimits`], [`ChildIndex`], [wills](pending_will), [`AlarmCursor`], [`HistoryHead`], [`ForkPoint`] |
 //! | `History` | identity key | connections, the oldest first |
 //! | `CloseCauses` | identity key | [`CloseCauses`] |
 //! | `Child` | scope, 0, device | nothing |
@@ -30,7 +30,7 @@
 use bincode::{Decode, Encode};
 use roost_model::alarm::{AlarmRecord, PastAlarm};
 use roost_model::history::{CloseCauses, Connection};
-use roost_model::kv::{Entry, Key, Keyspace};
+use roost_model::kv::{Entry, ForkPoint, Key, Keyspace};
 use roost_model::plain::{Login, PublishRules, Retained, RetainedLimits};
 use roost_model::{
     ConnectionEpoch, DeviceId, ETag, Identity, Level, Timestamp, codec, identity_key,
@@ -162,6 +162,9 @@ pub(crate) fn check(suffix: &[u8], row: &[u8]) -> Result<(), PartitionError> {
         }
         Keyspace::Partition if key.bytes == alarm::HISTORY_HEAD => {
             decode_internal::<HistoryHead>(row).map(drop)
+        }
+        Keyspace::Partition if key == ForkPoint::key() => {
+            decode_internal::<ForkPoint>(row).map(drop)
         }
         Keyspace::Partition if key_bytes(suffix) == CHILD_INDEX => {
             decode_internal::<ChildIndex>(row).map(drop)

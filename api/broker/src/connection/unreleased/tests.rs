@@ -216,3 +216,18 @@ fn a_session_that_is_not_kept_completes_without_a_deletion() {
     assert_eq!(machine.pop_completed(), Some(ID));
     assert!(!machine.release(ID));
 }
+
+#[test]
+fn a_receipt_from_before_a_forced_failover_matches_only_with_dup() {
+    for stored in [Some(digest(1)), None] {
+        let mut machine = Unreleased {
+            fork_epoch: 5,
+            ..Unreleased::default()
+        };
+        machine.restore(row(ID, 4, 1), stored);
+        assert_eq!(machine.classify(ID, digest(1), true), Arrival::Duplicate);
+        assert_eq!(machine.classify(ID, digest(1), false), Arrival::New);
+        machine.accept(ID, Some(digest(1)), Some(row(ID, 6, 1)));
+        assert_eq!(machine.classify(ID, digest(1), false), Arrival::Duplicate);
+    }
+}

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use roost_model::document::{Ceilings, DocumentKey, SiteRecord, SiteRole};
+use roost_model::document::{Ceilings, DeletedHubs, DocumentKey, SiteRecord, SiteRole};
 use roost_model::limits::MAX_HUB_SETTINGS_BYTES;
 use roost_model::{HubId, HubName, NodeId};
 
@@ -176,9 +176,13 @@ impl MetaState {
 
     fn take_staged_documents(&mut self, hub: HubId, staged: HubId) {
         let mut documents = self.documents.remove(&staged).unwrap_or_default();
-        let key = DocumentKey::of::<Ceilings>("");
-        if let Some(ceilings) = self.document(hub, &key).cloned() {
-            Arc::make_mut(&mut documents).insert(key, ceilings);
+        for key in [
+            DocumentKey::of::<Ceilings>(""),
+            DocumentKey::of::<DeletedHubs>(""),
+        ] {
+            if let Some(kept) = self.document(hub, &key).cloned() {
+                Arc::make_mut(&mut documents).insert(key, kept);
+            }
         }
         self.documents.insert(hub, documents);
     }

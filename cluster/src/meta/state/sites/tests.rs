@@ -351,6 +351,51 @@ fn only_a_forced_promotion_starts_a_grace_period() {
 }
 
 #[test]
+fn only_a_forced_promotion_at_level_9_raises_the_entity_tags() {
+    for (level, is_forced, jumps) in [
+        (Level::V0_6, true, true),
+        (Level::V0_6, false, false),
+        (Level::V0_5, true, false),
+    ] {
+        let mut state = with_role(SiteRole::Standby);
+        state.level = level;
+        set_role(&mut state, HUB, 3, SiteRole::Promoting { is_forced });
+        set_role(&mut state, HUB, 3, SiteRole::Primary);
+        propose(&mut state, put_access("")).unwrap();
+        let document = state.document(HUB, &access_key("")).unwrap();
+        assert_eq!(document.etag > ETag(1), jumps);
+        let routing = state.routing.get(&HUB);
+        assert_eq!(routing.map(|it| it.etag > ETag(1)), jumps.then_some(true));
+    }
+}
+
+#[test]
+fn only_the_deletion_of_a_primary_at_level_9_is_recorded() {
+    for (level, role, is_recorded) in [
+        (Level::V0_6, SiteRole::Primary, true),
+        (Level::V0_6, SiteRole::Standby, false),
+        (Level::V0_5, SiteRole::Primary, false),
+    ] {
+        let mut state = with_role(role);
+        state.level = level;
+        let key = DocumentKey {
+            kind: DocumentKind::ProvisioningSettings,
+            id: String::new(),
+        };
+        state
+            .change_document(HubId(0), key, Some(vec![1_u8].into()), None)
+            .unwrap();
+        propose(&mut state, MetaCommand::DeleteUnit(HUB)).unwrap();
+        let stored = state.document(HubId(0), &DocumentKey::of::<DeletedHubs>(""));
+        let names = stored.map(|stored| stored.read::<DeletedHubs>().unwrap());
+        assert_eq!(
+            names.unwrap_or_default().contains("hub1.local"),
+            is_recorded
+        );
+    }
+}
+
+#[test]
 fn a_rescue_demotes_a_site_that_cannot_continue() {
     let active = |epoch| SiteMode::Active { epoch, start: None };
     let stopped = |epoch| SiteMode::Stopped {

@@ -3,13 +3,18 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
+use roost_engine::Batch;
 use roost_model::job::JobId;
+use roost_model::kv::ForkPoint;
 use roost_model::{Level, Timestamp};
 
 use super::{
     assert_grouping_is_irrelevant, assert_same_data, catch_up, last_index, memory, mode,
     next_replay, pair, promote, seal, succeeds,
 };
+use crate::table::partition_row::PartitionRow;
+use crate::table::rows::Rows;
+use crate::table::{self, entry};
 use crate::tests::history::{entries, extend_history};
 use crate::tests::jobs::spec_starting_at;
 use crate::tests::plain::connect;
@@ -29,6 +34,17 @@ const FORKED: SiteMode = SiteMode::Active {
 fn fork_offline(replica: &mut Replica, at: Timestamp) {
     save_last_messages(&replica.store, GROUP, PARTITION, Level::NEWEST).unwrap();
     fork(&replica.store, GROUP, PARTITION, Bytes::new(), at).unwrap();
+    // Add the one row that only a forced failover writes.
+    let rows = Rows::current(&replica.store, GROUP).unwrap();
+    let row = PartitionRow::read(&rows, PARTITION).unwrap();
+    let point = ForkPoint {
+        epoch: row.last_epoch,
+        etag: row.last_etag,
+    };
+    let key = rows.prefix.key(&entry::suffix(&ForkPoint::key()));
+    let mut batch = Batch::default();
+    batch.put(table::PARTITION, &key, &entry::encode_internal(&point));
+    replica.store.write(batch).unwrap();
     replica.switch_to(GROUP);
 }
 
@@ -92,6 +108,21 @@ fn a_fork_of_many_devices_takes_more_steps_and_ends_like_an_offline_one() {
     assert!(reader.identity(&id("dev1/client")).unwrap().is_none());
     assert!(reader.job(&job).unwrap().unwrap().is_paused);
     assert_grouping_is_irrelevant(&replica);
+}
+
+#[test]
+fn a_fork_point_is_stored_only_from_level_9() {
+    for level in [Level::V0_5, Level::V0_6] {
+        let mut replica = Replica::new();
+        replica.level = level;
+        replica.propose(vec![promote(EPOCH, true).into()]);
+        for _ in 0..10 {
+            replica.propose(vec![STEP.into()]);
+        }
+        assert_eq!(mode(&replica), FORKED);
+        let stored = replica.reader().entry(&ForkPoint::key()).unwrap();
+        assert_eq!(stored.is_some(), level == Level::V0_6);
+    }
 }
 
 #[test]

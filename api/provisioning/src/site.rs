@@ -1,0 +1,98 @@
+//! Linked hubs that exist only at the hub's other site.
+//!
+//! A standby copies a hub's links and registrations, but not the hubs that they name. The devices of such a hub must
+//! keep their assignments: a new identity would be enabled, and its empty twin would later replace the real one.
+
+use roost_edge::Edge;
+use roost_model::ErrorCode;
+use roost_model::document::DeletedHubs;
+
+use crate::catalog::Catalog;
+use crate::error::Error;
+use crate::registration::Registration;
+use crate::settings::{HubRef, Link, Settings};
+
+/// Whether this cluster has a hub.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Presence {
+    Present,
+    /// It is linked, and may exist at the other site.
+    Missing,
+    /// It was unlinked or deleted.
+    Removed,
+}
+
+impl Settings {
+    pub(crate) fn presence(&self, own_hub: &Edge, hub: &HubRef) -> Presence {
+        let HubRef::Linked(name) = hub else {
+            return Presence::Present;
+        };
+        let link = self.links.iter().find(|link| link.hub == *name);
+        link.map_or(Presence::Removed, |link| link.presence(own_hub))
+    }
+
+    /// Fails with 503001 if one of `hubs` is [missing](Presence::Missing).
+    pub(crate) fn check_not_missing<'a>(
+        &self,
+        own_hub: &Edge,
+        hubs: impl IntoIterator<Item = &'a HubRef>,
+    ) -> Result<(), Error> {
+        let mut hubs = hubs.into_iter();
+        match hubs.find(|hub| self.presence(own_hub, hub) == Presence::Missing) {
+            Some(hub) => Err(Error::unavailable(&format!(
+                "the linked hub {} is missing at this site: fail over to the site that has it, or unlink it",
+                hub.name(own_hub)
+            ))),
+            None => Ok(()),
+        }
+    }
+}
+
+impl Link {
+    fn presence(&self, own_hub: &Edge) -> Presence {
+        let found = own_hub.named(&self.hub);
+        if !found.is_err_and(|refusal| refusal.code() == ErrorCode::IotHubNotFound) {
+            return Presence::Present;
+        }
+        // Until the first failover, every link was made in the primary's cluster. This covers deletions below level 9.
+        let site = own_hub.unit().site();
+        if site.epoch == 0 && site.role.is_primary() {
+            return Presence::Removed;
+        }
+        match own_hub.client().document::<DeletedHubs>("") {
+            Ok(Some((deleted, _))) if deleted.contains(&self.hub) => Presence::Removed,
+            _ => Presence::Missing,
+        }
+    }
+
+    /// Returns whether the hub with the linked name is no copy of the linked one, such as a new cluster's first hub.
+    fn names_unrelated_hub(&self, own_hub: &Edge) -> bool {
+        let has_one_site = |hub: Edge| hub.unit().site().peer.is_none();
+        own_hub.named(&self.hub).is_ok_and(has_one_site) && self.open(own_hub).is_err()
+    }
+}
+
+impl Registration {
+    /// Fails with 503001 if the device is assigned to a [missing](Presence::Missing) hub, or is being moved to one.
+    pub(crate) fn check_hubs(&self, own_hub: &Edge) -> Result<(), Error> {
+        let current = self.assignment.iter().map(|assignment| &assignment.hub);
+        let target = self.operation().map(|operation| &operation.target);
+        let catalog = Catalog::of(own_hub)?;
+        catalog
+            .settings()?
+            .check_not_missing(own_hub, current.chain(target))
+    }
+}
+
+/// Returns the names of the linked hubs that this site lacks, so that their devices cannot register here.
+#[doc(hidden)]
+pub fn missing_linked_hubs(edge: &Edge) -> Vec<String> {
+    let Ok(Some((settings, _))) = edge.client().document::<Settings>("") else {
+        return Vec::new();
+    };
+    let missing = settings.links.into_iter().filter(|link| {
+        link.presence(edge) == Presence::Missing
+            || (!edge.is_primary() && link.names_unrelated_hub(edge))
+    });
+    missing.map(|link| link.hub).collect()
+}
