@@ -157,6 +157,7 @@ request::requests! {
         SkipEvent [25, 0] -> [0] (), AtLeader, Always, 6;
         ListRouteDeadLetters [25, 1] -> [0] Vec<SetAside>, AtLeader, Always, 6;
         ResendRouteDeadLetters [25, 2] -> [0] bool, AtLeader, Always, 6;
+        ConfirmAlertRound [25, 3] -> [0] Vec<bool>, AtLeader, Always, 9;
     }
     files {
         ChangeFiles [27, 0] -> [0] FileOutcome, AtLeader, If(Self::is_idempotent), 6;

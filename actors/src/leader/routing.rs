@@ -11,6 +11,8 @@
 mod alert_state;
 mod alerts;
 mod backoff;
+mod cleared;
+mod coverage;
 mod dead_letters;
 mod files;
 mod forward;
@@ -19,6 +21,7 @@ mod legacy_format;
 mod pages;
 mod peers;
 mod resend;
+mod resolve;
 mod run;
 mod table;
 mod window;
@@ -136,8 +139,11 @@ pub(super) async fn save_route_workers(leadership: Leadership) {
         let changed = table.take_changed().await;
         // Save dead letters first: a stored cursor must never be past an unsaved dead letter.
         let has_failed = dead_letters::save(&leadership).await.is_err();
-        let saves = changed.into_iter().map(async |worker| {
+        let saves = changed.into_iter().map(async |mut worker| {
             let id = worker.id;
+            // The next leader must read again the cleared alarms that an Alertmanager has yet to accept.
+            let pending = table.control(id).cleared.lock().first_pending();
+            worker.record.next = pending.into_iter().fold(worker.record.next, Ord::min);
             if has_failed || leadership.propose(SaveLane(worker)).await.is_err() {
                 table.update(id, |_| ());
             }

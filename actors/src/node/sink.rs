@@ -7,6 +7,7 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -23,6 +24,16 @@ pub use report::{Finding, Outcome, Report, Step};
 /// The `opType` of an alarm that was raised and cleared while its Alertmanager was unreachable. No stored event has it.
 #[doc(hidden)]
 pub const ALARM_MISSED: &str = "alarmMissed";
+
+/// Alertmanager resolves an alert that is not sent again within this time. It spans a restart of the hub, and the
+/// longest round of a route worker.
+#[doc(hidden)]
+pub const ALERT_LIFETIME: Duration = Duration::from_secs(15 * 60);
+
+/// Since when an instance of Alertmanager has accepted every request, with no sign of a restart. `None` while its last
+/// request has failed or is unanswered.
+#[doc(hidden)]
+pub type AcceptingSince = Option<tokio::time::Instant>;
 
 /// Opens sinks, which are the connections and files that routed messages are written to. The simulation has its own
 /// implementation.
@@ -262,6 +273,22 @@ pub trait Sink: Send {
     #[doc(hidden)]
     fn survives_failures(&self) -> bool {
         false
+    }
+
+    /// Returns the state of each instance of an Alertmanager.
+    #[doc(hidden)]
+    fn instances(&self) -> Vec<AcceptingSince> {
+        Vec::new()
+    }
+
+    /// Limits cleared alarms to the instances that are still in the given state when the request is made.
+    #[doc(hidden)]
+    fn allow_resolving(&mut self, _instances: &[AcceptingSince]) {}
+
+    /// Returns the problems since the last call that did not stop delivery. The texts contain no secrets.
+    #[doc(hidden)]
+    fn take_warnings(&mut self) -> Vec<String> {
+        Vec::new()
     }
 
     /// The size of the file so far.

@@ -1,8 +1,10 @@
 //! Requests about a partition's route workers and their dead letters.
 
+use std::time::Duration;
+
 use bincode::{Decode, Encode};
 use roost_model::routing::{LaneRecord, RouteWorkerId};
-use roost_model::{SequenceNumber, Timestamp};
+use roost_model::{ETag, SequenceNumber, Timestamp};
 
 /// Reads the route workers' reports. Sent only in hubs that have routes, so at cluster level 5 and above.
 #[derive(Debug, Clone, Encode, Decode)]
@@ -27,6 +29,15 @@ pub(crate) struct ListRouteDeadLetters {
 pub(crate) struct ResendRouteDeadLetters {
     pub(crate) worker: RouteWorkerId,
     pub(crate) only: Option<SequenceNumber>,
+}
+
+/// Asks, for each instance of an Alertmanager, whether it has the partition's open alarms. Starts a round if needed.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ConfirmAlertRound {
+    pub(crate) worker: RouteWorkerId,
+    pub(crate) routing: ETag,
+    /// How long ago each instance may last have lost alerts. Older rounds do not count.
+    pub(crate) max_ages: Vec<Option<Duration>>,
 }
 
 /// The state of one endpoint's route worker in one partition.

@@ -4,16 +4,19 @@
 //! The route worker repeats open and recently cleared alarms, which brings the others up to date.
 
 mod alert;
+mod instance;
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
 use reqwest::header::{CONTENT_TYPE, HeaderMap};
-use reqwest::{Client, StatusCode};
-use roost_actors::sink::{Destination, Report, Step};
-use roost_model::routing::{Endpoint, FailureKind, RoutedMessage};
+use reqwest::{Client, RequestBuilder, StatusCode};
+use roost_actors::sink::{AcceptingSince, Destination, Report, Step};
+use roost_model::routing::{Endpoint, FailureKind, RoutedMessage, Subject as _};
 use roost_model::{HubName, Timestamp};
 use tokio::time::timeout;
 use url::Url;
@@ -27,12 +30,15 @@ use crate::protocol_sink::{ProtocolSink, Verdict};
 use crate::tls::Tls;
 use crate::transport::Transport;
 use alert::Alert;
+use instance::{Alerts, Instance};
 
 const API_PATH: &str = "/api/v2/alerts";
+const NO_ALERTS: &[u8] = b"[]";
 const MAX_INSTANCES: usize = 8;
 /// A request is closed once it reaches this size.
 const REQUEST_BYTES: usize = 256 << 10;
-/// How long to wait for the other instances once one has accepted a request.
+/// How long to wait for the other instances once one has accepted a request. One that is later than this is not
+/// waited for the next time.
 const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for each instance in an endpoint test.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,10 +52,10 @@ pub(crate) struct Settings {
 }
 
 struct Alertmanager {
-    settings: Settings,
     hub: HubName,
-    /// The client of each URL.
-    clients: Vec<Client>,
+    instances: Vec<Instance>,
+    /// The state in which each instance may be sent cleared alarms.
+    may_resolve: Vec<AcceptingSince>,
     /// Whether every instance accepted the last successful request.
     are_all_up: bool,
 }
@@ -84,11 +90,15 @@ impl Settings {
         to: &Destination,
         dialer: &Dialer,
     ) -> Result<Box<dyn ProtocolSink>, SinkError> {
+        let clients = self.clients(dialer)?;
+        let settings = Arc::new(self);
+        let instances = (settings.urls.iter().zip(clients))
+            .map(|(url, client)| Instance::start(Arc::clone(&settings), client, url.clone()));
         Ok(Box::new(Alertmanager {
             hub: to.hub.clone(),
-            clients: self.clients(dialer)?,
+            instances: instances.collect(),
+            may_resolve: Vec::new(),
             are_all_up: true,
-            settings: self,
         }))
     }
 
@@ -96,7 +106,10 @@ impl Settings {
     pub(crate) async fn probe(self, dialer: &Dialer, report: &mut Report) -> Result<(), SinkError> {
         let clients = self.clients(dialer)?;
         let requests = Vec::from_iter(self.urls.iter().zip(&clients).map(|(url, client)| {
-            timeout(PROBE_TIMEOUT, self.post(client, url, b"[]", Timestamp(0)))
+            timeout(
+                PROBE_TIMEOUT,
+                self.post(client, url, NO_ALERTS, Timestamp(0)),
+            )
         }));
         let mut failures = Vec::new();
         for (url, answer) in self.urls.iter().zip(join_all(requests).await) {
@@ -123,6 +136,11 @@ impl Settings {
         self.urls.iter().map(client).collect()
     }
 
+    fn authorize(&self, request: RequestBuilder) -> RequestBuilder {
+        let request = self.credentials.authorize(request, "Bearer");
+        request.headers(self.headers.clone())
+    }
+
     /// Posts a list of alerts to one instance.
     fn post(
         &self,
@@ -135,8 +153,7 @@ impl Settings {
             .post(url.clone())
             .header(CONTENT_TYPE, "application/json")
             .body(body.to_vec());
-        let request = self.credentials.authorize(request, "Bearer");
-        let request = request.headers(self.headers.clone());
+        let request = self.authorize(request);
         let server = server(url);
         async move {
             let mut failure =
@@ -174,22 +191,45 @@ fn server(url: &Url) -> Server {
 }
 
 impl Alertmanager {
+    /// Returns what each instance is sent of a `body` that begins with the message `first`.
+    fn requests(&self, first: Option<&RoutedMessage>, body: &Bytes) -> Vec<Alerts> {
+        let is_cleared =
+            first.map(|first| first.application_property("opType") == Some("alarmCleared"));
+        let request = |index: usize| match (is_cleared, self.may_resolve.get(index)) {
+            (Some(false), _) => Alerts::Firing(body.clone()),
+            (Some(true), Some(Some(since))) => Alerts::Resolved(body.clone(), *since),
+            _ => Alerts::None,
+        };
+        (0..self.instances.len()).map(request).collect()
+    }
+
     /// Posts to all instances. Fails with the first failure if none accepts the request.
-    async fn post_to_all(&mut self, body: &[u8], now: Timestamp) -> Result<(), SinkError> {
-        let mut pending = FuturesUnordered::new();
-        for (url, client) in self.settings.urls.iter().zip(&self.clients) {
-            pending.push(self.settings.post(client, url, body, now));
+    async fn post_to_all(
+        &mut self,
+        requests: Vec<Alerts>,
+        now: Timestamp,
+    ) -> Result<(), SinkError> {
+        let mut punctual = FuturesUnordered::new();
+        let mut stragglers = FuturesUnordered::new();
+        for (instance, alerts) in self.instances.iter().zip(requests) {
+            let responses = if instance.is_straggler() {
+                &mut stragglers
+            } else {
+                &mut punctual
+            };
+            responses.push(instance.enqueue(alerts, now));
         }
+        let mut responses = futures::stream::select(&mut punctual, stragglers);
         let mut failures = Vec::new();
-        while let Some(Err(failure)) = pending.next().await {
+        while let Some(Err(failure)) = responses.next().await {
             failures.push(failure);
         }
-        if failures.len() == self.clients.len() {
+        drop(responses);
+        if failures.len() == self.instances.len() {
             return Err(failures.swap_remove(0));
         }
-        let others = timeout(STRAGGLER_TIMEOUT, pending.collect::<Vec<_>>()).await;
-        let are_all_up =
-            failures.is_empty() && others.is_ok_and(|all| all.iter().all(Result::is_ok));
+        timeout(STRAGGLER_TIMEOUT, punctual.count()).await.ok();
+        let are_all_up = !self.instances.iter().any(Instance::is_straggler);
         if self.are_all_up && !are_all_up {
             tracing::warn!(
                 "some instances of Alertmanager do not accept alerts; `roost endpoint test` names them"
@@ -201,7 +241,8 @@ impl Alertmanager {
 }
 
 impl ProtocolSink for Alertmanager {
-    /// Without messages, posts an empty list, which shows whether Alertmanager is up.
+    /// Without messages, posts an empty list, which shows whether Alertmanager is up. Either all messages are cleared
+    /// alarms, or none is.
     fn send<'a>(
         &'a mut self,
         messages: &'a [RoutedMessage],
@@ -218,9 +259,21 @@ impl ProtocolSink for Alertmanager {
                 count += 1;
             }
             body.push(b']');
-            self.post_to_all(&body, now).await?;
+            let requests = self.requests(messages.first(), &Bytes::from(body));
+            self.post_to_all(requests, now).await?;
             Ok(vec![Verdict::Accepted; count])
         })
+    }
+
+    fn instances(&self) -> Vec<AcceptingSince> {
+        self.instances
+            .iter()
+            .map(Instance::accepting_since)
+            .collect()
+    }
+
+    fn allow_resolving(&mut self, instances: &[AcceptingSince]) {
+        self.may_resolve = instances.to_vec();
     }
 }
 

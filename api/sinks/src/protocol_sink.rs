@@ -1,7 +1,7 @@
 //! The interface of each protocol's sink. It keeps the causes of failures, for which the released [`Sink`] has no room.
 
 use futures::future::BoxFuture;
-use roost_actors::sink::{self, Sink};
+use roost_actors::sink::{self, AcceptingSince, Sink};
 use roost_model::Timestamp;
 use roost_model::routing::{Failure, RoutedMessage};
 
@@ -21,6 +21,16 @@ pub(crate) trait ProtocolSink: Send {
     fn survives_failures(&self) -> bool {
         false
     }
+
+    fn take_warnings(&mut self) -> Vec<String> {
+        Vec::new()
+    }
+
+    fn instances(&self) -> Vec<AcceptingSince> {
+        Vec::new()
+    }
+
+    fn allow_resolving(&mut self, _instances: &[AcceptingSince]) {}
 
     fn file_bytes(&self) -> u64 {
         0
@@ -76,6 +86,18 @@ impl Sink for SinkAdapter {
 
     fn survives_failures(&self) -> bool {
         self.0.survives_failures()
+    }
+
+    fn take_warnings(&mut self) -> Vec<String> {
+        self.0.take_warnings()
+    }
+
+    fn instances(&self) -> Vec<AcceptingSince> {
+        self.0.instances()
+    }
+
+    fn allow_resolving(&mut self, instances: &[AcceptingSince]) {
+        self.0.allow_resolving(instances);
     }
 
     fn file_bytes(&self) -> u64 {

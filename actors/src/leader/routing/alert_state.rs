@@ -1,8 +1,6 @@
 //! A route worker's progress in repeating alarms to an Alertmanager.
 
-use std::collections::BTreeMap;
-
-use roost_model::routing::{EndpointType, RoutedMessage};
+use roost_model::routing::EndpointType;
 use roost_model::{SequenceNumber, Timestamp};
 use tokio::time::Instant;
 
@@ -13,15 +11,16 @@ pub(super) struct AlertState {
     pub(super) due_at: Option<Instant>,
     pub(super) round_started_at: Instant,
     pub(super) step: Step,
-    /// The events of recently cleared alarms, by the alarm's key.
-    pub(super) cleared: BTreeMap<Vec<u8>, RoutedMessage>,
+    /// The earliest time at which cleared alarms are sent again.
+    pub(super) resolve_at: Instant,
     pub(super) outage: Option<Outage>,
 }
 
 /// The next step of a round.
 #[derive(Clone)]
 pub(super) enum Step {
-    Cleared,
+    /// A request without alerts, which finds out which instances are up and whether they have restarted.
+    Start,
     /// The page of open alarms after this key.
     Open(Option<Vec<u8>>),
 }
@@ -41,8 +40,8 @@ impl AlertState {
         Self {
             due_at: repeats_alarms.then_some(now),
             round_started_at: now,
-            step: Step::Cleared,
-            cleared: BTreeMap::new(),
+            step: Step::Start,
+            resolve_at: now,
             outage: None,
         }
     }

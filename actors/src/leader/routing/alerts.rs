@@ -1,8 +1,8 @@
 //! Keeps an Alertmanager in step with a partition's alarms.
 //!
 //! Alertmanager forgets its alerts when it restarts, and resolves those that are not sent again. The route worker
-//! therefore repeats the recently cleared alarms, and then all open ones, in a round that starts every minute. Rounds
-//! and events share the worker's task, so no request overtakes another.
+//! therefore repeats all open alarms in a round that starts every minute. Cleared alarms wait in a list, from which
+//! [`super::resolve`] sends them. All of this shares the worker's task with events, so no request overtakes another.
 //!
 //! The stored alarms are newer than any event. An event that they contradict is not sent, so that a backlog, a replay
 //! or a failover neither fires a cleared alarm nor resolves an open one.
@@ -19,31 +19,30 @@ use serde_json::Value as Json;
 use tokio::time::Instant;
 
 use super::alert_state::{Outage, Step};
+use super::cleared::AlertKey;
 use super::worker::RouteWorker;
 use super::{read, unreadable};
 use crate::leader::Leadership;
-use crate::node::sink::{ALARM_MISSED, Verdict};
+use crate::node::sink::{ALARM_MISSED, AcceptingSince, Verdict};
 
 /// The interval between the starts of rounds.
-const ROUND_INTERVAL: Duration = Duration::from_secs(60);
-/// The same after a failure, which suggests that Alertmanager has restarted.
-const RECOVERY_INTERVAL: Duration = Duration::from_secs(5);
+pub(super) const ROUND_INTERVAL: Duration = Duration::from_secs(60);
+/// The same once an instance has recovered or restarted.
+pub(super) const RECOVERY_INTERVAL: Duration = Duration::from_secs(5);
 /// The number of open alarms that are read and sent in one step.
 const PAGE_ALARMS: u32 = 250;
 /// A page also ends at this size, which enrichments can reach.
 const PAGE_BYTES: usize = 1 << 20;
 /// The rate at which all partitions together read open alarms for one endpoint.
 const ALARMS_PER_SECOND: u32 = 2000;
-/// How long a cleared alarm is repeated. Source: Alertmanager's manual, "Alerts API", expectations from clients.
-const CLEARED_LIFETIME: Duration = Duration::from_secs(5 * 60);
-/// Further cleared alarms are sent only once.
-const MAX_CLEARED: usize = 1000;
+/// How often waiting cleared alarms and failed instances are checked.
+const RESOLVE_INTERVAL: Duration = Duration::from_secs(1);
 /// An outage is noticed at most this long after the first event that it delays.
 const OUTAGE_MARGIN: Duration = Duration::from_secs(60);
 
 /// An event, and the alarm that is now open for its device and rule.
-struct AlarmEvent {
-    message: RoutedMessage,
+pub(super) struct AlarmEvent {
+    pub(super) message: RoutedMessage,
     key: Key,
     open: Option<AlarmRecord>,
 }
@@ -53,45 +52,112 @@ impl AlarmEvent {
         self.message.application_property("opType") == Some("alarmCleared")
     }
 
+    fn severity(&self) -> &str {
+        body_field(&self.message, "severity").unwrap_or("warning")
+    }
+
+    pub(super) fn alert_key(&self) -> AlertKey {
+        (self.key.bytes.clone(), self.severity().to_owned())
+    }
+
     /// Returns whether the event tells Alertmanager the truth about its alert.
-    fn is_current(&self) -> bool {
-        let field = |name: &str| body_field(&self.message, name);
+    pub(super) fn is_current(&self) -> bool {
         match &self.open {
             None => self.is_cleared(),
             // The severity is a label, so a later alarm with another one is another alert.
-            Some(open) if self.is_cleared() => {
-                field("severity").unwrap_or("warning") != open.severity.name()
-            }
-            Some(open) => field("since") == Some(open.since.to_iso().as_str()),
+            Some(open) if self.is_cleared() => self.severity() != open.severity.name(),
+            Some(open) => body_field(&self.message, "since") == Some(open.since.to_iso().as_str()),
         }
     }
 }
 
 impl RouteWorker {
-    /// Takes the next step of a round, if one is due.
+    /// Takes the next step of a round and sends cleared alarms, if either is due.
     pub(super) async fn repeat_alerts(&mut self) -> Result<(), Failure> {
         if self.alerts.due_at.is_none() {
             return Ok(());
         }
         self.record_outage();
-        let now = Instant::now();
-        if self.alerts.due_at > Some(now) {
-            return Ok(());
+        self.publish_instances();
+        if self.step_due_at() <= Some(Instant::now()) {
+            self.continue_round().await?;
         }
+        if self
+            .resolve_due_at()
+            .is_some_and(|due_at| due_at <= Instant::now())
+        {
+            Box::pin(self.resolve_alerts()).await?;
+            self.alerts.resolve_at = Instant::now() + RESOLVE_INTERVAL;
+        }
+        Ok(())
+    }
+
+    /// Returns when [`Self::repeat_alerts`] has work to do.
+    pub(super) fn alerts_due_at(&self) -> Option<Instant> {
+        let step = self.step_due_at()?;
+        Some(
+            self.resolve_due_at()
+                .map_or(step, |resolve| resolve.min(step)),
+        )
+    }
+
+    /// Returns until when events must wait because the list of cleared alarms is full.
+    pub(super) fn alerts_blocked_until(&self) -> Option<Instant> {
+        self.alerts_due_at()
+            .filter(|_| !self.control.cleared.lock().trim())
+    }
+
+    fn step_due_at(&self) -> Option<Instant> {
+        let regular = self.alerts.due_at?;
+        let started_at = self.alerts.round_started_at;
+        let coverage = self.control.coverage.lock();
+        Some(match self.alerts.step {
+            Step::Start if self.sink.is_none() || coverage.requested_from.is_some() => started_at,
+            Step::Start if coverage.has_recovered_instance() => started_at + RECOVERY_INTERVAL,
+            _ => regular,
+        })
+    }
+
+    fn resolve_due_at(&self) -> Option<Instant> {
+        let has_straggler = self.control.coverage.lock().instances.contains(&None);
+        (has_straggler || !self.control.cleared.lock().is_empty()).then_some(self.alerts.resolve_at)
+    }
+
+    pub(super) fn instances(&self) -> Vec<AcceptingSince> {
+        self.sink
+            .as_ref()
+            .map(|sink| sink.instances())
+            .unwrap_or_default()
+    }
+
+    /// Makes the state of the sink's instances available to other partitions.
+    pub(super) fn publish_instances(&self) {
+        let mut coverage = self.control.coverage.lock();
+        coverage.routing = self.routing;
+        coverage.instances = self.instances();
+    }
+
+    pub(super) fn fits(&self, message: &RoutedMessage) -> bool {
+        self.count_fitting(std::slice::from_ref(message)) == 1
+    }
+
+    async fn continue_round(&mut self) -> Result<(), Failure> {
+        let Step::Open(after) = self.alerts.step.clone() else {
+            self.send_alerts(&[]).await?;
+            self.alerts.round_started_at = Instant::now();
+            self.alerts.due_at = Some(self.alerts.round_started_at);
+            self.alerts.step = Step::Open(None);
+            return Ok(());
+        };
+        let now = Instant::now();
         // A deposed leader would fire alarms that its successor has cleared.
         if self.leadership.barrier().await.is_err() {
             self.alerts.due_at = Some(now + RECOVERY_INTERVAL);
             return Ok(());
         }
-        let Step::Open(after) = self.alerts.step.clone() else {
-            self.repeat_cleared().await?;
-            self.alerts.round_started_at = now;
-            self.alerts.step = Step::Open(None);
-            return Ok(());
-        };
         let hub = self.destination.hub.short().to_owned();
         let (mut page, last) = open_alarms(&self.leadership, &self.selector, hub, after).await?;
-        page.retain(|message| self.count_fitting(std::slice::from_ref(message)) == 1);
+        page.retain(|message| self.fits(message));
         if !page.is_empty() {
             self.send_alerts(&page).await?;
         }
@@ -99,14 +165,19 @@ impl RouteWorker {
         let pause = Duration::from_secs(1) * PAGE_ALARMS * partitions / ALARMS_PER_SECOND;
         let (step, due_at) = match last {
             Some(key) => (Step::Open(Some(key)), now + pause),
-            None => (Step::Cleared, self.alerts.round_started_at + ROUND_INTERVAL),
+            None => {
+                let started_at = self.alerts.round_started_at;
+                self.control.coverage.lock().end_round(started_at);
+                self.control.cleared.lock().end_round();
+                (Step::Start, started_at + ROUND_INTERVAL)
+            }
         };
         (self.alerts.step, self.alerts.due_at) = (step, Some(due_at));
         Ok(())
     }
 
-    /// Removes the outdated events of a page. An alarm that began and ended during an outage is sent as
-    /// [`ALARM_MISSED`], because Alertmanager notifies nobody of an alert that arrives resolved.
+    /// Removes the outdated events of a page, and moves its cleared alarms to their list. An alarm that began and ended
+    /// during an outage is sent as [`ALARM_MISSED`], because Alertmanager notifies nobody of an alert that arrives resolved.
     pub(super) async fn current_alerts(
         &mut self,
         messages: Vec<RoutedMessage>,
@@ -122,10 +193,11 @@ impl RouteWorker {
                     && outage.since.since(event.message.enqueued_at) <= OUTAGE_MARGIN
             });
             if event.is_current() {
-                if event.is_cleared() && self.alerts.cleared.len() < MAX_CLEARED {
-                    (self.alerts.cleared).insert(event.key.bytes, event.message.clone());
+                if event.is_cleared() && self.fits(&event.message) {
+                    self.list_cleared(event);
+                } else {
+                    current.push(event.message);
                 }
-                current.push(event.message);
             } else if was_delayed && event.open.is_none() {
                 current.push(RoutedMessage {
                     message: Arc::new(event.message.with_property("opType", ALARM_MISSED)),
@@ -136,7 +208,18 @@ impl RouteWorker {
         Ok(current)
     }
 
-    /// While the endpoint fails, records which events are waiting, and brings the next round forward.
+    fn list_cleared(&self, event: AlarmEvent) {
+        let (sequence, cursor) = (event.message.sequence, self.cursor());
+        // An event before the cursor is a dead letter that is being resent.
+        if sequence < cursor {
+            let table = &self.leadership.state.route_workers;
+            table.remove_dead_letter(self.id, sequence);
+        }
+        let mut cleared = self.control.cleared.lock();
+        cleared.insert(event.alert_key(), sequence.max(cursor), event.message);
+    }
+
+    /// While the endpoint fails, records which events are waiting.
     fn record_outage(&mut self) {
         let Some(failing_since) = self.inspect(|record| record.failing_since) else {
             return;
@@ -148,28 +231,13 @@ impl RouteWorker {
             since: unfinished.map_or(failing_since, |outage| outage.since),
             end: self.leadership.reader().bounds().next,
         });
-        if matches!(alerts.step, Step::Cleared) {
-            let soon = alerts.round_started_at + RECOVERY_INTERVAL;
-            alerts.due_at = alerts.due_at.min(Some(soon));
-        }
-    }
-
-    /// Sends the recently cleared alarms. If there are none, the empty request keeps the endpoint's health current.
-    async fn repeat_cleared(&mut self) -> Result<(), Failure> {
-        let messages = Vec::from_iter(self.alerts.cleared.values().cloned());
-        let mut events = with_open_alarms(&self.leadership, messages).await?;
-        events.retain(AlarmEvent::is_current);
-        let mut page = Vec::from_iter(events.into_iter().map(|event| event.message));
-        page.retain(|message| self.count_fitting(std::slice::from_ref(message)) == 1);
-        self.send_alerts(&page).await?;
-        let now = self.leadership.now();
-        (self.alerts.cleared)
-            .retain(|_, message| now.since(message.enqueued_at) < CLEARED_LIFETIME);
-        Ok(())
     }
 
     /// Sends messages that are not at the cursor, in at least one request.
-    async fn send_alerts(&mut self, mut pending: &[RoutedMessage]) -> Result<(), Failure> {
+    pub(super) async fn send_alerts(
+        &mut self,
+        mut pending: &[RoutedMessage],
+    ) -> Result<(), Failure> {
         loop {
             let verdicts = self.send(pending).await?;
             pending = pending.get(verdicts.len()..).unwrap_or_default();
@@ -190,7 +258,7 @@ fn body_field<'m>(message: &'m Message, name: &str) -> Option<&'m str> {
     message.json_body()?.get(name)?.as_str()
 }
 
-async fn with_open_alarms(
+pub(super) async fn with_open_alarms(
     leadership: &Leadership,
     messages: Vec<RoutedMessage>,
 ) -> Result<Vec<AlarmEvent>, Failure> {

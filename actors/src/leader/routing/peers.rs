@@ -14,7 +14,7 @@ use crate::wire::routing::ReadRouteWorkers;
 
 /// How long the responses are cached for all workers of a partition.
 const CACHE_LIFETIME: Duration = Duration::from_secs(2);
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An endpoint's health, aggregated over the partitions that responded.
 #[derive(Debug, Clone, Copy, Default)]

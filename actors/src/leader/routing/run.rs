@@ -45,6 +45,10 @@ impl RouteWorker {
     /// Resends one page of dead letters, then delivers pending events, so that neither starves the other.
     async fn deliver(&mut self, files: Option<&FileSettings>) -> Result<(), Failure> {
         self.repeat_alerts().await?;
+        if let Some(due_at) = self.alerts_blocked_until() {
+            sleep_until(due_at).await;
+            return Ok(());
+        }
         let resent = self.resend(files).await;
         if self.cursor() >= self.leadership.reader().bounds().next {
             return resent.map(|()| self.clear_failure());
@@ -59,7 +63,7 @@ impl RouteWorker {
     async fn wait_for_events(&mut self) {
         self.update_metrics();
         while self.control.resend.lock().is_empty() {
-            let due_at = self.alerts.due_at;
+            let due_at = self.alerts_due_at();
             tokio::select! {
                 biased;
                 () = self.wait_for_append(self.cursor()) => return,

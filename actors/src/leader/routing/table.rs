@@ -6,11 +6,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use roost_model::routing::{LaneRecord, RouteWorkerId, SetAside};
+use roost_model::routing::{LaneRecord, RouteWorkerId, RoutedMessage, SetAside};
 use roost_model::{SequenceNumber, Timestamp};
 use roost_partition::StoredLane;
 use tokio::sync::Notify;
 
+use super::cleared::ClearedAlarms;
+use super::coverage::Coverage;
 use super::handover::Handover;
 use super::pages::Page;
 use super::peers::PeerCache;
@@ -38,6 +40,8 @@ pub(super) struct Control {
     /// The dead letters in these ranges are to be sent again.
     pub(super) resend: Mutex<Vec<Range<SequenceNumber>>>,
     pub(super) handover: Mutex<Option<Handover>>,
+    pub(super) cleared: Mutex<ClearedAlarms<RoutedMessage>>,
+    pub(super) coverage: Mutex<Coverage>,
 }
 
 impl RouteWorkerTable {

@@ -8,13 +8,15 @@ use std::time::Duration;
 use roost_cluster::FIRST_HUB;
 use roost_model::feed::{Category, Operation, Severity};
 use roost_model::routing::{
-    Failure, FailureKind, HubRouting, LaneRecord, RouteWorkerId, RoutedMessage, Selector,
+    EndpointType, Failure, FailureKind, HubRouting, LaneRecord, RouteWorkerId, RoutedMessage,
+    Selector,
 };
 use roost_model::{ETag, SequenceNumber, Timestamp};
 use tokio::time::{Instant, timeout};
 
 use super::alert_state::AlertState;
 use super::backlog;
+use super::cleared::ClearedAlarms;
 use super::handover::Handover;
 use super::legacy_format::LegacyFormat;
 use super::pages::{self, Selection};
@@ -58,7 +60,7 @@ pub(super) struct RouteWorker {
     /// a page is read again after a failure.
     counted_to: SequenceNumber,
     /// When each [`LogKind`] was last logged.
-    logged_at: [Option<Instant>; 4],
+    logged_at: [Option<Instant>; 5],
 }
 
 /// Refusals with no success after them: either the messages or the endpoint may be at fault.
@@ -77,6 +79,7 @@ pub(super) enum LogKind {
     DeadLetter,
     Undefined,
     Lost,
+    Held,
 }
 
 impl RouteWorker {
@@ -94,6 +97,9 @@ impl RouteWorker {
             is_enforced: routing.is_confined(endpoint),
             ..Confinement::default()
         });
+        if destination.endpoint_type() != EndpointType::Alertmanager {
+            *control.cleared.lock() = ClearedAlarms::default();
+        }
         let handover = control.handover.lock().take();
         let (settled, sink) = handover
             .map(|handover| handover.accept(&destination, confinement.as_ref()))
@@ -118,7 +124,7 @@ impl RouteWorker {
             final_refusals_before: SequenceNumber::FIRST,
             counted_to: SequenceNumber::FIRST,
             failures: 0,
-            logged_at: [None; 4],
+            logged_at: [None; 5],
         }
     }
 
@@ -219,11 +225,7 @@ impl RouteWorker {
         if let Some(format) = &mut self.legacy_format
             && let Some(warning) = format.apply(&mut page.messages)
         {
-            tracing::warn!("{warning}");
-            let operation = Operation::new(Category::Routes, "seriesMerged")
-                .with("endpoint", &self.destination.endpoint.name)
-                .because(Severity::Warning, &warning);
-            self.leadership.context.record(operation);
+            self.record_warning("seriesMerged", &warning);
         }
         Ok(page)
     }
@@ -269,10 +271,14 @@ impl RouteWorker {
             sink.use_short_ids();
         }
         let sent = with_timeout(limit, sink.send(messages, self.leadership.now())).await;
+        for warning in sink.take_warnings() {
+            self.record_warning("endpointWarning", &warning);
+        }
         let is_broken = |verdict: &Verdict| matches!(verdict, Verdict::Failed(failure) if failure.kind != FailureKind::Throttled);
         if !matches!(&sent, Ok(verdicts) if !verdicts.iter().any(is_broken)) {
             self.discard_sink();
         }
+        self.publish_instances();
         sent
     }
 
@@ -347,6 +353,16 @@ impl RouteWorker {
         self.leadership
             .context
             .record(reason.into_iter().fold(operation, failed));
+    }
+
+    /// Logs a warning about the endpoint, and adds it to the operations feed.
+    fn record_warning(&self, name: &str, warning: &str) {
+        tracing::warn!("{warning}");
+        let operation = Operation::new(Category::Routes, name)
+            .with("endpoint", &self.destination.endpoint.name)
+            .with("partition", self.leadership.partition())
+            .because(Severity::Warning, warning);
+        self.leadership.context.record(operation);
     }
 
     /// Clears the failure state once no message blocks the worker, even if none was delivered.

@@ -4,16 +4,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use roost_actors::sink::ALARM_MISSED;
+use roost_actors::sink::{ALARM_MISSED, ALERT_LIFETIME};
 use roost_model::event::EventKind;
 use roost_model::routing::{RoutedMessage, Subject as _};
 use roost_model::{HubName, Timestamp};
 use serde::Serialize;
 use serde_json::Value;
 
-/// Alertmanager resolves an alert that is not sent again within this time. It spans a restart of the hub, and the
-/// longest round of a route worker.
-const ALERT_LIFETIME: Duration = Duration::from_secs(15 * 60);
 /// Longer than Alertmanager's default `group_wait`.
 const TEST_LIFETIME: Duration = Duration::from_secs(2 * 60);
 /// A cleared alarm ends at least this long ago. If its end is in the future by Alertmanager's clock, Alertmanager keeps
