@@ -1,6 +1,6 @@
 """Alarms reach a mailbox through Debian's Alertmanager, also when it restarts.
 
-    alertmanager.py ROOST FOLDER ADDRESS outage|cluster
+    alertmanager.py ROOST FOLDER ADDRESS outage|restart|cluster|instances|failover
 """
 
 import base64
@@ -8,14 +8,20 @@ import contextlib
 import json
 import mailbox
 import re
+import signal
 import ssl
 import sys
 import tempfile
+import threading
+import time
 import urllib.request
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
 from dev_cluster import DevCluster, until
+from forwarder import Forwarder
 from provisioning_client import Hub
+from standby.sites import two_sites
 
 ROOT = Path(__file__).parents[3]
 sys.path.insert(0, str(ROOT / "chaos/targets"))
@@ -24,6 +30,8 @@ from server import PASSWORD, USER, WRONG, Target, program  # noqa: E402
 PASSWORD_BCRYPT = "$2b$04$tVacE2TMFujfX7R.uBE6k.M.Z4yh2jODCGpFLkpjdP3jFhMZIxaZ."
 # Longer than the interval at which the hub repeats open alarms, plus its longest backoff.
 ROUND_TIMEOUT = 240
+# With two or four partitions, none of these shares a partition with the device "stays".
+ROOMS = ["room-2", "room-3", "room-4"]
 
 
 class Smtp(Target):
@@ -39,10 +47,41 @@ class Smtp(Target):
         print(until(f"a mail with {words}", find, ROUND_TIMEOUT))
 
 
+class Pager(HTTPServer):
+    """Receives Alertmanager's webhooks. A pager closes its incident when a whole group is resolved."""
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_POST(self):
+            self.server.groups.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+            self.send_response_only(200)
+            self.end_headers()
+
+    def __init__(self, address):
+        super().__init__((address, 0), self.Handler)
+        self.groups = []
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def await_alert(self, status, device):
+        def is_notified():
+            alerts = (alert for group in self.groups for alert in group["alerts"])
+            return any((alert["status"], alert["labels"]["device"]) == (status, device) for alert in alerts)
+
+        until(f"a notification that {device} is {status}", is_notified, ROUND_TIMEOUT)
+
+    def all_clears(self):
+        resolved = (group for group in self.groups if group["status"] == "resolved")
+        return [group for group in resolved if group["groupLabels"]["alertname"] == "too-warm"]
+
+    def await_resolved_while_others_fire(self, device):
+        self.await_alert("resolved", device)
+        assert not self.all_clears(), self.all_clears()
+
+
 class Alertmanager(Target):
     """Runs with TLS, a password, and the configuration of the guide."""
 
     smtp = None
+    pager = None
     group_by = "alertname, device"
 
     def command(self):
@@ -50,7 +89,8 @@ class Alertmanager(Target):
         config = re.search(r"```yaml\n(.*?)```", guide, re.S)[1]
         config = config.replace("localhost:25", f"{self.smtp.host}:{self.smtp.port}")
         grouping = f"group_by: [{self.group_by}]\n  group_wait: 0s\n  group_interval: 1s"
-        config = re.sub(r"group_by: .*", grouping, config)
+        config = re.sub(r"group_by: .*\n  group_interval: .*", grouping, config)
+        config += "    webhook_configs:\n      - url: http://{}:{}\n".format(*self.pager.server_address)
         (self.folder / "alertmanager.yml").write_text(config)
         web = {
             "tls_server_config": {"cert_file": str(self.certificate), "key_file": str(self.key)},
@@ -97,27 +137,30 @@ class GroupingAlertmanager(Alertmanager):
 
 
 class Site:
-    def __init__(self, stack, binary, folder, address, nodes):
-        options = ["--nodes", str(nodes), "--partitions", "4", "--first-address", address]
-        self.stack, self.address = stack, address
-        self.cluster = stack.enter_context(contextlib.closing(DevCluster(binary, folder, *options)))
-        self.run = self.cluster.run
-        self.hub = Hub(self.cluster.owner, address)
+    def __init__(self, stack, cluster):
+        self.stack, self.address = stack, cluster.nodes[0]
+        self.cluster, self.run = cluster, cluster.run
+        self.connect(cluster)
+        self.pager = Pager(self.address)
         self.smtp = self.start(Smtp)
         self.run("alarm", "rule", "create", "too-warm", "--when", "$body.t > 8", "--severity", "critical")
+
+    def connect(self, cluster):
+        self.hub = Hub(cluster.owner, cluster.nodes[0])
+        self.hub.session.trust_env, self.hub.session.verify = False, cluster.ca
 
     def start(self, kind):
         folder = Path(self.stack.enter_context(tempfile.TemporaryDirectory(prefix="roost-alertmanager-")))
         server = kind(folder, self.address, self.cluster.folder)
         server.smtp = getattr(self, "smtp", None)
+        server.pager = self.pager
         self.stack.callback(server.kill)
         server.start()
         return server
 
-    def create_endpoint(self, *servers):
+    def create_endpoint(self, *urls):
         login = ["--username", USER, "--password", PASSWORD, "--ca-certificate", self.cluster.ca]
-        urls = ",".join(server.url() for server in servers)
-        self.run("endpoint", "create", "alertmanager", "on-call", "--url", urls, *login)
+        self.run("endpoint", "create", "alertmanager", "on-call", "--url", ",".join(urls), *login)
 
     def add_room(self, device, site="north"):
         self.hub.call("PUT", f"/devices/{device}", {})
@@ -128,6 +171,23 @@ class Site:
         self.hub.call("POST", f"/devices/{device}/messages/events", {"t": temperature})
         path = f"/alarms?rule=too-warm&device={device}"
         until("the alarm", lambda: bool(self.hub.call("GET", path)["alarms"]) == (temperature > 8))
+
+    def raise_in_one_group(self, *urls):
+        """Routes alarms to `urls`, and raises one for "stays" and for each of `ROOMS`."""
+        self.create_endpoint(*urls)
+        self.run("route", "create", "alarms", "--endpoint", "on-call")
+        for device in ["stays", *ROOMS]:
+            self.add_room(device)
+            self.report(device, 9)
+        for device in ["stays", *ROOMS]:
+            self.pager.await_alert("firing", device)
+
+    def clear_last_alarm(self):
+        assert not self.pager.all_clears(), self.pager.all_clears()
+        started = time.monotonic()
+        self.report("stays", 5)
+        until("the all-clear, well before the next round", self.pager.all_clears, 30)
+        print(f"the all-clear took {time.monotonic() - started:.1f} s")
 
     def await_health(self, *statuses):
         def health():
@@ -172,7 +232,7 @@ def outage(site):
     site.add_room("elsewhere", "south")
     site.report("early", 9.5)
     site.report("elsewhere", 9.5)
-    site.create_endpoint(server)
+    site.create_endpoint(server.url())
     mistakes_are_refused(site, server)
 
     print("alarms that the route selects are sent, also if they are older than the endpoint")
@@ -227,7 +287,7 @@ def cluster(site):
     site.run("alarm", "rule", "create", "quiet", "--silent-for", "10s", "--where", "STARTSWITH(deviceId, 'silent-')")
     site.add_room("room")
     site.report("room", 9)
-    site.create_endpoint(first, second)
+    site.create_endpoint(first.url(), second.url())
     site.run("route", "create", "alarms", "--endpoint", "on-call")
     quiet = [f"quiet {device}" for device in silent]
     for server in (first, second):
@@ -248,11 +308,119 @@ def cluster(site):
         server.await_firing()
 
 
+def restart(site):
+    server = site.start(GroupingAlertmanager)
+    site.raise_in_one_group(server.url())
+
+    print("an alarm clears during an outage")
+    server.stop()
+    site.report(ROOMS[0], 5)
+    site.await_failure()
+    server.start()
+    site.pager.await_resolved_while_others_fire(ROOMS[0])
+
+    print("the routing is saved during an outage")
+    server.stop()
+    site.report(ROOMS[1], 5)
+    site.await_failure()
+    site.run("route", "update", "alarms", "--condition", "severity = 'critical'")
+    server.start()
+    site.pager.await_resolved_while_others_fire(ROOMS[1])
+
+    print("an alarm clears after a restart that no request has met")
+    server.stop()
+    server.start()
+    site.report(ROOMS[2], 5)
+    site.pager.await_resolved_while_others_fire(ROOMS[2])
+    site.clear_last_alarm()
+
+
+def instances(site):
+    first, second = site.start(GroupingAlertmanager), site.start(GroupingAlertmanager)
+    link = Forwarder((site.address, 0), (second.host, second.port))
+    site.stack.callback(link.close)
+    site.raise_in_one_group(first.url(), f"https://{site.address}:{link.port}")
+
+    def await_open(server, *rooms):
+        server.await_firing(*(f"too-warm {device}" for device in ["stays", *rooms]))
+
+    print("a frozen instance delays no alarm, and catches up")
+    second.process.send_signal(signal.SIGSTOP)
+    for number in range(10):
+        site.run("alarm", "rule", "create", f"step-{number}", "--when", f"$body.step >= {number}")
+    started = time.monotonic()
+    for number in range(10):
+        site.hub.call("POST", "/devices/stays/messages/events", {"t": 9, "step": number})
+        until("the next alert", lambda count=number + 2 + len(ROOMS): len(first.alerts()) == count)
+    elapsed = time.monotonic() - started
+    print(f"ten alarms took {elapsed:.1f} s")
+    assert elapsed < 15, "the hub has waited 2 s for each"
+    site.hub.call("POST", "/devices/stays/messages/events", {"t": 9, "step": -1})
+    await_open(first, *ROOMS)
+    second.process.send_signal(signal.SIGCONT)
+    await_open(second, *ROOMS)
+
+    print("an instance learns of a cleared alarm that it missed, also after a save and from new leaders")
+    link.point_to(None)
+    site.report(ROOMS[0], 5)
+    await_open(first, *ROOMS[1:])
+    site.run("route", "update", "alarms", "--condition", "severity = 'critical'")
+    for node in range(3):
+        site.cluster.kill(node)
+        site.cluster.start(node)
+        site.cluster.await_ready(node)
+    site.connect(site.cluster)
+    link.point_to((second.host, second.port))
+    await_open(second, *ROOMS[1:])
+
+    print("one of two instances restarts")
+    second.stop()
+    second.start()
+    site.report(ROOMS[1], 5)
+    await_open(second, ROOMS[2])
+    site.pager.await_resolved_while_others_fire(ROOMS[1])
+
+    print("an instance that has failed counts when it is the only one left")
+    link.point_to(None)
+    site.report(ROOMS[2], 5)
+    await_open(first)
+    first.stop()
+    link.point_to((second.host, second.port))
+    await_open(second)
+    site.clear_last_alarm()
+
+
+def failover(site, pair):
+    server = site.start(GroupingAlertmanager)
+    pair.away.create_standby(pair.home)
+    site.raise_in_one_group(server.url())
+    for room, options in zip(ROOMS, [[], [], ["--force", "--yes"]], strict=True):
+        print(f"an alarm clears during an outage, which ends after `standby promote` with {options}")
+        server.stop()
+        site.report(room, 5)
+        site.await_failure()
+        pair.catch_up()
+        if options:
+            for node in range(len(pair.primary.nodes)):
+                pair.primary.kill(node)
+        pair.fail_over(*options)
+        site.connect(pair.primary)
+        server.start()
+        site.pager.await_resolved_while_others_fire(room)
+    site.clear_last_alarm()
+
+
 def main():
     binary, folder, address, story = sys.argv[1:]
-    run, nodes = {"outage": (outage, 1), "cluster": (cluster, 3)}[story]
+    stories = {"outage": (outage, 1), "restart": (restart, 1), "cluster": (cluster, 3), "instances": (instances, 3)}
     with contextlib.ExitStack() as stack:
-        run(Site(stack, binary, folder, address, nodes))
+        if story == "failover":
+            pair = stack.enter_context(two_sites(binary, folder, address))
+            failover(Site(stack, pair.home), pair)
+        else:
+            run, nodes = stories[story]
+            options = ["--nodes", str(nodes), "--partitions", "4", "--first-address", address]
+            run(Site(stack, stack.enter_context(contextlib.closing(DevCluster(binary, folder, *options)))))
     print("ok")
 
 

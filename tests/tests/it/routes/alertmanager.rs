@@ -28,3 +28,20 @@ async fn alarms_reach_a_mailbox_through_an_outage_of_alertmanager() {
 async fn every_instance_gets_all_open_alarms_again_after_a_restart_and_a_failover() {
     run_story("cluster", "127.0.83.21").await;
 }
+
+#[tokio::test]
+async fn a_restart_of_alertmanager_resolves_no_group_with_an_open_alarm() {
+    run_story("restart", "127.0.83.15").await;
+}
+
+#[tokio::test]
+#[ignore = "restarts every node; `make test-endpoints` runs it"]
+async fn an_instance_that_fails_delays_no_other_and_catches_up() {
+    run_story("instances", "127.0.83.25").await;
+}
+
+#[tokio::test]
+#[ignore = "needs two sites; `make test-endpoints` runs it"]
+async fn a_failover_to_a_standby_resolves_only_the_cleared_alarms() {
+    run_story("failover", "127.0.83.131").await;
+}
