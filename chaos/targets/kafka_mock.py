@@ -27,12 +27,13 @@ from typing import Any
 import confluent_kafka
 
 PRODUCE, METADATA, SASL_HANDSHAKE, API_VERSIONS, INIT_PRODUCER_ID, SASL_AUTHENTICATE = 0, 3, 17, 18, 22, 36
+DESCRIBE_CONFIGS = 32
 # The versions that the hub is offered: those without tagged fields, which are all that this file reads.
 VERSIONS = {PRODUCE: (3, 8), METADATA: (1, 8), SASL_HANDSHAKE: (1, 1), API_VERSIONS: (0, 2)}
-VERSIONS |= {INIT_PRODUCER_ID: (0, 1), SASL_AUTHENTICATE: (1, 1)}
+VERSIONS |= {INIT_PRODUCER_ID: (0, 1), SASL_AUTHENTICATE: (1, 1), DESCRIBE_CONFIGS: (1, 2)}
 UNKNOWN_TOPIC, NO_LEADER, TOO_LARGE, NOT_REPLICATED, TOPIC_DENIED, CLUSTER_DENIED = 3, 5, 10, 20, 29, 31
 UNSUPPORTED_MECHANISM, NO_SASL, UNSUPPORTED_VERSION, OUT_OF_ORDER, LOGIN_FAILED, INVALID_RECORD = 33, 34, 35, 45, 58, 87
-UNKNOWN_ERROR = -1
+UNKNOWN_ERROR, POLICY_VIOLATION = -1, 44
 WRITE, DESCRIBE = 1 << 4, 1 << 8
 PRODUCER = 0
 MAX_PARTITIONS = 8
@@ -63,6 +64,18 @@ class Behaviour:
     forgets_producers: bool = False
     # The cluster has another id, and takes each batch of the producers known so far for another producer's duplicate.
     is_rebuilt: bool = False
+    # These brokers have lost the controller. They neither store nor answer a batch, and describe a topic as the hub
+    # last saw it before, or else as missing.
+    cut_off: list[int] = field(default_factory=list)
+    # The seconds that each answer takes.
+    latency: float = 0
+    # Batches are refused with POLICY_VIOLATION and a pause of this many seconds.
+    policy_pause: float | None = None
+    # A request with more batches is too large, and its connection is closed.
+    max_request_batches: int = MAX_PARTITIONS
+    allows_idempotence: bool = True
+    # Of three replicas. The topic's min.insync.replicas is 2.
+    in_sync_replicas: int = 3
 
 
 @dataclass
@@ -72,6 +85,11 @@ class Counts:
     largest_batch: int = 0
     # The requests for the metadata of all topics.
     listings: int = 0
+    # The most duplicates in one request.
+    largest_repeat: int = 0
+    oversized_requests: int = 0
+    # The batches that came during a `policy_pause`.
+    early_batches: int = 0
 
 
 class Reader(BytesIO):
@@ -125,6 +143,9 @@ class Cluster:
         self.reused_ids: set[int] = set()
         self.appending = asyncio.Lock()
         self.paused_until = 0.0
+        # The last metadata of each topic, and the same when brokers were cut off.
+        self.metadata: dict[bytes, bytes] = {}
+        self.old_metadata: dict[bytes, bytes] = {}
 
     def change(self, changes: dict[str, Any]) -> None:
         self.behaviour = Behaviour(**asdict(self.behaviour) | changes)
@@ -132,6 +153,8 @@ class Cluster:
             # The mock crashes when a partition without a leader is read, so only the hub is told about those.
             if leader > 0:
                 self.rdkafka.rd_kafka_mock_partition_set_leader(self.mock, b"events", partition, leader)
+        if changes.get("cut_off"):
+            self.old_metadata = dict(self.metadata)
         if changes.get("forgets_producers"):
             self.batches = {key: deque([(-2, 1)]) for key in self.batches}
         if changes.get("is_rebuilt"):
@@ -169,8 +192,10 @@ class Connection:
         if not client.startswith(b"roost-"):
             return await self.forward(request)
         behaviour = self.cluster.behaviour
+        await asyncio.sleep(behaviour.latency)
         if key == API_VERSIONS:
-            versions = [struct.pack(">hhh", one, *VERSIONS[one]) for one in VERSIONS]
+            offered = [one for one in VERSIONS if one != INIT_PRODUCER_ID or behaviour.allows_idempotence]
+            versions = [struct.pack(">hhh", one, *VERSIONS[one]) for one in offered]
             return bytes(2) + array(versions) + bytes(4 if version else 0)
         if key in (SASL_HANDSHAKE, SASL_AUTHENTICATE):
             return self.log_in(key, body)
@@ -180,7 +205,14 @@ class Connection:
             return await self.produce(request, version, body)
         if key == METADATA:
             self.cluster.counts.listings += body.number(4) < 0
-            return self.describe(version, Reader(await self.forward(request)))
+            topic, metadata = body.sized(2), self.describe(version, Reader(await self.forward(request)))
+            if self.broker in behaviour.cut_off:
+                return self.cluster.old_metadata.get(topic, metadata)
+            self.cluster.metadata[topic] = metadata
+            return metadata
+        if key == DESCRIBE_CONFIGS:
+            setting = string(b"min.insync.replicas") + string(b"2") + bytes(7)
+            return bytes(4) + array([struct.pack(">hhb", 0, -1, 2) + string(b"events") + array([setting])])
         if key == INIT_PRODUCER_ID and not behaviour.may_write:
             return struct.pack(">ihqh", 0, CLUSTER_DENIED, -1, -1)
         return await self.forward(request)
@@ -215,11 +247,13 @@ class Connection:
                 partition = response.read(14 if version >= 7 else 10)
                 if behaviour.leaders[index : index + 1] == [-1]:
                     partition = struct.pack(">hii", NO_LEADER, index, -1) + partition[10:]
-                for _ in range(3 if version >= 5 else 2):
-                    partition += array([response.read(4) for _ in range(response.number(4))])
+                for limit in [None, behaviour.in_sync_replicas, None][: 3 if version >= 5 else 2]:
+                    partition += array([response.read(4) for _ in range(response.number(4))][:limit])
                 partitions.append(partition)
             rights = struct.pack(">i", DESCRIBE | WRITE * behaviour.may_write) if version >= 8 else b""
             response.read(len(rights))
+            if self.broker in behaviour.cut_off:
+                topic, partitions = struct.pack(">h", UNKNOWN_TOPIC) + topic[2:], []
             topics.append(topic + array(partitions[: behaviour.partitions]) + rights)
         return result + array(topics) + response.read()
 
@@ -227,8 +261,13 @@ class Connection:
         cluster = self.cluster
         _transaction, _acks_timeout_and_count, topic = body.sized(2), body.read(10), body.sized(2)
         head = request[: body.tell()]
-        results = []
-        for _ in range(body.number(4)):
+        if self.broker in cluster.behaviour.cut_off:
+            await asyncio.Event().wait()
+        if (batches := body.number(4)) > cluster.behaviour.max_request_batches:
+            cluster.counts.oversized_requests += 1
+            raise ConnectionAbortedError
+        results, duplicates = [], cluster.counts.duplicates
+        for _ in range(batches):
             partition, batch = body.number(4), body.sized(4)
             async with cluster.appending:
                 code = await self.append(head, partition, batch)
@@ -237,6 +276,7 @@ class Connection:
             offsets = bytes(24 if version >= 5 else 16)
             explanation = array([]) + struct.pack(">h", -1) if version >= 8 else b""
             results.append(struct.pack(">ih", partition, code) + offsets + explanation)
+        cluster.counts.largest_repeat = max(cluster.counts.largest_repeat, cluster.counts.duplicates - duplicates)
         if cluster.behaviour.lost_responses:
             cluster.behaviour.lost_responses -= 1
             raise ConnectionAbortedError
@@ -244,13 +284,18 @@ class Connection:
             cluster.counts.unanswered += 1
             await asyncio.Event().wait()
         self.pause = cluster.pause_for(len(request))
-        return array([string(topic) + array(results)]) + struct.pack(">i", int(self.pause * 1000))
+        pause = cluster.behaviour.policy_pause or self.pause
+        return array([string(topic) + array(results)]) + struct.pack(">i", int(pause * 1000))
 
     async def append(self, head: bytes, partition: int, batch: bytes) -> int:
         """Checks a batch in the order in which Kafka does, stores it, and returns the error code."""
         behaviour, counts = self.cluster.behaviour, self.cluster.counts
         if not behaviour.may_write:
             return TOPIC_DENIED
+        if behaviour.policy_pause is not None:
+            counts.early_batches += time.monotonic() < self.cluster.paused_until
+            self.cluster.paused_until = time.monotonic() + behaviour.policy_pause
+            return POLICY_VIOLATION
         if len(batch) > behaviour.max_batch_bytes:
             return TOO_LARGE
         if b'"invalid":true' in batch:

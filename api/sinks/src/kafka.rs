@@ -2,10 +2,11 @@
 //!
 //! ```text
 //!  producer ── one batch for each partition ──► connection to each leader
-//!     └──────► cluster: partitions, leaders ──► connection to any broker
+//!     └──────► cluster: partitions, leaders ──► sources: connections to any brokers
 //! ```
 //!
-//! The wire format is that of the Apache Kafka protocol guide, in the versions without tagged fields.
+//! The wire format is that of the Apache Kafka protocol guide. Only `Metadata` is also used in versions with tagged
+//! fields, for the topic's id.
 
 mod batch;
 mod batch_limit;
@@ -20,6 +21,8 @@ mod request;
 mod sasl;
 mod sequences;
 mod settings;
+mod sources;
+mod topic;
 mod wire;
 
 use roost_actors::sink::Destination;

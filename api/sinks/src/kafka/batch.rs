@@ -23,6 +23,8 @@ pub(super) struct Batch {
     records: Vec<u8>,
     /// Whether a leader may have stored the batch. If so, it is only ever sent again unchanged.
     pub(super) is_in_doubt: bool,
+    /// How many requests with this batch have ended without a response.
+    pub(super) unanswered: usize,
 }
 
 /// Replaces the content of `out` with a record's key, value and headers.
@@ -39,6 +41,12 @@ pub(super) fn encode_fields(out: &mut Vec<u8>, hub: &HubName, message: &RoutedMe
 }
 
 impl Batch {
+    /// Returns whether the batch needs a request of its own, because a broker closes the connection if a request is too
+    /// large. One closed connection is routine.
+    pub(super) fn needs_own_request(&self) -> bool {
+        self.unanswered >= 2
+    }
+
     /// Returns the size that counts toward the topic's `max.message.bytes`.
     pub(super) fn size(&self) -> usize {
         HEADER_BYTES + self.records.len()

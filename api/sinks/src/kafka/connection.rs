@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout};
 
 use super::error::{Cause, Code, Error};
 use super::protocol::{
-    ApiVersions, Produce, Request, SaslAuthenticate, SaslHandshake, SaslResponse,
+    ApiVersions, InitProducerId, Produce, Request, SaslAuthenticate, SaslHandshake, SaslResponse,
 };
 use super::sasl::Login;
 use super::settings::Settings;
@@ -27,6 +27,8 @@ use crate::dial::{Dialer, Server};
 use crate::failure::describe;
 use crate::tls::Stream;
 
+/// The timeout for connecting, and for requests without records. Event Hubs recommends more than 20 s.
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(25);
 /// The maximum size of a response. The metadata of one topic needs about 50 bytes for each partition.
 const MAX_RESPONSE_BYTES: u32 = 4 << 20;
 /// The first bytes of a TLS record with an alert.
@@ -175,6 +177,13 @@ impl Connection {
         let common = known.find(|version| offered.is_some_and(|all| all.contains(version)));
         common.ok_or_else(|| {
             let (server, name) = (&self.server, R::NAME);
+            if R::KEY == InitProducerId::KEY && self.versions.contains_key(&Produce::KEY) {
+                let reason = format!(
+                    "{server} does not support {name} requests: the broker must allow idempotent producers \
+                     (in Redpanda, set enable_idempotence)"
+                );
+                return Error::new(Cause::NoIdempotence, reason);
+            }
             let reason = format!(
                 "{server} does not support {name} requests of version {oldest} to {newest}: check that the port is a broker's listener"
             );

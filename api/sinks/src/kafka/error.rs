@@ -82,7 +82,11 @@ pub(super) enum Cause {
     Credentials,
     UnknownTopic,
     MissingRight,
+    /// The broker does not allow idempotent producers.
+    NoIdempotence,
     Quota,
+    /// A write violates a policy, which is how Event Hubs reports heavy throttling.
+    Policy,
     /// The cluster's state, such as a partition without a leader.
     Broker,
 }
@@ -159,23 +163,46 @@ impl Error {
             }
             Code::REQUEST_TIMED_OUT => "is not replicated in time",
             Code::MESSAGE_TOO_LARGE => "takes no record above its max.message.bytes",
+            Code::POLICY_VIOLATION => "is throttled",
             _ => "refuses the write",
         };
         let separator = if detail.is_empty() { "" } else { ": " };
         let reason = format!(
             "partition {partition} of the topic {topic} {problem} ({code}){separator}{detail}"
         );
-        Self::new(Cause::Broker, reason)
+        match code {
+            Code::POLICY_VIOLATION => Self::new(Cause::Policy, reason),
+            _ => Self::new(Cause::Broker, reason),
+        }
     }
 
-    /// Returns whether another broker, or an immediate retry, would give the same answer.
+    /// Returns whether an immediate retry would get the same answer from this broker.
     pub(super) fn is_final(&self) -> bool {
         use Cause::*;
         matches!(
             self.cause,
-            Mechanism | Credentials | UnknownTopic | MissingRight | Quota
+            Mechanism | Credentials | UnknownTopic | MissingRight | NoIdempotence | Quota
         )
     }
+}
+
+/// Explains what it can mean that a leader has refused a producer's id or sequence number.
+pub(super) fn restart_warning(
+    topic: &str,
+    partition: i32,
+    code: Code,
+    was_in_doubt: bool,
+) -> String {
+    let mut warning = format!(
+        "partition {partition} of the topic {topic} has lost the producer's state ({code}), so the hub takes a new producer id"
+    );
+    if code == Code::OUT_OF_ORDER_SEQUENCE_NUMBER {
+        warning += "; Kafka may have lost confirmed records";
+    }
+    if was_in_doubt {
+        warning += "; one batch may be stored twice";
+    }
+    warning
 }
 
 impl From<Error> for SinkError {
@@ -185,8 +212,10 @@ impl From<Error> for SinkError {
             Network(kind) | Advertised(kind) => kind,
             UnexpectedLogin | Mechanism | Credentials | MissingRight => FailureKind::Unauthorized,
             UnknownTopic => FailureKind::NotFound,
-            Quota => FailureKind::Throttled,
-            Tls | ClientCertificate | Protocol | MissingLogin | Broker => FailureKind::Transient,
+            Quota | Policy => FailureKind::Throttled,
+            Tls | ClientCertificate | Protocol | MissingLogin | NoIdempotence | Broker => {
+                FailureKind::Transient
+            }
         };
         let cause = match error.cause {
             ClientCertificate => Some(SinkCause::ClientCertificate),

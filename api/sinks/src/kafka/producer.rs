@@ -18,23 +18,26 @@
 //! for all batches that are not in doubt.
 
 use std::collections::BTreeMap;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{BoxFuture, select_all};
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, join_all, maybe_done, select_all};
 use roost_model::routing::RoutedMessage;
 use roost_model::{HubName, SequenceNumber, Timestamp};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::batch::{Batch, HEADER_BYTES, MAX_RECORD_PREFIX_BYTES, encode_fields, partition_of};
 use super::batch_limit::BatchLimit;
-use super::cluster::{Cluster, REQUEST_TIMEOUT};
+use super::cluster::Cluster;
 use super::connection::Connection;
-use super::error::{Code, Error};
+use super::error::{Cause, Code, Error, restart_warning};
 use super::protocol::Produce;
 use super::quota::Quota;
 use super::request::{InFlight, Outcome, produce};
 use super::sequences::Sequences;
+use super::topic::TopicIdentity;
 use crate::dial::Server;
 use crate::failure::{RESPONSE_TIMEOUT, SinkError};
 use crate::protocol_sink::{ProtocolSink, Verdict};
@@ -45,7 +48,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_TIME: Duration = Duration::from_secs(15);
 /// The initial and the maximum delay between those retries.
 const RETRY_DELAY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
-/// While a leader does not answer, the metadata is read at this interval and with this timeout.
+/// While a leader does not answer, the brokers are asked in turn for the metadata at this interval.
 const LEADER_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// A call ends after this many refusals without a success in between, because the topic may refuse everything.
 const MAX_REFUSALS_IN_A_ROW: usize = 16;
@@ -56,6 +59,8 @@ pub(super) struct Producer {
     cluster: Cluster,
     hub: HubName,
     sequences: Sequences,
+    /// The topic to which `sequences` and the connections belong.
+    identity: TopicIdentity,
     batch_limit: BatchLimit,
     quota: Quota,
     /// The unfinished batches of the current round, by partition.
@@ -70,12 +75,15 @@ pub(super) struct Producer {
     refused_in_a_row: Vec<SequenceNumber>,
     /// The last error of the current round in this call, and the time of the first.
     failing: Option<(Error, Instant)>,
+    /// The first warning about each partition that was not returned yet.
+    warnings: BTreeMap<i32, String>,
 }
 
 impl Producer {
     pub(super) fn new(cluster: Cluster, hub: HubName) -> Self {
         Self {
             batch_limit: BatchLimit::new(cluster.client.settings.max_message_bytes),
+            identity: cluster.topic.identity.clone(),
             cluster,
             hub,
             sequences: Sequences::default(),
@@ -86,6 +94,7 @@ impl Producer {
             verdicts: BTreeMap::new(),
             refused_in_a_row: Vec::new(),
             failing: None,
+            warnings: BTreeMap::new(),
         }
     }
 
@@ -95,9 +104,6 @@ impl Producer {
         mut rest: &[RoutedMessage],
         now: Timestamp,
     ) -> Result<(), SinkError> {
-        if !self.batches.is_empty() && self.cluster.is_stale() {
-            self.refresh().await?;
-        }
         self.finish_round(now).await?;
         let started_at = Instant::now();
         loop {
@@ -114,9 +120,7 @@ impl Producer {
                 return Ok(());
             }
             let round_bytes = self.quota.admit().await?;
-            if self.cluster.is_stale() {
-                self.refresh().await?;
-            }
+            self.refresh_if_stale().await?;
             self.quota.was_full = self.fill_batches(rest, round_bytes);
             let limit = self.batch_limit.bytes();
             self.finish_round(now).await?;
@@ -153,40 +157,55 @@ impl Producer {
     }
 
     /// Sends the batches until none is left, following their leaders.
-    async fn finish_round(&mut self, now: Timestamp) -> Result<(), Error> {
+    async fn finish_round(&mut self, now: Timestamp) -> Result<(), SinkError> {
         let mut delay = RETRY_DELAY.0;
         while !self.batches.is_empty() {
+            self.quota.admit_repeat().await?;
+            self.refresh_if_stale().await?;
             let started = self.start_requests(now).await;
-            let answered = self.await_responses().await;
+            let result = started.and(self.await_responses().await);
             if self.batches.is_empty() {
                 break;
             }
-            if let Err(error) = started.and(answered) {
-                let since = self.failing.take().map_or_else(Instant::now, |(_, at)| at);
-                if error.is_final() || since.elapsed() >= RETRY_TIME {
-                    self.cluster.change_source();
-                    return Err(error);
+            if result.is_err() || !self.in_flight.is_empty() {
+                self.cluster.change_source();
+            }
+            if let Err(error) = result {
+                let (last, since) = self.failing.take().unzip();
+                let since = since.unwrap_or_else(Instant::now);
+                // A former leader may have outdated users and rights, so its refusal needs another broker's metadata.
+                let is_confirmed =
+                    error.cause == Cause::Quota || last.is_some_and(|last| last.is_final());
+                if error.is_final() && is_confirmed || since.elapsed() >= RETRY_TIME {
+                    return Err(error.into());
                 }
                 self.failing = Some((error, since));
                 sleep(delay).await;
                 delay = (delay * 2).min(RETRY_DELAY.1);
             }
-            self.refresh().await?;
         }
         self.failing = None;
         Ok(())
     }
 
-    /// Reads the metadata, and gives up on former leaders and on partitions that no longer exist.
-    async fn refresh(&mut self) -> Result<(), Error> {
-        let limit = if self.in_flight.is_empty() {
-            REQUEST_TIMEOUT
-        } else {
-            LEADER_CHECK_INTERVAL
-        };
-        let identity = self.cluster.topic.identity.clone();
-        self.cluster.refresh(limit).await?;
-        if self.cluster.topic.identity.contradicts(&identity) {
+    /// Reads the metadata if it is stale, but stops waiting for it when the last request in flight ends.
+    async fn refresh_if_stale(&mut self) -> Result<(), Error> {
+        if !self.cluster.is_stale() {
+            return Ok(());
+        }
+        let has_requests = !self.in_flight.is_empty();
+        let outcomes = join_all(self.in_flight.iter_mut().map(|one| &mut one.outcome));
+        tokio::select! {
+            biased;
+            _ = outcomes, if has_requests => Ok(()),
+            refreshed = self.cluster.refresh() => refreshed,
+        }
+    }
+
+    /// Gives up on former leaders, and on a topic or partitions that no longer exist.
+    fn follow_metadata(&mut self) {
+        let former = std::mem::replace(&mut self.identity, self.cluster.topic.identity.clone());
+        if self.identity.contradicts(&former) {
             self.in_flight.clear();
             self.idle.clear();
             self.sequences = Sequences::default();
@@ -201,7 +220,6 @@ impl Producer {
         for partition in self.batches.split_off(&cluster.partitions()).into_keys() {
             self.sequences.restart(partition);
         }
-        Ok(())
     }
 
     /// Returns whether a batch that was never sent has a leader to which there is no connection.
@@ -213,6 +231,23 @@ impl Producer {
         let unsent = self.batches.iter().filter(|(_, batch)| !batch.is_in_doubt);
         let mut leaders = unsent.filter_map(|(partition, _)| self.cluster.leader(*partition).ok());
         leaders.any(|(broker, _)| !is_connected(broker))
+    }
+
+    /// Makes the partitions without a batch in doubt take a new producer id.
+    fn restart_sequences(&mut self) {
+        let batches = &self.batches;
+        let is_in_doubt = |index| batches.get(&index).is_some_and(|one| one.is_in_doubt);
+        self.sequences.restart_all(is_in_doubt);
+    }
+
+    /// Keeps only the batches in doubt. The messages of the others are encoded again if they are still offered.
+    fn begin_call(&mut self, messages: &[RoutedMessage]) {
+        self.batches.retain(|_, batch| batch.is_in_doubt);
+        if let Some(first) = messages.first() {
+            self.abandon_before(first.sequence);
+        }
+        self.refused_in_a_row.clear();
+        self.failing = None;
     }
 
     /// Gives up the batches that begin before `first`, because an operator has skipped their messages.
@@ -227,33 +262,30 @@ impl Producer {
 
     /// Sends each batch that is not in flight. Fails if one of them cannot be sent yet.
     async fn start_requests(&mut self, now: Timestamp) -> Result<(), Error> {
+        self.follow_metadata();
         if self.needs_connection() {
-            let is_in_doubt = |partition| {
-                self.batches
-                    .get(&partition)
-                    .is_some_and(|one| one.is_in_doubt)
-            };
-            self.sequences.restart_all(is_in_doubt);
+            self.restart_sequences();
+        }
+        let needs_id = (self.batches.keys()).any(|one| self.sequences.next(*one).is_none());
+        if needs_id {
+            let id = self.cluster.new_producer_id().await?;
+            self.follow_metadata();
+            self.sequences.newest = Some(id);
         }
         let mut result = Ok(());
-        let mut by_leader = BTreeMap::<i32, (Server, Vec<_>)>::new();
-        for partition in Vec::from_iter(self.batches.keys().copied()) {
-            let (producer, sequence) = loop {
-                match self.sequences.next(partition) {
-                    Some(next) => break next,
-                    None => self.sequences.newest = Some(self.cluster.new_producer_id().await?),
-                }
-            };
+        let mut by_leader = BTreeMap::<i32, (Server, Vec<(i32, Vec<u8>)>)>::new();
+        for (&partition, batch) in &self.batches {
             match self.cluster.leader(partition) {
                 Ok((broker, _)) if self.in_flight.iter().any(|one| one.broker == broker) => {}
-                // A broker closes the connection if a request is too large, so a repeated batch joins no other.
-                Ok((broker, _))
-                    if self.batches[&partition].is_in_doubt && by_leader.contains_key(&broker) => {}
+                Ok((broker, _)) if batch.needs_own_request() && by_leader.contains_key(&broker) => {
+                }
                 Ok((broker, server)) => {
-                    let encoded = self.batches[&partition].encode(producer, sequence, now);
+                    let numbers = self.sequences.next(partition);
+                    let encoded =
+                        numbers.map(|(id, first)| (partition, batch.encode(id, first, now)));
                     let entry = by_leader.entry(broker);
                     let (_, batches) = entry.or_insert_with(|| (server.clone(), Vec::new()));
-                    batches.push((partition, encoded));
+                    batches.extend(encoded);
                 }
                 Err(error) => result = Err(error),
             }
@@ -269,10 +301,10 @@ impl Producer {
             let topic = client.settings.topic.clone();
             let idle = self.idle.remove(&broker);
             let request = Produce { topic, batches };
-            let identity = self.cluster.topic.identity.clone();
+            let identity = self.identity.clone();
             let leader = (broker, server.clone());
             self.in_flight.push(InFlight {
-                outcome: Box::pin(produce(client, leader, idle, identity, request)),
+                outcome: maybe_done(produce(client, leader, idle, identity, request).boxed()),
                 broker,
                 server,
                 partitions,
@@ -287,11 +319,13 @@ impl Producer {
         let mut result = Ok(());
         while !self.in_flight.is_empty() {
             let outcomes = select_all(self.in_flight.iter_mut().map(|one| &mut one.outcome));
-            let Ok((outcome, index, _)) = timeout_at(deadline, outcomes).await else {
+            let Ok(((), index, _)) = timeout_at(deadline, outcomes).await else {
                 break;
             };
-            let request = self.in_flight.swap_remove(index);
-            result = result.and(self.process(&request, outcome));
+            let mut request = self.in_flight.swap_remove(index);
+            if let Some(outcome) = Pin::new(&mut request.outcome).take_output() {
+                result = result.and(self.process(&request, outcome));
+            }
         }
         result
     }
@@ -300,6 +334,10 @@ impl Producer {
         let (connection, mut response) = match outcome {
             Outcome::Answered(connection, response) => (connection, response),
             Outcome::Unanswered(error) => {
+                for (partition, _) in &request.partitions {
+                    let batch = self.batches.entry(*partition);
+                    batch.and_modify(|batch| batch.unanswered += 1);
+                }
                 self.quota.shrink();
                 return Err(error);
             }
@@ -358,11 +396,13 @@ impl Producer {
                 }
                 return Ok(());
             }
-            // The leader has lost this producer's earlier batches or its state, so it does not have this batch.
+            // The leader has lost this producer's earlier batches or its state, so it cannot recognize this batch.
             Code::OUT_OF_ORDER_SEQUENCE_NUMBER
             | Code::UNKNOWN_PRODUCER_ID
             | Code::INVALID_PRODUCER_EPOCH
             | Code::INVALID_PRODUCER_ID_MAPPING => {
+                let warning = restart_warning(topic, partition, code, was_in_doubt);
+                self.warnings.entry(partition).or_insert(warning);
                 self.sequences.restart(partition);
                 batch.is_in_doubt = false;
             }
@@ -417,17 +457,14 @@ impl ProtocolSink for Producer {
         now: Timestamp,
     ) -> BoxFuture<'a, Result<Vec<Verdict>, SinkError>> {
         Box::pin(async move {
-            // The messages of the other batches are encoded again if they are still offered.
-            self.batches.retain(|_, batch| batch.is_in_doubt);
-            if let Some(first) = messages.first() {
-                self.abandon_before(first.sequence);
-            }
-            self.refused_in_a_row.clear();
-            self.failing = None;
+            self.begin_call(messages);
             let fallback = match timeout(RESPONSE_TIMEOUT, self.deliver(messages, now)).await {
                 Ok(Ok(())) => Verdict::Unsent,
                 Ok(Err(failure)) => Verdict::Failed(failure),
-                Err(_) => Verdict::Failed(self.timeout_error().into()),
+                Err(_) => {
+                    self.cluster.change_source();
+                    Verdict::Failed(self.timeout_error().into())
+                }
             };
             Ok(self.claim_verdicts(messages, &fallback))
         })
@@ -436,4 +473,11 @@ impl ProtocolSink for Producer {
     fn survives_failures(&self) -> bool {
         true
     }
+
+    fn take_warnings(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.warnings).into_values().collect()
+    }
 }
+
+#[cfg(test)]
+mod tests;

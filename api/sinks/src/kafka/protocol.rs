@@ -1,4 +1,4 @@
-//! The six requests that a producer needs, and their responses.
+//! The requests that the producer and its test need, and their responses.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::BufMut as _;
 
 use super::error::Code;
+use super::topic::{Partition, Topic, TopicIdentity};
 use super::wire::{Reader, Truncated, put_compact_string, put_sized, put_string};
 use crate::dial::Server;
 
@@ -17,6 +18,8 @@ const ALL_REPLICAS: i16 = -1;
 const NULL: i16 = -1;
 const FIRST_FLEXIBLE_METADATA: i16 = 9;
 const NO_TAGS: u8 = 0;
+const TOPIC_RESOURCE: u8 = 2;
+const MIN_IN_SYNC_REPLICAS: &str = "min.insync.replicas";
 /// The bit of the operation Write among a topic's authorized operations.
 const WRITE: i32 = 1 << 4;
 
@@ -110,34 +113,6 @@ pub(super) struct Metadata<'a> {
     pub(super) includes_rights: bool,
 }
 
-#[derive(Debug, Default)]
-pub(super) struct Topic {
-    pub(super) code: Code,
-    pub(super) identity: TopicIdentity,
-    /// The advertised addresses of the cluster's live brokers, by id.
-    pub(super) brokers: BTreeMap<i32, Server>,
-    /// The leader's id for each partition. It is -1 if there is no leader.
-    pub(super) leaders: BTreeMap<i32, i32>,
-    /// Whether the user has the right Write, if the broker says so.
-    pub(super) may_write: Option<bool>,
-}
-
-/// Tells a topic from an earlier one of the same name. What an old broker does not send is empty.
-#[derive(Debug, Clone, Default)]
-pub(super) struct TopicIdentity {
-    cluster: String,
-    topic: [u8; 16],
-}
-
-impl TopicIdentity {
-    /// Returns whether an id that both have is different. Brokers of mixed versions do not all send the same ids.
-    pub(super) fn contradicts(&self, other: &Self) -> bool {
-        let has_clusters = !self.cluster.is_empty() && !other.cluster.is_empty();
-        let has_topics = self.topic != [0; 16] && other.topic != [0; 16];
-        (has_clusters && self.cluster != other.cluster) || (has_topics && self.topic != other.topic)
-    }
-}
-
 impl Request for Metadata<'_> {
     const NAME: &'static str = "Metadata";
     const KEY: i16 = 3;
@@ -197,27 +172,58 @@ impl Request for Metadata<'_> {
             [0; 16]
         };
         reader.skip(1)?; // Whether the topic is internal.
-        let leaders = reader.array(|reader| {
-            let _code = reader.i16()?;
-            let leader = (reader.i32()?, reader.i32()?);
-            if version >= 7 {
-                let _leader_epoch = reader.i32()?;
-            }
-            // The lists of all, in-sync and offline replicas.
-            for _ in 0..if version >= 5 { 3 } else { 2 } {
-                reader.array(|reader| reader.skip(4))?;
+        let partitions = reader.array(|reader| {
+            let (_code, index) = (reader.i16()?, reader.i32()?);
+            let partition = Partition {
+                leader: reader.i32()?,
+                leader_epoch: if version >= 7 { reader.i32()? } else { -1 },
+                replicas: reader.array(|reader| reader.skip(4))?.len(),
+                in_sync_replicas: reader.array(|reader| reader.skip(4))?.len(),
+            };
+            if version >= 5 {
+                reader.array(|reader| reader.skip(4))?; // The offline replicas.
             }
             reader.skip_tags()?;
-            Ok(leader)
+            Ok((index, partition))
         })?;
         let rights = if version >= 8 { reader.i32()? } else { 0 };
         Ok(Topic {
             code,
             identity: TopicIdentity { cluster, topic },
             brokers: BTreeMap::from_iter(brokers),
-            leaders: BTreeMap::from_iter(leaders),
+            partitions: BTreeMap::from_iter(partitions),
             may_write: (rights > 0).then_some(rights & WRITE != 0),
         })
+    }
+}
+
+/// Reads a topic's `min.insync.replicas`. The response is `None` if the user lacks the right DescribeConfigs.
+pub(super) struct MinInSyncReplicas<'a>(pub(super) &'a str);
+
+impl Request for MinInSyncReplicas<'_> {
+    const NAME: &'static str = "DescribeConfigs";
+    const KEY: i16 = 32;
+    const VERSIONS: RangeInclusive<i16> = 1..=2;
+    type Response = Option<usize>;
+
+    fn encode(&self, _: i16, out: &mut Vec<u8>) {
+        out.put_i32(1);
+        out.push(TOPIC_RESOURCE);
+        put_string(out, self.0);
+        out.put_i32(1);
+        put_string(out, MIN_IN_SYNC_REPLICAS);
+        out.push(0); // No synonyms.
+    }
+
+    fn decode(_: i16, reader: &mut Reader<'_>) -> Result<Option<usize>, Truncated> {
+        reader.skip(10)?; // The throttle time, the number of resources, and the error code.
+        let _error = reader.string()?;
+        reader.skip(1)?; // The type of the resource.
+        let _topic = reader.string()?;
+        if reader.count()? < 1 || reader.string()? != MIN_IN_SYNC_REPLICAS {
+            return Ok(None);
+        }
+        Ok(reader.string()?.parse().ok())
     }
 }
 
@@ -306,6 +312,9 @@ impl Request for Produce {
 
 #[cfg(test)]
 mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
     use super::*;
 
     /// Returns a flexible response with one broker and one partition, and a tagged field after the broker.
@@ -336,10 +345,69 @@ mod tests {
     fn a_topic_that_was_created_again_is_recognized_by_its_id() {
         let [first, again, unknown] =
             [1, 2, 0].map(|id| Metadata::decode(10, &mut Reader::new(&metadata(id))).unwrap());
-        assert_eq!((first.brokers[&1].port, first.leaders[&0]), (9, 1));
+        assert_eq!(
+            (first.brokers[&1].port, first.partitions[&0].leader),
+            (9, 1)
+        );
         assert_eq!(first.may_write, Some(true));
         assert!(first.identity.contradicts(&again.identity));
         assert!(!first.identity.contradicts(&first.identity));
         assert!(!first.identity.contradicts(&unknown.identity));
+    }
+
+    /// Checks in each version that a response is refused up to some length, and accepted from there on.
+    fn check_prefixes<R: Request>(response: &[u8]) {
+        for version in R::VERSIONS {
+            let decodes =
+                |end: usize| R::decode(version, &mut Reader::new(&response[..end])).is_ok();
+            assert!(!decodes(0), "{} {version}", R::NAME);
+            assert!(
+                (0..=response.len()).map(decodes).is_sorted(),
+                "{} {version}",
+                R::NAME
+            );
+        }
+    }
+
+    proptest! {
+        // Most bytes are small, so that lengths often fit and decoding reaches the later fields.
+        #[test]
+        fn arbitrary_responses_are_decoded_or_refused(
+            response in vec(prop_oneof![8 => Just(0_u8), 3 => 1..3_u8, 1 => any::<u8>()], 0..80),
+        ) {
+            check_prefixes::<ApiVersions>(&response);
+            check_prefixes::<SaslHandshake>(&response);
+            check_prefixes::<SaslAuthenticate>(&response);
+            check_prefixes::<Metadata<'_>>(&response);
+            check_prefixes::<MinInSyncReplicas<'_>>(&response);
+            check_prefixes::<InitProducerId>(&response);
+            check_prefixes::<Produce>(&response);
+        }
+
+        #[test]
+        fn truncated_metadata_is_refused_and_damage_causes_no_panic(
+            index in 0..metadata(1).len(),
+            byte in any::<u8>(),
+        ) {
+            let mut response = metadata(1);
+            prop_assert!(Metadata::decode(10, &mut Reader::new(&response[..index])).is_err());
+            response[index] = byte;
+            check_prefixes::<Metadata<'_>>(&response);
+        }
+
+        #[test]
+        fn only_a_complete_produce_response_confirms_a_batch(codes in vec(any::<i16>(), 1..4)) {
+            let mut response = vec![0, 0, 0, 1, 0, 1, b't', 0, 0, 0, codes.len() as u8];
+            for (partition, code) in (0..).zip(&codes) {
+                response.put_i32(partition);
+                response.put_i16(*code);
+                response.put_bytes(0, 30);
+            }
+            response.put_i32(0);
+            let decode = |end: usize| Produce::decode(8, &mut Reader::new(&response[..end]));
+            prop_assert!((0..response.len()).all(|end| decode(end).is_err()));
+            let results = decode(response.len()).unwrap().results;
+            prop_assert_eq!(Vec::from_iter(results.values().map(|(code, _)| code.0)), codes);
+        }
     }
 }

@@ -70,20 +70,39 @@ impl Quota {
         let left = end.duration_since(Instant::now());
         let is_due = (self.reported_at).is_none_or(|at| at.elapsed() >= REPORT_INTERVAL);
         if left > SHORT_PAUSE || is_due && !left.is_zero() {
-            self.reported_at = Some(Instant::now());
-            let reason = format!(
-                "broker {broker} pauses the hub for {} ms because a quota is exceeded; \
-                 raise producer_byte_rate or request_percentage for the user or the client id",
-                left.as_millis()
-            );
-            return Err(SinkError {
-                retry_after: Some(left),
-                ..SinkError::new(FailureKind::Throttled, reason)
-            });
+            return Err(self.report(broker, left));
         }
         sleep_until(end).await;
         self.pause = None;
         Ok(self.round_bytes)
+    }
+
+    /// Waits for a short pause to end before a batch is repeated.
+    ///
+    /// # Errors
+    /// Fails with [`FailureKind::Throttled`] during a long pause.
+    pub(super) async fn admit_repeat(&mut self) -> Result<(), SinkError> {
+        if let Some((broker, end)) = self.pause {
+            let left = end.duration_since(Instant::now());
+            if left > SHORT_PAUSE {
+                return Err(self.report(broker, left));
+            }
+            sleep_until(end).await;
+        }
+        Ok(())
+    }
+
+    fn report(&mut self, broker: i32, left: Duration) -> SinkError {
+        self.reported_at = Some(Instant::now());
+        let reason = format!(
+            "broker {broker} pauses the hub for {} ms because a quota is exceeded; \
+             raise producer_byte_rate or request_percentage for the user or the client id",
+            left.as_millis()
+        );
+        SinkError {
+            retry_after: Some(left),
+            ..SinkError::new(FailureKind::Throttled, reason)
+        }
     }
 }
 
@@ -114,5 +133,19 @@ mod tests {
         quota.record(1, SHORT_PAUSE);
         assert_eq!(quota.admit().await, Ok(MAX_ROUND_BYTES / 2));
         assert!(paused_at.elapsed() >= SHORT_PAUSE);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_repeat_waits_only_for_a_pause() {
+        let mut quota = Quota::new();
+        for pause in [Duration::ZERO, SHORT_PAUSE] {
+            let paused_at = Instant::now();
+            quota.record(1, pause);
+            quota.admit_repeat().await.unwrap();
+            assert_eq!(paused_at.elapsed().as_secs(), pause.as_secs());
+        }
+        quota.record(1, MAX_PAUSE);
+        let failure = quota.admit_repeat().await.unwrap_err();
+        assert_eq!(failure.retry_after, Some(MAX_PAUSE));
     }
 }

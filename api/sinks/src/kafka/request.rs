@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, MaybeDone};
 
-use super::cluster::REQUEST_TIMEOUT;
-use super::connection::{Client, Connection, within};
+use super::connection::{Client, Connection, REQUEST_TIMEOUT, within};
 use super::error::{Cause, Code, Error};
-use super::protocol::{Metadata, Produce, ProduceResponse, TopicIdentity};
+use super::protocol::{Metadata, Produce, ProduceResponse};
+use super::topic::TopicIdentity;
 use crate::dial::Server;
 
 /// After this time without a response, the request is repeated on a new connection.
@@ -19,7 +19,7 @@ pub(super) struct InFlight {
     pub(super) server: Server,
     /// The partitions of the request's batches, and whether each batch was in doubt before.
     pub(super) partitions: Vec<(i32, bool)>,
-    pub(super) outcome: BoxFuture<'static, Outcome>,
+    pub(super) outcome: MaybeDone<BoxFuture<'static, Outcome>>,
 }
 
 pub(super) enum Outcome {

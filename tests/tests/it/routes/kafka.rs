@@ -7,7 +7,7 @@ use reqwest::Method;
 use roost_chaos::harness::{Target, until};
 use serde_json::{Value, json};
 
-use super::commands::assert_prints;
+use super::commands::{assert_fails, assert_prints, run};
 use super::{TIMEOUT, hub, route_all_to, send, sum, target, until_caught_up, until_health};
 use crate::fixture::{TestCluster, TestDevice};
 
@@ -96,6 +96,12 @@ async fn kafka_gets_each_message_once_and_in_order_through_quotas_and_outages() 
     send_numbers(&hub, &pump, 80..90).await;
     let health = until_error(&hub, "kafka", "min.insync.replicas").await;
     assert_eq!(health["healthStatus"], "unhealthy");
+    assert_prints(
+        &hub,
+        "endpoint test kafka",
+        "the last delivery failed in 1 of",
+    )
+    .await;
     let mut document = hub.call(Method::GET, "/admin/routing", None).await;
     document["routes"][0]["condition"] = json!("$body.n >= 0");
     hub.call(Method::PUT, "/admin/routing", Some(&document))
@@ -110,9 +116,110 @@ async fn kafka_gets_each_message_once_and_in_order_through_quotas_and_outages() 
     assert_complete(&mut kafka, 100).await;
     let health = until_caught_up(&hub, "kafka").await;
     assert_eq!(health["healthStatus"], "healthy");
+    assert!(hub.log(1).contains("OUT_OF_ORDER_SEQUENCE_NUMBER"));
+    let feed = hub
+        .call(
+            Method::GET,
+            "/admin/events?category=Routes&from=earliest",
+            None,
+        )
+        .await;
+    assert!(feed.to_string().contains("endpointWarning"), "{feed}");
     let counts = set(&mut kafka, json!({})).await;
     assert!(counts["duplicates"].as_u64() >= Some(4), "{counts}");
     assert_eq!(counts["listings"], 0);
+    kafka.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_route_and_its_test_rely_on_no_broker_that_is_cut_off() {
+    let hub = hub("routes-kafka-cut-off").await;
+    let mut kafka = target(&hub, "plain-kafka").await;
+    let pump = hub.device("pump").await;
+
+    println!("the only broker in the URL has missed the topic's creation");
+    set(&mut kafka, json!({"cut_off": [1], "leaders": [2, 2, 2, 2]})).await;
+    let url = &mut kafka.facts.endpoint["url"];
+    *url = json!(url.as_str().unwrap().split(',').next());
+    route_all_to(&hub, &[&kafka]).await;
+    send_numbers(&hub, &pump, 0..5).await;
+    assert_complete(&mut kafka, 5).await;
+    until_caught_up(&hub, "plain-kafka").await;
+
+    println!("the leader is cut off, and connecting takes longer than a check of the leader");
+    set(
+        &mut kafka,
+        json!({"cut_off": [1, 2], "leaders": [3, 3, 3, 3], "latency": 1.1}),
+    )
+    .await;
+    send_numbers(&hub, &pump, 5..10).await;
+    records_to(&mut kafka, 5).await;
+    set(&mut kafka, json!({"latency": 0})).await;
+    let health = until_caught_up(&hub, "plain-kafka").await;
+    assert_eq!(health["lastKnownError"], Value::Null, "{health}");
+
+    println!("the test goes by the newest metadata");
+    let test = "endpoint test plain-kafka";
+    assert_prints(&hub, test, "has outdated metadata").await;
+    set(&mut kafka, json!({"in_sync_replicas": 2})).await;
+    assert_prints(&hub, test, "2 of 3 replicas in sync").await;
+    set(&mut kafka, json!({"in_sync_replicas": 1})).await;
+    assert_fails(&hub, test, "min.insync.replicas is 2").await;
+    set(&mut kafka, json!({"leaders": [3, 3, 3, -1]})).await;
+    assert_fails(&hub, test, "has no leader").await;
+
+    println!("a refusal comes with a pause");
+    set(
+        &mut kafka,
+        json!({"cut_off": [], "leaders": [3, 3, 3, 3], "policy_pause": 2}),
+    )
+    .await;
+    send_numbers(&hub, &pump, 10..15).await;
+    until_health(&hub, "plain-kafka", |health| {
+        health["lastKnownError"] == "Throttled"
+    })
+    .await;
+    let counts = set(&mut kafka, json!({"policy_pause": null})).await;
+    assert_eq!(counts["early_batches"], 0);
+    assert_complete(&mut kafka, 15).await;
+    kafka.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn batches_are_repeated_together_unless_their_request_is_too_large() {
+    let hub = hub("routes-kafka-repeats").await;
+    let mut kafka = target(&hub, "kafka").await;
+    let mut pumps = vec![hub.device("pump").await];
+    for number in 0..20 {
+        let pump = hub.device(&format!("pump-{number}")).await;
+        if pump.partition == pumps[0].partition {
+            pumps.push(pump);
+        }
+    }
+    route_all_to(&hub, &[&kafka]).await;
+    let mut sent = 0;
+    for (behaviour, counter) in [
+        (
+            json!({"leaders": [1, 1, 1, 1], "lost_responses": 1}),
+            "largest_repeat",
+        ),
+        (json!({"max_request_batches": 1}), "oversized_requests"),
+    ] {
+        run(&hub, "endpoint pause kafka").await.unwrap();
+        set(&mut kafka, behaviour).await;
+        for pump in &pumps {
+            send_numbers(&hub, pump, sent..sent + 1).await;
+            sent += 1;
+        }
+        run(&hub, "endpoint resume kafka").await.unwrap();
+        for number in 0..sent {
+            records_to(&mut kafka, number).await;
+        }
+        until_caught_up(&hub, "kafka").await;
+        let counts = set(&mut kafka, json!({})).await;
+        assert!(counts[counter].as_u64() >= Some(2), "{counts}");
+    }
+    assert_eq!(records_to(&mut kafka, 0).await.len() as u64, sent);
     kafka.stop().await.unwrap();
 }
 
@@ -200,6 +307,11 @@ fn mistakes(host: &str, other_certificate: &str) -> Vec<(Value, Value, [&'static
             json!({"may_write": false}),
             json!({}),
             ["Unauthorized", "Write on the topic events", "right"],
+        ),
+        (
+            json!({"allows_idempotence": false}),
+            json!({}),
+            ["Transient", "must allow idempotent producers", "right"],
         ),
         (
             json!({}),
