@@ -242,7 +242,7 @@ impl Request {
 
 /// Returns `None` if the response is cut short.
 async fn serve(hub: HubClient, body: Bytes, response: mpsc::Sender<Part>) -> Option<()> {
-    let mut chunks = match hub.serve_site(body).await {
+    let mut chunks = match hub.serve_site(body, Vec::new).await {
         Ok(chunks) => chunks,
         Err(error) => return response.send(Part::Head(Err(error.to_string()))).await.ok(),
     };
