@@ -10,8 +10,8 @@ use tokio::time::{Instant, sleep_until};
 use super::sites::{Link, Site, Sites};
 use crate::mixed::NODES;
 
-/// A failover takes about a second, so faults that begin within this time hit each of its steps.
-const MAX_START_MILLIS: u64 = 1500;
+/// Faults that begin within this time hit each step of a failover, including those after the standby has caught up.
+const MAX_START_MILLIS: u64 = 2500;
 const MAX_PROMOTION_DELAY_MILLIS: u64 = 500;
 const MAX_OUTAGE_MILLIS: u64 = 4000;
 const FAULT_PROBABILITY: f64 = 0.6;
