@@ -16,6 +16,7 @@ mod parts;
 mod probe;
 mod renewal;
 mod retry;
+mod signer;
 mod store;
 mod turns;
 
@@ -110,7 +111,9 @@ impl Settings {
         match self.location.store {
             Store::Folder(root) => {
                 let hub = destination.hub.to_string();
-                StagedFile::create(root, hub, path, confinement.cloned()).await?;
+                let file = StagedFile::create(root, hub, path, confinement.cloned()).await?;
+                // A full disk still has room for an empty file.
+                file.write(vec![0; 64 << 10]).await?;
                 report.pass(Step::Right, "this node can create a file in the folder");
             }
             Store::Remote(remote)

@@ -77,8 +77,16 @@ def check_unreliable_store(cluster, kind, target, issue_key):
             until("a base", lambda: "stored base" in follower.log.read_text(), timeout=LONG_TIMEOUT)
             equal([fault for rest in faults.planned.values() for fault in rest], [])
 
+            print("the key is renewed between two attempts of a request")
+            faults.planned["PUT"] = ["503"] * 7
+            send(hub, "before the renewal")
+            until("a failed attempt", lambda: len(faults.planned["PUT"]) < 7)
             _, second_key = issue_key(store, url, key_file)
             until("the new key", lambda: any(one.method == "PUT" and second_key in str(one) for one in faults.requests))
+            faults.planned["PUT"] = []
+            puts = [one for one in faults.requests if one.method == "PUT"]
+            old, new = ({one.path.split("?")[0] for one in puts if key in str(one)} for key in (first_key, second_key))
+            assert old & new, "no retry has used the new key"
             faults.is_refused = lambda request: first_key in str(request)
             for number in range(30):
                 send(hub, f"event {number}")

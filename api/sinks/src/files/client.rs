@@ -13,6 +13,7 @@ use object_store::client::{
 };
 
 use super::retry::{self, Response, Retries};
+use super::signer::Signer;
 
 /// Maximum size of a range read.
 pub(super) const MAX_RANGE_BYTES: usize = 2 << 20;
@@ -36,6 +37,7 @@ pub(super) struct StoreClient {
     completes_conditionally: bool,
     /// `None` if only parts are retried, and the caller sets the timeouts.
     retries: Option<Arc<Retries>>,
+    signer: Option<Signer>,
 }
 
 impl StoreClient {
@@ -43,11 +45,13 @@ impl StoreClient {
         client: reqwest::Client,
         completes_conditionally: bool,
         retries: Option<Retries>,
+        signer: Option<Signer>,
     ) -> Self {
         Self {
             inner: HttpClient::new(client),
             completes_conditionally,
             retries: retries.map(Arc::new),
+            signer,
         }
     }
 
@@ -65,9 +69,14 @@ impl StoreClient {
     /// Makes one attempt. It reads the whole response, so that a broken body fails the attempt.
     async fn send(
         &self,
-        request: HttpRequest,
+        mut request: HttpRequest,
         idle_timeout: Option<Duration>,
     ) -> Result<Response, HttpError> {
+        if let Some(signer) = &self.signer {
+            signer.sign(&mut request).map_err(|error| {
+                HttpError::new(HttpErrorKind::Request, std::io::Error::other(error))
+            })?;
+        }
         let query = request.uri().query().unwrap_or_default();
         let is_listing = request.method() == Method::GET
             && query

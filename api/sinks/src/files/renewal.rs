@@ -39,7 +39,10 @@ impl Secrets {
 
     /// Parses the current secrets. While they are unreadable or incomplete, as during a rewrite of their file, the
     /// previous ones are used.
-    fn parse<T>(&self, parse: fn(&Endpoint) -> Option<T>) -> object_store::Result<Arc<T>> {
+    pub(super) fn parse<T>(
+        &self,
+        parse: fn(&Endpoint) -> Option<T>,
+    ) -> object_store::Result<Arc<T>> {
         let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(current) = (self.read)().filter(|current| parse(current).is_some()) {
             *latest = current;
@@ -70,7 +73,7 @@ impl CredentialProvider for AzureCredentials {
     }
 }
 
-fn parse_s3(endpoint: &Endpoint) -> Option<AwsCredential> {
+pub(super) fn parse_s3(endpoint: &Endpoint) -> Option<AwsCredential> {
     let credential = AwsCredential {
         key_id: endpoint.username.clone()?,
         secret_key: endpoint.password.as_ref()?.expose().to_owned(),
@@ -87,7 +90,7 @@ fn parse_s3(endpoint: &Endpoint) -> Option<AwsCredential> {
     (is_valid && !credential.secret_key.is_empty()).then_some(credential)
 }
 
-fn parse_azure(endpoint: &Endpoint) -> Option<AzureCredential> {
+pub(super) fn parse_azure(endpoint: &Endpoint) -> Option<AzureCredential> {
     let parts = ConnectionParts::of(endpoint);
     match parts.get("SharedAccessSignature") {
         Some(signature) => split_sas(signature).ok().map(AzureCredential::SASToken),

@@ -5,7 +5,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use object_store::aws::{AmazonS3Builder, Checksum};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::{ObjectStore, RetryConfig};
@@ -17,6 +17,7 @@ use super::client::StoreClient;
 use super::object::{Upload, failure};
 use super::renewal::{AzureCredentials, S3Credentials, Secrets};
 use super::retry::Retries;
+use super::signer::Signer;
 use crate::config::RoutingConfig;
 use crate::dial::Dialer;
 use crate::failure::SinkError;
@@ -134,7 +135,7 @@ impl Remote {
     }
 
     pub(super) fn open(self, dialer: &Dialer) -> Result<OpenStore, SinkError> {
-        self.build(dialer, None)
+        self.build(dialer, None, None)
     }
 
     /// Opens a client that retries all requests, and takes the credentials of S3 and Azure from `secrets`.
@@ -143,6 +144,25 @@ impl Remote {
         dialer: &Dialer,
         secrets: Arc<Secrets>,
     ) -> Result<OpenStore, SinkError> {
+        let signer = match &self.builder {
+            Builder::S3(store) => {
+                store
+                    .get_config_value(&AmazonS3ConfigKey::Region)
+                    .map(|region| Signer::S3 {
+                        secrets: Arc::clone(&secrets),
+                        region,
+                    })
+            }
+            Builder::Azure(store) => {
+                store
+                    .get_config_value(&AzureConfigKey::AccountName)
+                    .map(|account| Signer::Azure {
+                        secrets: Arc::clone(&secrets),
+                        account,
+                    })
+            }
+            Builder::Google(_) => None,
+        };
         self.builder = match self.builder {
             Builder::S3(store) => Builder::S3(Box::new(
                 store.with_credentials(Arc::new(S3Credentials(secrets))),
@@ -152,10 +172,15 @@ impl Remote {
             )),
             google @ Builder::Google(_) => google,
         };
-        self.build(dialer, Some(Retries::default()))
+        self.build(dialer, Some(Retries::default()), signer)
     }
 
-    fn build(self, dialer: &Dialer, retries: Option<Retries>) -> Result<OpenStore, SinkError> {
+    fn build(
+        self,
+        dialer: &Dialer,
+        retries: Option<Retries>,
+        signer: Option<Signer>,
+    ) -> Result<OpenStore, SinkError> {
         // Disable the library's retries: the route worker retries files, and `StoreClient` retries requests.
         let no_retries = RetryConfig {
             max_retries: 0,
@@ -163,7 +188,7 @@ impl Remote {
         };
         let client = http::client(&self.service, &self.tls, dialer)?;
         let completes_conditionally = matches!(self.builder, Builder::S3(_));
-        let client = StoreClient::new(client, completes_conditionally, retries);
+        let client = StoreClient::new(client, completes_conditionally, retries, signer);
         let opened = match self.builder {
             Builder::S3(store) => store
                 .with_http_connector(client)
@@ -333,7 +358,6 @@ fn is_name(name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use object_store::aws::AmazonS3ConfigKey;
     use serde_json::json;
 
     use super::*;
