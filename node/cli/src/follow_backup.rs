@@ -13,6 +13,7 @@ mod session;
 mod ship;
 mod start;
 
+use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -32,6 +33,7 @@ use start::{Source, holder_of};
 
 /// How long shutdown waits for the last segment.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Follows the hub until a signal arrives.
 ///
@@ -49,6 +51,7 @@ pub(crate) async fn follow(
     let mut sessions = Box::pin(run_sessions(&client, archive, options, &stop, &has_slot));
     tokio::select! {
         result = &mut sessions => return result,
+        never = follow_name(&client) => match never {},
         () = signals.stop() => stop.cancel(),
     }
     if !has_slot.load(Ordering::Relaxed) {
@@ -64,6 +67,19 @@ pub(crate) async fn follow(
         options.slot
     ));
     Ok(())
+}
+
+/// Looks the hub up periodically. After a forced failover the former primary may go on answering, so that no failure
+/// prompts a lookup.
+async fn follow_name(client: &ServiceClient) -> Infallible {
+    loop {
+        sleep(LOOKUP_INTERVAL).await;
+        for ip in client.refresh_addresses().await {
+            log(format!(
+                "leaving {ip}, which is no longer an address of the hub"
+            ));
+        }
+    }
 }
 
 async fn run_sessions(

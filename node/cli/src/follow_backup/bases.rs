@@ -61,6 +61,8 @@ async fn maintain(
 ) -> anyhow::Result<Duration> {
     let options = session.options;
     let base = session.writer.newest_base().await?;
+    // The slot must not report new restorable times for a base that has lost events.
+    let base = base.filter(|base| base.has_all_ranges);
     session
         .progress
         .send_modify(|progress| progress.base = base.map(|base| base.ended));
@@ -69,7 +71,7 @@ async fn maintain(
         log(format!("cannot prune: {}", reasons(&error)));
     }
     // A new key can restore nothing until a base is encrypted to it.
-    let base = base.filter(|base| base.has_current_keys && base.has_all_ranges);
+    let base = base.filter(|base| base.has_current_keys);
     let due_in = base.map_or(Duration::ZERO, |base| {
         options
             .base_every

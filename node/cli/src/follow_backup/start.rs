@@ -112,6 +112,7 @@ impl<'a> Source<'a> {
             timeline: timeline.to_owned(),
             hub: self.subscriber.hub.clone(),
             lineage: self.subscriber.lineage.clone(),
+            site_epoch: self.epoch.unwrap_or(0),
             recipients: self.options.recipients.clone(),
         }
     }

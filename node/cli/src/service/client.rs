@@ -91,6 +91,11 @@ impl ServiceClient {
         self.nodes.count()
     }
 
+    /// Looks the hub's addresses up again. Returns those that are no longer listed, which further requests avoid.
+    pub(crate) async fn refresh_addresses(&self) -> Vec<std::net::IpAddr> {
+        self.nodes.resolve().await
+    }
+
     /// Makes the address that was used last the last choice for further requests.
     pub(crate) fn prefer_other_addresses(&self) {
         self.nodes.leave(&self.nodes.preferred());

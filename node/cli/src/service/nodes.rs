@@ -5,6 +5,7 @@
 
 mod node;
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -35,6 +36,8 @@ pub(super) struct Nodes {
     nodes: Mutex<Vec<Arc<Node>>>,
     /// Cleared after a failure, since the DNS records may have changed.
     is_resolved: AtomicBool,
+    /// The result of each host's last successful lookup.
+    ips: Mutex<BTreeMap<String, Vec<IpAddr>>>,
 }
 
 /// A node that was passed over, and its state.
@@ -60,6 +63,7 @@ impl Nodes {
             hosts: hosts.to_vec(),
             trust,
             is_resolved: AtomicBool::new(false),
+            ips: Mutex::default(),
         })
     }
 
@@ -90,6 +94,7 @@ impl Nodes {
             hosts: Vec::new(),
             trust,
             is_resolved: AtomicBool::new(true),
+            ips: Mutex::default(),
         }))
     }
 
@@ -107,7 +112,9 @@ impl Nodes {
     ///
     /// Without a result, adds the remaining nodes to `failed`.
     pub(super) async fn choose(&self, failed: &mut Vec<FailedAttempt>) -> Option<Arc<Node>> {
-        self.resolve().await;
+        if !self.is_resolved.load(Ordering::Relaxed) {
+            self.resolve().await;
+        }
         let mut candidates = self.lock().clone();
         let is_sole = candidates.len() == 1;
         candidates.retain(|node| {
@@ -193,25 +200,51 @@ impl Nodes {
         node
     }
 
-    /// Looks the hosts up, if that is due. Known addresses keep their order, and stay if a lookup fails.
-    async fn resolve(&self) {
-        if self.is_resolved.load(Ordering::Relaxed) {
-            return;
-        }
+    /// Looks the hosts up. Returns the IP addresses that are no longer listed, and so no longer used.
+    pub(super) async fn resolve(&self) -> Vec<IpAddr> {
+        let mut removed = Vec::new();
         for host in &self.hosts {
-            let addresses = addresses_of(host).await;
-            let mut nodes = self.lock();
-            for address in &addresses {
-                if nodes.iter().all(|node| node.address != *address) {
-                    nodes.extend(Node::new(address.clone(), &self.trust).ok());
-                }
-            }
-            if nodes.iter().any(|node| addresses.contains(&node.address)) {
-                nodes
-                    .retain(|node| node.address.host != *host || addresses.contains(&node.address));
-            }
+            let ips = ips_of(host).await;
+            removed.extend(self.update(host, &ips));
         }
         self.is_resolved.store(true, Ordering::Relaxed);
+        removed
+    }
+
+    /// Applies the result of a lookup, and returns the IP addresses that it removes. Known addresses keep their order,
+    /// and stay if the lookup has failed.
+    fn update(&self, host: &str, ips: &[IpAddr]) -> Vec<IpAddr> {
+        if ips.is_empty() {
+            return Vec::new();
+        }
+        let mut known = self.ips.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut removed = known
+            .insert(host.to_owned(), ips.to_vec())
+            .unwrap_or_default();
+        removed.retain(|ip| !ips.contains(ip));
+        let addresses = Vec::from_iter(ips.iter().map(|ip| Address {
+            host: host.to_owned(),
+            ip: (ips.len() > 1).then_some(*ip),
+            is_pinned: false,
+        }));
+        let mut nodes = self.lock();
+        for address in &addresses {
+            let connect = || Node::new(address.clone(), &self.trust).ok();
+            match nodes.iter().position(|node| node.address == *address) {
+                None => nodes.extend(connect()),
+                // A sole address is dialed by name, so its open connections still lead to the old IP address.
+                Some(index) if address.ip.is_none() && !removed.is_empty() => {
+                    if let Some(node) = connect() {
+                        nodes[index] = node;
+                    }
+                }
+                Some(_) => {}
+            }
+        }
+        if nodes.iter().any(|node| addresses.contains(&node.address)) {
+            nodes.retain(|node| node.address.host != host || addresses.contains(&node.address));
+        }
+        removed
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Arc<Node>>> {
@@ -230,18 +263,6 @@ async fn ips_of(host: &str) -> Vec<IpAddr> {
         }
     }
     ips
-}
-
-/// Returns the addresses of `host[:port]`, or none if the lookup fails.
-async fn addresses_of(host: &str) -> Vec<Address> {
-    let ips = ips_of(host).await;
-    let has_several = ips.len() > 1;
-    let addresses = ips.into_iter().map(|ip| Address {
-        host: host.to_owned(),
-        ip: has_several.then_some(ip),
-        is_pinned: false,
-    });
-    addresses.collect()
 }
 
 /// Probes the nodes in order, without waiting long for any one. Returns the first that is ready, or else the state of
@@ -276,4 +297,27 @@ async fn find_ready(nodes: Vec<Arc<Node>>) -> Result<Arc<Node>, Vec<Unready>> {
 
 fn responds((_, health): &Unready) -> bool {
     matches!(health, Health::NotReady)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connections_are_replaced_only_if_their_address_is_no_longer_listed() {
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let [old, new] = [1_u8, 2].map(|last| IpAddr::from([192, 0, 2, last]));
+        let nodes = Nodes::new(&["hub".to_owned()], Trust::default()).unwrap();
+        let first = nodes.preferred();
+        for ips in [vec![old], vec![], vec![old]] {
+            assert!(nodes.update("hub", &ips).is_empty());
+            assert!(Arc::ptr_eq(&first, &nodes.preferred()));
+        }
+        assert_eq!(nodes.update("hub", &[new]), [old]);
+        assert!(!Arc::ptr_eq(&first, &nodes.preferred()));
+        assert!(nodes.update("hub", &[old, new]).is_empty());
+        assert_eq!(nodes.count(), 2);
+        assert_eq!(nodes.update("hub", &[new]), [old]);
+        assert_eq!(nodes.count(), 1);
+    }
 }

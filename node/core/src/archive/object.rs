@@ -47,6 +47,9 @@ pub(super) struct Footer {
     pub(super) hub: String,
     /// The hub's id and ancestry.
     pub(super) lineage: Option<HubLineage>,
+    /// The epoch in which the site was the hub's primary. Releases before 0.6 ignore it, and do not write it.
+    #[serde(default)]
+    pub(super) site_epoch: u64,
     /// The hub's number of devices at about the end of a segment.
     pub(super) devices: Option<u64>,
     /// In Unix milliseconds: for a base, when it was finished; for a segment, the time up to which the log is complete.

@@ -109,7 +109,32 @@ fn find_chain<'a>(
             larger.label(at)
         );
     }
+    if at == RestoreTime::Latest
+        && let Some(successor) = find_forced_successor(timeline, &candidates)
+    {
+        bail!(
+            "timeline {} has the newest restorable time, but the hub has failed over from it to timeline {}: choose \
+             one with --timeline",
+            timeline.label(at),
+            successor.label(at)
+        );
+    }
     Ok((timeline, chain))
+}
+
+/// Returns the same hub's timeline of the highest epoch, if a forced failover may lie between `newest` and it. A
+/// planned failover adds only 1 to the epoch.
+fn find_forced_successor<'a>(
+    newest: &Timeline,
+    timelines: &[&'a Timeline],
+) -> Option<&'a Timeline> {
+    let lineage = newest.lineage()?;
+    let same_hub = timelines.iter().copied().filter(|other| {
+        other.lineage().map(|other| lineage.relation_to(other)) == Some(Relation::Same)
+    });
+    same_hub
+        .max_by_key(|other| other.site_epoch())
+        .filter(|other| other.site_epoch().saturating_sub(newest.site_epoch()) > 1)
 }
 
 /// Returns the timeline with the most devices, of those that have more than `newest` and are of another hub. Nodes that
@@ -168,6 +193,12 @@ fn other_hubs<'a>(newest: &Timeline, timelines: &[&'a Timeline]) -> Vec<&'a Time
 }
 
 impl Timeline {
+    fn site_epoch(&self) -> u64 {
+        self.chains
+            .last()
+            .map_or(0, |chain| chain.last.footer.site_epoch)
+    }
+
     /// Returns its id, with its hub's name. The number of devices is known only for its end.
     pub(super) fn label(&self, at: RestoreTime) -> String {
         let devices = match self.devices().filter(|_| at == RestoreTime::Latest) {

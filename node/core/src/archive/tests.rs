@@ -49,6 +49,7 @@ impl Fixture {
             timeline: "a".repeat(32),
             hub: "hub".to_owned(),
             lineage: None,
+            site_epoch: 0,
             recipients: Vec::new(),
         };
         Self { folder, writer }

@@ -27,6 +27,8 @@ pub struct TimelineWriter {
     pub timeline: String,
     pub hub: String,
     pub lineage: Option<HubLineage>,
+    /// The epoch in which the site is the hub's primary.
+    pub site_epoch: u64,
     pub recipients: Vec<Recipient>,
 }
 
@@ -218,6 +220,7 @@ impl TimelineWriter {
         Footer {
             hub: self.hub.clone(),
             lineage: self.lineage.clone(),
+            site_epoch: self.site_epoch,
             encrypted: !self.recipients.is_empty(),
             recipients_sha256: hash_recipients(&self.recipients),
             ..Footer::default()

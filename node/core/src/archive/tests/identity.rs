@@ -73,6 +73,40 @@ async fn latest_demands_a_timeline_only_for_a_smaller_hub_that_does_not_descend(
 }
 
 #[tokio::test]
+async fn latest_demands_a_timeline_if_the_newest_is_of_a_superseded_site() {
+    let hub = HubLineage::root(id(1));
+    let restored = hub.child(id(2));
+    for (older_epoch, newest, is_refused) in [
+        (2, (0, &hub), true),
+        (0, (2, &hub), false),
+        (1, (0, &hub), false),
+        (2, (0, &restored), false),
+    ] {
+        let mut fixture = Fixture::new();
+        fixture.writer.archive.lock("hub").await.unwrap();
+        for (number, (epoch, lineage)) in [(1, (older_epoch, &hub)), (2, newest)] {
+            fixture.writer.timeline = timeline(number);
+            fixture.writer.lineage = Some(lineage.clone());
+            fixture.writer.site_epoch = epoch;
+            fixture.ship(number - 1, number).await;
+            fixture.add_base(1, number);
+        }
+        let archive = &fixture.writer.archive;
+        match archive.resolve(RestoreTime::Latest, None).await {
+            Ok(plan) => assert!(!is_refused && plan.timeline == timeline(2), "{newest:?}"),
+            Err(error) => assert!(
+                is_refused && error.to_string().contains("failed over"),
+                "{error}"
+            ),
+        }
+        for id in [1, 2].map(timeline) {
+            let chosen = archive.resolve(RestoreTime::Latest, Some(&id)).await;
+            assert_eq!(chosen.unwrap().timeline, id);
+        }
+    }
+}
+
+#[tokio::test]
 async fn latest_warns_of_a_hub_that_descends_from_no_earlier_one() {
     let [lost, new] = [1, 2].map(|cluster| HubLineage::root(id(cluster)));
     let restored = lost.child(id(3));
