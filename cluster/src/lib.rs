@@ -109,6 +109,8 @@ pub use roost_partition::SlotRefusal;
 pub use runtime::ConsensusRuntime;
 pub use shared::Cluster;
 #[doc(hidden)]
+pub use site::origin::BackupOrigin;
+#[doc(hidden)]
 pub use site::{MAX_STANDBY_LAG, SiteError};
 pub use slot::SlotError;
 pub use slot::status::SlotStatus;

@@ -341,7 +341,7 @@ fn describe_slots() {
     );
     describe_gauge!(
         "roost_slot_lost",
-        "1 if the log is no longer retained for a slot"
+        "1 if the log is no longer retained for a slot, or a primary has no slot for its other site"
     );
     describe_gauge!(
         "roost_slot_missing",

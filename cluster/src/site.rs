@@ -6,6 +6,8 @@ mod copy;
 pub(crate) mod events;
 pub(crate) mod gauges;
 pub(crate) mod modes;
+pub(crate) mod origin;
+pub(crate) mod progress;
 
 use std::sync::Arc;
 use std::time::Duration;

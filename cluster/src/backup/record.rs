@@ -46,7 +46,7 @@ const NESTED_VERSION: u8 = u8::MAX;
 pub struct HubRecord {
     /// The identity of the cluster that it was read from.
     pub cluster: u128,
-    /// When it was read, in that cluster's time.
+    /// When it was read, in that cluster's time. In the backup of a standby, the replicated time.
     pub at: Timestamp,
     /// Partitions, replicas, settings, policies, CAs and consumer groups.
     pub unit: NewUnit,

@@ -19,9 +19,10 @@ const OVERHEAD_BYTES: usize = 128;
 pub struct Documents(pub(super) BTreeMap<DocumentKey, StoredDocument>);
 
 impl Documents {
-    /// The kinds of level 8 that a hub works without. They are left out for commands and clusters that cannot read
-    /// them.
-    pub(crate) const OPTIONAL_KINDS: [DocumentKind; 3] = [
+    /// The kinds from level 8 on that a hub works without. They are left out for commands and clusters that cannot
+    /// read them.
+    pub(crate) const OPTIONAL_KINDS: [DocumentKind; 4] = [
+        DocumentKind::BackupOrigin,
         DocumentKind::HubLineage,
         DocumentKind::ContinuousBackup,
         DocumentKind::KnownUsers,

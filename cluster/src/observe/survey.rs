@@ -78,7 +78,6 @@ impl Hub {
             slot::status::collect(shared, None),
             site::modes::collect(shared)
         );
-        let modes_read_at = shared.time.now();
         // Query the stores last, so that they are checked against all rows that the leaders have reported as
         // replicated.
         let stores = shared.query_stores(Check::Current).await;
@@ -129,7 +128,7 @@ impl Hub {
         for (hub_id, slots) in slots {
             findings.extend(slot_findings(&meta, hub_id, slots));
         }
-        findings.extend(sites::of_roles(&meta, modes, modes_read_at));
+        findings.extend(sites::of_roles(&meta, modes));
         (status, findings)
     }
 }

@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roost_engine::StateStore;
-use roost_model::document::RestoreGrace;
+use roost_model::document::{DocumentKind, RestoreGrace};
 use roost_model::{HubId, Level, NodeId, PartitionId, Timestamp};
 use roost_partition::{
     BackupRow, Partition, PartitionBackup, Position, Reader, invariant, suspend_jobs,
@@ -182,6 +182,9 @@ impl HubRestore {
 
     async fn stage_documents(&self, documents: &Documents) -> Result<(), HubAdminError> {
         for (key, document) in documents.iter() {
+            if key.kind == DocumentKind::BackupOrigin {
+                continue;
+            }
             let stage = RestoreCommand::Stage(self.hub, key.clone(), document.clone());
             let command = MetaCommand::Restore(stage);
             self.cluster.change_hubs(command).await?;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use roost_model::document::RestoreGrace;
+use roost_model::document::{DocumentKind, RestoreGrace};
 use roost_model::{HubId, Level, NodeId, PartitionId, Timestamp};
 use roost_partition::{BackupRow, Partition, PartitionBackup, suspend_jobs};
 
@@ -116,7 +116,9 @@ impl Restore {
             state
                 .routing
                 .extend(hub.routing.map(|routing| (id, routing)));
-            Arc::make_mut(&mut hub.documents).set_grace(Some(RestoreGrace::starting_at(now)));
+            let documents = Arc::make_mut(&mut hub.documents);
+            documents.remove_kind(DocumentKind::BackupOrigin);
+            documents.set_grace(Some(RestoreGrace::starting_at(now)));
             state.documents.insert(id, hub.documents);
             if !hub.home.is_empty() {
                 state.check_home(&hub.home, replication)?;

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use roost_model::document::SiteRecord;
 use roost_model::{HubId, PartitionId};
 use roost_partition::SlotChange;
 use tokio::time::Instant;
@@ -72,6 +73,12 @@ pub(crate) async fn run(cluster: Cluster) {
             if !partitions.is_empty() && hub.expects_slot() {
                 metrics::slot_missing(&hub.label(), !slots.iter().any(SlotStatus::is_backup));
                 expecting.insert(hub.label());
+            }
+            let site = hub.site();
+            let has_standby = site.role.is_primary() && site.peer.is_some();
+            if has_standby && !partitions.is_empty() && slots.iter().all(SlotStatus::is_backup) {
+                metrics::slot(&hub.label(), SiteRecord::SLOT, 0, true);
+                published.insert((hub.label(), SiteRecord::SLOT.to_owned()));
             }
             if slots.is_empty() {
                 continue;

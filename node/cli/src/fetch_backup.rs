@@ -421,13 +421,17 @@ pub(crate) fn is_transient(error: &anyhow::Error) -> bool {
     }
 }
 
-/// Requests the hub's record, with its lineage if the hub can add that.
+/// Requests the hub's record, with its lineage and origin if the hub can add them.
 pub(crate) async fn request_record(client: &ServiceClient) -> Result<Response, ServiceError> {
     let path = ["admin", "backup", "record"];
-    match client.download(&path, &[("lineage", "true")]).await {
-        // Release 0.4 refuses a parameter that it does not know.
-        Err(error) if error.is(ErrorCode::ArgumentInvalid) => client.download(&path, &[]).await,
-        response => response,
+    let mut query = vec![("lineage", "true"), ("origin", "true")];
+    loop {
+        let response = client.download(&path, &query).await;
+        // Releases 0.4 and 0.5 refuse a parameter that they do not know.
+        let is_refused = matches!(&response, Err(error) if error.is(ErrorCode::ArgumentInvalid));
+        if !is_refused || query.pop().is_none() {
+            return response;
+        }
     }
 }
 

@@ -14,7 +14,7 @@ use roost_admin::slot::ZSTD_CHUNKS_HEADER;
 use roost_cluster::{BackupPart, Hub};
 use roost_model::feed::{Category, Operation, Severity};
 use roost_model::file::{FileContent, FilePiece};
-use roost_model::{Level, PartitionId, SequenceNumber};
+use roost_model::{ErrorCode, Level, PartitionId, SequenceNumber};
 
 use crate::call::Call;
 use crate::error::ApiError;
@@ -47,6 +47,8 @@ pub(crate) async fn hub(call: Call) -> HandlerResult {
 /// The body is framed like that of `/admin/backup/hub`.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/record", operation_id = "backUpRecord",
     params(
+        ("origin" = Option<bool>, Query,
+            description = "With `lineage`: use a standby's replicated time, and from level 9 include the site's role"),
         ("lineage" = Option<bool>, Query,
             description = "Include the hub's id and ancestry, which release 0.4 cannot read. Ignored below level 8")),
     responses((status = 200, content_type = OCTET_STREAM), (status = 409), (status = 503))))]
@@ -55,6 +57,15 @@ pub(crate) async fn record(call: Call) -> HandlerResult {
         return stream_part(&call, BackupPart::HubWithDocuments).await;
     }
     let hub = call.edge().unit().clone();
+    if call.query.flag("origin")? && (hub.site().peer.is_some() || !hub.site_role().is_primary()) {
+        let read = Box::pin(async move { hub.record_with_origin().await });
+        let read = call.on_cluster(|_| read).await?;
+        let mut pieces = read
+            .map_err(|error| ApiError::new(ErrorCode::ServiceUnavailable, error.to_string()))?
+            .to_pieces();
+        pieces.push(Bytes::new());
+        return Ok(respond(&call, stream::iter(pieces)));
+    }
     let read = Box::pin(async move { hub.record_with_lineage().await });
     let mut pieces = call.on_cluster(|_| read).await??;
     Ok(respond(

@@ -1,34 +1,37 @@
 //! The problems and notes about hubs that have two sites.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use roost_admin::monitor::ProblemKind;
 use roost_model::document::SiteRole;
-use roost_model::{HubId, Timestamp, duration};
+use roost_model::{HubId, duration};
 use roost_partition::SiteMode;
 
 use super::list;
 use crate::meta::MetaState;
 use crate::observe::finding::Finding;
 use crate::site::MAX_STANDBY_LAG;
-use crate::site::modes::{Modes, lag};
+use crate::site::modes::Modes;
 use crate::slot::status::SlotStatus;
 
 const RECREATE: &str =
     "run `roost standby create --discard` at the other site, or `roost standby remove` at this one";
 
-/// Returns the findings about this site's roles, and about the modes that its partitions had at `now`.
+/// Returns the findings about this site's roles, and about its partitions' modes and lag.
 pub(super) fn of_roles(
     meta: &MetaState,
-    mut modes: BTreeMap<HubId, Modes>,
-    now: Timestamp,
+    mut modes: BTreeMap<HubId, (Modes, Option<Duration>)>,
 ) -> Vec<Finding> {
     let hubs = meta.hubs_with_site_record();
-    hubs.filter_map(|hub| of_role(meta, hub, &modes.remove(&hub).unwrap_or_default(), now))
-        .collect()
+    hubs.filter_map(|hub| {
+        let (modes, lag) = modes.remove(&hub).unwrap_or_default();
+        of_role(meta, hub, &modes, lag)
+    })
+    .collect()
 }
 
-fn of_role(meta: &MetaState, hub: HubId, modes: &Modes, now: Timestamp) -> Option<Finding> {
+fn of_role(meta: &MetaState, hub: HubId, modes: &Modes, lag: Option<Duration>) -> Option<Finding> {
     let name = meta.hub_label(hub);
     let stopped = modes
         .iter()
@@ -45,7 +48,7 @@ fn of_role(meta: &MetaState, hub: HubId, modes: &Modes, now: Timestamp) -> Optio
             "standby of {name}: replication has stopped in {partitions}, as after a rescue: run `roost standby remove` \
              at the primary, and then `roost standby create --discard`"
         ))),
-        (SiteRole::Standby, None) => Some(of_lag(&name, modes, now)),
+        (SiteRole::Standby, None) => Some(of_lag(&name, lag)),
         (SiteRole::Promoting { .. }, _) => Some(note(format!(
             "{name} is failing over to this site: `roost standby status {name}` shows its progress"
         ))),
@@ -85,8 +88,8 @@ pub(super) fn of_slot(meta: &MetaState, hub: HubId, slot: Option<&SlotStatus>) -
     })
 }
 
-fn of_lag(name: &str, modes: &Modes, now: Timestamp) -> Finding {
-    let Some(lag) = lag(modes.values(), now) else {
+fn of_lag(name: &str, lag: Option<Duration>) -> Finding {
+    let Some(lag) = lag else {
         return note(format!("standby of {name}: the lag is not known yet"));
     };
     let text = format!("standby of {name}: lag {:.1} s", lag.as_secs_f64());
@@ -109,7 +112,7 @@ fn note(text: String) -> Finding {
 
 #[cfg(test)]
 mod tests {
-    use roost_model::PartitionId;
+    use roost_model::{PartitionId, Timestamp};
 
     use super::*;
     use crate::ids::FIRST_HUB;
@@ -133,7 +136,9 @@ mod tests {
 
     fn finding(role: SiteRole, modes: [SiteMode; 2]) -> Option<Finding> {
         let modes = Modes::from_iter((0..).map(PartitionId).zip(modes));
-        of_role(&with_role(role), FIRST_HUB, &modes, Timestamp(100_000))
+        let oldest = modes.values().filter_map(SiteMode::replicated_at).min();
+        let lag = oldest.map(|at| Timestamp(100_000).since(at));
+        of_role(&with_role(role), FIRST_HUB, &modes, lag)
     }
 
     #[test]

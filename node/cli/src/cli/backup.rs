@@ -21,6 +21,7 @@ use roost_model::nearest::{Reach, nearest};
 use roost_model::{ByteSize, HubName};
 use roost_partition::BackupRow;
 
+use super::input::warn;
 use crate::fetch_backup::{Destination, Options, fetch_to};
 use crate::follow_backup;
 use crate::service::{ServiceClient, TargetArgs};
@@ -177,6 +178,9 @@ impl BackupArgs {
                 HumanBytes(bytes)
             );
         }
+        if let Some(warning) = backup.staleness_warning() {
+            warn(&warning);
+        }
         let (_, missing_files) = backup.count_files();
         ensure!(
             self.no_files || missing_files == 0,
@@ -242,6 +246,9 @@ fn verify(input: &InputArgs) -> anyhow::Result<()> {
         "{} is {verdict}\n{backup}",
         files::shown(&input.file, "input")
     );
+    if let Some(warning) = backup.staleness_warning() {
+        warn(&warning);
+    }
     Ok(())
 }
 

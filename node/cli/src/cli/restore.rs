@@ -21,13 +21,13 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, ensure};
 use clap::{ArgGroup, Args};
 use roost::archive::RestorePlan;
-use roost::backup::{InputArgs, adjust, check_partition_count, is_backup, repartition};
+use roost::backup::{Backup, InputArgs, adjust, check_partition_count, is_backup, repartition};
 use roost::daemon::config::NodeConfig;
 use roost::files::{self, Target};
 use roost::output::outln;
 use roost::replay::Scope;
-use roost_cluster::HubRecord;
 use roost_cluster::recovery::Restore;
+use roost_cluster::{BackupOrigin, HubRecord};
 use roost_http::RestoreOptions;
 use roost_model::{HubName, NodeId};
 
@@ -36,6 +36,7 @@ use self::preview::Preview;
 use self::running_cluster::RunningCluster;
 use self::space::Space;
 use self::trial::Trial;
+use super::input::warn;
 use crate::point_in_time::{PointArgs, TempFolder, replay_into};
 use crate::service::TargetArgs;
 
@@ -387,6 +388,20 @@ impl RestoreArgs {
             addresses: self.addresses,
             pause_routes: self.pause_routes,
         }
+    }
+}
+
+/// Warns if a restored hub's backup is stale, or the hub had another site.
+fn warn_of_origin(backup: &Backup) {
+    if let Some(warning) = backup.staleness_warning() {
+        warn(&warning);
+    }
+    if BackupOrigin::of(&backup.hub).has_other_site {
+        warn(
+            "the hub had another site, which may have newer writes. The restored hub is not paired with it, so neither \
+             demotes the other. To replace the hub, consider promoting that site by force instead; otherwise demote \
+             it, and create the standby again",
+        );
     }
 }
 

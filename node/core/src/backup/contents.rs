@@ -11,7 +11,9 @@ use std::fmt;
 
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
-use roost_cluster::{HubRecord, HubRecordReader};
+use roost_cluster::{BackupOrigin, HubRecord, HubRecordReader, MAX_STANDBY_LAG};
+use roost_model::document::SiteRole;
+use roost_model::duration::to_rough_text;
 use roost_model::file::{FileContent, FilePiece};
 use roost_model::lineage::Relation;
 use roost_model::{CodecError, PartitionId, Timestamp};
@@ -37,8 +39,10 @@ pub struct Contents {
 #[derive(Debug)]
 pub struct Backup {
     pub hub: HubRecord,
-    /// The start time. The backup includes every write acknowledged before it.
+    /// The start time, or a standby's replicated time. The backup includes every write acknowledged before it.
     pub(super) begun: Timestamp,
+    /// The state of the site at the start.
+    origin: BackupOrigin,
     pub partitions: Vec<PartitionBackup>,
 }
 
@@ -145,6 +149,7 @@ impl Contents {
         }
         self.backup = Some(Backup {
             begun: hub.at,
+            origin: BackupOrigin::of(&hub),
             partitions: (0..hub.unit.partitions)
                 .map(PartitionId)
                 .map(PartitionBackup::new)
@@ -158,6 +163,11 @@ impl Contents {
 // === impl Backup ===
 
 impl Backup {
+    /// Returns a warning if the backup was taken at a site that may have lacked the hub's recent writes.
+    pub fn staleness_warning(&self) -> Option<String> {
+        describe_staleness(self.origin)
+    }
+
     /// Returns the number of included files and the number of missing files.
     pub fn count_files(&self) -> (u64, u64) {
         let files = self.partitions.iter().map(PartitionBackup::files);
@@ -201,7 +211,12 @@ impl fmt::Display for Backup {
             (included, 0) => included.to_string(),
             (included, missing_count) => format!("{included}; {missing_count} more are left out"),
         };
+        let site = match self.origin.role {
+            SiteRole::Primary => "",
+            role => role.name(),
+        };
         let lists = [
+            ("site", site.to_owned()),
             ("files", files),
             ("aliases", comma_separated(&settings.configuration.aliases)),
             ("home", comma_separated(&hub.home)),
@@ -238,6 +253,17 @@ impl fmt::Display for Backup {
     }
 }
 
+fn describe_staleness(origin: BackupOrigin) -> Option<String> {
+    if origin.role == SiteRole::Demoted {
+        return Some("the backup is of a demoted site, and lacks what the other site has written since the failover".to_owned());
+    }
+    let lag = origin.lag.filter(|lag| *lag > MAX_STANDBY_LAG)?;
+    Some(format!(
+        "the backup is of a standby that was {} behind its primary: see `roost standby status`",
+        to_rough_text(lag)
+    ))
+}
+
 fn comma_separated(items: impl IntoIterator<Item = impl ToString>) -> String {
     Vec::from_iter(items.into_iter().map(|item| item.to_string())).join(", ")
 }
@@ -247,6 +273,23 @@ mod tests {
     use roost_model::codec;
 
     use super::*;
+
+    #[test]
+    fn only_a_lagging_standby_and_a_demoted_site_are_stale() {
+        let describe = |role, seconds: Option<u64>| {
+            describe_staleness(BackupOrigin {
+                role,
+                has_other_site: true,
+                lag: seconds.map(std::time::Duration::from_secs),
+            })
+        };
+        assert_eq!(describe(SiteRole::Primary, None), None);
+        assert_eq!(describe(SiteRole::Standby, Some(30)), None);
+        let lagging = describe(SiteRole::Standby, Some(31)).unwrap();
+        assert!(lagging.contains("31 seconds behind"), "{lagging}");
+        let demoted = describe(SiteRole::Demoted, None).unwrap();
+        assert!(demoted.contains("demoted"), "{demoted}");
+    }
 
     #[test]
     fn a_hub_record_from_a_newer_release_is_rejected_with_advice_to_use_that_release() {

@@ -34,7 +34,7 @@ routes! {
     GET    "/admin/backup/hub"                         ManageHub      => backup::hub
         {extension, at_standby, audit("back up settings"), bounds(NoBody, Unthrottled, NoGrowth)},
     GET    "/admin/backup/record"                      ManageHub      => backup::record
-        ["lineage"] {extension, at_standby, audit("back up settings"), bounds(NoBody, Unthrottled, NoGrowth)},
+        ["lineage", "origin"] {extension, at_standby, audit("back up settings"), bounds(NoBody, Unthrottled, NoGrowth)},
     POST   "/admin/backup/hold"                        ManageHub      => backup::hold
         ["id" "seconds"] {extension, at_standby, audit("hold files for a backup"), bounds(Buffered, Unthrottled, NoGrowth)},
     GET    "/admin/backup/partitions/{p}/files"        ManageHub      => backup::files
@@ -67,6 +67,8 @@ routes! {
         {extension, audit("put hub certificate"), bounds(Buffered, Unthrottled, Documents)},
     DELETE "/admin/hub/certificate"                    ManageHub      => hub_certificate::delete
         {extension, audit("delete hub certificate"), bounds(NoBody, Unthrottled, NoGrowth)},
+    GET    "/admin/hub/standby"                        ManageHub      => standby::get
+        ["peer"] {extension, at_standby, bounds(NoBody, Unthrottled, NoGrowth)},
     PUT    "/admin/hub/standby"                        ManageHub      => standby::register
         {extension, audit("register standby"), bounds(Buffered, Unthrottled, Slots)},
     POST   "/admin/hub/standby/peer"                   ManageHub      => standby::serve_peer

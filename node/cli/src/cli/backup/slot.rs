@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use roost::output::{Paint, Table, out, outln, pretty_json};
+use roost_model::document::SiteRecord;
 use roost_model::duration;
 
 use crate::cli::confirm::Confirm;
+use crate::cli::input::warn;
 use crate::service::{ServiceClient, TargetArgs};
 use crate::style;
 
@@ -28,6 +30,8 @@ enum SlotCommand {
         target: TargetArgs,
     },
     /// Delete a slot and free its log; its archive can continue only after a gap
+    ///
+    /// Without the slot standby-site, the standby needs a new copy.
     Delete {
         /// The slot's name
         name: String,
@@ -56,6 +60,12 @@ impl SlotArgs {
                 target,
             } => {
                 let client = ServiceClient::new(&target.resolve()?)?;
+                if name == SiteRecord::SLOT {
+                    warn(
+                        "without this slot, the standby cannot follow and needs a new copy: run `roost standby create \
+                         --discard` there, or `roost standby remove` here",
+                    );
+                }
                 confirm.ask_to_delete(&client, "backup slot", &[&name])?;
                 client.delete_slot(&name).await?;
                 outln!("{} {name}", Paint::stdout().good("deleted"));

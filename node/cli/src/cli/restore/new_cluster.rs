@@ -141,6 +141,7 @@ impl DataFolder {
             })?;
             adjust(&mut backup.hub);
             check_nodes(&backup.hub, config, has_several_hubs)?;
+            super::warn_of_origin(&backup);
             let grace = RestoreGrace::starting_at(clock::after(Duration::ZERO));
             let warnings = expiry_warnings(&backup, grace.until).join("\n");
             summaries.push(format!("{backup}{warnings}"));

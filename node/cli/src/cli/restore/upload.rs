@@ -49,6 +49,7 @@ pub(super) async fn restore(
         "{} into the cluster\n{backup}",
         Paint::stdout().good("restored")
     );
+    super::warn_of_origin(&backup);
     for warning in &restored.warnings {
         outln!("{}", Paint::stdout().bad(one_line(warning)));
     }

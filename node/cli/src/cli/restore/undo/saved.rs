@@ -61,6 +61,9 @@ pub(super) fn read(
             "the backup has no device {id}; nothing was restored"
         );
     }
+    if let Some(warning) = backup.staleness_warning() {
+        crate::cli::input::warn(&warning);
+    }
     Ok(Saved {
         hub: backup.hub,
         devices,
