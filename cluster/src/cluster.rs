@@ -338,6 +338,7 @@ impl Shared {
                 drains: Default::default(),
                 leader_last_seen: Mutex::default(),
                 server_certificates: Mutex::default(),
+                restart_check: Arc::default(),
                 addresses: Default::default(),
                 hosting: Default::default(),
                 was_contacted: Default::default(),

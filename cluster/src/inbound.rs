@@ -21,7 +21,7 @@ use crate::net::message_kinds;
 use crate::net::peer_call::serve;
 use crate::net::refusal::{MALFORMED, NOT_READY, refused};
 use crate::net::rpc::{Acceptor, Refused, Responder, Stream};
-use crate::observe::{comparing, disks, scrub};
+use crate::observe::{comparing, disks, restart, scrub};
 use crate::recovery::{hub_rescue, receive_events};
 use crate::replica::confirm;
 use crate::shared::{Cluster, Shared};
@@ -221,6 +221,9 @@ async fn handle_slow_call(
         message_kinds::SITE_MODES => {
             serve(payload, |call| site::modes::handle_request(shared, call)).await
         }
+        message_kinds::REPLAY_PROGRESS => {
+            serve(payload, |call| site::progress::handle_request(shared, call)).await
+        }
         message_kinds::ERASE_REPLICAS => {
             serve(payload, |call| {
                 hosting::replacement::handle_request(shared, call)
@@ -241,6 +244,9 @@ async fn handle_slow_call(
         }
         message_kinds::DISK_REPORT => {
             serve(payload, |call| disks::handle_request(shared, call)).await
+        }
+        message_kinds::RESTART_REPORT => {
+            serve(payload, |call| restart::handle_request(shared, call)).await
         }
         message_kinds::HELD_EVENTS => {
             serve(payload, |call| hosting::handle_held_events(shared, call)).await

@@ -6,6 +6,7 @@ pub(crate) mod finding;
 mod forecast;
 pub(crate) mod health;
 pub(crate) mod redundancy;
+pub(crate) mod restart;
 pub(crate) mod scrub;
 pub(crate) mod status;
 pub(crate) mod survey;

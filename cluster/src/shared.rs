@@ -25,6 +25,7 @@ use crate::ids::partition_of_group;
 use crate::lateness::Lateness;
 use crate::local_addresses::LocalAddresses;
 use crate::meta::MetaState;
+use crate::net::restart_report::RestartCheck;
 use crate::net::rpc::{ClusterIdentity, Network};
 use crate::replica::confirm::{Confirmer, is_majority};
 use crate::replica::group::{Group, Host};
@@ -108,6 +109,7 @@ pub(crate) struct Shared {
     pub(crate) leader_last_seen: Mutex<BTreeMap<GroupId, Instant>>,
     /// The subject and expiry time of each certificate that this node presents to clients.
     pub(crate) server_certificates: Mutex<Vec<(String, Timestamp)>>,
+    pub(crate) restart_check: Arc<tokio::sync::Mutex<Option<RestartCheck>>>,
     pub(crate) addresses: LocalAddresses,
     /// Held while replicas are opened or closed.
     pub(crate) hosting: tokio::sync::Mutex<()>,

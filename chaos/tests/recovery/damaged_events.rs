@@ -38,7 +38,9 @@ async fn a_damaged_block_of_events_is_repaired_while_its_node_runs() -> anyhow::
 
     println!("the background comparison or `verify` finds the damage");
     let operator = hub.fleet.operator(1);
-    let _ = operator.run(&["cluster", "verify"]).await;
+    let verified = format!("{:?}", operator.run(&["cluster", "verify"]).await);
+    println!("{verified}");
+    assert!(!verified.contains("no answer"), "{verified}");
     hub.until_logged(3, "a damaged file of events is repaired")
         .await?;
     operator.run(&["cluster", "verify"]).await?;

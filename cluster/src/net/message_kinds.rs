@@ -68,6 +68,10 @@ pub(crate) const DISK_REPORT: u8 = 44;
 pub(crate) const HELD_EVENTS: u8 = 45;
 /// Call: like [`ERASE_REPLICAS`], but the peer keeps and describes its events. Since level 9.
 pub(crate) const ERASE_EXCEPT_EVENTS: u8 = 50;
+/// Call: fetches what the peer knows about a standby's replay. Since level 9.
+pub(crate) const REPLAY_PROGRESS: u8 = 51;
+/// Call: asks whether the peer would start again, and with which certificates. Since level 9.
+pub(crate) const RESTART_REPORT: u8 = 55;
 
 /// Stream: append requests of a group and their responses, in order.
 pub(crate) const APPEND_STREAM: u8 = 1;

@@ -18,6 +18,8 @@ use rustls_pki_types::CertificateDer;
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+pub(crate) use self::tls::LinkCertificates;
+
 /// An accepted connection whose handshake is still to be run, in a task of its own.
 pub type Incoming = BoxFuture<'static, Result<PeerStream, TransportError>>;
 

@@ -21,7 +21,7 @@ use crate::blocking;
 use crate::hub::Hub;
 use crate::net::message_kinds;
 use crate::net::refusal::{MALFORMED, NOT_READY, refused};
-use crate::net::rpc::Refused;
+use crate::net::rpc::{CallError, Refused};
 
 const VERSION: u8 = 1;
 /// Offset of the target index from the newest applied one, per attempt. Zero suits an idle partition, and the growing
@@ -82,10 +82,22 @@ impl Hub {
         &self,
         partition: PartitionId,
     ) -> Result<Comparison, ComparisonError> {
+        Ok(self.verify_replicas(partition).await?.0)
+    }
+
+    /// Like [`Hub::compare_replicas`], but also describes the errors that replicas have responded with.
+    ///
+    /// # Errors
+    /// [`ComparisonError`].
+    #[doc(hidden)]
+    pub async fn verify_replicas(
+        &self,
+        partition: PartitionId,
+    ) -> Result<(Comparison, Vec<String>), ComparisonError> {
         let shared = self.shared();
         let holders = shared.meta_state().replicas(self.id(), partition).to_vec();
         for ahead in INDEX_OFFSETS {
-            let positions = self.query_replicas(&holders, partition, None).await;
+            let (positions, _) = self.query_replicas(&holders, partition, None).await;
             let newest = positions
                 .values()
                 .flatten()
@@ -93,13 +105,15 @@ impl Hub {
                 .max();
             let newest = newest.ok_or(ComparisonError::Silent(partition))?;
             let at = newest + ahead;
-            let reported = self.query_replicas(&holders, partition, Some(at)).await;
-            if let Some(replicas) = checksums(&reported) {
-                return Ok(Comparison {
+            let (reported, errors) = self.query_replicas(&holders, partition, Some(at)).await;
+            let is_silent = errors.is_empty() && reported.values().all(Option::is_none);
+            if let Some(replicas) = checksums(&reported).filter(|_| !is_silent) {
+                let comparison = Comparison {
                     partition: partition.get(),
                     applied_index: at,
                     replicas,
-                });
+                };
+                return Ok((comparison, errors));
             }
         }
         Err(ComparisonError::Restless(partition))
@@ -110,27 +124,35 @@ impl Hub {
         holders: &[NodeId],
         partition: PartitionId,
         at: Option<u64>,
-    ) -> BTreeMap<u64, Option<ReplicaChecksum>> {
+    ) -> (BTreeMap<u64, Option<ReplicaChecksum>>, Vec<String>) {
         let request = ChecksumRequest {
             partition: partition.get(),
             at,
         };
         let calls = holders.iter().map(async |node| {
             let reported = if *node == self.shared().me {
-                self.local_checksum(request).await.ok()
+                self.local_checksum(request).await.map(Some)
             } else {
                 self.query_replica(*node, request).await
             };
             (node.get(), reported)
         });
-        join_all(calls).await.into_iter().collect()
+        let (mut replicas, mut errors) = (BTreeMap::new(), Vec::new());
+        for (node, reported) in join_all(calls).await {
+            if let Err(Refused { message, .. }) = &reported {
+                errors.push(format!("node {node} cannot read its replica: {message}"));
+            }
+            replicas.insert(node, reported.ok().flatten());
+        }
+        (replicas, errors)
     }
 
+    /// Returns `None` if the node does not respond.
     async fn query_replica(
         &self,
         node: NodeId,
         request: ChecksumRequest,
-    ) -> Option<ReplicaChecksum> {
+    ) -> Result<Option<ReplicaChecksum>, Refused> {
         let deadline = match request.at {
             None => QUERY_TIMEOUT,
             // The scan grows with the data. The call fails when the node dies or its disk hangs.
@@ -139,8 +161,14 @@ impl Hub {
         let bytes = codec::encode(VERSION, &request).into();
         let (kind, bytes) = self.envelope(message_kinds::CHECKSUM, bytes);
         let response = self.shared().network.call(node, kind, bytes, deadline);
-        let reported = codec::decode::<ReplicaChecksum>(VERSION, &response.await.ok()?);
-        reported.ok().map(|(_, reported)| reported)
+        match response.await {
+            Ok(bytes) => {
+                let reported = codec::decode::<ReplicaChecksum>(VERSION, &bytes);
+                Ok(reported.ok().map(|(_, reported)| reported))
+            }
+            Err(CallError::Refused { code, message }) => Err(Refused { code, message }),
+            Err(_) => Ok(None),
+        }
     }
 
     /// The position and checksum of this node's replica.
@@ -164,12 +192,11 @@ impl Hub {
     }
 }
 
-/// Returns the checksums by node, or `None` if a response has no checksum or no node responded.
+/// Returns the checksums by node, or `None` if a response has no checksum.
 fn checksums(
     reported: &BTreeMap<u64, Option<ReplicaChecksum>>,
 ) -> Option<BTreeMap<u64, Option<String>>> {
-    let mut responses = reported.values().flatten().peekable();
-    responses.peek()?;
+    let mut responses = reported.values().flatten();
     let is_complete = responses.all(|reported| reported.checksum.is_some());
     let hex = |reported: &ReplicaChecksum| reported.checksum.map(|sum| format!("{sum:016x}"));
     is_complete.then(|| {
@@ -209,6 +236,6 @@ mod tests {
             sums([reported(Some(5)), reported(None), reported(Some(5))]),
             None
         );
-        assert_eq!(sums([None; 3]), None);
+        assert!(sums([None; 3]).unwrap().values().all(Option::is_none));
     }
 }

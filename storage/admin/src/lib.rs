@@ -27,6 +27,8 @@ pub mod provisioning;
 mod recovery;
 #[cfg(test)]
 mod released_tests;
+#[doc(hidden)]
+pub mod restart;
 mod routing;
 mod routing_health;
 pub mod slot;

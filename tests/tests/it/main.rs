@@ -37,6 +37,7 @@ mod provisioning;
 mod queries;
 mod registry;
 mod released;
+mod restart_check;
 mod routes;
 mod sdk;
 mod security;

@@ -42,6 +42,19 @@ struct NodeCertificates {
     mtimes: Vec<Option<SystemTime>>,
 }
 
+// === impl TlsSettings ===
+
+impl TlsSettings {
+    /// Checks that the files can be loaded, without logging them.
+    ///
+    /// # Errors
+    /// [`TlsError`] naming the file.
+    #[doc(hidden)]
+    pub fn check(&self) -> Result<(), TlsError> {
+        NodeCertificates::read(self).map(drop)
+    }
+}
+
 // === impl ServerTls ===
 
 impl ServerTls {

@@ -45,7 +45,7 @@ fn describe_alert(alert: AlertDescription) -> Option<&'static str> {
 }
 
 /// Explains why this node refuses the peer's certificate.
-fn describe_certificate_error(reason: &CertificateError) -> Option<&'static str> {
+pub(super) fn describe_certificate_error(reason: &CertificateError) -> Option<&'static str> {
     Some(match reason {
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
             "the peer's certificate has expired: reissue it, or check the clocks of both machines"

@@ -3,18 +3,20 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bincode::{Decode, Encode};
 use roost_model::{CertificateFacts, NodeId};
 use rustls_pki_types::pem::PemObject as _;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use serde::{Deserialize, Serialize};
 use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use tokio_rustls::rustls::version::TLS13;
-use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig};
+use tokio_rustls::rustls::{CertificateError, ClientConfig, Error, RootCertStore, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::TransportError;
+use super::failure::describe_certificate_error;
 use crate::clock::{Clock as _, SystemClock};
 use crate::metrics;
 
@@ -39,6 +41,13 @@ pub(super) struct NodeTls {
     pub(super) authorities: Vec<CertificateDer<'static>>,
 }
 
+/// The certificate chain that a node presents, and the CAs that it trusts, in DER.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct LinkCertificates {
+    chain: Vec<Vec<u8>>,
+    authorities: Vec<Vec<u8>>,
+}
+
 /// The DNS name that a node's certificate must carry.
 pub(super) fn server_name(node: NodeId) -> Result<ServerName<'static>, TransportError> {
     let name = format!("node-{}.roost.internal", node.0);
@@ -53,6 +62,48 @@ pub(super) fn is_valid_for(certificate: &CertificateDer<'_>, node: NodeId) -> bo
     webpki::EndEntityCert::try_from(certificate)
         .and_then(|certificate| certificate.verify_is_valid_for_subject_name(&name))
         .is_ok()
+}
+
+// === impl LinkCertificates ===
+
+impl LinkCertificates {
+    /// Reads the files, and checks that the key fits the certificate. Blocks.
+    pub(crate) fn read(paths: &CertificatePaths) -> Result<Self, TransportError> {
+        let authorities = certificates(&paths.ca)?;
+        let roots = Arc::new(roots(&authorities, &paths.ca)?);
+        let chain = certificates(&paths.certificate)?;
+        let key = PrivateKeyDer::from_pem_file(&paths.key).map_err(file_error(&paths.key))?;
+        let provider = Arc::new(ring::default_provider());
+        server(&provider, &roots, chain.clone(), key, paths)?;
+        Ok(Self {
+            chain: chain.iter().map(|der| der.to_vec()).collect(),
+            authorities: authorities.iter().map(|der| der.to_vec()).collect(),
+        })
+    }
+
+    /// Checks that a node with these CAs would accept a new link from `peer`, which has the certificates `presented`.
+    pub(crate) fn verify(&self, peer: NodeId, presented: &Self) -> Result<(), String> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(self.authorities.iter().cloned().map(CertificateDer::from));
+        let provider = Arc::new(ring::default_provider());
+        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider)
+            .build()
+            .map_err(|error| error.to_string())?;
+        let chain = Vec::from_iter(presented.chain.iter().cloned().map(CertificateDer::from));
+        let (leaf, intermediates) = chain.split_first().ok_or("there is no certificate")?;
+        let reason = match verifier.verify_client_cert(leaf, intermediates, UnixTime::now()) {
+            Ok(_) if is_valid_for(leaf, peer) => return Ok(()),
+            Ok(_) => CertificateError::NotValidForName,
+            // The issuer only has the name of a trusted CA.
+            Err(Error::InvalidCertificate(CertificateError::BadSignature)) => {
+                CertificateError::UnknownIssuer
+            }
+            Err(Error::InvalidCertificate(reason)) => reason,
+            Err(error) => return Err(error.to_string()),
+        };
+        Err(describe_certificate_error(&reason)
+            .map_or_else(|| format!("{reason:?}"), str::to_owned))
+    }
 }
 
 // === impl NodeTls ===

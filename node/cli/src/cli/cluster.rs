@@ -19,7 +19,8 @@ use crate::service::{ServiceClient, TargetArgs};
 const EXAMPLES: &str = "\
 Examples:
   roost cluster status                                 status 1 when something is wrong
-  roost cluster status --may-stop 2 --wait             before node 2 is restarted
+  roost cluster status --may-stop 2 --wait             before node 2 is stopped
+  roost cluster status --may-restart 2 --wait          before node 2 is restarted
   roost cluster verify                                 are all replicas identical?
   roost cluster diagnose                               an archive for a bug report
   roost cluster join --id 4 --address 10.0.0.4:7600    after node 4 was started

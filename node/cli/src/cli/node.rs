@@ -62,7 +62,7 @@ impl NodeArgs {
             (Err(error), _) => return Err(config.err().map_or(error, Into::into)),
         };
         let outcome = match config {
-            Ok(config) => run_logged(config).await,
+            Ok(config) => run_logged(config, file).await,
             Err(error) => Err(error.into()),
         };
         match &outcome {
@@ -86,9 +86,9 @@ fn exit_immediately(status: i32) -> ! {
     }
 }
 
-async fn run_logged(config: NodeConfig) -> anyhow::Result<()> {
+async fn run_logged(config: NodeConfig, file: &Path) -> anyhow::Result<()> {
     for warning in unknown_variables(&config, &super::config::variables()) {
         tracing::warn!("{warning}");
     }
-    run::run(config).await
+    run::run(config, file).await
 }

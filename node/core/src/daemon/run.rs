@@ -22,11 +22,13 @@ mod restore;
 mod standby;
 
 use std::mem::ManuallyDrop;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::Context;
-use roost_cluster::transport::tcp::TcpTransport;
+use anyhow::{Context, ensure};
+use roost_cluster::transport::tcp::{CertificatePaths, TcpTransport};
 use roost_cluster::{Cluster, ConsensusRuntime, LaunchOptions, SystemClock};
+use roost_model::NodeId;
 use rustix::fs::Mode;
 use tokio_util::sync::CancellationToken;
 
@@ -40,17 +42,17 @@ use files::FileLimit;
 use listeners::Listeners;
 use probes::State;
 
-/// Runs a node until it receives a stop signal.
+/// Runs a node until it receives a stop signal. `file` is the source of `config`.
 ///
 /// # Errors
 /// The node cannot start, or the cluster layer or a listener has failed.
-pub async fn run(config: NodeConfig) -> anyhow::Result<()> {
+pub async fn run(config: NodeConfig, file: &Path) -> anyhow::Result<()> {
     let folder = config.storage.dir.clone();
-    let outcome = run_until_stopped(config).await;
+    let outcome = run_until_stopped(config, file.to_owned()).await;
     outcome.map_err(|error| full_disk::explain(error, &folder))
 }
 
-async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
+async fn run_until_stopped(config: NodeConfig, file: PathBuf) -> anyhow::Result<()> {
     let mut signals = Signals::listen()
         .context("cannot listen for signals")?
         .without_hang_up();
@@ -73,6 +75,7 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
 
     let last_used = config.storage.last_used();
     let cluster = start_cluster(&config).await?;
+    enable_restart_check(&cluster, file).await;
     let sampling = memory::sample_periodically();
     tokio::spawn(shutdown.clone().run_until_cancelled_owned(sampling));
     hub::warn_of_ignored_settings(&cluster, config.hub_configuration());
@@ -128,6 +131,31 @@ async fn run_until_stopped(config: NodeConfig) -> anyhow::Result<()> {
     }
     tracing::info!("stopped");
     outcome
+}
+
+async fn enable_restart_check(cluster: &Cluster, file: PathBuf) {
+    // A pipe cannot be read again.
+    if file.is_file() {
+        let me = cluster.me();
+        let check = move || check_restart(&file, me).map_err(|error| format!("{error:#}"));
+        cluster.set_restart_check(check).await;
+    }
+}
+
+/// Repeats the checks of a start that change nothing. Returns the paths of the certificates for links to other nodes.
+fn check_restart(file: &Path, me: NodeId) -> anyhow::Result<CertificatePaths> {
+    let config = NodeConfig::load(file)?;
+    let id = config.cluster.me();
+    ensure!(id == me, "cluster.node_id is now {id}");
+    ensure!(
+        config.has_data(),
+        "storage.dir {} holds no data",
+        config.storage.dir.display()
+    );
+    folders::check(&config)?;
+    config.founding_policies()?;
+    config.tls.check()?;
+    Ok(config.cluster.certificates)
 }
 
 /// Waits until the cluster layer fails, and returns the reason.

@@ -26,6 +26,9 @@ const MAX_ADDRESS_CHARS: usize = 259;
 ///
 /// `disks` has each `node` with its `reserveBytes` and `fullInSeconds`. `events` has each `hub` with its `historySeconds`,
 /// `diskBytes`, `diskBytesPerDay` and `retentionWarning`.
+///
+/// `restarts` has each `node` that has checked its configuration, certificates and disk. Its `obstacle` says why it would
+/// not start or reconnect after a restart, and is null if it would.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/cluster", operation_id = "getCluster",
     params(("hub" = Option<String>, Query, description = "Name or alias of a hub; the first hub when absent")),
     responses((status = 200, body = ClusterStatus), (status = 404), (status = 503))))]

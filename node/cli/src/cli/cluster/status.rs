@@ -12,8 +12,9 @@ use roost_admin::ClusterStatus;
 
 use super::hub_query;
 use crate::cli::duration;
+use crate::cli::input::warn;
 use crate::service::{Received, ServiceClient, ServiceError, TargetArgs};
-use findings::{problems, stop_blocker};
+use findings::{problems, restart_status, stop_blocker};
 use report::{PartitionReport, Report};
 
 /// The polling interval of `--wait`.
@@ -38,6 +39,10 @@ pub(super) struct StatusArgs {
     #[arg(long, value_name = "NODE")]
     may_stop: Option<u64>,
 
+    /// Like --may-stop, but fail instead of warning if the node's configuration, certificates or disk would keep it from coming back
+    #[arg(long, value_name = "NODE", conflicts_with = "may_stop")]
+    may_restart: Option<u64>,
+
     /// Wait until the check passes, for at most the given time; without one, for 5 minutes after the last progress of a snapshot
     #[arg(long, value_name = "TIME", num_args = 0..=1, value_parser = duration)]
     wait: Option<Option<Duration>>,
@@ -61,6 +66,14 @@ impl StatusArgs {
         } else if let Some(id) = self.may_stop {
             if failure.is_none() {
                 outln!("node {id} may be stopped now");
+            }
+            if let Some(obstacle) = restart_status(&status, id).and_then(|restart| restart.obstacle)
+            {
+                warn(&obstacle);
+            }
+        } else if let Some(id) = self.may_restart {
+            if failure.is_none() {
+                outln!("node {id} may be restarted now");
             }
         } else {
             out!(
@@ -87,6 +100,14 @@ impl StatusArgs {
     fn failure(&self, status: &Received<ClusterStatus>) -> Option<String> {
         if let Some(id) = self.may_stop {
             return stop_blocker(status, id);
+        }
+        if let Some(id) = self.may_restart {
+            return stop_blocker(status, id).or_else(|| match restart_status(status, id) {
+                Some(restart) => restart.obstacle,
+                None => Some(format!(
+                    "node {id} has not reported whether it would start again; with nodes of a release before 0.6, use --may-stop"
+                )),
+            });
         }
         let problems = problems(status).join("; ");
         (!problems.is_empty()).then(|| format!("the cluster is not healthy: {problems}"))

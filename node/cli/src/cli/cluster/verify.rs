@@ -50,9 +50,11 @@ impl VerifyArgs {
                     .await
             };
             let verdict = match comparison.await {
-                Ok(comparison) if comparison.list("problems").is_empty() => verdict(&comparison),
+                Ok(comparison) if comparison.list("problems").is_empty() => {
+                    verdict(&comparison, "no answer")
+                }
                 Ok(comparison) => {
-                    let (Ok(rows) | Err(rows)) = verdict(&comparison);
+                    let (Ok(rows) | Err(rows)) = verdict(&comparison, "no checksum");
                     let problems = Vec::from_iter(
                         comparison
                             .list("problems")
@@ -110,8 +112,8 @@ async fn list_partitions(
         .collect())
 }
 
-/// Describes the result of a comparison; `Err` if a replica differs or did not respond.
-fn verdict(checksums: &ReplicaChecksums) -> Result<String, String> {
+/// Describes the result of a comparison; `Err` if a replica differs or has no checksum. `missing` words the latter.
+fn verdict(checksums: &ReplicaChecksums, missing: &str) -> Result<String, String> {
     let mut by_checksum: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     let mut unresponsive = Vec::new();
     for (node, checksum) in &checksums.replicas {
@@ -133,15 +135,16 @@ fn verdict(checksums: &ReplicaChecksums) -> Result<String, String> {
             groups.join("; ")
         ));
     }
+    let missing = format!("{missing} from {}", unresponsive.join(", "));
+    if by_checksum.is_empty() {
+        return Err(missing);
+    }
     let matching: Vec<String> = by_checksum.into_values().flatten().collect();
     let matching = format!("the same at nodes {}, entry {entry}", matching.join(", "));
     if unresponsive.is_empty() {
         Ok(matching)
     } else {
-        Err(format!(
-            "{matching}; no answer from {}",
-            unresponsive.join(", ")
-        ))
+        Err(format!("{matching}; {missing}"))
     }
 }
 
@@ -151,7 +154,7 @@ mod tests {
 
     fn verdict(replicas: serde_json::Value) -> Result<String, String> {
         let document = json!({"partition": 3, "appliedIndex": 7, "replicas": replicas});
-        super::verdict(&serde_json::from_value(document).unwrap())
+        super::verdict(&serde_json::from_value(document).unwrap(), "no answer")
     }
 
     #[test]
@@ -164,5 +167,7 @@ mod tests {
         let missing = verdict(json!({"1": "a", "2": null, "3": "a"}));
         let text = "the same at nodes 1, 3, entry 7; no answer from 2";
         assert_eq!(missing, Err(text.to_owned()));
+        let sole = verdict(json!({"1": null}));
+        assert_eq!(sole, Err("no answer from 1".to_owned()));
     }
 }

@@ -8,6 +8,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use roost_actors::FileStorage;
 use roost_admin::monitor::{Problem, ProblemKind};
+use roost_admin::restart::RestartStatus;
 use roost_admin::standby::StandbyCopy;
 use roost_admin::storage::StorageStatus;
 use roost_admin::{
@@ -48,6 +49,7 @@ struct StatusResponse {
     /// The ids of former members, which no node can use again.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     removed_nodes: Vec<u64>,
+    restarts: Vec<RestartStatus>,
 }
 
 /// The implementation of `/admin/cluster`.
@@ -96,15 +98,17 @@ impl NodeAdmin {
 
     async fn verify_partition(&self, partition: PartitionId) -> Result<Value, AdminError> {
         let hub = self.hub.clone();
-        let (compared, problems) = self
+        let (compared, mut problems) = self
             .run(async move {
                 tokio::join!(
-                    hub.compare_replicas(partition),
+                    hub.verify_replicas(partition),
                     hub.cluster().verify_stores(hub.id(), partition)
                 )
             })
             .await?;
-        let compared = compared.map_err(|error| AdminError::Unavailable(error.to_string()))?;
+        let (compared, errors) =
+            compared.map_err(|error| AdminError::Unavailable(error.to_string()))?;
+        problems.extend(errors);
         let checksums = ReplicaChecksums {
             partition: compared.partition,
             applied_index: compared.applied_index,
@@ -120,12 +124,19 @@ impl NodeAdmin {
             tokio::join!(
                 hub.survey_findings(),
                 hub.cluster().survey_disks(),
+                hub.cluster().survey_restarts(),
                 certificates.survey()
             )
         };
-        let ((mut status, mut findings), (storage, disk_findings), expiring) =
+        let ((mut status, mut findings), (storage, disk_findings), restarts, expiring) =
             self.run(surveys).await?;
         findings.extend(disk_findings);
+        let obstacles = restarts.values().flatten();
+        findings.extend(obstacles.map(|text| Problem::warning(ProblemKind::Node, text.clone())));
+        let restarts = restarts.into_iter().map(|(node, obstacle)| RestartStatus {
+            node: node.get(),
+            obstacle,
+        });
         for expiry in expiring {
             findings.push(if expiry.has_node_or_server_certificate_expired() {
                 Problem::error(ProblemKind::Cluster, expiry.to_string())
@@ -155,6 +166,7 @@ impl NodeAdmin {
             links,
             storage,
             findings,
+            restarts: restarts.collect(),
             removed_nodes: Vec::from_iter(cluster.meta_state().retired.iter().map(|id| id.get())),
         })?;
         // `ClusterStatus` is a released type, so its hubs cannot get another field.

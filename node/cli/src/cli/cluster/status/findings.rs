@@ -1,5 +1,6 @@
 //! Finds a cluster's problems, even if the responding node runs release 0.1, which does not list them.
 
+use roost_admin::restart::RestartStatus;
 use roost_admin::{ClusterStatus, MissingLinks};
 
 use crate::service::Received;
@@ -70,4 +71,12 @@ pub(super) fn stop_blocker(status: &Received<ClusterStatus>, id: u64) -> Option<
         Some(_) if status.problems.is_none() => infer_problems(status).into_iter().next(),
         Some(node) => node.needed.clone(),
     }
+}
+
+/// Returns whether a node would come back from a restart, or `None` if it has not reported that.
+pub(super) fn restart_status(status: &Received<ClusterStatus>, id: u64) -> Option<RestartStatus> {
+    let listed = status.list("restarts").iter();
+    listed
+        .filter_map(|json| serde_json::from_value::<RestartStatus>(json.clone()).ok())
+        .find(|restart| restart.node == id)
 }
