@@ -10,4 +10,5 @@ pub(crate) mod partition;
 mod pipeline;
 pub(crate) mod proposer;
 pub(crate) mod raft;
+pub(crate) mod replay_progress;
 pub(crate) mod storage;

@@ -10,14 +10,18 @@ use futures::stream::FuturesUnordered;
 use roost_model::document::{PeerSite, SiteRecord};
 use roost_model::routing::Secret;
 use roost_model::{SymmetricKey, codec, sas};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::node::Context;
 use crate::node::sink::{SiteBody, SiteCall, SiteFailure};
-use crate::wire::site::{SiteOperation, SiteRequest, SiteResponse, SiteSummary, VERSION};
+use crate::wire::site::{
+    SiteFindings, SiteOperation, SiteReport, SiteRequest, SiteResponse, SiteSummary, VERSION,
+};
 
 /// How long a node of the other site may take to begin its response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The same for [`SiteOperation::Check`], which waits for replay and makes calls of its own.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long one chunk may take. The largest has about 15 MiB.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
 /// Long enough for any difference between the clocks of two working sites.
@@ -40,6 +44,7 @@ pub(crate) struct Peer<'a> {
     context: &'a Context,
     site: &'a SiteRecord,
     peer: &'a PeerSite,
+    needs_new_connection: bool,
 }
 
 impl<'a> Peer<'a> {
@@ -57,8 +62,48 @@ impl<'a> Peer<'a> {
                 context,
                 site,
                 peer,
+                needs_new_connection: false,
             }),
         }
+    }
+
+    /// Makes each call open a connection of its own, as it would after a restart.
+    pub(crate) fn with_new_connections(mut self) -> Self {
+        self.needs_new_connection = true;
+        self
+    }
+
+    /// Connects to every address anew, and returns the refusals. A node that is down does not count.
+    pub(crate) async fn refusals(self) -> Vec<String> {
+        let peer = self.with_new_connections();
+        let mut calls = Vec::new();
+        for address in &self.peer.addresses {
+            calls.push(peer.call_address(address, SiteOperation::Exchange));
+        }
+        let results = join_all(calls).await.into_iter();
+        let refusals = results.filter_map(|result| match result {
+            Err(PeerError::Refused(reason)) => Some(reason),
+            _ => None,
+        });
+        refusals.collect()
+    }
+
+    /// Has the first node that answers run the other site's checks.
+    pub(crate) async fn check(self) -> Result<SiteFindings, PeerError> {
+        let peer = self.with_new_connections();
+        let deadline = Instant::now() + CHECK_TIMEOUT;
+        let mut failure = PeerError::unexpected();
+        for address in &self.peer.addresses {
+            failure = match Box::pin(peer.call_address(address, SiteOperation::Check)).await {
+                Ok((SiteResponse::Findings(findings), _)) => return Ok(findings),
+                Ok(_) => PeerError::unexpected(),
+                Err(error) => error,
+            };
+            if Instant::now() >= deadline {
+                break;
+            }
+        }
+        Err(failure)
     }
 
     /// Tells the other site about this one, and returns its summary.
@@ -142,12 +187,20 @@ impl<'a> Peer<'a> {
         address: &str,
         operation: SiteOperation,
     ) -> Result<(SiteResponse, SiteBody), PeerError> {
+        let limit = match operation {
+            SiteOperation::Check => CHECK_TIMEOUT,
+            _ => RESPONSE_TIMEOUT,
+        };
         let request = self.encode(operation);
         let unanswered = |reason: String| PeerError::Unanswered(format!("{address}: {reason}"));
-        let mut body = timeout(RESPONSE_TIMEOUT, self.send(address, request))
-            .await
-            .unwrap_or_else(|_| Err(format!("no response within {RESPONSE_TIMEOUT:?}")))
-            .map_err(unanswered)?;
+        let mut body = match timeout(limit, self.send(address, request)).await {
+            Ok(Ok(body)) => body,
+            Ok(Err(failure)) if failure.is_refusal => {
+                return Err(PeerError::Refused(format!("{address}: {}", failure.reason)));
+            }
+            Ok(Err(failure)) => return Err(unanswered(failure.reason)),
+            Err(_) => return Err(unanswered(format!("no response within {limit:?}"))),
+        };
         let first = next_chunk(&mut body).await.map_err(unanswered)?;
         let (_, response) = codec::decode(VERSION, &first.unwrap_or_default())
             .map_err(|error| unanswered(format!("cannot read the response: {error}")))?;
@@ -162,20 +215,19 @@ impl<'a> Peer<'a> {
     }
 
     /// Tries both keys of the policy: a standby learns of a replaced key only through a call with the other one.
-    async fn send(self, address: &str, body: Bytes) -> Result<SiteBody, String> {
+    async fn send(self, address: &str, body: Bytes) -> Result<SiteBody, SiteFailure> {
         let settings = self.context.settings();
         let policies = settings.as_ref().map(|settings| &settings.policies);
         let Some(policy) = policies.and_then(|policies| policies.get(SiteRecord::POLICY)) else {
-            return Err(format!("the hub has no policy {}", SiteRecord::POLICY));
+            return Err(format!("the hub has no policy {}", SiteRecord::POLICY).into());
         };
         let first = self.send_signed(address, body.clone(), &policy.primary);
-        let result = match first.await {
+        match first.await {
             Err(failure) if failure.is_unauthorized => {
                 self.send_signed(address, body, &policy.secondary).await
             }
             result => result,
-        };
-        result.map_err(|failure| failure.reason)
+        }
     }
 
     async fn send_signed(
@@ -199,6 +251,7 @@ impl<'a> Peer<'a> {
             ca: self.peer.ca.clone(),
             token: Secret::new(token),
             body,
+            needs_new_connection: self.needs_new_connection,
         };
         connector.call_site(&call).await
     }
@@ -207,6 +260,15 @@ impl<'a> Peer<'a> {
 impl PeerError {
     pub(crate) fn unexpected() -> Self {
         Self::Unanswered("the other site sent an unexpected response".to_owned())
+    }
+}
+
+/// Asks for the other site's report over a new connection.
+pub(crate) async fn inspect(context: &Context, site: &SiteRecord) -> Result<SiteReport, PeerError> {
+    let peer = Peer::of(context, site)?.with_new_connections();
+    match peer.call_all(SiteOperation::Inspect).await? {
+        SiteResponse::Report(report) => Ok(report),
+        _ => Err(PeerError::unexpected()),
     }
 }
 

@@ -2,12 +2,15 @@
 
 mod peer;
 mod policy;
+mod replay;
 mod status;
 
 use std::time::Duration;
 
 use roost_admin::standby::{NewStandby, PeerChange, RegisteredStandby, StandbyStatus};
-use roost_cluster::{AccessCommand, FIRST_HUB, MetaCommand, SlotError, SlotRefusal};
+use roost_cluster::{
+    AccessCommand, FIRST_HUB, MAX_STANDBY_LAG, MetaCommand, SlotError, SlotRefusal,
+};
 use roost_model::document::{PeerSite, SiteRecord, SiteRole};
 use roost_model::{ErrorCode, Level, Permissions, Precondition};
 use tokio::time::timeout;
@@ -101,8 +104,9 @@ impl HubClient {
         }
     }
 
-    /// Makes this site the primary. Returns after ten seconds at most, so the caller repeats it until the role is
-    /// primary. A failover that has begun continues without further calls.
+    /// Makes this site the primary. A planned failover first waits up to [`MAX_STANDBY_LAG`] for this site to catch
+    /// up. Returns at most ten seconds after the failover has begun, so the caller repeats it until the role is primary.
+    /// The failover continues without further calls.
     ///
     /// # Errors
     /// 409000 if the failover is refused, which changes neither site; 503001 if it may have begun.
@@ -113,7 +117,7 @@ impl HubClient {
         if is_forced {
             self.context.update_site(force).await?;
         } else if !site.role.claims_primary() {
-            self.request_handover(&site).await?;
+            Box::pin(self.request_handover(&site)).await?;
         }
         let is_final = |role| matches!(role, SiteRole::Primary | SiteRole::Demoted);
         let _ = timeout(PROMOTION_WAIT, hub.wait_for_site_role(is_final)).await;
@@ -121,17 +125,21 @@ impl HubClient {
     }
 
     async fn request_handover(&self, site: &SiteRecord) -> Result<(), HubError> {
-        let survey = self.survey_sites(site).await?;
+        let survey = Box::pin(self.survey_sites(site, MAX_STANDBY_LAG)).await?;
         if survey.has_handed_over {
             return Ok(());
         }
-        if !survey.status.obstacles.is_empty() {
+        let mut obstacles = survey.status.obstacles;
+        if survey.is_catching_up {
+            obstacles.push(replay::not_caught_up(MAX_STANDBY_LAG));
+        }
+        if !obstacles.is_empty() {
             // The failover of an earlier call may have moved on while the other site was asked.
             let current = self.context.hub.current_site().await;
             if current.map_err(site_error)?.role.claims_primary() {
                 return Ok(());
             }
-            return Err(conflict(survey.status.obstacles.join("; ")));
+            return Err(conflict(obstacles.join("; ")));
         }
         let hand_over = async {
             let peer = Peer::of(&self.context, site)?;

@@ -93,6 +93,9 @@ pub(super) async fn reconcile(leadership: &Leadership) {
             Ok(Step::EndSessions(epoch)) => end_sessions(leadership, epoch).await,
             Err(error) => Err(error.to_string()),
         };
+        context
+            .hub
+            .record_replay_result(leadership.partition(), &result);
         let Err(reason) = result else {
             log_at = None;
             continue;

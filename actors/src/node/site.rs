@@ -1,9 +1,11 @@
 //! The rules by which a site compares itself with the other site of its hub.
 
+use std::cmp::Ordering;
+
 use roost_cluster::SiteError;
 use roost_model::document::{SiteRecord, SiteRole};
 use roost_model::feed::{Category, Operation, Severity};
-use roost_model::{ErrorCode, Timestamp};
+use roost_model::{ErrorCode, Level, Timestamp};
 use roost_partition::SiteMode;
 
 use super::Context;
@@ -83,6 +85,26 @@ fn demotion(site: &SiteRecord, cluster: u128, peer: &SiteSummary) -> Option<Site
         .then(|| site.in_epoch(peer.epoch, SiteRole::Demoted))
 }
 
+/// Returns whether `peer` has stepped down for a planned failover to this standby.
+pub(crate) fn has_handed_over(site: &SiteRecord, peer: &SiteSummary) -> bool {
+    peer.role == SiteRole::Standby && peer.epoch == site.epoch + 1
+}
+
+/// Returns why clusters of these levels cannot swap their roles: neither can replay the log of a higher level.
+pub(crate) fn level_obstacle(primary: Level, standby: Level) -> Option<String> {
+    let reason = match primary.cmp(&standby) {
+        Ordering::Equal => return None,
+        Ordering::Greater => {
+            "the primary's cluster has a higher level: upgrade the standby's nodes, and run `roost cluster upgrade` there"
+        }
+        Ordering::Less => {
+            "the primary's cluster has a lower level, so it could not follow after a failover: upgrade its nodes, and \
+             run `roost cluster upgrade` there"
+        }
+    };
+    Some(reason.to_owned())
+}
+
 /// Returns the time before which the partitions have all of the primary's writes, if all of them have followed it.
 pub(crate) fn replicated_time(modes: &[SiteMode]) -> Option<Timestamp> {
     modes.iter().map(SiteMode::replicated_at).min().flatten()
@@ -104,8 +126,6 @@ pub(crate) fn conflict(reason: impl Into<String>) -> HubError {
 
 #[cfg(test)]
 mod tests {
-    use roost_model::Level;
-
     use super::*;
 
     #[test]

@@ -67,6 +67,8 @@ pub(crate) enum SiteOperation {
         upload: UploadId,
         block: BlockVersion,
     },
+    /// Asks for [`SiteFindings`]. Both sites need level 9.
+    Check,
 }
 
 #[derive(Debug, Encode, Decode)]
@@ -88,6 +90,17 @@ pub(crate) enum SiteResponse {
     /// The file's export or the block's bytes follow, as written by [`file::encode`].
     File,
     Blocks(Vec<BlockVersion>),
+    Findings(SiteFindings),
+}
+
+/// The results of the checks that only this site can run, for the other site's status.
+#[derive(Debug, Default, Encode, Decode)]
+pub(crate) struct SiteFindings {
+    pub(crate) obstacles: Vec<String>,
+    pub(crate) warnings: Vec<String>,
+    /// The refusals of new connections by the caller's addresses.
+    pub(crate) refusals: Vec<String>,
+    pub(crate) lag_milliseconds: Option<u64>,
 }
 
 /// What a site has checked for the other site's status.

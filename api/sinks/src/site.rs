@@ -70,9 +70,18 @@ impl SiteClients {
             .header(CONTENT_TYPE, "application/octet-stream")
             .body(call.body.clone());
         let sent = request.send().await;
-        let response = sent.map_err(|error| describe_failure(&call.address, &error))?;
+        let response = sent.map_err(|error| SiteFailure {
+            is_unauthorized: false,
+            is_refusal: error.is_connect() && root_cause(&error).is::<rustls::Error>(),
+            reason: describe_failure(&call.address, &error),
+        })?;
         if response.status() != StatusCode::OK {
             let is_unauthorized = response.status() == StatusCode::UNAUTHORIZED;
+            let is_refusal = is_unauthorized
+                || matches!(
+                    response.status(),
+                    StatusCode::FORBIDDEN | StatusCode::NOT_FOUND
+                );
             let mut reason = describe_refusal(response).await;
             if is_unauthorized {
                 reason.push_str(
@@ -82,6 +91,7 @@ impl SiteClients {
             }
             return Err(SiteFailure {
                 is_unauthorized,
+                is_refusal,
                 reason,
             });
         }
@@ -89,6 +99,10 @@ impl SiteClients {
     }
 
     fn client(&self, call: &SiteCall) -> Result<Client, String> {
+        if call.needs_new_connection {
+            // A new client has no TLS session to resume either, which would skip the certificate.
+            return Ok(CachedClient::new(call)?.client);
+        }
         let mut clients = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let index = clients.iter().position(|cached| cached.serves(call));
         let cached = match index.and_then(|index| clients.remove(index)) {

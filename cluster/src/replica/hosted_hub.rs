@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use dashmap::DashMap;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use roost_model::{HubId, NodeId, PartitionId};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 use crate::disk::HubSpace;
 use crate::net::service::Service;
 use crate::replica::partition::PartitionHandle;
+use crate::replica::replay_progress::ReplayProgress;
 
 /// The open replicas of a hub, and the receiver of its messages.
 pub(crate) struct HostedHub {
@@ -22,6 +23,7 @@ pub(crate) struct HostedHub {
     /// Counts the replicas that were opened or closed.
     pub(crate) changes: watch::Sender<u64>,
     pub(crate) space: watch::Sender<HubSpace>,
+    pub(crate) replay: Mutex<ReplayProgress>,
     pub(crate) deleted: CancellationToken,
     replicas: RwLock<BTreeMap<PartitionId, PartitionHandle>>,
     service: RwLock<Option<Arc<dyn Service>>>,
@@ -36,6 +38,7 @@ impl HostedHub {
             leader_hints: DashMap::new(),
             changes: watch::Sender::new(0),
             space: watch::Sender::default(),
+            replay: Mutex::default(),
             deleted: CancellationToken::new(),
             replicas: RwLock::default(),
             service: RwLock::default(),

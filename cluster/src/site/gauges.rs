@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use roost_model::HubId;
 use roost_model::document::SiteRole;
 use roost_partition::SiteMode;
 
-use super::modes;
+use super::modes::{self, Modes};
+use super::progress;
 use crate::meta::MetaState;
 use crate::metrics;
 use crate::shared::Shared;
@@ -20,6 +22,11 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     let mut published = BTreeSet::<String>::new();
     loop {
         let meta = changes.borrow_and_update().clone();
+        let mut refreshes = Vec::new();
+        for hub in meta.hubs_with_site_record() {
+            refreshes.push(progress::refresh(&shared, hub));
+        }
+        join_all(refreshes).await;
         let stale = std::mem::take(&mut published);
         for hub in meta.hubs_with_site_record() {
             publish(&shared, &meta, hub);
@@ -38,10 +45,13 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 
 fn publish(shared: &Shared, meta: &MetaState, hub: HubId) {
     let replicas = shared.hosted_hub(hub).map(|hosted| hosted.replicas());
-    let local = Vec::from_iter(replicas.iter().flatten().filter_map(modes::read_local));
+    let replicas = replicas.iter().flatten();
+    let local: Modes = replicas
+        .filter_map(|replica| Some((replica.id(), modes::read_local(replica)?)))
+        .collect();
     let role = meta.site_role(hub);
-    let lag = modes::lag(local.iter(), shared.time.now()).filter(|_| role == SiteRole::Standby);
+    let lag = progress::lag(shared, hub, &local).filter(|_| role == SiteRole::Standby);
     let is_stopped = |mode: &SiteMode| matches!(mode, SiteMode::Stopped { .. });
-    let is_demoted = role == SiteRole::Demoted || local.iter().any(is_stopped);
+    let is_demoted = role == SiteRole::Demoted || local.values().any(is_stopped);
     metrics::site(&meta.hub_label(hub), lag.unwrap_or_default(), is_demoted);
 }

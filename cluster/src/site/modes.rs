@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use futures::future::join_all;
-use roost_model::{HubId, Level, NodeId, PartitionId, Timestamp};
+use roost_model::{HubId, Level, NodeId, PartitionId};
 use roost_partition::SiteMode;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::SiteError;
+use super::{SiteError, progress};
 use crate::hub::Hub;
 use crate::meta::MetaRejection;
 use crate::net::message_kinds;
@@ -82,24 +82,20 @@ impl Hub {
     }
 }
 
-/// Returns the modes of all hubs that have a site record. Calls no node if there is none.
-pub(crate) async fn collect(shared: &Shared) -> BTreeMap<HubId, Modes> {
+/// Returns the modes and the lag of all hubs that have a site record. Calls no node if there is none.
+pub(crate) async fn collect(shared: &Shared) -> BTreeMap<HubId, (Modes, Option<Duration>)> {
     let meta = shared.meta_state();
     let hubs = Vec::from_iter(meta.hubs_with_site_record());
     if hubs.is_empty() {
         return BTreeMap::new();
     }
     let nodes = BTreeSet::from_iter(meta.nodes.keys().copied());
-    Box::pin(query(shared, nodes, hubs)).await
-}
-
-/// Returns the age of the oldest replicated time among partitions that follow, or followed until they stopped.
-pub(crate) fn lag<'a>(
-    modes: impl Iterator<Item = &'a SiteMode>,
-    now: Timestamp,
-) -> Option<Duration> {
-    let times = modes.filter_map(SiteMode::replicated_at);
-    times.min().map(|oldest| now.since(oldest))
+    let found = Box::pin(query(shared, nodes, hubs)).await;
+    let with_lag = found.into_iter().map(|(hub, modes)| {
+        let lag = progress::lag(shared, hub, &modes);
+        (hub, (modes, lag))
+    });
+    with_lag.collect()
 }
 
 /// Returns the mode that a replica has applied. Logs a failure.

@@ -61,13 +61,16 @@ pub struct StandbyStatus {
     pub role: SiteRole,
     /// Rises with every failover.
     pub epoch: u64,
+    /// Whether this primary was promoted by force. Only `GET /admin/hub/standby` without `peer` reports it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub was_forced: Option<bool>,
     /// The standby has every write that was acknowledged before this time. Null unless one of the sites follows.
     pub replicated_time: Option<String>,
-    /// The age of `replicatedTime`.
+    /// The age of `replicatedTime`, corrected for a difference between the sites' clocks.
     pub lag_milliseconds: Option<u64>,
     /// Null if the hub has no other site.
     pub peer: Option<PeerStatus>,
-    /// Why a planned failover to this site would be refused now.
+    /// Why a planned failover would be refused now.
     pub obstacles: Vec<String>,
     /// What would not work after a failover, such as a certificate or an endpoint.
     pub warnings: Vec<String>,
@@ -85,6 +88,13 @@ pub struct PeerStatus {
     pub role: Option<SiteRole>,
     /// Why it did not answer.
     pub error: Option<String>,
+    /// The feature level of its cluster. Null if it did not answer.
+    pub level: Option<u8>,
+    /// Whether it is reachable, but a certificate, a key or its identity keeps this site from telling it about a
+    /// failover. Null if that was not tested.
+    pub is_refused: Option<bool>,
+    /// Why new connections fail in either direction, although it is reachable.
+    pub connection_problems: Vec<String>,
 }
 
 /// How to reach the other site.

@@ -37,6 +37,10 @@ use crate::block::UploadKey;
 use crate::error::ReplicaError;
 use crate::metrics;
 use crate::options::Options;
+use crate::peers::Peers;
+
+/// What stays free even if [`Peers::may_use_reserve`], unless half of the reserve is less.
+const MIN_RESERVE_BYTES: u64 = 64 << 20;
 
 /// Numbers the temporary files of this process.
 static NEXT_TEMPORARY: AtomicU64 = AtomicU64::new(0);
@@ -46,6 +50,7 @@ type ShardKey = (PartitionId, u8);
 pub(crate) struct Disk {
     root: PathBuf,
     min_free_bytes: u64,
+    peers: Option<Arc<dyn Peers>>,
     sync_bytes: u64,
     syncs: bool,
     shards: Mutex<BTreeMap<ShardKey, Arc<Mutex<Shard>>>>,
@@ -75,12 +80,19 @@ impl Disk {
         Disk {
             root,
             min_free_bytes: options.min_free_bytes,
+            peers: None,
             sync_bytes: options.sync_bytes,
             syncs: options.sync,
             shards: Mutex::default(),
             root_is_durable: AtomicBool::new(false),
             unsynced: Arc::default(),
         }
+    }
+
+    /// Lets `peers` decide when writes may use the reserve.
+    pub(crate) fn with_peers(mut self, peers: Arc<dyn Peers>) -> Disk {
+        self.peers = Some(peers);
+        self
     }
 
     pub(crate) fn root(&self) -> &Path {
@@ -100,7 +112,13 @@ impl Disk {
     }
 
     fn check_free_space(&self, bytes: u64) -> Result<(), ReplicaError> {
-        if self.free_bytes()? < self.min_free_bytes.saturating_add(bytes) {
+        let reserve = match &self.peers {
+            Some(peers) if peers.may_use_reserve() => {
+                MIN_RESERVE_BYTES.min(self.min_free_bytes / 2)
+            }
+            _ => self.min_free_bytes,
+        };
+        if self.free_bytes()? < reserve.saturating_add(bytes) {
             return Err(ReplicaError::DiskFull);
         }
         Ok(())

@@ -30,6 +30,12 @@ pub trait Peers: Send + Sync + 'static {
         Level::DOCUMENTS
     }
 
+    /// Returns whether writes may use most of [`Options::min_free_bytes`](crate::Options::min_free_bytes) now.
+    #[doc(hidden)]
+    fn may_use_reserve(&self) -> bool {
+        false
+    }
+
     /// Throttles a repair after it has fetched the given number of bytes. By default it does not wait.
     fn pace_repair(&self, _bytes: usize) -> BoxFuture<'_, ()> {
         Box::pin(std::future::ready(()))

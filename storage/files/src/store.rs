@@ -45,7 +45,7 @@ impl FileStore {
         options: Options,
     ) -> io::Result<FileStore> {
         let runtime = tokio::runtime::Handle::try_current().map_err(io::Error::other)?;
-        let disk = Disk::new(folder.into(), &options);
+        let disk = Disk::new(folder.into(), &options).with_peers(peers.clone());
         disk.remove_temporary_files()?;
         let shared = Arc::new(Shared::new(disk, peers, options, runtime));
         Ok(FileStore { shared })

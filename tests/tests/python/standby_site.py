@@ -39,7 +39,13 @@ from standby.data import (
     routed,
     writing,
 )
+from standby.links import check_primary_probe, linked_hub_only_at_home
+from standby.lost_changes import LostChanges
 from standby.many_events import copy_after_a_forced_failover, copy_with_an_interruption
+from standby.readiness import (
+    a_certificate_that_the_sites_would_refuse_is_reported,
+    a_standby_without_room_is_ready_only_while_it_has_nothing_to_store,
+)
 from standby.sites import HUB, two_sites
 from standby.uploads import (
     begin_overwrites,
@@ -143,6 +149,7 @@ def a_standby_follows_every_change_and_refuses_clients(pair):
     check_same_rows(pair)
     equal(standby.rest("GET", "/admin/hub")["limits"], primary.rest("GET", "/admin/hub")["limits"])
     check_refuses_clients(standby)
+    check_primary_probe(pair)
 
     print("only the primary delivers")
     pair.webhook.wait_for(["followed"])
@@ -237,8 +244,10 @@ def check_planned_failover(pair, state):
 
 
 def planned_failovers_there_and_back_keep_everything(pair):
-    check_planned_failover(pair, "there")
-    check_planned_failover(pair, "back")
+    with linked_hub_only_at_home(pair) as check_away:
+        check_planned_failover(pair, "there")
+        check_away()
+        check_planned_failover(pair, "back")
 
 
 def a_continuous_backup_reports_its_gap_and_goes_on(pair):
@@ -313,7 +322,8 @@ def a_refused_command_changes_neither_site(pair):
     for options in ([], ["--force", "--yes"]):
         assert "already the primary" in home.run("standby", "promote", HUB, *options)
     assert "is the standby" in away.as_owner("standby", "demote", "--yes", fails=True)
-    assert "--yes" in home.as_owner("standby", "demote", stdin="", fails=True)
+    question = home.as_owner("standby", "demote", stdin="", fails=True)
+    assert "--yes" in question and "not promoted by force" in question, question
     with pair.link_cut():
         assert "does not answer" in away.run("standby", "promote", HUB, fails=True)
     send(home, "after the refusals")
@@ -352,6 +362,7 @@ def a_standby_whose_slot_is_lost_needs_a_new_copy(pair):
 
 def a_forced_failover_keeps_what_it_promises_and_the_old_primary_keeps_the_rest(pair):
     home, away = pair.home, pair.away
+    lost = LostChanges(pair)
     overwrites = begin_overwrites(pair)
     with contextlib.ExitStack() as cut:
         with writing(pair, "forced") as (acknowledged, wait_for_more):
@@ -360,14 +371,21 @@ def a_forced_failover_keeps_what_it_promises_and_the_old_primary_keeps_the_rest(
             cut.enter_context(pair.link_cut())
             wait_for_more()
         send(home, "never shipped")
+        lost.make()
         for upload in overwrites:
             upload.stage(a=b"lost ")
         printed = pair.fail_over("--force", "--yes")
-        replicated = datetime.fromisoformat(re.search(r"replicated time: ([^,\s]+)", printed)[1]).timestamp()
+        assert f"demote --via {home.via}" in printed and "is demoted once" in printed, printed
+        question = away.as_owner("standby", "demote", stdin="", fails=True)
+        for part in (f"{away.nodes[0]}:443", f"epoch {away.status()['epoch']}", "was promoted by force"):
+            assert part in question, question
+        replicated_time = re.search(r"replicated time: ([^,\s]+)", printed)[1]
+        replicated = datetime.fromisoformat(replicated_time).timestamp()
         promised = {body for body, at in acknowledged.items() if at < replicated - MAX_CLOCK_ERROR}
         found = bodies(away)
         assert certain <= promised <= found and "never shipped" not in found, (printed, promised - found)
         send(away, "after the forced failover")
+        lost.check_new_primary()
         for upload in overwrites:
             check_lost_block_is_not_substituted(upload)
         equal(home.status()["role"], "primary")
@@ -375,6 +393,7 @@ def a_forced_failover_keeps_what_it_promises_and_the_old_primary_keeps_the_rest(
     print("the old primary stops once the sites reach each other")
     home.wait_for_status("the demotion", lambda status: status["role"] == "demoted")
     check_refuses_clients(home)
+    lost.check_audit_log(replicated_time)
     equal(listed_states(home, "hub", "list"), {HUB: "demoted"})
     assert "--yes" in home.create_standby(away, "--discard", fails=True)
     assert b"never shipped" in uncompressed(backup_of(home))
@@ -429,6 +448,8 @@ def main():
         a_continuous_backup_reports_its_gap_and_goes_on,
         the_keys_of_the_sites_policy_are_replaced_only_one_at_a_time,
         a_refused_command_changes_neither_site,
+        a_certificate_that_the_sites_would_refuse_is_reported,
+        a_standby_without_room_is_ready_only_while_it_has_nothing_to_store,
         both_sites_restart_node_by_node_while_following,
         a_standby_whose_slot_is_lost_needs_a_new_copy,
         a_forced_failover_keeps_what_it_promises_and_the_old_primary_keeps_the_rest,

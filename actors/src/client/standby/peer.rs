@@ -7,14 +7,15 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use roost_cluster::{SlotError, SlotRefusal};
 use roost_model::document::{SiteRecord, SiteRole};
-use roost_model::{ErrorCode, PartitionId, codec};
+use roost_model::{ErrorCode, Level, PartitionId, codec};
 use roost_partition::SiteMode;
 use tokio::time::timeout;
 
+use super::replay::{CATCH_UP_WAIT, not_caught_up};
 use crate::ask::site::Peer;
 use crate::client::{HubClient, HubError};
 use crate::node::sink::SiteBody;
-use crate::node::site::{conflict, replicated_time, site_error};
+use crate::node::site::{conflict, level_obstacle, replicated_time, site_error};
 use crate::wire::site::{
     SiteOperation, SiteReport, SiteRequest, SiteResponse, SiteSummary, VERSION, file,
 };
@@ -25,17 +26,22 @@ const LOG_WAIT: Duration = Duration::from_millis(500);
 const CALLBACK_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl HubClient {
-    /// Serves a call of the other site, which must have the owner's rights.
+    /// Serves a call of the other site, which must have the owner's rights. `warnings` returns what the layers
+    /// above would add to this site's status.
     ///
     /// # Errors
     /// 400004 for an unreadable request, 503001 if another node may succeed. A refusal is a response.
     #[doc(hidden)]
-    pub async fn serve_site(&self, request: Bytes) -> Result<SiteBody, HubError> {
+    pub async fn serve_site(
+        &self,
+        request: Bytes,
+        warnings: impl FnOnce() -> Vec<String>,
+    ) -> Result<SiteBody, HubError> {
         let (_, request) = codec::decode(VERSION, &request).map_err(|error| {
             let reason = format!("cannot read the call of the other site: {error}");
             HubError::new(ErrorCode::ArgumentInvalid, reason)
         })?;
-        match self.serve_site_request(request).await {
+        match self.serve_site_request(request, warnings).await {
             Err(error) if error.code() == ErrorCode::GenericConflict => {
                 Ok(respond(&SiteResponse::Refused(error.to_string())))
             }
@@ -43,7 +49,11 @@ impl HubClient {
         }
     }
 
-    async fn serve_site_request(&self, request: SiteRequest) -> Result<SiteBody, HubError> {
+    async fn serve_site_request(
+        &self,
+        request: SiteRequest,
+        warnings: impl FnOnce() -> Vec<String>,
+    ) -> Result<SiteBody, HubError> {
         let context = &self.context;
         let from = &request.from;
         // The local record spares a standby's frequent reads a barrier. It is enough, because a log that the caller
@@ -60,6 +70,9 @@ impl HubClient {
                 SiteResponse::Summary(context.site_summary(&context.hub.site()))
             }
             SiteOperation::Inspect => SiteResponse::Report(self.inspect(&site, from).await?),
+            SiteOperation::Check => {
+                SiteResponse::Findings(Box::pin(self.findings(&site, warnings())).await?)
+            }
             SiteOperation::HandOver => self.hand_over(&site, from).await?,
             SiteOperation::ReadLog {
                 partition,
@@ -168,10 +181,14 @@ impl HubClient {
         site: &SiteRecord,
         standby: &SiteSummary,
     ) -> Result<SiteResponse, HubError> {
-        if site.role == SiteRole::Primary
-            && let Some(obstacle) = self.handover_obstacle(site, standby).await?
-        {
-            return Err(conflict(obstacle));
+        if site.role == SiteRole::Primary {
+            if let Some(obstacle) = self.handover_obstacle(site, standby).await? {
+                return Err(conflict(obstacle));
+            }
+            // The command retries, until the standby has caught up or refuses because of its lag.
+            if standby.level < Level::V0_6 && !self.peer_catches_up(site).await {
+                return Err(HubError::unavailable(&not_caught_up(CATCH_UP_WAIT)));
+            }
         }
         let step_down = |site: &SiteRecord| {
             check_follower(site, standby)?;
@@ -198,10 +215,8 @@ impl HubClient {
         if let Err(untrusted) = Peer::of(context, site) {
             return Ok(Some(untrusted.to_string()));
         }
-        if standby.level < context.meta_state().level {
-            let reason = "the primary's cluster has a higher level: upgrade the standby's nodes, and run \
-                          `roost cluster upgrade` there";
-            return Ok(Some(reason.to_owned()));
+        if let Some(obstacle) = level_obstacle(context.meta_state().level, standby.level) {
+            return Ok(Some(obstacle));
         }
         self.slot_obstacle(site).await
     }
@@ -240,7 +255,7 @@ impl HubClient {
             }
             _ => {}
         }
-        if let Ok(peer) = Peer::of(context, site) {
+        if let Ok(peer) = Peer::of(context, site).map(Peer::with_new_connections) {
             report.callback_error = match timeout(CALLBACK_TIMEOUT, peer.exchange()).await {
                 Ok(result) => result.err().map(|error| error.to_string()),
                 Err(_) => Some(format!("no response within {CALLBACK_TIMEOUT:?}")),

@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use roost_admin::standby::{PeerStatus, StandbyStatus};
-use roost_cluster::MAX_STANDBY_LAG;
 use roost_model::document::{SiteRecord, SiteRole};
-use roost_model::{Timestamp, duration};
+use roost_model::{Level, Timestamp, duration};
 use roost_partition::SiteMode;
 
-use crate::ask::site::{Peer, PeerError};
+use super::replay::{CATCH_UP_WAIT, not_caught_up};
+use crate::ask::site::{Peer, PeerError, inspect};
 use crate::client::{HubClient, HubError};
 use crate::node::sink::Outcome;
-use crate::node::site::{replicated_time, site_error};
-use crate::wire::site::{SiteOperation, SiteReport, SiteResponse};
+use crate::node::site::{has_handed_over, level_obstacle, replicated_time, site_error};
+use crate::wire::site::{SiteFindings, SiteReport};
 
 /// A larger difference between the sites' clocks is reported. It exceeds the time that a response may take.
 const MAX_CLOCK_OFFSET: Duration = Duration::from_secs(10);
@@ -25,6 +25,9 @@ pub(super) struct Survey {
     pub(super) status: StandbyStatus,
     /// Whether a planned failover to this site is under way.
     pub(super) has_handed_over: bool,
+    /// Whether this standby lacks some of the latest writes, although there is no obstacle.
+    pub(super) is_catching_up: bool,
+    report: Result<SiteReport, PeerError>,
 }
 
 impl HubClient {
@@ -36,11 +39,30 @@ impl HubClient {
     #[doc(hidden)]
     pub async fn standby_status(&self, checks_endpoints: bool) -> Result<StandbyStatus, HubError> {
         let site = self.context.hub.current_site().await.map_err(site_error)?;
-        let mut status = self.survey_sites(&site).await?.status;
+        let survey = Box::pin(self.survey_sites(&site, CATCH_UP_WAIT)).await?;
+        let mut status = survey.status;
+        // A leader of release 0.5 does not report that its replay fails.
+        if survey.is_catching_up && self.level() < Level::V0_6 {
+            status.warnings.push(not_caught_up(CATCH_UP_WAIT));
+        }
+        Box::pin(self.check_peer(&site, &survey.report, &mut status)).await;
         if checks_endpoints && site.role == SiteRole::Standby {
             status.warnings.extend(self.endpoint_warnings().await);
         }
         Ok(status)
+    }
+
+    /// Returns the part of the status that needs no call to the other site. Omits what depends on the partitions if one
+    /// has no leader.
+    #[doc(hidden)]
+    pub async fn own_site_status(&self) -> StandbyStatus {
+        let site = self.context.hub.site();
+        let mut status = self.local_status(&site);
+        if let Ok(modes) = self.context.hub.site_modes().await {
+            self.set_lag(&mut status, &modes);
+            status.was_forced = was_forced(&site, &modes);
+        }
+        status
     }
 
     /// Returns the part of the status that needs no call.
@@ -58,36 +80,40 @@ impl HubClient {
         status
     }
 
-    pub(super) async fn survey_sites(&self, site: &SiteRecord) -> Result<Survey, HubError> {
+    /// Runs the checks of a planned failover. A standby has up to `wait` to catch up.
+    pub(super) async fn survey_sites(
+        &self,
+        site: &SiteRecord,
+        wait: Duration,
+    ) -> Result<Survey, HubError> {
         let context = &self.context;
         let mut status = self.local_status(site);
-        let report = self.inspect_peer(site).await;
+        let report = inspect(context, site).await;
+        let now = context.cluster.clock().now();
         if let Some(peer) = &mut status.peer {
             peer.role = report.as_ref().ok().map(|it| it.summary.role.into());
+            peer.level = report.as_ref().ok().map(|it| it.summary.level.0);
             peer.error = report.as_ref().err().map(ToString::to_string);
         }
-        let mut has_handed_over = false;
+        if let Ok(report) = &report {
+            status.warnings.extend(clock_warning(report, now));
+        }
         match site.role {
             SiteRole::Primary if site.peer.is_some() => {
-                let replicated_at = report.as_ref().ok().and_then(|it| it.replicated_at);
-                self.set_lag(&mut status, replicated_at);
-                status.warnings = self.primary_warnings(site, &report).await?;
+                if let Ok(report) = &report {
+                    // Both times are by this site's clock.
+                    let replicated_at = report.replicated_at;
+                    status.replicated_time = replicated_at.map(Timestamp::to_iso);
+                    status.lag_milliseconds = replicated_at.map(|at| now.since(at).as_millis() as u64);
+                    status.obstacles.extend(level_obstacle(self.level(), report.summary.level));
+                }
+                status.warnings.extend(self.primary_warning(site, &report).await?);
             }
             SiteRole::Primary | SiteRole::Promoting { .. } => {}
-            SiteRole::Standby => {
-                let modes = context.hub.site_modes().await.map_err(site_error)?;
-                let lag = self.set_lag(&mut status, replicated_time(&modes));
-                has_handed_over = modes.iter().any(|mode| is_sealed(mode, site))
-                    || report.as_ref().is_ok_and(|it| {
-                        it.summary.role == SiteRole::Standby && it.summary.epoch == site.epoch + 1
-                    });
-                if !has_handed_over {
-                    status.obstacles = obstacles(&modes, lag, &report);
-                }
-            }
+            SiteRole::Standby => return self.survey_standby(site, status, report, wait).await,
             SiteRole::Demoted => {
                 let modes = context.hub.site_modes().await.map_err(site_error)?;
-                self.set_lag(&mut status, replicated_time(&modes));
+                self.set_lag(&mut status, &modes);
                 status.obstacles.push(
                     "this site was demoted and does not follow: `roost backup` saves what only it has, and \
                      `roost standby create --discard` makes it a standby"
@@ -99,40 +125,149 @@ impl HubClient {
                     .to_owned(),
             ),
         }
-        if let Ok(report) = &report {
-            let now = context.cluster.clock().now();
-            status.warnings.extend(clock_warning(report, now));
-        }
         Ok(Survey {
             status,
-            has_handed_over,
+            has_handed_over: false,
+            is_catching_up: false,
+            report,
         })
     }
 
-    async fn inspect_peer(&self, site: &SiteRecord) -> Result<SiteReport, PeerError> {
-        let peer = Peer::of(&self.context, site)?;
-        match peer.call_all(SiteOperation::Inspect).await? {
-            SiteResponse::Report(report) => Ok(report),
-            _ => Err(PeerError::unexpected()),
-        }
-    }
-
-    fn set_lag(
+    async fn survey_standby(
         &self,
-        status: &mut StandbyStatus,
-        replicated_at: Option<Timestamp>,
-    ) -> Option<Duration> {
-        let lag = replicated_at.map(|at| self.context.cluster.clock().now().since(at));
-        status.replicated_time = replicated_at.map(Timestamp::to_iso);
-        status.lag_milliseconds = lag.map(|lag| lag.as_millis() as u64);
-        lag
+        site: &SiteRecord,
+        mut status: StandbyStatus,
+        report: Result<SiteReport, PeerError>,
+        wait: Duration,
+    ) -> Result<Survey, HubError> {
+        let mut obstacles = peer_obstacles(&report, self.level());
+        let replay = match &report {
+            Ok(report) if obstacles.is_empty() => {
+                self.await_replay(site, report.summary.now, wait).await?
+            }
+            _ => self.read_replay().await?,
+        };
+        let lag = self.set_lag(&mut status, &replay.modes);
+        let has_handed_over = replay.is_sealed(site)
+            || report
+                .as_ref()
+                .is_ok_and(|it| has_handed_over(site, &it.summary));
+        if !has_handed_over {
+            replay.add_obstacles(lag, &mut obstacles);
+            status.obstacles = obstacles;
+        } else if let Some(failure) = replay.failure() {
+            status
+                .warnings
+                .push(format!("the failover waits, because {failure}"));
+        }
+        Ok(Survey {
+            is_catching_up: !has_handed_over
+                && !replay.has_caught_up
+                && status.obstacles.is_empty(),
+            status,
+            has_handed_over,
+            report,
+        })
     }
 
-    async fn primary_warnings(
+    /// Runs this site's checks for the other site's status. `warnings` count only at a standby.
+    pub(super) async fn findings(
+        &self,
+        site: &SiteRecord,
+        warnings: Vec<String>,
+    ) -> Result<SiteFindings, HubError> {
+        let mut findings = SiteFindings::default();
+        if site.role == SiteRole::Standby {
+            let status = self.survey_sites(site, CATCH_UP_WAIT).await?.status;
+            findings.obstacles = status.obstacles;
+            findings.warnings = [status.warnings, warnings].concat();
+            findings.lag_milliseconds = status.lag_milliseconds;
+        }
+        if let Ok(peer) = Peer::of(&self.context, site) {
+            findings.refusals = peer.refusals().await;
+        }
+        Ok(findings)
+    }
+
+    /// Adds the other site's findings, and tests every address of both sites.
+    async fn check_peer(
         &self,
         site: &SiteRecord,
         report: &Result<SiteReport, PeerError>,
-    ) -> Result<Vec<String>, HubError> {
+        status: &mut StandbyStatus,
+    ) {
+        let Ok(peer) = Peer::of(&self.context, site) else {
+            return;
+        };
+        let mut is_refused = false;
+        let mut problems = Vec::new();
+        match report {
+            Ok(report) if report.callback_error.is_some() => {
+                problems.extend(callback_problem(report))
+            }
+            Ok(report) => {
+                let findings = self.peer_findings(peer, site, report).await;
+                problems.extend(
+                    findings
+                        .refusals
+                        .iter()
+                        .map(String::as_str)
+                        .map(at_other_site),
+                );
+                add_findings(status, findings);
+                // By now the standby has copied a new certificate of the hub, and presents it.
+                problems.extend(peer.refusals().await);
+                status.warnings.extend(problems.iter().cloned());
+            }
+            Err(PeerError::Refused(reason)) => {
+                problems.push(reason.clone());
+                // A rescued site refuses all but this call, which is enough to demote it.
+                is_refused = peer.with_new_connections().exchange().await.is_err();
+            }
+            Err(PeerError::Unanswered(_)) => {}
+        }
+        if let Some(peer) = &mut status.peer {
+            peer.is_refused = Some(is_refused);
+            peer.connection_problems = problems;
+        }
+    }
+
+    async fn peer_findings(
+        &self,
+        peer: Peer<'_>,
+        site: &SiteRecord,
+        report: &SiteReport,
+    ) -> SiteFindings {
+        let other = &report.summary;
+        let mut findings = SiteFindings::default();
+        if self.level().min(other.level) >= Level::V0_6 {
+            match peer.check().await {
+                Ok(found) => return found,
+                Err(error) => findings
+                    .warnings
+                    .push(format!("the checks have failed: {error}")),
+            }
+        } else if (site.role, other.role) == (SiteRole::Primary, SiteRole::Standby)
+            && self.level() == other.level
+            && !self.peer_catches_up(site).await
+        {
+            findings.warnings.push(not_caught_up(CATCH_UP_WAIT));
+        }
+        findings
+    }
+
+    fn set_lag(&self, status: &mut StandbyStatus, modes: &[SiteMode]) -> Option<Duration> {
+        status.replicated_time = Some(replicated_time(modes)?.to_iso());
+        let lag = self.context.hub.standby_lag(modes)?;
+        status.lag_milliseconds = Some(lag.as_millis() as u64);
+        Some(lag)
+    }
+
+    async fn primary_warning(
+        &self,
+        site: &SiteRecord,
+        report: &Result<SiteReport, PeerError>,
+    ) -> Result<Option<String>, HubError> {
         let warning = match report {
             Err(PeerError::Refused(reason)) => Some(reason.clone()),
             Err(error) => Some(format!("the other site does not answer: {error}")),
@@ -142,7 +277,7 @@ impl HubClient {
             )),
             Ok(report) => self.slot_obstacle(site).await?.or(callback_problem(report)),
         };
-        Ok(Vec::from_iter(warning))
+        Ok(warning)
     }
 
     async fn endpoint_warnings(&self) -> Vec<String> {
@@ -176,16 +311,37 @@ impl HubClient {
     }
 }
 
-fn is_sealed(mode: &SiteMode, site: &SiteRecord) -> bool {
-    matches!(mode, SiteMode::Following { epoch, is_sealed: true, .. } if *epoch == site.epoch)
+/// Returns whether a primary has its role from a forced failover.
+fn was_forced(site: &SiteRecord, modes: &[SiteMode]) -> Option<bool> {
+    let has_forked = |mode: &SiteMode| matches!(mode, SiteMode::Active { start: None, .. });
+    match site.role {
+        SiteRole::Primary => Some(site.epoch > 1 && modes.iter().all(has_forked)),
+        SiteRole::Promoting { is_forced } => Some(is_forced),
+        _ => None,
+    }
 }
 
-/// Returns why a standby may not begin a planned failover.
-fn obstacles(
-    modes: &[SiteMode],
-    lag: Option<Duration>,
-    report: &Result<SiteReport, PeerError>,
-) -> Vec<String> {
+/// Adds the other site's obstacles and warnings, except those that this site has found too.
+fn add_findings(status: &mut StandbyStatus, findings: SiteFindings) {
+    let known = [status.obstacles.clone(), status.warnings.clone()].concat();
+    let if_new = |text: &String| (!known.contains(text)).then(|| at_other_site(text));
+    status
+        .warnings
+        .extend(findings.warnings.iter().filter_map(if_new));
+    if status.role == roost_admin::standby::SiteRole::Primary {
+        status
+            .obstacles
+            .extend(findings.obstacles.iter().filter_map(if_new));
+        status.lag_milliseconds = findings.lag_milliseconds.or(status.lag_milliseconds);
+    }
+}
+
+fn at_other_site(text: &str) -> String {
+    format!("at the other site: {text}")
+}
+
+/// Returns why the other site would not hand over to a standby of this `level`, or could not follow it.
+fn peer_obstacles(report: &Result<SiteReport, PeerError>, level: Level) -> Vec<String> {
     let mut obstacles = Vec::new();
     match report {
         Err(PeerError::Refused(reason)) => obstacles.push(reason.clone()),
@@ -195,31 +351,11 @@ fn obstacles(
             report.summary.role.name()
         )),
         Ok(report) => {
-            obstacles.extend(report.obstacle.clone());
+            // A primary of release 0.5 accepts a standby of a higher level.
+            let levels = level_obstacle(report.summary.level, level);
+            obstacles.extend(report.obstacle.clone().or(levels));
             obstacles.extend(callback_problem(report));
         }
-    }
-    for (partition, mode) in modes.iter().enumerate() {
-        match mode {
-            SiteMode::Following {
-                applied: Some(_), ..
-            } => {}
-            SiteMode::Stopped { .. } => obstacles.push(format!(
-                "partition {partition} was rescued and cannot follow: run `roost standby remove` at the primary, and \
-                 then `roost standby create --discard`"
-            )),
-            _ if obstacles.is_empty() => {
-                obstacles.push("this site has not begun to follow the primary yet".to_owned());
-            }
-            _ => {}
-        }
-    }
-    if let Some(lag) = lag.filter(|lag| *lag > MAX_STANDBY_LAG) {
-        obstacles.push(format!(
-            "the standby is {} behind, and may be at most {}",
-            duration::to_text(Duration::from_secs(lag.as_secs())),
-            duration::to_text(MAX_STANDBY_LAG)
-        ));
     }
     obstacles
 }
@@ -238,7 +374,7 @@ fn clock_warning(report: &SiteReport, now: Timestamp) -> Option<String> {
         .max(report.summary.now.since(now));
     (offset > MAX_CLOCK_OFFSET).then(|| {
         format!(
-            "the clocks of the two sites differ by {}, which also distorts the lag",
+            "the clocks of the two sites differ by {}",
             duration::to_text(Duration::from_secs(offset.as_secs()))
         )
     })

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::ask::site::Peer;
 use crate::leader::Leadership;
-use crate::node::site::{replicated_time, site_error};
+use crate::node::site::{has_handed_over, replicated_time, site_error};
 use crate::node::{Context, random};
 use crate::wire::error::HubError;
 use crate::wire::site::SiteOperation;
@@ -87,6 +87,9 @@ async fn contact_peer(context: &Context) {
         if let Ok(peer) = Peer::of(context, &site)
             && let Ok(summary) = peer.exchange().await
         {
+            if has_handed_over(&site, &summary) {
+                context.hub.record_handover(site.epoch);
+            }
             // A failure of either step is repaired by the next round.
             let _ = context.observe_peer(&summary).await;
             if site.role == SiteRole::Standby

@@ -36,7 +36,8 @@ pub(super) async fn replay_page(
     peer: Peer<'_>,
     applied: Option<u64>,
 ) -> Result<(), String> {
-    if leadership.context.hub.space().refuses_events {
+    let hub = &leadership.context.hub;
+    if hub.space().refuses_events && !hub.may_replay_into_reserve() {
         return Err("the standby's disks are nearly full".to_owned());
     }
     let started_at = Instant::now();
@@ -49,7 +50,7 @@ pub(super) async fn replay_page(
         return Err(PeerError::unexpected().to_string());
     };
     await_settings(leadership, site, peer, page.revision).await?;
-    let has_caught_up = page.replicated_at.is_some();
+    let page_time = page.replicated_at;
     let batch = Batch {
         leadership,
         peer,
@@ -61,7 +62,13 @@ pub(super) async fn replay_page(
         staged_bytes: 0,
     };
     propose_page(batch, page).await?;
-    if has_caught_up {
+    if page_time.is_some() {
+        // A page that diverges is replayed only in part, and leaves the replicated time behind.
+        if let Ok(mode) = leadership.reader().site_mode()
+            && mode.replicated_at() >= page_time
+        {
+            hub.record_complete_read(leadership.partition(), started_at, &mode);
+        }
         sleep_until(started_at + POLL_INTERVAL).await;
     }
     Ok(())

@@ -21,6 +21,10 @@ impl Peers for HubPeers {
         self.0.cluster().meta_state().level
     }
 
+    fn may_use_reserve(&self) -> bool {
+        self.0.may_replay_into_reserve()
+    }
+
     fn pace_repair(&self, bytes: usize) -> BoxFuture<'_, ()> {
         Box::pin(self.0.cluster().budget().spend_on_repair(bytes))
     }

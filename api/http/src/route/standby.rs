@@ -6,7 +6,8 @@ use roost_actors::HubError;
 use roost_actors::sink::SiteBody;
 use roost_admin::standby::NewStandby;
 #[cfg(test)]
-use roost_admin::standby::RegisteredStandby;
+use roost_admin::standby::{RegisteredStandby, StandbyStatus};
+use roost_edge::Edge;
 use roost_model::ErrorCode;
 use roost_model::document::SiteRole;
 use roost_model::x509::certificates_from;
@@ -18,6 +19,40 @@ use crate::error::ApiError;
 use crate::respond::{self, HandlerResult};
 
 const MAX_PEER_REQUEST_BYTES: usize = 64 << 10;
+
+/// Reports this site's role, epoch and lag to the hub's owner. Roost extension.
+#[cfg_attr(test, utoipa::path(get, path = "/admin/hub/standby", operation_id = "getOwnSite",
+    params(("peer" = Option<bool>, Query, description = "Also call the other site, and report obstacles and warnings")),
+    responses((status = 200, body = StandbyStatus), (status = 409), (status = 503))))]
+pub(crate) async fn get(call: Call) -> HandlerResult {
+    let hub = call.hub().clone();
+    if !call.query.flag("peer")? {
+        let read = Box::pin(async move { hub.own_site_status().await });
+        return respond::document(&call.on_cluster(|_| read).await?);
+    }
+    let read = Box::pin(async move { hub.standby_status(false).await });
+    let mut status = call.on_cluster(|_| read).await?.map_err(to_api_error)?;
+    status.warnings.extend(site_warnings(call.edge()));
+    respond::document(&status)
+}
+
+/// Returns what would not work for the clients of this site.
+pub(super) fn site_warnings(edge: &Edge) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if let Some(problem) = edge.certificate_problem() {
+        warnings.push(format!(
+            "clients would refuse this site, because {problem}: replace the certificate of its nodes, or run \
+             `roost hub certificate set` at the primary"
+        ));
+    }
+    for name in roost_provisioning::missing_linked_hubs(edge) {
+        warnings.push(format!(
+            "the linked hub {name} is missing at this site, so its devices cannot register here: give it a standby \
+             too, or run `roost provisioning unlink {name}` at the primary"
+        ));
+    }
+    warnings
+}
 
 /// Registers a standby site at the hub's primary, for `roost standby create`. Roost extension.
 ///
@@ -49,7 +84,9 @@ pub(crate) async fn register(mut call: Call) -> HandlerResult {
 pub(crate) async fn serve_peer(mut call: Call) -> HandlerResult {
     let request = read_peer_request(&mut call).await?;
     let hub = call.hub().clone();
-    let serve = Box::pin(async move { hub.serve_site(request).await });
+    let edge = call.edge().clone();
+    let warnings = move || site_warnings(&edge);
+    let serve = Box::pin(async move { hub.serve_site(request, warnings).await });
     let chunks = call.on_cluster(|_| serve).await?.map_err(to_api_error)?;
     let caller = call.caller();
     let chunks = with_end_marker(chunks, move |error| {

@@ -40,6 +40,7 @@ async fn site(name: &str) -> SiteCall {
         ca: Some(certificate.pem()),
         token: Secret::new(TOKEN),
         body: Bytes::new(),
+        needs_new_connection: false,
     }
 }
 
@@ -94,8 +95,9 @@ async fn a_certificate_for_the_address_or_of_another_issuer_is_refused() {
     }
     let mut call = site("hub.invalid").await;
     call.ca = site("hub.invalid").await.ca;
-    let error = send(&call).await.unwrap_err().reason;
-    assert!(error.contains("unknown issuer"), "{error}");
+    let failure = send(&call).await.unwrap_err();
+    assert!(failure.is_refusal);
+    assert!(failure.reason.contains("unknown issuer"), "{failure:?}");
 }
 
 #[tokio::test]
@@ -103,7 +105,7 @@ async fn a_refused_token_is_reported_with_the_status_and_the_message() {
     let mut call = site("hub.invalid").await;
     call.token = Secret::new("revoked");
     let failure = send(&call).await.unwrap_err();
-    assert!(failure.is_unauthorized);
+    assert!(failure.is_unauthorized && failure.is_refusal);
     let reason = failure.reason;
     assert!(
         reason.starts_with("401 Unauthorized: wrong key"),

@@ -1,5 +1,7 @@
 //! Requests about a hub's pair of sites: a primary and its standby.
 
+use std::net::SocketAddr;
+
 use reqwest::{Body, Method, Response};
 use roost_admin::standby::{
     CopyStep, NewStandby, PeerChange, Promotion, RegisteredStandby, StandbyCopy, StandbyStatus,
@@ -73,6 +75,20 @@ impl ServiceClient {
     ) -> Result<StandbyStatus, ServiceError> {
         let query = [("endpoints", if checks_endpoints { "true" } else { "false" })];
         self.get(&standby_path(hub), &query).await?.json().await
+    }
+
+    /// Returns the status of the client's own hub, which release 0.5 does not offer. The site calls the other one only
+    /// with `checks_peer`.
+    pub(crate) async fn own_site(&self, checks_peer: bool) -> Result<StandbyStatus, ServiceError> {
+        let query = [("peer", if checks_peer { "true" } else { "false" })];
+        let response = self.get(&["admin", "hub", "standby"], &query).await?;
+        response.json().await
+    }
+
+    /// Returns the address to which the client's requests go.
+    pub(crate) async fn remote_address(&self) -> Option<SocketAddr> {
+        let response = self.get(&["admin", "hub"], &[]).await.ok()?;
+        response.into_response().remote_addr()
     }
 
     /// Begins or continues a failover to this site. It has finished once the returned role is primary.

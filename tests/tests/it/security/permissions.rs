@@ -142,6 +142,7 @@ PUT    /admin/hubs/{name}/standby                                      O
 PATCH  /admin/hubs/{name}/standby                                      O
 DELETE /admin/hubs/{name}/standby                                      O
 POST   /admin/hubs/{name}/standby/promote                              O
+GET    /admin/hub/standby                                              O
 PUT    /admin/hub/standby                                              O
 POST   /admin/hub/standby/peer                                         O
 POST   /admin/hub/standby/events/{p}                                   O

@@ -6,7 +6,7 @@ use super::hubs::select_hub_from_path;
 use crate::audit::Record;
 use crate::call::Call;
 use crate::respond::{self, HandlerResult};
-use crate::route::standby::{check_ca, to_api_error};
+use crate::route::standby::{check_ca, site_warnings, to_api_error};
 
 /// Reports this site's role, the standby's lag, and what would hinder a failover. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/hubs/{name}/standby", operation_id = "getStandby",
@@ -23,8 +23,9 @@ pub(crate) async fn get(mut call: Call) -> HandlerResult {
 
 /// Makes this site the hub's primary. Roost extension.
 ///
-/// Waits up to 10 seconds: repeat the request until `role` is `primary`. Without `force`, the sites swap their roles
-/// and nothing is lost; that is refused with 409 if the primary cannot be reached or the standby is too far behind.
+/// Waits up to 10 seconds for the failover: repeat the request until `role` is `primary`. Without `force`, the sites
+/// swap their roles and nothing is lost. The standby first has up to 30 seconds to catch up; if it does not, or the
+/// status has an obstacle, the request is refused with 409 and the primary goes on serving.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/hubs/{name}/standby/promote", operation_id = "promoteSite",
     request_body = Promotion,
     responses((status = 200, body = StandbyStatus), (status = 404), (status = 409), (status = 503))))]
@@ -68,12 +69,7 @@ pub(crate) async fn delete(mut call: Call) -> HandlerResult {
 }
 
 fn respond_with_status(call: &Call, mut status: StandbyStatus) -> HandlerResult {
-    if let Some(problem) = call.edge().certificate_problem() {
-        status.warnings.push(format!(
-            "clients would refuse this site, because {problem}: replace the certificate of its nodes, or run \
-             `roost hub certificate set` at the primary"
-        ));
-    }
+    status.warnings.extend(site_warnings(call.edge()));
     respond::document(&status)
 }
 

@@ -9,6 +9,7 @@ use roost::output::{Paint, one_line, outln, pretty_json};
 use roost_admin::{HubCertificate, NewHubCertificate};
 
 use crate::cli::confirm::Confirm;
+use crate::cli::input::warn;
 use crate::service::{Received, ServiceClient, TargetArgs};
 use crate::style;
 
@@ -50,6 +51,8 @@ struct ShowArgs {
 }
 
 /// Set or replace the certificate on all nodes; open connections stay
+///
+/// Warns if the hub has a standby, and the two sites would refuse the certificate.
 #[derive(Debug, Args)]
 struct SetArgs {
     /// The certificate, followed by those of intermediate CAs (PEM)
@@ -98,6 +101,7 @@ impl SetArgs {
             certificate: Some(certificate),
             key: Some(key),
         };
+        let has_other_site = has_other_site(&client).await;
         let response = client.send_json(Method::PUT, &PATH, &body).await?;
         let summary: HubCertificate = response.json().await?;
         outln!(
@@ -106,6 +110,9 @@ impl SetArgs {
             client.host()
         );
         print(&summary);
+        if has_other_site {
+            check_sites(&client).await;
+        }
         Ok(())
     }
 }
@@ -116,12 +123,42 @@ async fn remove_certificate(confirm: Confirm, target: &TargetArgs) -> anyhow::Re
         "Delete the certificate of {} and its key?",
         client.host()
     ))?;
+    let has_other_site = has_other_site(&client).await;
     client.delete(&PATH).await?;
     outln!(
         "{} has no certificate of its own now; clients see the node's",
         client.host()
     );
+    if has_other_site {
+        check_sites(&client).await;
+    }
     Ok(())
+}
+
+/// Call this before the change, after which the client may no longer trust the hub.
+async fn has_other_site(client: &ServiceClient) -> bool {
+    let status = client.own_site(false).await;
+    status.is_ok_and(|status| status.peer.is_some())
+}
+
+/// Warns unless the hub's two sites accept the certificates that they present now.
+async fn check_sites(client: &ServiceClient) {
+    let (problems, error) = match client.own_site(true).await {
+        Ok(status) => {
+            let peer = status.peer.unwrap_or_default();
+            (peer.connection_problems, peer.error)
+        }
+        Err(error) => (Vec::new(), Some(error.to_string())),
+    };
+    if let Some(problem) = problems.first() {
+        warn(&format!(
+            "the hub's sites refuse new connections with this certificate, so a failover would not work: {problem}"
+        ));
+    } else if let Some(error) = error {
+        warn(&format!(
+            "cannot check that the standby accepts this certificate, so run `roost standby status` later: {error}"
+        ));
+    }
 }
 
 fn print(certificate: &HubCertificate) {

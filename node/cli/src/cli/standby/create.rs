@@ -13,13 +13,13 @@ mod wait;
 
 use std::path::PathBuf;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use roost::backup::{Backup, Output};
 use roost::output::{Paint, outln};
 use roost_admin::ClusterStatus;
 use roost_admin::standby::{NewStandby, PrimarySite, SiteRole, StandbyCopy, StandbyStatus};
 use roost_cluster::CLUSTER_KEY_NAME;
-use roost_model::HubName;
+use roost_model::{HubName, Level};
 
 use self::primary::Primary;
 use super::peer;
@@ -170,6 +170,11 @@ impl Args {
         primary: &Primary,
     ) -> anyhow::Result<(NewStandby, StandbyCopy)> {
         let status: ClusterStatus = client.get(&["admin", "cluster"], &[]).await?.json().await?;
+        ensure!(
+            !primary.has_level_9 || status.level >= Level::V0_6.0,
+            "the primary's cluster has a higher level, so this one could not follow it: upgrade this cluster's nodes, \
+             and run `roost cluster upgrade` here"
+        );
         let planned = client.check_standby(&primary.record, self.discard).await?;
         let mut standby = NewStandby::default();
         standby.cluster.clone_from(&planned.cluster);

@@ -6,7 +6,7 @@ use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use roost::output::{Paint, one_line, outln, pretty_json};
 use roost::signals::Signals;
-use roost_admin::standby::{SiteRole, StandbyStatus};
+use roost_admin::standby::{PeerStatus, SiteRole, StandbyStatus};
 use roost_model::HubName;
 use tokio::time::{Instant, sleep};
 
@@ -21,14 +21,21 @@ Examples:
   roost standby promote hub.example.com --force    the primary is lost; asks first
 
 Run it at the site that is to become the primary, and then point the hub's name at that site. A
-failover that has begun continues without this command; run the command again to follow it.
+planned failover is refused, and the primary goes on serving, unless this site catches up within
+30s. A failover that has begun continues without this command; run the command again to follow it.
 See docs/operations/standby.md.";
 
 const AFTER_PLANNED: &str = "The former primary is now the standby, and follows this site.";
 const AFTER_FORCED: &str = "\
-The former primary is demoted once the sites reach each other; `roost standby demote` stops it sooner.
 Save its last writes with `roost backup`. `roost standby create --discard` then makes it the standby.
 Jobs are paused: `roost job resume` continues one.";
+const UNTIL_DEMOTED: &str = "\
+Until it is demoted, the former primary serves every client that reaches it. Even without clients it
+goes on with routes, alarms, wills and jobs, and the alarms that it raises stay open at the endpoint.
+Switch it off or demote it, and do not start it again while it cannot reach this site.";
+const WHILE_WAITING: &str = "\
+While a planned failover waits, `roost standby promote --force` at the former primary loses nothing.
+At the site that waits, --force loses the writes that it has not replayed.";
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How long transient errors are retried, since a node may die during the failover.
@@ -81,7 +88,7 @@ impl PromoteArgs {
         }
         let mut signals = Signals::listen()?;
         let after = tokio::select! {
-            after = Box::pin(self.promote(&client)) => after?,
+            after = Box::pin(self.promote(&client, is_peer_reachable(&before))) => after?,
             () = signals.stop() => {
                 bail!("interrupted; a failover that has begun continues, and the same command follows it")
             }
@@ -93,6 +100,9 @@ impl PromoteArgs {
         };
         let promoted = paint.good("promoted");
         self.say(&format!("{promoted} {name}: this site is the primary"));
+        if let Some(peer) = before.peer.as_ref().filter(|_| self.force) {
+            self.say(&demotion_advice(peer));
+        }
         self.say(if self.force {
             AFTER_FORCED
         } else {
@@ -103,14 +113,19 @@ impl PromoteArgs {
     }
 
     /// Repeats the request until this site is the primary. Prints a line for each response, which takes ten seconds.
-    async fn promote(&self, client: &ServiceClient) -> anyhow::Result<StandbyStatus> {
+    async fn promote(
+        &self,
+        client: &ServiceClient,
+        is_peer_reachable: bool,
+    ) -> anyhow::Result<StandbyStatus> {
         let name = &self.name;
         self.say(&format!("failing over {name} to this site"));
         let started = Instant::now();
+        let mut last_advice = String::new();
         loop {
             let status = retry(|| client.promote_site(name, self.force)).await;
             let status = status.with_context(|| {
-                let advice = if self.force {
+                let advice = if self.force || is_peer_reachable {
                     ""
                 } else {
                     "; if the primary is lost, use --force"
@@ -119,9 +134,7 @@ impl PromoteArgs {
             })?;
             let step = match status.role {
                 SiteRole::Primary => return Ok(status),
-                SiteRole::Standby => {
-                    "waiting for the former primary's last writes; if it is lost, use --force"
-                }
+                SiteRole::Standby => "waiting for the former primary's last writes",
                 SiteRole::Promoting => "promoting the partitions",
                 // Repeating a forced promotion would overrule whoever has demoted this site meanwhile.
                 role => bail!(
@@ -130,6 +143,16 @@ impl PromoteArgs {
                 ),
             };
             self.say(&format!("{}s: {step}", started.elapsed().as_secs()));
+            if status.role == SiteRole::Standby
+                && let Ok(status) = client.standby_status(name, false).await
+                && status.role == SiteRole::Standby
+            {
+                let advice = waiting_advice(&status);
+                if advice != last_advice {
+                    self.say(&advice);
+                }
+                last_advice = advice;
+            }
             sleep(RETRY_INTERVAL).await;
         }
     }
@@ -197,7 +220,7 @@ fn consequences(status: &StandbyStatus) -> Vec<String> {
     };
     lines.extend(
         [
-            "The former primary serves every client that reaches it, until it is demoted.",
+            UNTIL_DEMOTED,
             "Sequence numbers and versions jump ahead, and jobs are paused.",
         ]
         .map(str::to_owned),
@@ -207,23 +230,68 @@ fn consequences(status: &StandbyStatus) -> Vec<String> {
             "The primary is reachable. Without --force, a planned failover loses nothing."
                 .to_owned(),
         ),
+        Some(SiteRole::Standby) if status.role == SiteRole::Standby => {
+            lines.push(WHILE_WAITING.to_owned());
+        }
         Some(role) => lines.push(format!(
             "The other site is reachable, and its role is {}.",
             role.name()
         )),
         None => {}
     }
-    if let Some(error) = status.peer.as_ref().and_then(|peer| peer.error.as_ref()) {
+    if let Some(peer) = &status.peer
+        && let Some(error) = &peer.error
+    {
         lines.push(format!(
             "This site cannot call the other: {}",
             one_line(error)
         ));
-        lines.push(
-            "If the other site is running, stop it with `roost standby demote`: both sites would serve."
-                .to_owned(),
-        );
+        lines.push(format!(
+            "If the other site is running, stop it with {}: both sites would serve.",
+            demote_command(peer)
+        ));
     }
     lines
+}
+
+fn is_peer_reachable(status: &StandbyStatus) -> bool {
+    let peer = status.peer.as_ref();
+    peer.is_some_and(|peer| peer.role.is_some() || !peer.connection_problems.is_empty())
+}
+
+/// Returns why a planned failover waits after the handover, and how to end the wait.
+fn waiting_advice(status: &StandbyStatus) -> String {
+    let remedy = if is_peer_reachable(status) {
+        WHILE_WAITING
+    } else {
+        "The former primary does not answer. If it is lost, use --force."
+    };
+    let mut lines = Vec::from_iter(
+        status
+            .warnings
+            .iter()
+            .map(|warning| format!("warning: {}", one_line(warning))),
+    );
+    lines.push(remedy.to_owned());
+    lines.join("\n")
+}
+
+/// Returns how the former primary stops after a forced promotion.
+fn demotion_advice(peer: &PeerStatus) -> String {
+    let command = demote_command(peer);
+    // Release 0.5 does not tell a refusal from an outage.
+    if peer.is_refused.unwrap_or(peer.error.is_some()) {
+        format!("The former primary may go on serving until you demote it by hand, with {command}.")
+    } else {
+        format!(
+            "The former primary is demoted once the sites reach each other; {command} stops it sooner."
+        )
+    }
+}
+
+/// Includes `--via`, because the hub's name is about to lead to the new primary.
+fn demote_command(peer: &PeerStatus) -> String {
+    format!("`roost standby demote --via {}`", peer.addresses.join(","))
 }
 
 fn name_reminder(name: &HubName) -> String {
@@ -257,6 +325,26 @@ mod tests {
         let text = warning(json!({"role": "demoted", "peer": {"role": "primary"}}));
         assert!(text.contains("only the other site has"), "{text}");
         assert!(!text.contains("Without --force"), "{text}");
+    }
+
+    #[test]
+    fn a_site_that_refuses_calls_is_not_promised_to_demote_itself() {
+        for (is_refused, is_promised) in [(Some(false), true), (Some(true), false), (None, false)] {
+            let peer =
+                json!({"addresses": ["a:443", "b:443"], "error": "x", "isRefused": is_refused});
+            let text = demotion_advice(&serde_json::from_value(peer).unwrap());
+            assert_eq!(text.contains("is demoted once"), is_promised, "{text}");
+            assert!(text.contains("demote --via a:443,b:443"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_waiting_failover_advises_force_at_the_former_primary_if_that_answers() {
+        for (role, advice) in [(Some("standby"), "loses nothing"), (None, "If it is lost")] {
+            let status = json!({"warnings": ["no room"], "peer": {"role": role}});
+            let text = waiting_advice(&serde_json::from_value(status).unwrap());
+            assert!(text.contains("no room") && text.contains(advice), "{text}");
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -18,8 +18,8 @@ Examples:
   roost standby status hub.example.com --max-lag 5s --json       for monitoring
 
 The exit status is 1 if a planned failover would be refused, if something would not work after it,
-or if the lag is above --max-lag. The command works at both sites, but checks the certificate and
-the routing endpoints only for the site that answers: run it at the standby before a failover.";
+or if the lag is above --max-lag. Both sites run the checks of `roost standby promote`, over new
+connections. Only the standby tests the routing endpoints, so run it there before a failover.";
 
 /// Show this site's role, the standby's lag, and whether a failover would work; needs the cluster key, if there is one
 #[derive(Debug, Args)]
@@ -84,6 +84,7 @@ fn describe_peer(peer: &PeerStatus) -> String {
     // A warning or an obstacle has the cause.
     match peer.role {
         Some(role) => role.name().to_owned(),
+        None if !peer.connection_problems.is_empty() => "is reachable, but calls fail".to_owned(),
         None => "does not answer".to_owned(),
     }
 }
@@ -111,7 +112,7 @@ fn check_readiness(status: &StandbyStatus, max_lag: Duration) -> anyhow::Result<
     let Some(lag) = status.lag_milliseconds else {
         bail!("{REFUSED}: neither site follows the other");
     };
-    // Only the standby lists obstacles, so at the primary this limit has not been checked.
+    // Below level 9, the primary does not list the standby's obstacles, so this limit has not been checked.
     let max_lag = max_lag.min(MAX_STANDBY_LAG);
     if Duration::from_millis(lag) > max_lag {
         let (lag, max_lag) = (format_lag(lag), duration::to_text(max_lag));
