@@ -24,6 +24,12 @@ from forwarder import Forwarder
 from plain.harness import TIMEOUT, equal, run_stories, until
 from point_in_time import MAX_CLOCK_ERROR, catch_up, follow, options_of, send, send_many
 from raw_client import RawClient
+from standby.backups import (
+    check_backup_of_a_demoted_site,
+    check_backups_during_a_cut,
+    check_deleted_slot_is_lost,
+    slot_gauge,
+)
 from standby.data import (
     KEY,
     OLDEST,
@@ -176,6 +182,7 @@ def a_standby_follows_every_change_and_refuses_clients(pair):
     with pair.link_cut():
         send(primary, "during the cut")
         until("a lag of two seconds", lambda: lag_metric(standby) > 2)
+        check_backups_during_a_cut(pair)
         standby.run("standby", "status", HUB, "--max-lag", "1s", fails=True)
     pair.catch_up()
     assert b"during the cut" in uncompressed(backup_of(standby))
@@ -355,9 +362,11 @@ def a_standby_whose_slot_is_lost_needs_a_new_copy(pair):
     send(home, "after the lost slot")
     equal(roles(pair), before)
     home.as_owner("hub", "set", "backup.max_log_size=default")
+    check_deleted_slot_is_lost(pair)
     away.create_standby(home, "--discard", "--yes")
     pair.catch_up()
     check_same_rows(pair)
+    until("the gauge", lambda: slot_gauge(home, "lost") == 0)
 
 
 def a_forced_failover_keeps_what_it_promises_and_the_old_primary_keeps_the_rest(pair):
@@ -397,6 +406,7 @@ def a_forced_failover_keeps_what_it_promises_and_the_old_primary_keeps_the_rest(
     equal(listed_states(home, "hub", "list"), {HUB: "demoted"})
     assert "--yes" in home.create_standby(away, "--discard", fails=True)
     assert b"never shipped" in uncompressed(backup_of(home))
+    check_backup_of_a_demoted_site(home)
     assert "--discard" in home.run("standby", "promote", HUB, fails=True)
     assert "--discard" in home.create_standby(away, fails=True)
 
