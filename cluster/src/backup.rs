@@ -303,6 +303,7 @@ impl Hub {
         let included = Arc::make_mut(&mut documents);
         included.set(&meta.hub_lineage(self.id())?);
         included.remove_kind(DocumentKind::SiteRecord);
+        included.remove_kind(DocumentKind::DeletedHubs);
         Some(HubRecord {
             cluster: meta.cluster?,
             at: self.cluster().clock().now(),

@@ -118,6 +118,8 @@ pub struct SiteCall {
     /// The value of the `Authorization` header.
     pub token: Secret,
     pub body: Bytes,
+    /// Whether to bypass the open connections, so that the server's present certificate is verified.
+    pub needs_new_connection: bool,
 }
 
 /// The chunks of a site's response. None is empty, and a response that was cut short ends with an error.
@@ -130,6 +132,8 @@ pub type SiteBody = BoxStream<'static, io::Result<Bytes>>;
 pub struct SiteFailure {
     /// Whether the other site refused the token.
     pub is_unauthorized: bool,
+    /// Whether the address is reachable, but the handshake failed or the server denied access.
+    pub is_refusal: bool,
     pub reason: String,
 }
 
@@ -137,6 +141,7 @@ impl From<String> for SiteFailure {
     fn from(reason: String) -> Self {
         Self {
             is_unauthorized: false,
+            is_refusal: false,
             reason,
         }
     }

@@ -238,4 +238,5 @@ kinds! {
     SiteRecord "role of the site", since Level::V0_5;
     DiskSettings "settings of disks", since Level::V0_6;
     DeletedHubs "deleted hubs", since Level::V0_6;
+    BackupOrigin "origin of the backup" as opaque, since Level::V0_6;
 }

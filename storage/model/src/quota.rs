@@ -125,6 +125,7 @@ impl DocumentKind {
             Self::AccessSettings
             | Self::AlarmRules
             | Self::AlarmSettings
+            | Self::BackupOrigin
             | Self::BackupSettings
             | Self::Ceilings
             | Self::ContinuousBackup
