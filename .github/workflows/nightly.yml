@@ -18,7 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [advisories, chaos, fuzz]
+        target: [advisories, chaos, fuzz, test-endpoints]
     runs-on: ${{ vars.RUNNER || 'ubuntu-24.04' }}
     timeout-minutes: 300
     container:
@@ -33,6 +33,9 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/prepare
+      - name: Install a JDK and Maven for Apache Kafka
+        if: matrix.target == 'test-endpoints'
+        run: apt-get update && apt-get install --yes --no-install-recommends default-jdk-headless maven
       - run: make "$MAKE_TARGET" 2>&1 | tee "$RUNNER_TEMP/output"
       - name: List what was not run
         if: ${{ !cancelled() }}

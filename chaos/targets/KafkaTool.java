@@ -7,8 +7,13 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.Executors;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicLong;
 import org.apache.kafka.clients.admin.*;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.producer.KafkaProducer;
+import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.clients.producer.internals.BuiltInPartitioner;
 import org.apache.kafka.common.KafkaFuture;
 import org.apache.kafka.common.TopicPartition;
@@ -17,6 +22,7 @@ import org.apache.kafka.common.acl.*;
 import org.apache.kafka.common.quota.*;
 import org.apache.kafka.common.resource.*;
 import org.apache.kafka.common.serialization.StringDeserializer;
+import org.apache.kafka.common.serialization.StringSerializer;
 
 /**
  * Administers and reads a cluster with Kafka's own clients. Each input line is a command, and is answered by one line
@@ -25,6 +31,7 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 public class KafkaTool {
     private final Map<String, Object> settings;
     private final Admin admin;
+    private final AtomicLong lastAppendTime = new AtomicLong();
 
     KafkaTool(String servers) {
         settings = Map.of("bootstrap.servers", servers, "request.timeout.ms", 10_000, "default.api.timeout.ms", 30_000);
@@ -56,13 +63,16 @@ public class KafkaTool {
             case "partitions" ->
                 admin.createPartitions(Map.of(name, NewPartitions.increaseTo(Integer.parseInt(words[2])))).all();
             case "user" -> createUser(name, words[2]);
-            case "allow" -> admin.createAcls(List.of(rightToWrite(name, words[2]))).all();
-            case "revoke" -> admin.deleteAcls(List.of(rightToWrite(name, words[2]).toFilter())).all().get().size();
+            case "allow" -> admin.createAcls(List.of(acl(words))).all();
+            case "revoke" -> admin.deleteAcls(List.of(acl(words).toFilter())).all().get().size();
             case "quota" -> setQuota(name, Double.parseDouble(words[2]));
+            case "brokers" -> countBrokers(name);
             case "leaders" -> describe(name).stream().map(one -> one.leader() == null ? -1 : one.leader().id()).toList();
             case "in-sync" -> describe(name).stream().mapToInt(one -> one.isr().size()).min().orElse(0);
             case "choose" ->
                 BuiltInPartitioner.partitionForKey(name.getBytes(StandardCharsets.UTF_8), Integer.parseInt(words[2]));
+            case "produce" -> startProducer(name, words[2]);
+            case "produced" -> lastAppendTime.get();
             case "read" -> read(name);
             default -> throw new IllegalArgumentException("there is no command " + words[0]);
         };
@@ -82,10 +92,12 @@ public class KafkaTool {
         return admin.alterUserScramCredentials(List.of(new UserScramCredentialUpsertion(name, scram, password))).all();
     }
 
-    static AclBinding rightToWrite(String user, String topic) {
+    /** `allow|revoke USER TOPIC [OPERATION]` */
+    static AclBinding acl(String[] words) {
+        var operation = words.length > 3 ? AclOperation.valueOf(words[3]) : AclOperation.WRITE;
         return new AclBinding(
-            new ResourcePattern(ResourceType.TOPIC, topic, PatternType.LITERAL),
-            new AccessControlEntry("User:" + user, "*", AclOperation.WRITE, AclPermissionType.ALLOW));
+            new ResourcePattern(ResourceType.TOPIC, words[2], PatternType.LITERAL),
+            new AccessControlEntry("User:" + words[1], "*", operation, AclPermissionType.ALLOW));
     }
 
     /** A rate of 0 removes the quota. */
@@ -95,8 +107,28 @@ public class KafkaTool {
         return admin.alterClientQuotas(List.of(new ClientQuotaAlteration(entity, List.of(change)))).all();
     }
 
+    /** Counts the live brokers with a new client, which knows only those that `server` names. */
+    static int countBrokers(String server) throws Exception {
+        try (var client = Admin.create(Map.<String, Object>of("bootstrap.servers", server))) {
+            return client.describeCluster().nodes().get().size();
+        }
+    }
+
     List<TopicPartitionInfo> describe(String topic) throws Exception {
         return admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic).partitions();
+    }
+
+    /** Sends four records a second with the key `java` and the producer's default settings, until the tool ends. */
+    Object startProducer(String topic, String servers) {
+        var producer = new KafkaProducer<>(
+            Map.<String, Object>of("bootstrap.servers", servers), new StringSerializer(), new StringSerializer());
+        Runnable send = () -> producer.send(new ProducerRecord<>(topic, "java", "{}"), (stored, error) -> {
+            if (error == null) {
+                lastAppendTime.set(stored.timestamp());
+            }
+        });
+        Executors.newSingleThreadScheduledExecutor().scheduleWithFixedDelay(send, 0, 250, TimeUnit.MILLISECONDS);
+        return null;
     }
 
     /** Returns all records of a topic, each partition's in their order. */
@@ -112,7 +144,8 @@ public class KafkaTool {
                     var headers = new HashMap<String, String>();
                     record.headers().forEach(one -> headers.put(one.key(), new String(one.value(), StandardCharsets.UTF_8)));
                     records.add(Map.of(
-                        "device", record.key(), "body", record.value(), "properties", headers, "partition", record.partition()));
+                        "device", record.key(), "body", record.value(), "properties", headers, "partition", record.partition(),
+                        "timestamp", record.timestamp(), "leaderEpoch", record.leaderEpoch().orElse(-1)));
                 }
             }
         }

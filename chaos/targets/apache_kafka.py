@@ -43,6 +43,8 @@ class ApacheKafka(Target):
     # Without the optimizing compiler, the brokers are ready sooner and take less CPU time in a short test.
     java_options: tuple[str, ...] = ("-Xmx300m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
     topic_settings: tuple[str, ...] = (f"max.message.bytes={MAX_BYTES}",)
+    # The broker that has lost the controllers, which only `RelayedKafka` can bring about.
+    cut_off: int | None = None
 
     def __init__(self, folder: Path, host: str, pki: Path):
         super().__init__(folder, host, pki)
@@ -75,12 +77,16 @@ class ApacheKafka(Target):
     def settings(self, broker: int) -> Fields:
         addresses = {listener: self.address(broker, listener) for listener in LISTENERS}
         advertised = addresses | ({"MISADVERTISED": f"{self.host}:{self.port}"} if broker == 1 else {})
+        advertised["CONTROLLER"] = self.controller_address(broker)
+        # Before Kafka 3.9, a controller must not advertise its address.
+        if "3" < os.environ.get("KAFKA_VERSION", "") < "3.9":
+            del advertised["CONTROLLER"]
         login = "org.apache.kafka.common.security.scram.ScramLoginModule required;"
         return {
             "process.roles": "broker,controller",
             "node.id": broker,
             "log.dirs": f"data-{broker}",
-            "controller.quorum.voters": ",".join(f"{one}@{self.address(one, 'CONTROLLER')}" for one in BROKERS),
+            "controller.quorum.voters": ",".join(f"{one}@{self.controller_address(one)}" for one in BROKERS),
             "controller.listener.names": "CONTROLLER",
             "inter.broker.listener.name": "INTERNAL",
             "listeners": ",".join(f"{name}://{address}" for name, address in addresses.items()),
@@ -105,6 +111,9 @@ class ApacheKafka(Target):
 
     def address(self, broker: int, listener: str) -> str:
         return f"{self.host}:{self.ports[broker, listener]}"
+
+    def controller_address(self, broker: int) -> str:
+        return self.address(broker, "CONTROLLER")
 
     def url(self, listener: str = "SCRAM") -> str:
         return ",".join(f"kafkas://{self.address(broker, listener)}" for broker in BROKERS)
@@ -137,7 +146,7 @@ class ApacheKafka(Target):
     def tool(self, line: str) -> Any:
         """Runs a command of KafkaTool.java."""
         if not self.client:
-            servers = ",".join(self.address(broker, "INTERNAL") for broker in BROKERS)
+            servers = ",".join(self.address(broker, "INTERNAL") for broker in BROKERS if broker != self.cut_off)
             with open(self.folder / "tool.log", "ab") as log:
                 self.client = subprocess.Popen(
                     [*self.java, str(HERE / "KafkaTool.java"), servers],
@@ -211,6 +220,10 @@ class ApacheKafka(Target):
 
     def kill(self) -> None:
         self.down()
+        self.stop_tool()
+
+    def stop_tool(self) -> None:
         if self.client:
             self.client.kill()
             self.client.wait()
+            self.client = None

@@ -1,19 +1,17 @@
-"""Routes messages to three brokers of Apache Kafka while they throttle, stall, grow and die.
+"""Routes messages to three brokers of Apache Kafka while they throttle, stall, grow, die and lose the controller.
 
     python3 tests/endpoints/kafka.py ROOST [PART…]
 
 Kafka's own consumer must then find each message once, in its device's order, and in the partition that Java's producer
-chooses for its key. It needs a JDK and Maven.
+chooses for its key. It needs a JDK and Maven. KAFKA_VERSION chooses another release of Kafka.
 """
 
 import argparse
 import base64
-import hmac
 import http.client
 import json
-import os
+import math
 import ssl
-import subprocess
 import sys
 import tempfile
 import threading
@@ -23,11 +21,11 @@ from collections import Counter
 from contextlib import contextmanager
 from itertools import groupby
 from pathlib import Path
-from urllib.parse import quote
 
 sys.dont_write_bytecode = True
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "chaos/targets"))
-from apache_kafka import ApacheKafka  # noqa: E402
+sys.path[:0] = [str(Path(__file__).resolve().parents[2] / folder) for folder in ("chaos/targets", "tests/tests/python")]
+from dev_cluster import DevCluster, token  # noqa: E402
+from kafka_relay import RelayedKafka  # noqa: E402
 from server import PASSWORD, USER, WRONG  # noqa: E402
 
 DEVICES = [f"pump-{number}" for number in range(12)]
@@ -42,23 +40,15 @@ def until(what, condition):
         time.sleep(0.2)
 
 
-class Hub:
+class Hub(DevCluster):
     """One node, so that no failover of the hub excuses a duplicate."""
 
     def __init__(self, binary, folder, address):
-        self.binary, self.folder, self.address = binary, folder, address
-        command = [binary, "dev", "--nodes", "1", "--partitions", "4", "--first-address", address]
-        with open(folder.with_suffix(".log"), "wb") as log:
-            command += ["--data", folder, "--until-stdin-closes"]
-            self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=log, stderr=log)
-        until("the hub serves", lambda: (folder / "dev.json").exists() or self.process.poll() is not None)
-        assert self.process.poll() is None, folder.with_suffix(".log").read_text()
-        manifest = json.loads((folder / "dev.json").read_text())
-        self.trust = ssl.create_default_context(cafile=manifest["ca"])
-        key = manifest["connection_strings"]["iothubowner"].split("SharedAccessKey=")[1]
-        scope, expiry = quote(manifest["hostname"], safe=""), int(time.time()) + 86_400
-        signature = base64.b64encode(hmac.digest(base64.b64decode(key), f"{scope}\n{expiry}".encode(), "sha256"))
-        self.token = f"SharedAccessSignature sr={scope}&sig={quote(signature, safe='')}&se={expiry}&skn=iothubowner"
+        super().__init__(binary, folder, "--nodes", "1", "--partitions", "4", "--first-address", address)
+        self.address = address
+        self.trust = ssl.create_default_context(cafile=self.ca)
+        owner = dict(field.split("=", 1) for field in self.owner.split(";"))
+        self.token = token(owner["HostName"], owner["SharedAccessKey"], "iothubowner", seconds=86_400)
         for device in DEVICES:
             self.call("PUT", f"/devices/{device}", {"deviceId": device})
 
@@ -72,11 +62,6 @@ class Hub:
         assert response.status < 300, f"{method} {path}: {response.status} {content}"
         return content and json.loads(content)
 
-    def roost(self, *words):
-        environment = {name: value for name, value in os.environ.items() if not name.startswith("ROOST_")}
-        command = [self.binary, *words, "--data", self.folder]
-        return subprocess.run(command, env=environment, capture_output=True, text=True)
-
     def route_to(self, endpoint):
         """Replaces the routing by one route, of all telemetry from now on."""
         routes = [{"name": "all", "endpointNames": [endpoint["name"]]}]
@@ -87,10 +72,6 @@ class Hub:
 
     def total(self, field):
         return sum(partition[field] for partition in self.health()["partitions"])
-
-    def stop(self):
-        self.process.stdin.close()
-        self.process.wait()
 
 
 class Route:
@@ -157,7 +138,7 @@ class Route:
     def verify(self, *partition_counts):
         """Compares the topic with what was sent. The topic has had these numbers of partitions, in this order."""
         self.until_delivered()
-        records = self.kafka.read(self.topic)
+        records = [one for one in self.kafka.read(self.topic) if one["device"] != "java"]
         found = [(one["device"], one["partition"], json.loads(one["body"])["n"]) for one in records]
         counts = Counter((device, number) for device, _, number in found)
         expected = {(device, n) for device, count in self.sent.items() for n in range(count)} - self.too_large
@@ -198,14 +179,14 @@ def mistakes(hub, kafka):
         ({"username": "stranger"}, "right", "Write"),
     ]:
         hub.route_to(right | change)
-        done = hub.roost("endpoint", "test", "tested", "--json")
+        done = hub.command("endpoint", "test", "tested", "--json")
         print(f"  {done.stderr.strip()}")
         assert done.returncode == 1 and words in done.stderr, change
         failed = [check["step"] for check in json.loads(done.stdout)["checks"] if check["outcome"] == "failed"]
         assert step in (None, failed[0]), failed
     hub.route_to(right)
     for options, count in [([], 0), (["--send"], 1)]:
-        done = hub.roost("endpoint", "test", "tested", *options)
+        done = hub.command("endpoint", "test", "tested", *options)
         assert done.returncode == 0, done.stdout + done.stderr
         assert len(kafka.read("tested")) == count
     print(done.stdout)
@@ -284,7 +265,64 @@ def kills(hub, kafka):
     route.verify(3)
 
 
-PARTS = {part.__name__: part for part in [mistakes, rights, sizes, quota, partitions, stall, kills]}
+def isolation(hub, kafka):
+    """A leader, the only broker in the URL, loses the controller. The route moves on no later than Java's producer."""
+    route = Route(hub, kafka, "isolation", partitions=1, topic_settings="message.timestamp.type=LogAppendTime")
+    kafka.topic("strict 1 min.insync.replicas=3")
+    leader = int(route.leader())
+    endpoint = kafka.endpoint() | {"name": "isolation", "url": f"kafkas://{kafka.address(leader, 'SCRAM')}"}
+    hub.route_to(endpoint | {"topic": "isolation"})
+    kafka.tool(f"produce isolation {kafka.address(leader, 'INTERNAL')}")
+    until("Java's producer sends", lambda: kafka.tool("produced isolation"))
+    observer = kafka.address(leader % 3 + 1, "INTERNAL")
+    try:
+        with route.traffic():
+            kafka.cut_off = leader
+            kafka.wait_for(lambda: kafka.tool(f"brokers {observer}") == 2)
+            elected_at = time.time()
+        # Java's producer asks a random broker after each timeout, so it may take any time.
+        while kafka.tool("produced isolation") < elected_at * 1000 and time.time() < elected_at + HANG_SECONDS:
+            time.sleep(0.2)
+        kafka.stop_tool()
+        route.verify(1)
+        compare_with_java(kafka.read("isolation"))
+        check_new_endpoints(hub, kafka, endpoint)
+    finally:
+        kafka.cut_off = None
+    kafka.until_in_sync("isolation")
+
+
+def compare_with_java(records):
+    """Compares how long after the former leader's last record each sender has reached the new leader."""
+    former_epoch = records[0]["leaderEpoch"]
+    end = max(one["timestamp"] for one in records if one["leaderEpoch"] == former_epoch)
+    later = [one for one in records if one["leaderEpoch"] > former_epoch]
+    delays = {one["device"]: (one["timestamp"] - end) / 1000 for one in reversed(later)}
+    slowest, java = max(delays[device] for device in DEVICES), delays.get("java", math.inf)
+    print(f"  all devices reached the new leader after {slowest:.1f} s, and Java's producer after {java:.1f} s")
+    assert slowest <= java
+
+
+def check_new_endpoints(hub, kafka, endpoint):
+    """Tests endpoints whose URL has only the broker that is cut off."""
+    for topic in ("recent", "absent"):
+        kafka.tool(f"allow {USER} {topic}")
+    kafka.tool(f"allow {USER} strict DESCRIBE_CONFIGS")
+    kafka.tool("topic recent 1")
+    kafka.wait_for(lambda: kafka.tool("in-sync recent") == 2)
+    for topic, status, words in [
+        ("isolation", 0, "has outdated metadata"),
+        ("recent", 0, "accepted the test message"),
+        ("absent", 1, "does not exist"),
+        ("strict", 1, "min.insync.replicas is 3"),
+    ]:
+        hub.route_to(endpoint | {"topic": topic})
+        done = hub.command("endpoint", "test", endpoint["name"], "--send")
+        print(done.stdout)
+        assert done.returncode == status and words in done.stdout, topic
+
+
+PARTS = {part.__name__: part for part in [mistakes, rights, sizes, quota, partitions, stall, kills, isolation]}
 
 
 def run(hub, kafka, names):
@@ -311,13 +349,13 @@ def main():
         parser.error(f"there is no part {unknown.pop()}")
     with tempfile.TemporaryDirectory(prefix="roost-kafka-") as folder:
         hub = Hub(arguments.roost.resolve(), Path(folder) / "hub", arguments.address)
-        kafka = ApacheKafka(Path(folder), arguments.address, hub.folder)
+        kafka = RelayedKafka(Path(folder), arguments.address, hub.folder)
         try:
             kafka.begin()
             failed = run(hub, kafka, arguments.parts or PARTS)
         finally:
             kafka.kill()
-            hub.stop()
+            hub.close()
     if failed:
         sys.exit(f"failed: {', '.join(failed)}")
 
