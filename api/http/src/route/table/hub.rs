@@ -34,7 +34,7 @@ routes! {
     GET    "/admin/backup/hub"                         ManageHub      => backup::hub
         {extension, at_standby, audit("back up settings"), bounds(NoBody, Unthrottled, NoGrowth)},
     GET    "/admin/backup/record"                      ManageHub      => backup::record
-        ["lineage", "origin"] {extension, at_standby, audit("back up settings"), bounds(NoBody, Unthrottled, NoGrowth)},
+        ["lineage" "origin"] {extension, at_standby, audit("back up settings"), bounds(NoBody, Unthrottled, NoGrowth)},
     POST   "/admin/backup/hold"                        ManageHub      => backup::hold
         ["id" "seconds"] {extension, at_standby, audit("hold files for a backup"), bounds(Buffered, Unthrottled, NoGrowth)},
     GET    "/admin/backup/partitions/{p}/files"        ManageHub      => backup::files
