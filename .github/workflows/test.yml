@@ -25,9 +25,17 @@ jobs:
       image: rust:1-bookworm
       # The fault tests create network namespaces and mount file systems.
       options: --init --privileged --shm-size=1g
+      volumes:
+        - /usr/local/lib/android:/unused/android
+        - /usr/local/.ghcup:/unused/ghcup
+        - /usr/share/dotnet:/unused/dotnet
     env:
       ROOST_CACHE: /var/cache/roost
     steps:
+      # The standard runner of a private repository has less free space than the tests need.
+      - name: Delete the standard runner's unused SDKs
+        if: ${{ !vars.RUNNER && runner.environment == 'github-hosted' }}
+        run: find /unused -mindepth 2 -delete
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
