@@ -12,7 +12,6 @@ use roost_model::{Action, Actions, ErrorCode, HubName, KeyFingerprint, Level, Ti
 
 use crate::error::Error;
 use crate::id::check_scope;
-use crate::site::Presence;
 
 /// The default name of the first hub that `roost dev` creates.
 const DEVELOPMENT_NAME: &str = "roost.local";
@@ -138,11 +137,6 @@ impl Settings {
             .iter()
             .map(|link| HubRef::Linked(link.hub.clone()));
         std::iter::once(HubRef::Own).chain(linked).collect()
-    }
-
-    /// Returns whether a hub is still linked, and was not deleted.
-    pub(crate) fn has_hub(&self, own_hub: &Edge, hub: &HubRef) -> bool {
-        self.presence(own_hub, hub) != Presence::Removed
     }
 
     /// Returns the edge of a hub. Fails with 400208 if the hub is not linked, or with an error of [`Link::open`].

@@ -23,6 +23,11 @@ pub(crate) enum Presence {
 }
 
 impl Settings {
+    /// Returns whether a hub is still linked, and was not deleted.
+    pub(crate) fn has_hub(&self, own_hub: &Edge, hub: &HubRef) -> bool {
+        self.presence(own_hub, hub) != Presence::Removed
+    }
+
     pub(crate) fn presence(&self, own_hub: &Edge, hub: &HubRef) -> Presence {
         let HubRef::Linked(name) = hub else {
             return Presence::Present;
