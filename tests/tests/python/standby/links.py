@@ -38,7 +38,7 @@ def register(site, device):
 
 
 def check_refused(site, device):
-    assert f"{LINKED} is missing" in start_registration(site, device, 503)["message"]
+    equal(start_registration(site, device, 503)["errorCode"], 503001)
     site.rest("GET", f"/devices/{device}", status=404)
 
 
