@@ -158,9 +158,9 @@ class Site:
         server.start()
         return server
 
-    def create_endpoint(self, *urls):
+    def create_endpoint(self, *urls, name="on-call"):
         login = ["--username", USER, "--password", PASSWORD, "--ca-certificate", self.cluster.ca]
-        self.run("endpoint", "create", "alertmanager", "on-call", "--url", ",".join(urls), *login)
+        self.run("endpoint", "create", "alertmanager", name, "--url", ",".join(urls), *login)
 
     def add_room(self, device, site="north"):
         self.hub.call("PUT", f"/devices/{device}", {})
@@ -335,6 +335,20 @@ def restart(site):
     site.clear_last_alarm()
 
 
+def shared(site):
+    server = site.start(GroupingAlertmanager)
+    for device in ["stays", ROOMS[0]]:
+        site.create_endpoint(server.url(), name=device)
+        site.run("route", "create", device, "--endpoint", device, "--condition", f"deviceId = '{device}'")
+        site.add_room(device)
+        site.report(device, 9)
+        site.pager.await_alert("firing", device)
+    server.stop()
+    server.start()
+    site.report(ROOMS[0], 5)
+    site.pager.await_resolved_while_others_fire(ROOMS[0])
+
+
 def instances(site):
     first, second = site.start(GroupingAlertmanager), site.start(GroupingAlertmanager)
     link = Forwarder((site.address, 0), (second.host, second.port))
@@ -412,7 +426,8 @@ def failover(site, pair):
 
 def main():
     binary, folder, address, story = sys.argv[1:]
-    stories = {"outage": (outage, 1), "restart": (restart, 1), "cluster": (cluster, 3), "instances": (instances, 3)}
+    stories = {"outage": (outage, 1), "restart": (restart, 1), "shared": (shared, 1)}
+    stories |= {"cluster": (cluster, 3), "instances": (instances, 3)}
     with contextlib.ExitStack() as stack:
         if story == "failover":
             pair = stack.enter_context(two_sites(binary, folder, address))

@@ -1,6 +1,6 @@
 //! A route worker's progress in repeating alarms to an Alertmanager.
 
-use roost_model::routing::EndpointType;
+use roost_model::routing::{EndpointType, HubRouting};
 use roost_model::{SequenceNumber, Timestamp};
 use tokio::time::Instant;
 
@@ -14,6 +14,8 @@ pub(super) struct AlertState {
     /// The earliest time at which cleared alarms are sent again.
     pub(super) resolve_at: Instant,
     pub(super) outage: Option<Outage>,
+    /// Whether another endpoint sends to one of the instances, so that a group may have alerts of both.
+    pub(super) shares_instance: bool,
 }
 
 /// The next step of a round.
@@ -33,9 +35,15 @@ pub(super) struct Outage {
 }
 
 impl AlertState {
-    pub(super) fn new(destination: &Destination) -> Self {
+    pub(super) fn new(destination: &Destination, routing: &HubRouting) -> Self {
         let repeats_alarms = destination.endpoint_type() == EndpointType::Alertmanager
             && destination.endpoint.is_paused != Some(true);
+        let own = &destination.endpoint;
+        let shares_instance = routing.document.endpoints.all().any(|(kind, other)| {
+            kind == EndpointType::Alertmanager
+                && other.name != own.name
+                && !other.servers().is_disjoint(&own.servers())
+        });
         let now = Instant::now();
         Self {
             due_at: repeats_alarms.then_some(now),
@@ -43,6 +51,7 @@ impl AlertState {
             step: Step::Start,
             resolve_at: now,
             outage: None,
+            shares_instance,
         }
     }
 }

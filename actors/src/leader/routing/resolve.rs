@@ -26,7 +26,13 @@ const LONG_WAIT: Duration = Duration::from_secs(120);
 impl RouteWorker {
     /// Sends the cleared alarms that are due, to the instances that may have them.
     pub(super) async fn resolve_alerts(&mut self) -> Result<(), Failure> {
-        let candidates = self.control.coverage.lock().complete_instances();
+        let mut candidates = self.control.coverage.lock().complete_instances();
+        // Other endpoints and older nodes are not asked, so wait for their next regular round.
+        if self.alerts.shares_instance || self.leadership.context.meta_state().level < Level::V0_6 {
+            for since in &mut candidates {
+                since.take_if(|since| since.elapsed() <= ROUND_INTERVAL + RECOVERY_INTERVAL);
+            }
+        }
         let is_due = !self.control.cleared.lock().due_for(&candidates).is_empty();
         if is_due {
             let ages = candidates
@@ -93,10 +99,9 @@ impl RouteWorker {
 /// Returns, for each instance, whether all other partitions confirm that it has their open alarms.
 async fn confirm_rounds(leadership: &Leadership, request: ConfirmAlertRound) -> Vec<bool> {
     let context = &leadership.context;
+    let mut confirmed = vec![true; request.max_ages.len()];
     if context.meta_state().level < Level::V0_6 {
-        // Older nodes cannot be asked, so wait for their next regular round.
-        let wait = Some(ROUND_INTERVAL + RECOVERY_INTERVAL);
-        return request.max_ages.iter().map(|age| *age > wait).collect();
+        return confirmed;
     }
     let mut calls = Vec::new();
     for partition in (0..context.partition_count()).map(PartitionId) {
@@ -109,7 +114,6 @@ async fn confirm_rounds(leadership: &Leadership, request: ConfirmAlertRound) -> 
             ));
         }
     }
-    let mut confirmed = vec![true; request.max_ages.len()];
     for answer in join_all(calls).await {
         let answer = answer.unwrap_or_default();
         for (index, is_confirmed) in confirmed.iter_mut().enumerate() {

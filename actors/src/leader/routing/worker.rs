@@ -107,7 +107,7 @@ impl RouteWorker {
         Self {
             selector: Arc::new(Selector::new(&routing.document, endpoint, hub.short())),
             metrics: RouteWorkerMetrics::new(hub.as_str(), endpoint, destination.partition),
-            alerts: AlertState::new(&destination),
+            alerts: AlertState::new(&destination, routing),
             confinement,
             has_short_ids: routing.has_short_ids(endpoint),
             legacy_format: (!routing.has_plain_format(endpoint))

@@ -45,3 +45,9 @@ async fn an_instance_that_fails_delays_no_other_and_catches_up() {
 async fn a_failover_to_a_standby_resolves_only_the_cleared_alarms() {
     run_story("failover", "127.0.83.131").await;
 }
+
+#[tokio::test]
+#[ignore = "waits for the minute between two rounds; `make test-endpoints` runs it"]
+async fn an_endpoint_resolves_no_group_with_an_open_alarm_of_another() {
+    run_story("shared", "127.0.83.16").await;
+}
