@@ -75,10 +75,12 @@ impl LedPartitions {
 
     async fn follow_role(self: Arc<Self>, context: Arc<Context>, handle: PartitionHandle) {
         let mut role = handle.role();
+        let started_at = tokio::time::Instant::now();
         loop {
             let current = *role.borrow_and_update();
             let lead = async {
                 if let Role::Leader { term } = current {
+                    site::coordinator::confirm_role_after_start(&context, started_at).await;
                     self.lead(&context, &handle, term).await;
                 }
                 std::future::pending::<()>().await;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use roost_model::document::{SiteRecord, SiteRole};
 use roost_partition::SiteMode;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::ask::site::Peer;
 use crate::leader::Leadership;
@@ -19,6 +19,24 @@ const ROLE_INTERVAL: Duration = Duration::from_millis(50);
 /// How soon a former primary that returns learns that it must stop.
 const EXCHANGE_INTERVAL: Duration = Duration::from_secs(1);
 const ADVANCE_INTERVAL: Duration = Duration::from_secs(5);
+/// A leader that is elected this soon after its replica has started may belong to a site that was down as a whole.
+const START_PERIOD: Duration = Duration::from_secs(30);
+/// How long such a leader waits for the other site.
+const START_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Demotes a returning primary before it serves, if the other site was promoted meanwhile and answers in time.
+pub(crate) async fn confirm_role_after_start(context: &Context, started_at: Instant) {
+    let site = context.hub.site();
+    if site.role == SiteRole::Primary
+        && started_at.elapsed() < START_PERIOD
+        && let Ok(peer) = Peer::of(context, &site)
+        && let Ok(Ok(summary)) = timeout(START_TIMEOUT, Box::pin(peer.exchange())).await
+    {
+        while Box::pin(context.observe_peer(&summary)).await.is_err() {
+            sleep(ROLE_INTERVAL).await;
+        }
+    }
+}
 
 /// Leader task, whether or not the leader serves clients. Never returns.
 pub(crate) async fn coordinate_site(leadership: Leadership) {
