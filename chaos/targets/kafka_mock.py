@@ -60,7 +60,7 @@ class Behaviour:
     lacks_replicas: bool = False
     # This many requests are stored, and their connections closed.
     lost_responses: int = 0
-    # The producers known so far get OUT_OF_ORDER_SEQUENCE_NUMBER, as after an unclean election.
+    # From the next batch on, the producers known by then get OUT_OF_ORDER_SEQUENCE_NUMBER, as after data loss.
     forgets_producers: bool = False
     # The cluster has another id, and takes each batch of the producers known so far for another producer's duplicate.
     is_rebuilt: bool = False
@@ -155,8 +155,6 @@ class Cluster:
                 self.rdkafka.rd_kafka_mock_partition_set_leader(self.mock, b"events", partition, leader)
         if changes.get("cut_off"):
             self.old_metadata = dict(self.metadata)
-        if changes.get("forgets_producers"):
-            self.batches = {key: deque([(-2, 1)]) for key in self.batches}
         if changes.get("is_rebuilt"):
             self.reused_ids = {producer for producer, _ in self.batches}
         self.tls.verify_mode = ssl.CERT_REQUIRED if self.behaviour.requires_certificate else ssl.CERT_NONE
@@ -304,6 +302,10 @@ class Connection:
             return UNKNOWN_ERROR
         producer, _epoch, first, count = struct.unpack_from(">qhii", batch, 43)
         known = self.cluster.batches.setdefault((producer, partition), deque(maxlen=5))
+        if behaviour.forgets_producers:
+            behaviour.forgets_producers = False
+            self.cluster.batches = {key: deque([(-2, 1)]) for key in self.cluster.batches}
+            return OUT_OF_ORDER
         if (first, count) in known or producer in self.cluster.reused_ids:
             counts.duplicates += 1
             return 0
