@@ -53,5 +53,5 @@ pub use reply::Reply;
 pub use service::with_configured_aliases;
 pub use service::with_webhook;
 #[doc(hidden)]
-pub use site::missing_linked_hubs;
+pub use site::{linked_standbys, missing_linked_hubs};
 pub use webhook::Webhook;

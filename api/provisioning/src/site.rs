@@ -55,25 +55,32 @@ impl Settings {
 
 impl Link {
     fn presence(&self, own_hub: &Edge) -> Presence {
-        let found = own_hub.named(&self.hub);
-        if !found.is_err_and(|refusal| refusal.code() == ErrorCode::IotHubNotFound) {
-            return Presence::Present;
-        }
+        let if_local = match own_hub.named(&self.hub) {
+            Err(refusal) if refusal.code() == ErrorCode::IotHubNotFound => Presence::Removed,
+            Ok(named) if self.may_be_unrelated(own_hub, &named) => Presence::Present,
+            _ => return Presence::Present,
+        };
         // Until the first failover, every link was made in the primary's cluster. This covers deletions below level 9.
         let site = own_hub.unit().site();
         if site.epoch == 0 && site.role.is_primary() {
-            return Presence::Removed;
+            return if_local;
         }
         match own_hub.client().document::<DeletedHubs>("") {
-            Ok(Some((deleted, _))) if deleted.contains(&self.hub) => Presence::Removed,
+            Ok(Some((deleted, _))) if deleted.contains(&self.hub, self.key) => if_local,
             _ => Presence::Missing,
         }
     }
 
-    /// Returns whether the hub with the linked name is no copy of the linked one, such as a new cluster's first hub.
-    fn names_unrelated_hub(&self, own_hub: &Edge) -> bool {
-        let has_one_site = |hub: Edge| hub.unit().site().peer.is_none();
-        own_hub.named(&self.hub).is_ok_and(has_one_site) && self.open(own_hub).is_err()
+    /// Returns whether `named` may only share the linked hub's name: it has no other site, and refuses the link. At a
+    /// primary in the cluster that created it, such a refusal is taken for a revoked key instead.
+    fn may_be_unrelated(&self, own_hub: &Edge, named: &Edge) -> bool {
+        if self.open(own_hub).is_ok() || named.unit().site().peer.is_some() {
+            return false;
+        }
+        let meta = own_hub.unit().cluster().meta_state();
+        let lineage = meta.hub_lineage(own_hub.unit().id());
+        let origin = lineage.and_then(|lineage| lineage.ids().last());
+        !own_hub.is_primary() || origin.map(|id| id.cluster) != meta.cluster
     }
 }
 
@@ -92,12 +99,22 @@ impl Registration {
 /// Returns the names of the linked hubs that this site lacks, so that their devices cannot register here.
 #[doc(hidden)]
 pub fn missing_linked_hubs(edge: &Edge) -> Vec<String> {
-    let Ok(Some((settings, _))) = edge.client().document::<Settings>("") else {
-        return Vec::new();
-    };
-    let missing = settings.links.into_iter().filter(|link| {
-        link.presence(edge) == Presence::Missing
-            || (!edge.is_primary() && link.names_unrelated_hub(edge))
-    });
+    let missing = links(edge)
+        .into_iter()
+        .filter(|link| link.presence(edge) == Presence::Missing);
     missing.map(|link| link.hub).collect()
+}
+
+/// Returns the linked hubs of which this site has a copy, but is not the primary.
+#[doc(hidden)]
+pub fn linked_standbys(edge: &Edge) -> Vec<Edge> {
+    let linked = links(edge)
+        .into_iter()
+        .filter_map(|link| link.open(edge).ok());
+    linked.filter(|hub| !hub.is_primary()).collect()
+}
+
+fn links(edge: &Edge) -> Vec<Link> {
+    let stored = edge.client().document::<Settings>("").ok().flatten();
+    stored.map_or_else(Vec::new, |(settings, _)| settings.links)
 }

@@ -51,6 +51,15 @@ pub(super) fn site_warnings(edge: &Edge) -> Vec<String> {
              too, or run `roost provisioning unlink {name}` at the primary"
         ));
     }
+    if edge.is_primary() {
+        for linked in roost_provisioning::linked_standbys(edge) {
+            let name = linked.hub();
+            warnings.push(format!(
+                "this site is not the primary of the linked hub {name}, so its devices cannot register: run \
+                 `roost standby promote {name}` here"
+            ));
+        }
+    }
     warnings
 }
 

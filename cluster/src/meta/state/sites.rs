@@ -248,29 +248,34 @@ impl MetaState {
         Ok(())
     }
 
-    /// Records the names of a hub that is about to be deleted, in every hub that may have a link to it. Deleting a copy
-    /// that is not the primary does not count, because the hub still exists at the other site.
+    /// Records a hub that is about to be deleted, in every hub that may have a link to it. Deleting a standby does not
+    /// count, nor does deleting a trial restore at the linking hub's standby: the hub still exists at the other site.
     pub(super) fn record_deletion(&mut self, hub: HubId) {
         let Some(record) = self.units.get(&hub).filter(|_| self.level >= Level::V0_6) else {
             return;
         };
-        let is_deleted = self.site_role(hub).is_primary();
-        for documents in self.documents.values_mut() {
-            if documents
-                .of_kind(DocumentKind::ProvisioningSettings)
-                .next()
-                .is_none()
-            {
+        let policies = record.settings.policies.values();
+        let keys =
+            Vec::from_iter(policies.flat_map(|policy| policy.keys().map(|key| key.fingerprint())));
+        let was_created_here = !record.initial.is_empty();
+        let provisioning = DocumentKey {
+            kind: DocumentKind::ProvisioningSettings,
+            id: String::new(),
+        };
+        for linking in self.units.keys().copied() {
+            if self.document(linking, &provisioning).is_none() {
                 continue;
             }
-            let stored = documents.get(&DocumentKey::of::<DeletedHubs>(""));
-            let mut names = stored
+            let is_deleted = self.site_role(hub).is_primary()
+                && (was_created_here || self.site_role(linking).is_primary());
+            let stored = self.document(linking, &DocumentKey::of::<DeletedHubs>(""));
+            let mut deleted = stored
                 .and_then(|stored| stored.read::<DeletedHubs>().ok())
                 .unwrap_or_default();
             for name in record.settings.hosts() {
-                names.set(name, is_deleted);
+                deleted.set(name, &keys, is_deleted);
             }
-            Arc::make_mut(documents).set(&names);
+            Arc::make_mut(self.documents.entry(linking).or_default()).set(&deleted);
         }
     }
 

@@ -1,30 +1,35 @@
-//! The names of the hubs that were deleted in this cluster.
+//! The hubs that were deleted in this cluster.
 
 use bincode::{Decode, Encode};
 
 use super::{Document, DocumentKind, InvalidDocument};
-use crate::HubName;
+use crate::{HubName, KeyFingerprint};
 
-/// The number of names that are kept. The oldest are dropped first.
-const MAX_NAMES: usize = 256;
+/// The number of entries that are kept. The oldest are dropped first.
+const MAX_ENTRIES: usize = 1024;
 
 /// Lets a hub that uses provisioning tell a deleted linked hub from one that exists only at its other site. Backups omit
 /// this document, and a standby does not copy it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
-pub struct DeletedHubs(Vec<HubName>);
+pub struct DeletedHubs(Vec<(HubName, KeyFingerprint)>);
 
 impl DeletedHubs {
-    pub fn contains(&self, name: &str) -> bool {
-        self.0.iter().any(|deleted| deleted.matches(name))
+    /// Returns whether a deleted hub had this name and a policy with this key. Unrelated hubs can have the same name.
+    pub fn contains(&self, name: &str, key: KeyFingerprint) -> bool {
+        self.0
+            .iter()
+            .any(|(host, known)| host.matches(name) && *known == key)
     }
 
-    /// Adds a name or alias, or removes it.
-    pub fn set(&mut self, name: &HubName, is_deleted: bool) {
-        self.0.retain(|other| other != name);
-        self.0.extend(is_deleted.then(|| name.clone()));
-        if self.0.len() > MAX_NAMES {
-            self.0.remove(0);
+    /// Adds a name or alias with the keys of its hub's policies, or removes them.
+    pub fn set(&mut self, name: &HubName, keys: &[KeyFingerprint], is_deleted: bool) {
+        self.0
+            .retain(|(host, key)| host != name || !keys.contains(key));
+        if is_deleted {
+            self.0.extend(keys.iter().map(|key| (name.clone(), *key)));
         }
+        let excess = self.0.len().saturating_sub(MAX_ENTRIES);
+        self.0.drain(..excess);
     }
 }
 

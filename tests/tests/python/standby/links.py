@@ -71,6 +71,10 @@ def linked_hub_only_at_home(pair):
             check_refused(away, "stolen")
             assert not register(away, "own")
         assert not any(register(away, f"new-{number}") for number in range(4))
+        print("another hub of that name is not the linked one, and neither is its deletion")
+        for command in (["create", LINKED, "--partitions", "1"], ["delete", LINKED, "--yes"]):
+            away.run("hub", *command)
+            check_refused(away, "stolen")
         equal(away.rest("GET", "/registrations/stolen")["assignedHub"], LINKED)
 
     yield check_away

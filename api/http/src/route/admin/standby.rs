@@ -1,6 +1,8 @@
 //! `/admin/hubs/{name}/standby`: the operator checks a hub's pair of sites, and fails over.
 
+use futures::future::{BoxFuture, join_all};
 use roost_admin::standby::{PeerChange, Promotion, StandbyStatus};
+use roost_edge::Edge;
 
 use super::hubs::select_hub_from_path;
 use crate::audit::Record;
@@ -17,7 +19,13 @@ pub(crate) async fn get(mut call: Call) -> HandlerResult {
     let checks_endpoints = call.query.flag("endpoints")?;
     let hub = call.hub().clone();
     let read = Box::pin(async move { hub.standby_status(checks_endpoints).await });
-    let status = call.on_cluster(|_| read).await?.map_err(to_api_error)?;
+    let mut status = call.on_cluster(|_| read).await?.map_err(to_api_error)?;
+    if !call.edge().is_primary() {
+        let linked = roost_provisioning::linked_standbys(call.edge());
+        let checks = join_all(linked.into_iter().map(linked_standby_warning));
+        let warnings = call.on_cluster(|_| checks).await?;
+        status.warnings.extend(warnings.into_iter().flatten());
+    }
     respond_with_status(&call, status)
 }
 
@@ -66,6 +74,20 @@ pub(crate) async fn delete(mut call: Call) -> HandlerResult {
     let remove = Box::pin(async move { hub.remove_standby().await });
     call.on_cluster(|_| remove).await?.map_err(to_api_error)?;
     respond::no_content()
+}
+
+/// Returns a warning if a linked hub could not follow its linking hub to this site.
+fn linked_standby_warning(linked: Edge) -> BoxFuture<'static, Option<String>> {
+    Box::pin(async move {
+        let status = linked.client().standby_status(false).await;
+        if status.is_ok_and(|status| status.obstacles.is_empty()) {
+            return None;
+        }
+        let name = linked.hub();
+        Some(format!(
+            "the linked hub {name} cannot fail over to this site: see `roost standby status {name}`"
+        ))
+    })
 }
 
 fn respond_with_status(call: &Call, mut status: StandbyStatus) -> HandlerResult {

@@ -385,13 +385,17 @@ fn only_the_deletion_of_a_primary_at_level_9_is_recorded() {
         state
             .change_document(HubId(0), key, Some(vec![1_u8].into()), None)
             .unwrap();
+        let own_key = state.units[&HUB].settings.policies["owner"]
+            .primary
+            .fingerprint();
+        let other_key = new_cluster_key().primary.fingerprint();
         propose(&mut state, MetaCommand::DeleteUnit(HUB)).unwrap();
         let stored = state.document(HubId(0), &DocumentKey::of::<DeletedHubs>(""));
-        let names = stored.map(|stored| stored.read::<DeletedHubs>().unwrap());
-        assert_eq!(
-            names.unwrap_or_default().contains("hub1.local"),
-            is_recorded
-        );
+        let deleted = stored
+            .map(|stored| stored.read::<DeletedHubs>().unwrap())
+            .unwrap_or_default();
+        assert_eq!(deleted.contains("hub1.local", own_key), is_recorded);
+        assert!(!deleted.contains("hub1.local", other_key));
     }
 }
 
