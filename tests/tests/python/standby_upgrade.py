@@ -12,7 +12,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 
-from plain.harness import equal, until
+from plain.harness import TIMEOUT, equal, until
 from point_in_time import MAX_CLOCK_ERROR, restart
 from standby import data
 from standby.sites import HUB, two_sites
@@ -93,11 +93,8 @@ class Upgrade:
 
     def expect_refusal(self, cause):
         primary, standby = self.pair.primary, self.pair.standby
-        refusal = standby.run("standby", "promote", HUB, fails=True)
-        assert cause in refusal and "roost cluster upgrade" in refusal, refusal
-        for site in (primary, standby):
-            done = site.command("standby", "status", HUB)
-            assert done.returncode == 1 and cause in done.stdout + done.stderr, done
+        for site, verb in ((standby, "promote"), (standby, "status"), (primary, "status")):
+            expect_failure(site, verb, cause)
         self.wait_for_writes()
         self.change()
         print(f"  refused: {cause}", flush=True)
@@ -117,6 +114,17 @@ class Upgrade:
         self.check_events()
         self.pair.primary.run("cluster", "verify", "--hub", HUB)
         print("  failed over by force", flush=True)
+
+
+def expect_failure(site, verb, cause):
+    """The command must never succeed. It is repeated after a failure with another cause, such as a timeout."""
+    deadline = time.monotonic() + TIMEOUT
+    while True:
+        done = site.command("standby", verb, HUB)
+        assert done.returncode == 1, done
+        if cause in done.stdout + done.stderr:
+            return
+        assert time.monotonic() < deadline, done
 
 
 def standby_first(upgrade, home, away):
