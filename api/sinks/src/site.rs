@@ -85,8 +85,9 @@ impl SiteClients {
             let mut reason = describe_refusal(response).await;
             if is_unauthorized {
                 reason.push_str(
-                    " (the standby was removed, or both keys of the policy `standby` were replaced: copy the hub \
-                     again with `roost standby create --discard`)",
+                    " (check that the address is the other site's, and that `access.service_policies` and the IP filter \
+                     admit the policy `standby` from this site. If the standby was removed, or both keys of that policy \
+                     were replaced, copy the hub again with `roost standby create --discard`)",
                 );
             }
             return Err(SiteFailure {

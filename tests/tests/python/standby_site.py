@@ -296,6 +296,11 @@ def the_keys_of_the_sites_policy_are_replaced_only_one_at_a_time(pair):
     home.rest("PUT", path, {"rights": before["rights"], "primaryKey": KEY, "secondaryKey": WRONG_KEY}, status=400)
     equal(home.rest("GET", path), before)
 
+    excluded = home.command("hub", "set", "access.service_policies=iothubowner", "--force", *options_of(home))
+    home.as_owner("hub", "set", "access.service_policies=default")
+    assert excluded.returncode == 0 and "a failover would not work" in excluded.stderr, excluded
+    pair.catch_up()
+
     def regenerate(key, status=200):
         home.rest("POST", f"{path}/keys/{key}/regenerate", status=status)
 

@@ -27,6 +27,8 @@ pub(super) struct Survey {
     pub(super) has_handed_over: bool,
     /// Whether this standby lacks some of the latest writes, although there is no obstacle.
     pub(super) is_catching_up: bool,
+    /// Kept out of the findings for the other site, which compares the clocks itself.
+    clock_warning: Option<String>,
     report: Result<SiteReport, PeerError>,
 }
 
@@ -41,6 +43,7 @@ impl HubClient {
         let site = self.context.hub.current_site().await.map_err(site_error)?;
         let survey = Box::pin(self.survey_sites(&site, CATCH_UP_WAIT)).await?;
         let mut status = survey.status;
+        status.warnings.extend(survey.clock_warning);
         // A leader of release 0.5 does not report that its replay fails.
         if survey.is_catching_up && self.level() < Level::V0_6 {
             status.warnings.push(not_caught_up(CATCH_UP_WAIT));
@@ -95,9 +98,7 @@ impl HubClient {
             peer.level = report.as_ref().ok().map(|it| it.summary.level.0);
             peer.error = report.as_ref().err().map(ToString::to_string);
         }
-        if let Ok(report) = &report {
-            status.warnings.extend(clock_warning(report, now));
-        }
+        let clock_warning = report.as_ref().ok().and_then(|it| clock_warning(it, now));
         match site.role {
             SiteRole::Primary if site.peer.is_some() => {
                 if let Ok(report) = &report {
@@ -107,10 +108,16 @@ impl HubClient {
                     status.lag_milliseconds = replicated_at.map(|at| now.since(at).as_millis() as u64);
                     status.obstacles.extend(level_obstacle(self.level(), report.summary.level));
                 }
-                status.warnings.extend(self.primary_warning(site, &report).await?);
+                let obstacle = self.primary_obstacle(site, &report).await?;
+                // Release 0.5 lists it only as a warning, where scripts may look for it.
+                status.warnings.extend(obstacle.clone());
+                status.obstacles.extend(obstacle);
             }
             SiteRole::Primary | SiteRole::Promoting { .. } => {}
-            SiteRole::Standby => return self.survey_standby(site, status, report, wait).await,
+            SiteRole::Standby => {
+                let survey = self.survey_standby(site, status, report, wait).await?;
+                return Ok(Survey { clock_warning, ..survey });
+            }
             SiteRole::Demoted => {
                 let modes = context.hub.site_modes().await.map_err(site_error)?;
                 self.set_lag(&mut status, &modes);
@@ -129,6 +136,7 @@ impl HubClient {
             status,
             has_handed_over: false,
             is_catching_up: false,
+            clock_warning,
             report,
         })
     }
@@ -166,6 +174,7 @@ impl HubClient {
                 && status.obstacles.is_empty(),
             status,
             has_handed_over,
+            clock_warning: None,
             report,
         })
     }
@@ -263,12 +272,12 @@ impl HubClient {
         Some(lag)
     }
 
-    async fn primary_warning(
+    async fn primary_obstacle(
         &self,
         site: &SiteRecord,
         report: &Result<SiteReport, PeerError>,
     ) -> Result<Option<String>, HubError> {
-        let warning = match report {
+        let obstacle = match report {
             Err(PeerError::Refused(reason)) => Some(reason.clone()),
             Err(error) => Some(format!("the other site does not answer: {error}")),
             Ok(report) if report.summary.role != SiteRole::Standby => Some(format!(
@@ -277,7 +286,7 @@ impl HubClient {
             )),
             Ok(report) => self.slot_obstacle(site).await?.or(callback_problem(report)),
         };
-        Ok(warning)
+        Ok(obstacle)
     }
 
     async fn endpoint_warnings(&self) -> Vec<String> {

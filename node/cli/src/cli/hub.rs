@@ -11,6 +11,7 @@ mod relocate;
 mod rescue;
 mod set;
 mod shortening;
+mod sites;
 
 use clap::{Args, Subcommand};
 use roost::output::{Table, out, outln, pretty_json};

@@ -119,6 +119,7 @@ def a_certificate_that_the_sites_would_refuse_is_reported(pair):
     check_not_ready(pair, "unknown issuer")
     assert "unknown issuer" in away.run("standby", "promote", HUB, fails=True)
     assert away.status()["peer"]["isRefused"]
+    assert "unknown issuer" in str(home.status()["obstacles"])
     send(home, "after the new certificate")
 
     print("a renewal by a CA that the sites trust stays ready")

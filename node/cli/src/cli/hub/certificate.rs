@@ -8,8 +8,8 @@ use roost::files;
 use roost::output::{Paint, one_line, outln, pretty_json};
 use roost_admin::{HubCertificate, NewHubCertificate};
 
+use super::sites::{check_sites, has_other_site};
 use crate::cli::confirm::Confirm;
-use crate::cli::input::warn;
 use crate::service::{Received, ServiceClient, TargetArgs};
 use crate::style;
 
@@ -133,32 +133,6 @@ async fn remove_certificate(confirm: Confirm, target: &TargetArgs) -> anyhow::Re
         check_sites(&client).await;
     }
     Ok(())
-}
-
-/// Call this before the change, after which the client may no longer trust the hub.
-async fn has_other_site(client: &ServiceClient) -> bool {
-    let status = client.own_site(false).await;
-    status.is_ok_and(|status| status.peer.is_some())
-}
-
-/// Warns unless the hub's two sites accept the certificates that they present now.
-async fn check_sites(client: &ServiceClient) {
-    let (problems, error) = match client.own_site(true).await {
-        Ok(status) => {
-            let peer = status.peer.unwrap_or_default();
-            (peer.connection_problems, peer.error)
-        }
-        Err(error) => (Vec::new(), Some(error.to_string())),
-    };
-    if let Some(problem) = problems.first() {
-        warn(&format!(
-            "the hub's sites refuse new connections with this certificate, so a failover would not work: {problem}"
-        ));
-    } else if let Some(error) = error {
-        warn(&format!(
-            "cannot check that the standby accepts this certificate, so run `roost standby status` later: {error}"
-        ));
-    }
 }
 
 fn print(certificate: &HubCertificate) {

@@ -9,7 +9,7 @@ use roost_admin::storage::StorageStatus;
 use roost_model::{HubName, duration};
 use serde_json::{Map, Value};
 
-use super::{format_value, read_settings, shortening};
+use super::{format_value, read_settings, shortening, sites};
 use crate::cli::confirm::Confirm;
 use crate::cli::{ignored, input};
 use crate::service::{ServiceClient, TargetArgs};
@@ -50,6 +50,7 @@ impl SetArgs {
             self.confirm
                 .ask(&format!("Shorten the retention of {}?", client.host()))?;
         }
+        let affects_sites = changes.contains_key("access") && sites::has_other_site(&client).await;
         let query = self.force.then_some(("force", "true"));
         let response = client
             .send_json_with_query(Method::PATCH, &["admin", "hub"], query.as_slice(), &changes)
@@ -73,6 +74,9 @@ impl SetArgs {
             && let Some(warning) = retention_warning(&client, &current).await
         {
             input::warn(&warning);
+        }
+        if affects_sites {
+            sites::check_sites(&client).await;
         }
         if let Some(name) = replacement_host(&current, client.host()) {
             let uses_dev_key = target.is_development && self.target.connection_string.is_none();

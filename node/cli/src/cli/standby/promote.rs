@@ -130,7 +130,7 @@ impl PromoteArgs {
                 } else {
                     "; if the primary is lost, use --force"
                 };
-                format!("this site is not the primary (see `roost standby status {name}`{advice})")
+                format!("cannot promote this site (see `roost standby status {name}`{advice})")
             })?;
             let step = match status.role {
                 SiteRole::Primary => return Ok(status),

@@ -49,7 +49,8 @@ impl StatusArgs {
             outln!("{}", pretty_json(&status)?);
         } else {
             outln!("{}", table(&status));
-            for warning in &status.warnings {
+            let warnings = status.warnings.iter();
+            for warning in warnings.filter(|text| !status.obstacles.contains(text)) {
                 outln!("{}: {}", paint.bad("warning"), one_line(warning));
             }
         }
