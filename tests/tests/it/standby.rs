@@ -9,15 +9,25 @@ use crate::sdk::python;
 
 #[tokio::test]
 async fn a_standby_follows_and_takes_over_in_planned_and_forced_failovers() {
-    let folder = scratch("it-standby");
+    run("standby_site.py", "it-standby", "127.0.59.1").await;
+}
+
+#[tokio::test]
+#[ignore = "the other site must answer within a second; `make chaos` runs it"]
+async fn a_former_primary_that_returns_acknowledges_nothing() {
+    run("standby_return.py", "it-standby-return", "127.0.59.101").await;
+}
+
+async fn run(script: &str, name: &str, first_address: &str) {
+    let folder = scratch(name);
     let ca = folder.join("home/ca.pem");
     let binary = roost_binary().unwrap().display().to_string();
     let arguments = [
         binary,
         folder.display().to_string(),
-        "127.0.59.1".to_owned(),
+        first_address.to_owned(),
     ];
-    let output = python::run_with(&ca, "standby_site.py", &arguments).await;
+    let output = python::run_with(&ca, script, &arguments).await;
     let output = output.unwrap_or_else(|error| panic!("{error:#}"));
     assert_eq!(output.lines().last(), Some("ok"), "{output}");
 }
