@@ -122,19 +122,24 @@ fn find_chain<'a>(
     Ok((timeline, chain))
 }
 
-/// Returns the same hub's timeline of the highest epoch, if a forced failover may lie between `newest` and it. A
-/// planned failover adds only 1 to the epoch.
+/// Returns the timeline of a site that has superseded that of `newest`. A forced failover gives the hub a new id and a
+/// higher epoch. A planned one keeps the id, and a restore starts at epoch 0.
 fn find_forced_successor<'a>(
     newest: &Timeline,
     timelines: &[&'a Timeline],
 ) -> Option<&'a Timeline> {
     let lineage = newest.lineage()?;
-    let same_hub = timelines.iter().copied().filter(|other| {
-        other.lineage().map(|other| lineage.relation_to(other)) == Some(Relation::Same)
+    let forks = timelines.iter().copied().filter(|other| {
+        match other.lineage().map(|other| lineage.relation_to(other)) {
+            Some(Relation::Ancestor) => true,
+            // Both sites were promoted by force.
+            Some(Relation::CommonAncestor) => newest.site_epoch() > 0,
+            _ => false,
+        }
     });
-    same_hub
+    forks
         .max_by_key(|other| other.site_epoch())
-        .filter(|other| other.site_epoch().saturating_sub(newest.site_epoch()) > 1)
+        .filter(|other| other.site_epoch() > newest.site_epoch())
 }
 
 /// Returns the timeline with the most devices, of those that have more than `newest` and are of another hub. Nodes that

@@ -75,16 +75,20 @@ async fn latest_demands_a_timeline_only_for_a_smaller_hub_that_does_not_descend(
 #[tokio::test]
 async fn latest_demands_a_timeline_if_the_newest_is_of_a_superseded_site() {
     let hub = HubLineage::root(id(1));
-    let restored = hub.child(id(2));
-    for (older_epoch, newest, is_refused) in [
-        (2, (0, &hub), true),
-        (0, (2, &hub), false),
-        (1, (0, &hub), false),
-        (2, (0, &restored), false),
+    let [forced, sibling] = [2, 3].map(|cluster| hub.child(id(cluster)));
+    for (older, newest, is_refused) in [
+        ((2, &forced), (0, &hub), true),
+        ((4, &forced), (2, &sibling), true),
+        ((0, &hub), (2, &forced), false),
+        // Planned failovers.
+        ((2, &hub), (0, &hub), false),
+        // Restores.
+        ((2, &forced), (0, &sibling), false),
+        ((0, &sibling), (0, &hub), false),
     ] {
         let mut fixture = Fixture::new();
         fixture.writer.archive.lock("hub").await.unwrap();
-        for (number, (epoch, lineage)) in [(1, (older_epoch, &hub)), (2, newest)] {
+        for (number, (epoch, lineage)) in [(1, older), (2, newest)] {
             fixture.writer.timeline = timeline(number);
             fixture.writer.lineage = Some(lineage.clone());
             fixture.writer.site_epoch = epoch;
