@@ -47,9 +47,6 @@ pub(super) struct Footer {
     pub(super) hub: String,
     /// The hub's id and ancestry.
     pub(super) lineage: Option<HubLineage>,
-    /// The epoch in which the site was the hub's primary. Releases before 0.6 ignore it, and do not write it.
-    #[serde(default)]
-    pub(super) site_epoch: u64,
     /// The hub's number of devices at about the end of a segment.
     pub(super) devices: Option<u64>,
     /// In Unix milliseconds: for a base, when it was finished; for a segment, the time up to which the log is complete.
@@ -72,6 +69,9 @@ pub(super) struct Footer {
     /// The number of the newest base when the object was stored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) newest_base: Option<u64>,
+    /// For a segment, the epoch in which the site was the hub's primary.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) site_epoch: Option<u64>,
     /// The objects with a base's events, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) ranges: Vec<EventRange>,

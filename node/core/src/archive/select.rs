@@ -201,7 +201,8 @@ impl Timeline {
     fn site_epoch(&self) -> u64 {
         self.chains
             .last()
-            .map_or(0, |chain| chain.last.footer.site_epoch)
+            .and_then(|chain| chain.last.footer.site_epoch)
+            .unwrap_or(0)
     }
 
     /// Returns its id, with its hub's name. The number of devices is known only for its end.

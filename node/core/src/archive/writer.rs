@@ -220,7 +220,6 @@ impl TimelineWriter {
         Footer {
             hub: self.hub.clone(),
             lineage: self.lineage.clone(),
-            site_epoch: self.site_epoch,
             encrypted: !self.recipients.is_empty(),
             recipients_sha256: hash_recipients(&self.recipients),
             ..Footer::default()
@@ -365,6 +364,7 @@ impl LogWriter {
             key,
             time: self.time().0,
             newest_base: self.footer.newest_base.filter(|_| self.is_incremental()),
+            site_epoch: self.is_incremental().then_some(self.destination.site_epoch),
             ..self.footer.clone()
         };
         let recipients = self.destination.recipients.clone();

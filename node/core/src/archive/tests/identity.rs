@@ -92,7 +92,10 @@ async fn latest_demands_a_timeline_if_the_newest_is_of_a_superseded_site() {
             fixture.writer.timeline = timeline(number);
             fixture.writer.lineage = Some(lineage.clone());
             fixture.writer.site_epoch = epoch;
-            fixture.ship(number - 1, number).await;
+            let mut log = fixture.writer.resume(&[number - 1]).await.unwrap();
+            log.set_incremental();
+            log.push_page(PartitionId(0), &page(number)).unwrap();
+            log.flush().await.unwrap();
             fixture.add_base(1, number);
         }
         let archive = &fixture.writer.archive;
