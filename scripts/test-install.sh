@@ -12,6 +12,7 @@
 #   playbooks   install.yml, add-node.yml and replace-node.yml, and the input that they refuse
 #   upgrade     upgrade.yml on a cluster that was installed by hand, which install.yml then takes over
 #   recovery    install.yml after an interruption, after certificates have expired, and around a restore and a rescue
+#   sites       two small sites: install.yml, upgrade.yml, rehearse.yml, and the way back from a forced failover
 #
 # The cluster is formed with OLD_BINARY, an earlier release, and upgraded to BINARY. Without one, both packages hold
 # BINARY. Release 0.1 had no package, and is set up by hand as its manual said.
@@ -26,6 +27,7 @@ scripts=$(dirname "$(realpath "$0")")
 . "$scripts/test-install/playbooks.sh"
 . "$scripts/test-install/playbook-upgrade.sh"
 . "$scripts/test-install/playbook-recovery.sh"
+. "$scripts/test-install/playbook-sites.sh"
 
 operator=9 # the machine that has pki/, the backups and the simulated devices
 acknowledged=0
@@ -410,6 +412,7 @@ steps_of() { # part
     playbooks) echo prepare_ansible "${playbook_steps[@]}" assert_no_secret_was_logged ;;
     upgrade) echo prepare_ansible "${upgrade_steps[@]}" assert_no_secret_was_logged ;;
     recovery) echo prepare_ansible "${recovery_steps[@]}" assert_no_secret_was_logged ;;
+    sites) echo prepare_ansible "${site_steps[@]}" assert_no_secret_was_logged ;;
     *) fail "there is no part $1; the parts are: $all_parts" ;;
   esac
 }
@@ -420,7 +423,7 @@ end_part() {
   acknowledged=0
 }
 
-all_parts="manual lint playbooks upgrade recovery"
+all_parts="manual lint playbooks upgrade recovery sites"
 steps="install_tools build_packages create_network"
 for part in ${PARTS:-$all_parts}; do
   steps+=" $(steps_of "$part") end_part"

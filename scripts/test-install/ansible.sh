@@ -10,7 +10,7 @@ playbooks=/usr/share/roost/ansible
 credential=never-log-this-credential
 
 prepare_ansible() {
-  local packages=systemd,systemd-sysv,dbus,curl,iproute2,openssh-server,sudo,python3-apt,ansible-core,libfaketime
+  local packages=systemd,systemd-sysv,dbus,curl,iproute2,openssh-server,sudo,ansible-core,libfaketime
   packages+=,python3-cffi-backend # ansible-core needs it under a virtual name, which debootstrap does not resolve
   image=$base-$(sha256sum <<<"$packages" | cut -c 1-12)
   bootstrap "$image" "$packages"
@@ -145,9 +145,9 @@ assert_no_secret_was_logged() {
   local machine pki=$work/$operator/root/pki
   {
     echo "$credential"
-    sed -n 's/.*_key = "\(.*\)"/\1/p' "$pki/policies.toml"
-    grep -hv -e ----- "$pki"/*-key.pem | grep -E '.{32}'
-    cat "$pki"/{owner.txt,*.key} 2>/dev/null | grep -oP 'SharedAccessKey=\K.*|AGE-SECRET.*' || true
+    find "$pki" -name policies.toml -exec sed -n 's/.*_key = "\(.*\)"/\1/p' {} +
+    grep -rhv --include '*-key.pem' -e ----- "$pki" | grep -E '.{32}'
+    grep -rhoP 'SharedAccessKey=\K.*|AGE-SECRET.*' "$pki" || true
   } >"$work/secrets"
   for machine in "${!supervisor[@]}"; do
     save_journal "$machine"

@@ -9,6 +9,10 @@ assert_nodes_run() { # binary
     '[.nodes[].release // "0.1.0"] == [$release, $release, $release]'
 }
 
+is_new_level() {
+  [ "$("$binary" --version | cut -d . -f 1,2)" != "$("$old_binary" --version | cut -d . -f 1,2)" ]
+}
+
 hand_over_to_ansible() {
   ansible=$debians_ansible backup_host=
   create_control_machine
@@ -56,7 +60,7 @@ upgrade_by_playbook() {
   stop_load
   operate 'roost cluster verify'
   play_changes_nothing upgrade -e roost_finish_upgrade=true
-  if [ "$("$binary" --version | cut -d . -f 1,2)" != "$("$old_binary" --version | cut -d . -f 1,2)" ]; then
+  if is_new_level; then
     play_is_refused 'cannot read its data' upgrade -e roost_package=old.deb -e roost_allow_downgrade=true
   fi
 }

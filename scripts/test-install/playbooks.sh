@@ -128,7 +128,7 @@ case "$*" in *--may-stop*) exit 1 ;; esac
 exec roost "$@"
 END
     chmod +x refusing-roost'
-  refuses 'issue node-2.pem \(20 days left\)' play install -e roost_command=./refusing-roost
+  refuses 'issue node-2.pem \(20 days left\)' play install -e roost_command=./refusing-roost -e roost_timeout=10
   for machine in 1 2 3; do
     [ "$(node_pid "$machine")" = "${pids[machine]}" ] || fail "node $machine was restarted although it was needed"
   done

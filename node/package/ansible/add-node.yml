@@ -1,7 +1,7 @@
 ---
 # Installs the hosts that are new in the inventory, and joins them to the cluster.
 - name: Add nodes to the cluster
-  hosts: roost:roost_backup
+  hosts: roost:roost_second_site:roost_backup
   gather_facts: false
   strategy: linear
   roles:

@@ -1,7 +1,8 @@
 ---
-# Installs a cluster, or applies changed settings to it and renews its certificates.
+# Installs a cluster, or applies changed settings to it and renews its certificates. With two sites, it also creates
+# the standby.
 - name: Install or configure the cluster
-  hosts: roost:roost_backup
+  hosts: roost:roost_second_site:roost_backup
   gather_facts: false
   strategy: linear
   roles:

@@ -12,6 +12,13 @@ roost:
     10.0.0.2: {roost_node_id: 2}
     10.0.0.3: {roost_node_id: 3}
 
+# A second cluster, which becomes the standby:
+# roost_second_site:
+#   hosts:
+#     10.1.0.1: {roost_node_id: 1}
+#     10.1.0.2: {roost_node_id: 2}
+#     10.1.0.3: {roost_node_id: 3}
+
 # The machine that takes the continuous backup:
 # roost_backup:
 #   hosts:

@@ -1,7 +1,7 @@
 ---
 # Ansible skips a play that matches no host, and reports success.
 - name: Refuse an inventory without nodes
-  hosts: "{{ 'localhost' if groups.get('roost', []) | length == 0 else '!all' }}"
+  hosts: "{{ 'localhost' if not groups.get('roost') and not groups.get('roost_second_site') else '!all' }}"
   gather_facts: false
   tasks:
     - name: Report the missing group

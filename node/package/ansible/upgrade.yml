@@ -1,7 +1,7 @@
 ---
 # Installs another package, and restarts the nodes one at a time. Settings and certificates stay as they are.
 - name: Upgrade the cluster
-  hosts: roost:roost_backup
+  hosts: roost:roost_second_site:roost_backup
   gather_facts: false
   strategy: linear
   roles:

@@ -13,6 +13,7 @@ roost_backup_name: archive
 roost_backup_recipients: []
 roost_backup_options: []
 roost_backup_environment: {}
+roost_after_failover: ""
 roost_operation: install
 roost_finish_upgrade: false
 roost_allow_downgrade: false

@@ -4,6 +4,7 @@ argument_specs:
     short_description: Install, upgrade and extend a Roost cluster
     description:
       - The hosts of the group C(roost) are the nodes. Each host of the group C(roost_backup) takes a continuous backup.
+      - The hosts of the group C(roost_second_site) are the nodes of a second cluster. One site is the other's standby.
       - Relative paths on the control machine start at the inventory's folder.
     options:
       roost_hub:
@@ -15,7 +16,7 @@ argument_specs:
         type: str
         required: true
       roost_node_id:
-        description: The node's id, 1 or more. Each host of the group C(roost) needs its own, which is never reused.
+        description: The node's id, 1 or more. Each node of a site needs its own, which is never reused.
         type: int
       roost_address:
         description:
@@ -32,7 +33,7 @@ argument_specs:
         type: bool
         default: true
       roost_floating_ips:
-        description: Free addresses in the nodes' network, which become the hub's floating IPs.
+        description: Free addresses in the nodes' network, which become the hub's floating IPs. Each site has its own.
         type: list
         elements: str
         default: []
@@ -47,6 +48,7 @@ argument_specs:
         description:
           - The folder on the control machine that holds the CA, the certificates and the keys.
           - The commands sign in with C(owner.txt) in it, and with C(cluster.key) if that file exists.
+          - The second site has the folder C(second-site) in it.
         type: str
         default: pki
       roost_certificate_days:
@@ -93,10 +95,28 @@ argument_specs:
         type: dict
         default: {}
 
+      roost_standby_via:
+        description:
+          - The C(HOST:PORT) at which the other site reaches the node's HTTPS listener, by default its address and 443.
+          - The control machine reads the first copy from there too.
+        type: str
+      roost_discard_site:
+        description:
+          - The site whose hub C(install.yml) may erase, to make it the standby. A standby that is ready is kept.
+          - Pass it with C(-e) for one run, and never store it in the inventory.
+        type: str
+        choices: [first, second]
+      roost_after_failover:
+        description:
+          - A shell command that C(rehearse.yml) runs in the inventory's folder after each failover, to move the hub's name.
+          - The new primary, C(first) or C(second), is appended as an argument.
+        type: str
+        default: ""
+
       roost_operation:
         description: What the role does. Each playbook sets this to its own name.
         type: str
-        choices: [install, upgrade, add-node, replace-node]
+        choices: [install, upgrade, add-node, replace-node, rehearse]
         default: install
       roost_replaces:
         description: The id of the node that C(replace-node.yml) removes from the cluster.

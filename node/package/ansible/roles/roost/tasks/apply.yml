@@ -3,7 +3,7 @@
   ansible.builtin.include_tasks: pki.yml
   when: _roost_plan.pki_commands | length > 0
 
-- name: Save the owner's connection string and the archive's public key
+- name: Complete the folder of keys
   ansible.builtin.copy:
     content: "{{ item.content }}"
     dest: "{{ item.path }}"

@@ -27,6 +27,10 @@
   ansible.builtin.include_tasks: ready.yml
   when: _roost_host.start and not roost_allow_downtime | bool
 
+- name: Pair the sites
+  ansible.builtin.include_tasks: pair.yml
+  when: _roost_plan.pair is mapping
+
 - name: Restart the nodes one at a time
   ansible.builtin.include_tasks: restart.yml
   loop: "{{ _roost_plan.restarts }}"
@@ -41,44 +45,31 @@
   loop: [roost-addresses, roost]
   when: _roost_host.config | length > 0
 
-- name: Finish on the control machine
-  run_once: true # noqa: run-once[task]
-  delegate_to: localhost
-  vars:
-    ansible_become: false
-  block:
-    - name: Wait until the cluster is healthy
-      ansible.builtin.command:
-        argv: "{{ _roost_wait + _roost_check_health }}"
-      changed_when: false
+- name: Check the standby
+  ansible.builtin.include_tasks: standby.yml
+  when: _roost_plan.pair is mapping
 
-    - name: Add aliases and floating IPs, or finish the upgrade
-      ansible.builtin.command:
-        argv: "{{ [_roost_plan.command] + item.arguments }}"
-      loop: "{{ _roost_plan.hub_commands }}"
-      loop_control:
-        label: "{{ item.label }}"
-      changed_when: true
+- name: Wait until the cluster is healthy
+  ansible.builtin.import_tasks: health.yml
+
+- name: Add aliases and floating IPs, or finish the upgrade
+  ansible.builtin.include_tasks: command.yml
+  loop: "{{ _roost_plan.hub_commands }}"
+  loop_control:
+    label: "{{ item.label }}"
 
 - name: Record the cluster's id and members
   ansible.builtin.include_tasks: record.yml
-  when: _roost_plan.record.is_outdated
+  when: _roost_plan.sites | selectattr('record.is_outdated') | list | length > 0
 
 - name: Run the continuous backup
   ansible.builtin.include_tasks: backup.yml
   when: _roost_host.backup is mapping
 
 - name: Read the cluster's status
-  ansible.builtin.command:
-    argv: "{{ _roost_wait + _roost_check_health }}"
-  register: _roost_status
-  changed_when: false
-  run_once: true # noqa: run-once[task]
-  delegate_to: localhost
-  vars:
-    ansible_become: false
+  ansible.builtin.import_tasks: health.yml
 
 - name: Show the cluster's status
   ansible.builtin.debug:
-    msg: "{{ _roost_status.stdout_lines | select | list }}"
+    msg: "{{ _roost_status.results | map(attribute='stdout_lines') | flatten | select | list }}"
   run_once: true # noqa: run-once[task]

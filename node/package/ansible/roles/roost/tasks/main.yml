@@ -11,5 +11,6 @@
       ansible.builtin.import_tasks: preflight.yml
 
     - name: Carry out the plan
-      ansible.builtin.include_tasks: apply.yml
+      ansible.builtin.include_tasks:
+        file: "{{ 'standby.yml' if roost_operation == 'rehearse' else 'apply.yml' }}"
       when: not ansible_check_mode

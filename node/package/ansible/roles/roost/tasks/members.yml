@@ -9,6 +9,8 @@
     - name: Join the new nodes, then remove the replaced one
       ansible.builtin.command:
         argv: "{{ _roost_wait + [_roost_plan.command] + item.arguments }}"
+      vars:
+        _roost_site: "{{ _roost_plan.sites[item.site] }}"
       loop: "{{ _roost_plan.member_commands }}"
       loop_control:
         label: "{{ item.label }}"
@@ -16,5 +18,10 @@
 
     - name: Wait until the replicas have moved
       ansible.builtin.command:
-        argv: "{{ _roost_wait + ['--members=' ~ _roost_plan.record.members | join(' ')] + _roost_check_health }}"
+        argv: "{{ _roost_wait + ['--members=' ~ item.record.members | join(' ')] + _roost_check_health }}"
+      vars:
+        _roost_site: "{{ item }}"
+      loop: "{{ _roost_plan.sites }}"
+      loop_control:
+        label: "{{ item.name }}"
       changed_when: false

@@ -7,9 +7,10 @@
   block:
     - name: Create the folder of keys
       ansible.builtin.file:
-        path: "{{ _roost_plan.pki }}"
+        path: "{{ item }}"
         state: directory
         mode: "0700"
+      loop: "{{ _roost_plan.sites | map(attribute='pki') | sort }}"
 
     # `roost pki init` prints connection strings, so only errors are shown.
     - name: Create keys and certificates

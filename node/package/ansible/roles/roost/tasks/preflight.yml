@@ -3,8 +3,8 @@
   ansible.builtin.assert:
     that: ansible_play_batch | sort == _roost_hosts | sort
     fail_msg: >-
-      The play must run on exactly the groups roost and roost_backup, without --limit or serial, because the checks
-      compare all hosts. It restarts nodes one at a time by itself.
+      The play must run on exactly the groups roost, roost_second_site and roost_backup, without --limit or serial,
+      because the checks compare all hosts. It restarts nodes one at a time by itself.
     quiet: true
   run_once: true # noqa: run-once[task]
 

@@ -18,8 +18,8 @@
       ansible.builtin.command:
         argv: >-
           {{ _roost_wait + [_roost_plan.command, 'cluster', 'status', '--may-stop', roost_node_id | string]
-          + _roost_plan.as_operator }}
-      when: not roost_allow_downtime | bool
+          + _roost_site.as_operator }}
+      when: _roost_host.keeps_quorum
       changed_when: false
       delegate_to: localhost
       vars:
@@ -48,3 +48,7 @@
       delegate_to: localhost
       vars:
         ansible_become: false
+
+- name: Check the standby before the next site restarts
+  ansible.builtin.include_tasks: standby.yml
+  when: _roost_restarting == _roost_plan.check_standby_after

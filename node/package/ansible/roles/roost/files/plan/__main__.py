@@ -13,7 +13,8 @@ import checks
 import members
 import releases
 import steps
-from inventory import Inventory
+from inventory import read_sites
+from pair import Pair
 from pki import Pki
 from report import Refusal, Report
 
@@ -22,24 +23,31 @@ from cluster import Cluster
 
 def plan(request: dict[str, Any], report: Report) -> dict[str, Any]:
     # Each group of checks relies on those before it.
-    inventory = Inventory(request, report)
+    sites = read_sites(request, report)
     report.stop_if_refused()
 
-    package = releases.read_package(inventory, report)
-    pki = Pki(inventory)
-    checks.check_machines(inventory, report)
-    pki.check(report)
-    members.check_data(inventory, pki, report)
+    pkis = [Pki(inventory, inventory.site) for inventory in sites]
+    for pki in pkis:
+        package = releases.read_package(pki.inventory, report)
+        checks.check_machines(pki.inventory, report)
+        pki.check(report)
+        members.check_data(pki.inventory, pki, report)
     report.stop_if_refused()
 
-    cluster = Cluster(inventory, pki, report)
+    clusters = [Cluster(pki.inventory, pki, report) for pki in pkis]
     report.stop_if_refused()
 
-    members.check_members(inventory, pki, cluster, report)
-    releases.check_releases(inventory, package, cluster, report)
+    if sites[0].operation == "replace-node":
+        members.assign_replaced(clusters, report)
+    for cluster in clusters:
+        members.check_members(cluster.inventory, cluster.pki, cluster, report)
+        releases.check_releases(cluster.inventory, package, cluster, report)
     report.stop_if_refused()
 
-    result = steps.plan(inventory, pki, package, cluster, report)
+    pair = Pair(clusters, report) if len(sites) > 1 and sites[0].variables["roost_start"] else None
+    report.stop_if_refused()
+
+    result = steps.plan(clusters, pair, package, report)
     report.stop_if_refused()
     return result | {"changes": report.changes, "warnings": report.warnings}
 

@@ -18,9 +18,9 @@ def public_key(pki: Pki) -> str:
     return found[0] if found else ""
 
 
-def commands(inventory: Inventory, pki: Pki, report: Report) -> list[list[str]]:
+def commands(hosts: list[Host], pki: Pki, report: Report) -> list[list[str]]:
     """Returns the arguments of the command that creates the archive's key, if one is needed."""
-    hosts = [host for host in inventory.hosts if host.is_backup and not host.variables["roost_backup_recipients"]]
+    hosts = [host for host in hosts if host.is_backup and not host.variables["roost_backup_recipients"]]
     if not hosts or public_key(pki):
         return []
     for host in hosts:
@@ -36,12 +36,13 @@ def commands(inventory: Inventory, pki: Pki, report: Report) -> list[list[str]]:
 def environment(host: Host, inventory: Inventory, pki: Pki, report: Report) -> str:
     options = list(host.variables["roost_backup_options"])
     if not any(option.startswith("--via") for option in options):
-        if inventory.floating_ips:
+        if inventory.floating_ips and not inventory.has_two_sites:
             options += ["--via", url_host(inventory.floating_ips[0])]
         elif not host.machine.resolves_hub:
             report.refuse(
                 f"{host.name}: {inventory.hub} does not resolve there, and the continuous backup needs an address "
-                "that outlives a node; add the name to DNS, or set roost_floating_ips"
+                "that outlives a node; add the name to DNS"
+                + ("" if inventory.has_two_sites else ", or set roost_floating_ips")
             )
     for key in host.variables["roost_backup_recipients"]:
         if not PUBLIC_KEY.fullmatch(key):

@@ -13,6 +13,12 @@ class Cluster:
         self.inventory = inventory
         self.pki = pki
         self.via = inventory.nodes[0].via
+        self.has_key = bool(pki.read("cluster.key"))
+        # Set if the inventory has two sites, and this one is not the primary.
+        self.is_standby = False
+        self.receives_copy = False
+        # The id that roost_replaces names, if it is one of this cluster.
+        self.replaced: int | None = None
         # Empty if no node answers.
         self.status: dict[str, Any] = {}
         # A node that has not joined a cluster yet cannot answer, so it is asked last.
@@ -55,6 +61,11 @@ class Cluster:
         """Returns whether an id is that of a former member. Releases before 0.5 do not report these."""
         return node not in self.members and node in [*self.status.get("removedNodes", []), *self.pki.used_ids]
 
+    def serves_no_client(self) -> bool:
+        listed = self.inventory.roost("hub", "list", "--json", *self.options(as_operator=True)).stdout
+        roles = {hub.get("siteRole", "primary") for hub in json.loads(listed or "[]")}
+        return bool(roles) and roles <= {"standby", "demoted"}
+
     def lasting_problems(self) -> list[str]:
         """Returns the problems that do not pass within some seconds, as the lag of a busy replica does."""
         if self.status.get("problems"):
@@ -72,5 +83,16 @@ class Cluster:
 
     def options(self, as_operator: bool) -> list[str]:
         """Returns the options with which a command reaches the cluster. They name the file of the key."""
-        key = "cluster.key" if as_operator and self.pki.read("cluster.key") else "owner.txt"
-        return ["--connection-string", str(self.pki.folder / key), "--ca", str(self.pki.server_ca), "--via", self.via]
+        key = self.pki.shared.folder / "owner.txt"
+        if as_operator:
+            key = self.pki.folder / ("cluster.key" if self.has_key else "owner.txt")
+        return ["--connection-string", str(key), "--ca", str(self.pki.server_ca), "--via", self.via]
+
+    def access(self) -> dict[str, Any]:
+        """Returns what a task needs to reach the cluster."""
+        return {
+            "name": self.inventory.site,
+            "as_operator": self.options(as_operator=True),
+            "as_owner": self.options(as_operator=False),
+            "addresses": [node.via for node in self.inventory.nodes],
+        }

@@ -20,9 +20,15 @@ Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 # The first line of the files that the role writes.
 HEADER = "# Written by Ansible. Change the inventory instead of this file."
 # The variables in which hosts may differ.
-HOST_VARIABLES = re.compile(r"roost_(node_id|address|via|dashboard|settings|backup_.*)")
+HOST_VARIABLES = re.compile(r"roost_(node_id|address|via|standby_via|dashboard|settings|backup_.*)")
 # The variables that only one playbook uses.
-PLAYBOOK_VARIABLES = {"roost_replaces": "replace-node", "roost_finish_upgrade": "upgrade"}
+PLAYBOOK_VARIABLES = {
+    "roost_replaces": "replace-node",
+    "roost_finish_upgrade": "upgrade",
+    "roost_discard_site": "install",
+}
+# The group of each site's nodes.
+SITES = {"first": "roost", "second": "roost_second_site"}
 HOST_NAME = re.compile(r"[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*", re.IGNORECASE)
 
 
@@ -66,7 +72,8 @@ class Machine:
 class Host:
     def __init__(self, entry: dict[str, Any], variables: dict[str, Any], machine: Machine, report: Report) -> None:
         self.name: str = entry["name"]
-        self.is_node = "roost" in entry["groups"]
+        self.sites = [site for site, group in SITES.items() if group in entry["groups"]]
+        self.is_node = bool(self.sites)
         self.is_backup = "roost_backup" in entry["groups"]
         self.variables = variables
         self.machine = machine
@@ -80,6 +87,8 @@ class Host:
         self.old_settings: dict[str, Any] = {}
         if not self.is_node:
             return
+        if len(self.sites) > 1:
+            report.stop(f"{self.name} is in both roost and roost_second_site, but a node belongs to one site")
         if self.id < 1:
             report.refuse(f"{self.name}: roost_node_id must be set, to 1 or more")
         try:
@@ -100,19 +109,23 @@ class Host:
     def via(self) -> str:
         return str(self.variables.get("roost_via") or url_host(self.address))
 
+    @property
+    def standby_via(self) -> str:
+        via = str(self.variables.get("roost_standby_via") or url_host(self.address))
+        return via if re.search(r":\d+$", via) else f"{via}:443"
+
 
 class Inventory:
-    def __init__(self, request: dict[str, Any], report: Report) -> None:
-        self.hosts: list[Host] = []
-        for entry, result in zip(request["hosts"], request["machines"], strict=True):
-            if result.get("rc") != 0:
-                report.stop(f"{entry['name']}: {result.get('stderr') or result.get('msg')}")
-            variables = parse_variables(entry, request["options"], report)
-            self.hosts.append(Host(entry, variables, Machine(**json.loads(result["stdout"])), report))
+    """The hosts of one site."""
+
+    def __init__(self, site: str, hosts: list[Host], folder: Path, has_two_sites: bool, report: Report) -> None:
+        self.site = site
+        self.hosts = hosts
+        self.folder = folder
+        self.has_two_sites = has_two_sites
+        # For the end of a message.
+        self.at_site = f" at the {site} site" if has_two_sites else ""
         self.nodes = [host for host in self.hosts if host.is_node]
-        if not self.nodes:
-            report.stop("the inventory has no host in the group roost")
-        self.folder = Path(request["hosts"][0]["folder"])
         self.variables = self.nodes[0].variables
         self.operation: str = self.variables["roost_operation"]
         self.hub: str = self.variables["roost_hub"].lower()
@@ -125,8 +138,6 @@ class Inventory:
             report.stop(f"roost_floating_ips: {error}")
         report.stop_if_refused()
         self.check_variables(report)
-        self.check_duplicates(report)
-        check_groups(request["groups"], report)
 
     def path(self, variable: str) -> Path:
         return self.folder / Path(self.variables[variable]).expanduser()
@@ -138,10 +149,6 @@ class Inventory:
         return subprocess.run(command, input=stdin, env=environment, capture_output=True, text=True, check=False)
 
     def check_variables(self, report: Report) -> None:
-        for host in self.hosts:
-            for name in sorted({*host.variables, *self.variables}):
-                if not HOST_VARIABLES.fullmatch(name) and host.variables.get(name) != self.variables.get(name):
-                    report.refuse(f"{name} differs between {self.nodes[0].name} and {host.name}; set it for all hosts")
         for name, operation in PLAYBOOK_VARIABLES.items():
             if self.variables.get(name) and operation != self.operation:
                 report.refuse(f"{name} is only for {operation}.yml")
@@ -151,31 +158,69 @@ class Inventory:
         if not 0 <= self.variables["roost_renew_days"] < self.variables["roost_certificate_days"] <= 3650:
             report.refuse("roost_certificate_days must be more than roost_renew_days, and at most 3650")
 
-    def check_duplicates(self, report: Report) -> None:
-        backups = [host for host in self.hosts if host.is_backup]
-        unique: list[tuple[str, list[Host], Callable[[Host], object]]] = [
-            ("roost_node_id", self.nodes, lambda host: host.id),
-            ("address", self.nodes, lambda host: host.address),
-            ("roost_backup_name", backups, lambda host: host.variables["roost_backup_name"]),
-        ]
-        for what, hosts, value in unique:
-            first: dict[object, Host] = {}
-            for host in hosts:
-                if (other := first.setdefault(value(host), host)) is not host:
-                    report.refuse(f"{other.name} and {host.name} have the same {what}, {value(host)}")
-        addresses = [node.address for node in self.nodes] + self.floating_ips
-        for ip in self.floating_ips:
-            if addresses.count(ip) > 1:
-                report.refuse(f"the floating IP {ip} is a node's address, or is listed twice")
+
+def read_sites(request: dict[str, Any], report: Report) -> list[Inventory]:
+    """Returns the sites that have nodes. The hosts that only take backups are listed with the first of them."""
+    hosts = []
+    for entry, result in zip(request["hosts"], request["machines"], strict=True):
+        if result.get("rc") != 0:
+            report.stop(f"{entry['name']}: {result.get('stderr') or result.get('msg')}")
+        variables = parse_variables(entry, request["options"], report)
+        hosts.append(Host(entry, variables, Machine(**json.loads(result["stdout"])), report))
+    names = [name for name in SITES if any(name in host.sites for host in hosts)]
+    if not names:
+        report.stop("the inventory has no host in the group roost")
+    folder = Path(request["hosts"][0]["folder"])
+    sites = [
+        Inventory(name, [host for host in hosts if (host.sites or names)[0] == name], folder, len(names) > 1, report)
+        for name in names
+    ]
+    if len(sites) < 2 and (sites[0].operation == "rehearse" or "roost_discard_site" in sites[0].variables):
+        report.refuse("rehearse.yml and roost_discard_site need hosts in both roost and roost_second_site")
+    check_differences(sites, report)
+    check_duplicates(sites, report)
+    check_groups(request["groups"], report)
+    return sites
+
+
+def check_differences(sites: list[Inventory], report: Report) -> None:
+    for site in sites:
+        for host in site.hosts:
+            for name in sorted({*host.variables, *sites[0].variables}):
+                other, scope = sites[0].nodes[0], "all hosts"
+                if name == "roost_floating_ips":
+                    other, scope = site.nodes[0] if host.is_node else host, "all nodes of the site"
+                if not HOST_VARIABLES.fullmatch(name) and host.variables.get(name) != other.variables.get(name):
+                    report.refuse(f"{name} differs between {other.name} and {host.name}; set it for {scope}")
+
+
+def check_duplicates(sites: list[Inventory], report: Report) -> None:
+    nodes = [node for site in sites for node in site.nodes]
+    backups = [host for site in sites for host in site.hosts if host.is_backup]
+    unique: list[tuple[str, list[Host], Callable[[Host], object]]] = [
+        *(("roost_node_id", site.nodes, lambda host: host.id) for site in sites),
+        ("address", nodes, lambda host: host.address),
+        ("roost_backup_name", backups, lambda host: host.variables["roost_backup_name"]),
+    ]
+    for what, hosts, value in unique:
+        first: dict[object, Host] = {}
+        for host in hosts:
+            if (other := first.setdefault(value(host), host)) is not host:
+                report.refuse(f"{other.name} and {host.name} have the same {what}, {value(host)}")
+    floating_ips = [ip for site in sites for ip in site.floating_ips]
+    for ip in floating_ips:
+        if sum(ip in site.floating_ips for site in sites) > 1:
+            report.refuse(f"both sites have the floating IP {ip}; set roost_floating_ips for each site's group")
+        elif floating_ips.count(ip) > 1 or any(node.address == ip for node in nodes):
+            report.refuse(f"the floating IP {ip} is a node's address, or is listed twice")
 
 
 def check_groups(groups: dict[str, list[str]], report: Report) -> None:
-    """Refuses a misspelled backup group, which would leave the hub without a backup."""
-    if "roost_backup" in groups:
-        return
-    for name in groups:
-        if difflib.SequenceMatcher(None, name.lower(), "roost_backup").ratio() >= 0.8:
-            report.refuse(f"the role has no group {name}; did you mean roost_backup?")
+    """Refuses a misspelled group, which would leave the hub without a backup or a standby."""
+    for missing in sorted({"roost_backup", "roost_second_site"} - groups.keys()):
+        for name in groups:
+            if difflib.SequenceMatcher(None, name.lower(), missing).ratio() >= 0.8:
+                report.refuse(f"the role has no group {name}; did you mean {missing}?")
 
 
 def parse_variables(entry: dict[str, Any], options: dict[str, Any], report: Report) -> dict[str, Any]:

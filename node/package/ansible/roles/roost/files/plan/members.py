@@ -40,10 +40,20 @@ def joining(inventory: Inventory, cluster: Cluster) -> list[Host]:
     return [node for node in inventory.nodes if cluster.members and node.id not in cluster.members]
 
 
+def assign_replaced(clusters: list[Cluster], report: Report) -> None:
+    """Finds the site of roost_replaces. Both may have that id, but only one has dropped it from the inventory."""
+    if not (replaced := clusters[0].inventory.variables.get("roost_replaces")):
+        report.stop("name the node to remove: -e roost_replaces=ID")
+    known = [cluster for cluster in clusters if replaced in cluster.members or cluster.was_removed(replaced)]
+    dropped = [cluster for cluster in known if all(node.id != replaced for node in cluster.inventory.nodes)]
+    for cluster in dropped or known or clusters:
+        cluster.replaced = replaced
+
+
 def check_members(inventory: Inventory, pki: Pki, cluster: Cluster, report: Report) -> None:
     if cluster.is_new:
         if inventory.operation != "install":
-            report.refuse("no host has the data of a cluster; install.yml creates one")
+            report.refuse(f"no host{inventory.at_site} has the data of a cluster; install.yml creates one")
         elif pki.is_recorded and inventory.variables["roost_start"]:
             report.refuse(
                 f"{pki.record_path} records a cluster, but no host has its data; check the inventory and the mounts. "
@@ -84,7 +94,7 @@ def check_members(inventory: Inventory, pki: Pki, cluster: Cluster, report: Repo
 def check_without_status(inventory: Inventory, report: Report) -> None:
     """No node answers, so the members are unknown. A host without data could form a second cluster."""
     if inventory.operation in ("add-node", "replace-node"):
-        report.refuse("no node of the cluster runs; start them first")
+        report.refuse(f"no node of the cluster runs{inventory.at_site}; start them first")
         return
     for node in inventory.nodes:
         if not node.machine.data:
@@ -94,10 +104,7 @@ def check_without_status(inventory: Inventory, report: Report) -> None:
 def check_absent(inventory: Inventory, pki: Pki, cluster: Cluster, report: Report) -> None:
     """Checks the members that are not in the inventory. Only a node that is being replaced may be one."""
     listed = {node.id for node in inventory.nodes}
-    replaced = inventory.variables.get("roost_replaces")
-    if inventory.operation == "replace-node":
-        if not replaced:
-            report.stop("name the node to remove: -e roost_replaces=ID")
+    if replaced := cluster.replaced:
         if replaced in listed:
             report.stop(f"node {replaced} is still in the inventory; put its successor there, with a new roost_node_id")
         if replaced not in cluster.members and not cluster.was_removed(replaced):

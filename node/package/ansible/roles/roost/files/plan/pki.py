@@ -19,13 +19,17 @@ PEM = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.
 
 
 class Pki:
-    def __init__(self, inventory: Inventory) -> None:
+    """A site's folder. Each site has its own CA for nodes, so that they cannot join the other cluster."""
+
+    def __init__(self, inventory: Inventory, site: str) -> None:
         self.inventory = inventory
-        self.folder = inventory.path("roost_pki")
+        self.folder = inventory.path("roost_pki") / ("second-site" if site == "second" else "")
+        # The folder with what both sites use: the CA of the server certificates, and the keys of the hub and archive.
+        self.shared: Pki = Pki(inventory, "first") if site == "second" else self
         self.cas = certificates(self.read("ca.pem"))
         self.has_own_server = "roost_server_ca" not in inventory.variables
         # The CA that clients trust.
-        self.server_ca = self.folder / "ca.pem" if self.has_own_server else inventory.path("roost_server_ca")
+        self.server_ca = self.shared.folder / "ca.pem" if self.has_own_server else inventory.path("roost_server_ca")
         self.record_path = self.folder / "cluster.json"
         record = json.loads(self.read("cluster.json") or "{}")
         self.is_recorded = bool(record)
@@ -72,20 +76,22 @@ class Pki:
             report.refuse(f"save the owner's connection string in {self.folder}/owner.txt; {RECOVER}")
         if self.owner and f"hostname={self.inventory.hub};" not in self.owner.lower():
             report.refuse(f"{self.folder}/owner.txt is not for {self.inventory.hub}; a hub's name cannot be changed")
+        if self.shared is not self and not self.shared.cas and (self.cas or not self.inventory.has_two_sites):
+            report.refuse(f"the second site needs the first site's keys, but {self.shared.folder} has no CA")
         server = self.certificate("server")
         if not self.has_own_server:
             for path in self.server_ca, self.folder / "server.pem", self.folder / "server-key.pem":
                 if not path.is_file():
                     report.refuse(f"roost_server_ca is set, but {path} is missing")
-        elif server and not self.has_issued(server):
+        elif server and not self.shared.has_issued(server):
             report.refuse(f"{self.folder}/server.pem is from another CA; name that CA's file in roost_server_ca")
 
     def has_issued(self, certificate: x509.Certificate) -> bool:
         return any(is_signed_by(certificate, ca) for ca in self.cas)
 
     def reason_to_issue(self, name: str) -> str:
-        certificate = self.certificate(name)
-        if not certificate or not self.read(f"{name}-key.pem") or not self.has_issued(certificate):
+        certificate, issuer = self.certificate(name), self.shared if name == "server" else self
+        if not certificate or not self.read(f"{name}-key.pem") or not issuer.has_issued(certificate):
             return "new"
         if (days := days_left(certificate)) < self.inventory.variables["roost_renew_days"]:
             return f"{days:.0f} days left" if days > 0 else "expired"
@@ -93,19 +99,23 @@ class Pki:
 
     def commands(self, report: Report) -> list[list[str]]:
         """Returns the arguments of the `roost pki` commands that complete the folder."""
-        options = ["--pki", str(self.folder), "--days", str(self.inventory.variables["roost_certificate_days"])]
         commands = []
+
+        def issue(issuer: Pki, *arguments: str) -> None:
+            if issuer.cas and not issuer.read("ca-key.pem"):
+                report.refuse(f"certificates must be issued, but {issuer.folder}/ca-key.pem is missing")
+            days = f"--days={self.inventory.variables['roost_certificate_days']}"
+            commands.append(["pki", "issue", *arguments, "--pki", str(issuer.folder), "--out", str(self.folder), days])
+
         if not self.cas:
             report.changes.append(f"create a CA and the hub's keys in {self.folder}")
             commands.append(["pki", "init", "--pki", str(self.folder), "--hub", self.inventory.hub])
         for node in self.inventory.nodes:
             if reason := self.reason_to_issue(f"node-{node.id}"):
-                report.changes.append(f"issue node-{node.id}.pem ({reason})")
-                commands.append(["pki", "issue", "node", "--id", str(node.id), *options])
+                report.changes.append(f"issue node-{node.id}.pem ({reason}){self.inventory.at_site}")
+                issue(self, "node", "--id", str(node.id))
         if server := self.server_options(report):
-            commands.append(["pki", "issue", "server", *server, *options])
-        if commands and self.cas and not self.read("ca-key.pem"):
-            report.refuse(f"certificates must be issued, but {self.folder}/ca-key.pem is missing")
+            issue(self.shared, "server", *server)
         return commands
 
     def server_options(self, report: Report) -> list[str]:
@@ -122,7 +132,7 @@ class Pki:
         reason = self.reason_to_issue("server") or (f"adds {', '.join(missing)}" if missing else "")
         if not reason:
             return []
-        report.changes.append(f"issue server.pem ({reason})")
+        report.changes.append(f"issue server.pem ({reason}){inventory.at_site}")
         options = [f"--ip={name}" if is_ip(name) else f"--dns={name}" for name in names + missing]
         if old and self.read("server-key.pem"):
             options.append("--keep-key")

@@ -66,7 +66,11 @@ def read_package(inventory: Inventory, report: Report) -> Package:
 def check_releases(inventory: Inventory, package: Package, cluster: Cluster, report: Report) -> None:
     if inventory.operation == "upgrade":
         check_upgrade(inventory, package, cluster, report)
-        return
+    elif inventory.operation != "rehearse":
+        check_same_release(inventory, package, report)
+
+
+def check_same_release(inventory: Inventory, package: Package, report: Report) -> None:
     for host in inventory.hosts:
         installed = host.machine.version
         if installed not in ("", package.version) and (host.machine.data or order(installed) > order(package.version)):
@@ -99,4 +103,4 @@ def check_upgrade(inventory: Inventory, package: Package, cluster: Cluster, repo
     # Stopped nodes are upgraded and started first, which may be the cure.
     if all(node.is_running for node in inventory.nodes) and not inventory.variables["roost_allow_downtime"]:
         for problem in cluster.lasting_problems():
-            report.refuse(f"the cluster is not healthy: {problem}")
+            report.refuse(f"the cluster is not healthy{inventory.at_site}: {problem}")

@@ -1,6 +1,6 @@
 """The messages that the operator reads."""
 
-from typing import NoReturn
+from typing import Any, NoReturn
 
 
 class Refusal(Exception):
@@ -13,6 +13,11 @@ class Report:
         self.warnings: list[str] = []
         self.changes: list[str] = []
         self.secrets: list[str] = []
+
+    def command(self, label: str, arguments: list[str]) -> dict[str, Any]:
+        """Lists a roost command among the changes, and returns it as a step of the plan."""
+        self.changes.append(label)
+        return {"label": label, "arguments": arguments}
 
     def refuse(self, problem: str) -> None:
         """Adds a reason to refuse the run. It may quote another program, so secrets are removed from it."""

@@ -7,52 +7,92 @@ import backups
 import members
 import settings
 from inventory import Host, Inventory
-from pki import Pki
+from pair import Pair
+from pki import Pki, is_ip
 from releases import Package, order
 from report import Report
 
 from cluster import Cluster
 
 
-def plan(inventory: Inventory, pki: Pki, package: Package, cluster: Cluster, report: Report) -> dict[str, Any]:
+def plan(clusters: list[Cluster], pair: Pair | None, package: Package, report: Report) -> dict[str, Any]:
+    inventory, shared = clusters[0].inventory, clusters[0].pki.shared
+    if pair and inventory.operation == "rehearse":
+        return {"pair": pair.plan(report)}
+    all_hosts = [host for cluster in clusters for host in cluster.inventory.hosts]
     pki_commands = []
     if inventory.operation != "upgrade":
-        pki_commands = pki.commands(report) + backups.commands(inventory, pki, report)
-    pki_files = {"owner.txt": pki.owner, "archive.pub": backups.public_key(pki)}
-    hosts = {host.name: plan_host(host, inventory, pki, package, cluster, report) for host in inventory.hosts}
+        pki_commands = [command for cluster in clusters for command in cluster.pki.commands(report)]
+        pki_commands += backups.commands(all_hosts, shared, report)
+    pki_files = [(cluster.pki, "owner.txt", cluster.pki.owner) for cluster in clusters]
+    pki_files.append((shared, "archive.pub", backups.public_key(shared)))
+
+    # A bad release or setting reaches the standby first. Its level must never be below that of its primary.
+    standby_first = sorted(clusters, key=lambda cluster: not cluster.is_standby)
+    is_rollback = any(order(host.machine.unit().release)[:3] > order(package.version)[:3] for host in all_hosts)
+    sites = standby_first[::-1] if is_rollback else standby_first
+    hosts = {
+        host.name: plan_host(host, cluster.inventory, cluster.pki, package, cluster, report) | {"site": index}
+        for index, cluster in enumerate(sites)
+        for host in cluster.inventory.hosts
+    }
+    restarts = [plan_restarts(cluster, hosts, report) for cluster in sites]
+    member_steps = [
+        command | {"site": index}
+        for index, cluster in enumerate(sites)
+        for command in member_commands(cluster.inventory, cluster, report)
+    ]
+    pair_steps = pair.plan(report) if pair else None
+    return {
+        "command": inventory.command,
+        "as_owner": standby_first[-1].options(as_operator=False),
+        "package": str(package.path),
+        "pki_commands": pki_commands,
+        "pki_files": [
+            {"path": str(pki.folder / name), "content": f"{content}\n"}
+            for pki, name, content in pki_files
+            if content and not pki.read(name)
+        ]
+        + (pair.files() if pair else []),
+        "start": inventory.variables["roost_start"],
+        "sites": [cluster.access() | {"pki": str(cluster.pki.folder), "record": record(cluster)} for cluster in sites],
+        "hosts": hosts,
+        "member_commands": member_steps,
+        "pair": pair_steps,
+        "restarts": [name for names in restarts for name in names],
+        # A rollback may be the cure for a standby that does not follow.
+        "check_standby_after": restarts[0][-1] if pair_steps and all(restarts) and not is_rollback else "",
+        "hub_commands": [
+            step for cluster in standby_first for step in hub_commands(cluster.inventory, package, cluster, report)
+        ],
+    }
+
+
+def plan_restarts(cluster: Cluster, hosts: dict[str, Any], report: Report) -> list[str]:
+    inventory = cluster.inventory
     restarts = [node.name for node in inventory.nodes if hosts[node.name]["restart"]]
     if restarts and not cluster.is_new and not inventory.variables["roost_allow_downtime"]:
-        if len(inventory.nodes) < 3 or cluster.hub.get("replication", 3) < 3:
+        if not has_spare_replica(cluster) and not cluster.serves_no_client():
             report.refuse("a restart interrupts a hub with under three replicas; add -e roost_allow_downtime=true")
         for problem in cluster.status.get("problems") or []:
             if "certificate" in problem and "expired" in problem:
                 report.refuse(f"{problem}. To restart the nodes regardless, add -e roost_allow_downtime=true")
-    listed = [node.id for node in inventory.nodes]
+    return restarts
+
+
+def has_spare_replica(cluster: Cluster) -> bool:
+    return len(cluster.inventory.nodes) >= 3 and cluster.hub.get("replication", 3) >= 3
+
+
+def record(cluster: Cluster) -> dict[str, Any]:
+    pki, listed = cluster.pki, [node.id for node in cluster.inventory.nodes]
     used_ids = sorted({*pki.used_ids, *cluster.members, *listed})
     return {
-        "command": inventory.command,
-        "as_operator": cluster.options(as_operator=True),
-        "as_owner": cluster.options(as_operator=False),
-        "addresses": [node.via for node in inventory.nodes],
-        "package": str(package.path),
-        "pki": str(pki.folder),
-        "pki_commands": pki_commands,
-        "pki_files": [
-            {"path": str(pki.folder / name), "content": f"{content}\n"}
-            for name, content in pki_files.items()
-            if content and not pki.read(name)
-        ],
-        "start": inventory.variables["roost_start"],
-        "hosts": hosts,
-        "member_commands": member_commands(inventory, cluster, report),
-        "restarts": restarts,
-        "hub_commands": hub_commands(inventory, package, cluster, report),
-        "record": {
-            "path": str(pki.record_path),
-            "members": listed,
-            "nodes": used_ids,
-            "is_outdated": not pki.cluster_id or used_ids != pki.used_ids,
-        },
+        "path": str(pki.record_path),
+        "hosts": [node.name for node in cluster.inventory.nodes],
+        "members": listed,
+        "nodes": used_ids,
+        "is_outdated": not pki.cluster_id or used_ids != pki.used_ids,
     }
 
 
@@ -75,7 +115,7 @@ def plan_host(
     steps: dict[str, Any] = {
         "install": install,
         "outdated_backups": outdated_backups,
-        "backup": backups.plan(host, inventory, pki, report) if has_backup else None,
+        "backup": backups.plan(host, inventory, pki.shared, report) if has_backup else None,
         "server_files": [],
         "config": "",
         "units": [],
@@ -109,6 +149,7 @@ def plan_host(
     probes = str(values.get("https.probes", "")).replace("0.0.0.0", "127.0.0.1").replace("[::]", "[::1]")
     return steps | {
         "restart": restart,
+        "keeps_quorum": has_spare_replica(cluster) and not inventory.variables["roost_allow_downtime"],
         "kill": order(machine.unit().release) < (0, 5),
         "units": ["roost-addresses", "roost"] if values.get("addresses.networks") else ["roost"],
         "ready_url": f"http://{probes}/readyz" if probes else "",
@@ -148,20 +189,15 @@ def plan_files(node: Host, values: settings.Settings, pki: Pki, cluster: Cluster
     }
 
 
-def command(label: str, arguments: list[str], report: Report) -> dict[str, Any]:
-    report.changes.append(label)
-    return {"label": label, "arguments": arguments}
-
-
 def member_commands(inventory: Inventory, cluster: Cluster, report: Report) -> list[dict[str, Any]]:
     target = cluster.options(as_operator=True)
     commands = []
     for node in members.joining(inventory, cluster):
         arguments = ["cluster", "join", "--id", str(node.id), "--address", settings.peer_address(node), *target]
-        commands.append(command(f"join node {node.id}", arguments, report))
-    if (replaced := inventory.variables.get("roost_replaces")) in cluster.members:
+        commands.append(report.command(f"join node {node.id}{inventory.at_site}", arguments))
+    if (replaced := cluster.replaced) in cluster.members:
         arguments = ["cluster", "remove", "--id", str(replaced), *target]
-        commands.append(command(f"remove node {replaced} from the cluster", arguments, report))
+        commands.append(report.command(f"remove node {replaced} from the cluster{inventory.at_site}", arguments))
         if cluster.members[replaced]["reachable"]:
             report.warnings.append(f"node {replaced} still runs; afterwards, run `systemctl disable --now roost` there")
     return commands
@@ -174,16 +210,18 @@ def hub_commands(inventory: Inventory, package: Package, cluster: Cluster, repor
         levels = {member.get("newestLevel") for member in cluster.members.values()}
         is_finished = releases == {order(package.version)[:2]} and levels == {cluster.status.get("level")}
         if inventory.variables["roost_finish_upgrade"] and not is_finished:
-            return [command("finish the upgrade", ["cluster", "upgrade", *as_operator], report)]
+            return [report.command(f"finish the upgrade{inventory.at_site}", ["cluster", "upgrade", *as_operator])]
         return []
     if not cluster.hub and not cluster.is_new:
         report.warnings.append("no node answers yet, so aliases and floating IPs are left to the next run")
         return []
     commands = []
     old = cluster.hub.get("aliases", [])
-    if cluster.hub and (missing := sorted(settings.aliases(inventory) - set(old))):
+    # A standby gets the names from its primary.
+    missing = sorted(name for name in settings.aliases(inventory) - set(old) if is_ip(name) or not cluster.is_standby)
+    if cluster.hub and missing and not cluster.receives_copy:
         arguments = ["hub", "set", f"aliases={','.join(old + missing)}", *cluster.options(as_operator=False)]
-        commands.append(command(f"add to the hub's aliases: {', '.join(missing)}", arguments, report))
+        commands.append(report.command(f"add to the hub's aliases: {', '.join(missing)}", arguments))
     held = [ipaddress.ip_address(ip) for ip in cluster.hub.get("addresses", {})]
     for ip, written in zip(inventory.floating_ips, inventory.variables["roost_floating_ips"], strict=True):
         if ip in held:
@@ -191,7 +229,7 @@ def hub_commands(inventory: Inventory, package: Package, cluster: Cluster, repor
         if any(written in node.machine.answering for node in inventory.nodes):
             report.refuse(f"the floating IP {ip} is in use by another machine or hub")
         arguments = ["hub", "address", "add", inventory.hub, str(ip), *as_operator]
-        commands.append(command(f"add the floating IP {ip}", arguments, report))
+        commands.append(report.command(f"add the floating IP {ip}", arguments))
     check_floating_ips(inventory, cluster, report)
     return commands
 
