@@ -289,7 +289,7 @@ def isolation(hub, kafka):
         check_new_endpoints(hub, kafka, endpoint)
     finally:
         kafka.cut_off = None
-    kafka.until_in_sync("isolation")
+        kafka.until_in_sync("isolation")
 
 
 def compare_with_java(records):
@@ -313,8 +313,8 @@ def check_new_endpoints(hub, kafka, endpoint):
     for topic, status, words in [
         ("isolation", 0, "has outdated metadata"),
         ("recent", 0, "accepted the test message"),
-        ("absent", 1, "does not exist"),
         ("strict", 1, "min.insync.replicas is 3"),
+        ("absent", 1, "does not exist"),
     ]:
         hub.route_to(endpoint | {"topic": topic})
         done = hub.command("endpoint", "test", endpoint["name"], "--send")

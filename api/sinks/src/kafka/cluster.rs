@@ -207,10 +207,11 @@ impl Cluster {
     }
 }
 
-/// Ranks errors by how much they explain: a refusal most, and a server that is down least.
+/// Ranks errors by how far the request got. A broker that lacks the topic has accepted the user and the right.
 fn relevance(error: &Error) -> u8 {
     match error.cause {
-        Cause::UnknownTopic | Cause::MissingRight => 3,
+        Cause::UnknownTopic => 4,
+        Cause::MissingRight => 3,
         _ if error.is_final() => 2,
         Cause::Network(_) => 0,
         _ => 1,
