@@ -94,7 +94,7 @@ def check_same_rows(pair):
         raise
 
 
-def check_refuses_clients(site):
+def check_refuses_clients(site, is_name_shared=False):
     """SDKs give up after being told that a device or its key is wrong, so that must never be the answer."""
     tls, node = ssl.create_default_context(cafile=site.ca), site.nodes[1]
 
@@ -108,9 +108,11 @@ def check_refuses_clients(site):
         equal(connect(5671).csharp_token_status(password), 403)
         path = f"/devices/{device}/messages/events"
         check_unavailable(*site.request("POST", path, "refused", headers={"Authorization": password}))
-    started = time.monotonic()
-    equal(connect(5671).anonymous_sasl(HUB), b"")
-    assert time.monotonic() - started >= 2, "a client without backoff must be slowed down"
+    # Clients of other hubs may dial the first hub's name, so only a token can show which hub is meant.
+    if not is_name_shared:
+        started = time.monotonic()
+        equal(connect(5671).anonymous_sasl(HUB), b"")
+        assert time.monotonic() - started >= 2, "a client without backoff must be slowed down"
     for password in (site.passwords["app"], "wrong"):
         equal(connect(8883).connack("kept", f"app@{HUB}", password), SERVER_UNAVAILABLE)
     for path in ("/twins/stored", "/twins/unknown", "/messages/events/partitions/0?from=earliest"):
@@ -244,7 +246,7 @@ def check_planned_failover(pair, state):
     equal([body for body in dict.fromkeys(pair.webhook.received) if body in acknowledged], list(acknowledged))
     until("the routed files", lambda: set(acknowledged) <= routed(old) | routed(new))
 
-    check_refuses_clients(old)
+    check_refuses_clients(old, is_name_shared=old is pair.home)
     pair.catch_up()
     equal(roles(pair)[0], [("primary" if site is new else "standby", epoch + 1) for site in (pair.home, pair.away)])
     check_same_rows(pair)
