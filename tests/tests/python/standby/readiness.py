@@ -14,22 +14,21 @@ from point_in_time import options_of, send
 from standby.sites import HUB
 from standby.uploads import Upload
 
-# A call between the sites ends with its operation. These two have no fields, so they are the shortest calls.
-INSPECT, HAND_OVER = 1, 2
+HAND_OVER = b"\x02"
 
 
 @contextlib.contextmanager
-def before_handover(site, action):
-    """Relays the calls to `site`, and runs `action` after the standby's checks, before `site` is asked to hand over."""
-    lock, pending, lengths = threading.Lock(), [action], set()
+def before_handover(pair, action):
+    """Relays the calls to the primary, and runs `action` between the standby's checks and the handover."""
+    site, lock, pending = pair.primary, threading.Lock(), [action]
+    # A call ends with the id of the cluster that is meant, and its operation.
+    hand_over = int(pair.standby.status()["peer"]["cluster"], 16).to_bytes(16, "little") + HAND_OVER
     trust = ssl.create_default_context(cafile=site.ca)
 
     class Relay(http.server.BaseHTTPRequestHandler):
         def do_POST(self):
             body = self.rfile.read(int(self.headers["Content-Length"]))
-            if body[-1] == INSPECT:
-                lengths.add(len(body))
-            if body[-1] == HAND_OVER and len(body) == min(lengths, default=0):
+            if body.endswith(hand_over):
                 with lock:
                     if pending:
                         pending.pop()()
@@ -87,7 +86,7 @@ def a_standby_without_room_is_ready_only_while_it_has_nothing_to_store(pair):
 
     print("a file that arrives after the checks does not stop both sites")
     late = Upload(pair, "late")
-    with before_handover(home, lambda: late.stage(a=b"late").commit("a")):
+    with before_handover(pair, lambda: late.stage(a=b"late").commit("a")):
         pair.fail_over()
     equal(late.request("GET"), b"late")
     late.report(True)
