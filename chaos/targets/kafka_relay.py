@@ -1,4 +1,4 @@
-"""Apache Kafka with a relay in front of each controller, so that a broker can be cut off while clients still reach it."""
+"""Apache Kafka with a relay before each controller, so that a broker can be cut off while clients still reach it."""
 
 import asyncio
 import socket

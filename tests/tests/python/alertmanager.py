@@ -365,7 +365,8 @@ def instances(site):
     started = time.monotonic()
     for number in range(10):
         site.hub.call("POST", "/devices/stays/messages/events", {"t": 9, "step": number})
-        until("the next alert", lambda count=number + 2 + len(ROOMS): len(first.alerts()) == count)
+        count = number + 2 + len(ROOMS)
+        until("the next alert", lambda count=count: len(first.alerts()) == count)
     elapsed = time.monotonic() - started
     print(f"ten alarms took {elapsed:.1f} s")
     assert elapsed < 15, "the hub has waited 2 s for each"
