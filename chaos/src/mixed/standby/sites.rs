@@ -117,6 +117,9 @@ impl Sites {
     }
 
     pub(super) async fn create_standby(&self) -> anyhow::Result<()> {
+        // A device abandons the upload that a failover interrupts, which then counts for an hour.
+        let limit = ["hub", "set", "files.max_uploads_per_device=1000"];
+        self.owner().run(&limit).await?;
         let ca = self.pki_file("ca.pem");
         let [from_via, own_via] = [&self.a, &self.b]
             .map(|fleet| join_addresses(fleet, |address| format!("{address}:{LINK_PORT}")));
