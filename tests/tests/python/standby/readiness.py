@@ -80,7 +80,7 @@ def check_ready(pair):
 
 
 def a_standby_without_room_is_ready_only_while_it_has_nothing_to_store(pair):
-    home, away = pair.home, pair.away
+    away = pair.away
     restart_majority(away, ROOST_FILES__MIN_FREE_SPACE="1000000GiB")
     check_ready(pair)
 
