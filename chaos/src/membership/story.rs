@@ -135,6 +135,10 @@ impl Scenario {
         self.fleet.start(4, self.members.clone())?;
         self.members.insert(4);
         self.settled().await?;
+        // A replica reports its voters and its leader while it still receives its snapshot.
+        let operator = self.fleet.operator(1);
+        let status = until("a healthy cluster", WAIT_TIMEOUT, || operator.status()).await?;
+        println!("{status}");
         let caught_up = restarted_at.elapsed().as_secs_f64();
         let snapshots = self.snapshots_at(4).await?;
         let note = format!("{snapshots}; the cluster recovered {caught_up:.1} s after its restart");
@@ -149,7 +153,6 @@ impl Scenario {
     ) -> anyhow::Result<(Vec<Span>, Vec<Journal>, Stored)> {
         self.load.until_acked(min_acked).await?;
         let operator = self.fleet.operator(1);
-        println!("{}", operator.status().await?);
         // Verify while devices are still sending, when replicas have to be compared at a future log index.
         println!("{}", operator.verify().await?);
         let journals = self.load.finish().await;
