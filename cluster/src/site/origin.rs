@@ -4,12 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
+use roost_model::Level;
 use roost_model::document::{Document, DocumentKey, DocumentKind, InvalidDocument, SiteRole};
-use roost_model::{Level, PartitionId};
 use roost_partition::SiteMode;
 
-use super::modes::Modes;
-use super::{SiteError, progress};
+use super::SiteError;
 use crate::backup::HubRecord;
 use crate::hub::Hub;
 
@@ -56,13 +55,12 @@ impl Hub {
         } else {
             self.site_modes().await?
         };
-        let modes = Modes::from_iter((0..).map(PartitionId).zip(modes));
-        let replicated_at = modes.values().filter_map(SiteMode::replicated_at).min();
+        let replicated_at = modes.iter().filter_map(SiteMode::replicated_at).min();
         let (_, mut record) = self.record_for_standby().await?;
         let origin = BackupOrigin {
             role: site.role,
             has_other_site: site.peer.is_some(),
-            lag: progress::lag(self.shared(), self.id(), &modes),
+            lag: self.standby_lag(&modes),
         };
         record.at = replicated_at.unwrap_or(record.at);
         let documents = Arc::make_mut(&mut record.documents);
