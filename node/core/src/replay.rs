@@ -47,6 +47,8 @@ struct Replay<'a> {
     partition_count: u16,
     /// The selected partitions whose log has not been replayed past the restore time yet.
     unfinished: BTreeMap<PartitionId, Partition>,
+    /// The partitions whose events are left out, because the hub may have given their numbers to other events.
+    inexact: BTreeSet<PartitionId>,
     unflushed_bytes: usize,
 }
 
@@ -115,6 +117,7 @@ impl<'a> Replay<'a> {
             spool: Spool::create(folder.join("files"))?,
             partition_count: 0,
             unfinished: BTreeMap::new(),
+            inexact: BTreeSet::new(),
             unflushed_bytes: 0,
         })
     }
@@ -131,11 +134,14 @@ impl<'a> Replay<'a> {
         for (id, partition) in (0..).map(PartitionId).zip(&base.partitions) {
             if self.is_selected(id) {
                 ensure!(
-                    partition.is_exact(),
+                    partition.is_exact() || plan.skips_damaged_events,
                     "the base lacks the newest events of partition {id}"
                 );
                 partition.trim_to_received_events(&self.store, group(id))?;
-                let opened = self.open(id)?;
+                let mut opened = self.open(id)?;
+                if !partition.is_exact() && opened.allow_session_gaps() {
+                    self.inexact.insert(id);
+                }
                 self.unfinished.insert(id, opened);
             }
         }
@@ -282,6 +288,12 @@ impl<'a> Replay<'a> {
             return Ok(());
         }
         for (id, reader, backup) in &exported {
+            if self.inexact.contains(id) {
+                Bar::bytes(None).note(&format!(
+                    "warning: leaving out all events of partition {id}: the numbers of the later ones depend on the lost ones"
+                ));
+                continue;
+            }
             let mut range = backup.missing_events();
             while let Some((page, next)) = reader.backup_events(range.clone(), EVENT_PAGE_BYTES)? {
                 emit(Kind::Events, *id, page)?;

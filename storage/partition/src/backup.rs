@@ -204,8 +204,8 @@ impl PartitionBackup {
         self.trim_to_received_events(store, group)
     }
 
-    /// Trims the stream of a closed group to the events received. If the backup [is exact](Self::is_exact), the group can
-    /// then be opened to apply the entries that follow it.
+    /// Trims the stream of a closed group to the events received. The group can then be opened. If the backup
+    /// [is exact](Self::is_exact), the entries that follow it have the same effect as at the source.
     ///
     /// # Errors
     /// Fails on a database error.
@@ -227,6 +227,7 @@ impl PartitionBackup {
         if row.begin == self.row.begin {
             return Ok(());
         }
+        row.sessions_written_at = row.sessions_written_at.max(row.begin);
         let key = |suffix: &[u8]| rows.prefix.key(suffix);
         let from = self.row.begin;
         let to = row.begin;

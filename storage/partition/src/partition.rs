@@ -92,6 +92,15 @@ impl Partition {
         })
     }
 
+    /// Prepares an offline replay on a base that is not [exact](crate::PartitionBackup::is_exact), whose sessions would
+    /// refuse all further records as out of order. Must not be called on a replica, which would diverge.
+    ///
+    /// Returns whether there are sessions. If so, the replay may number events differently than the source did.
+    #[doc(hidden)]
+    pub fn allow_session_gaps(&mut self) -> bool {
+        self.shared.sessions.write().allow_gaps()
+    }
+
     /// Returns the last applied entry and membership.
     pub fn applied(&self) -> &Applied {
         &self.applied

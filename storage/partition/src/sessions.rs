@@ -41,6 +41,8 @@ struct Entry {
     state: SessionState,
     /// Whether the stored row is older than `state`.
     dirty: bool,
+    /// Whether `state` may lack the progress of lost events. Never set in a replica.
+    allows_gaps: bool,
 }
 
 /// The decision to store, deduplicate or refuse a record.
@@ -136,6 +138,7 @@ impl Sessions {
         let entry = Entry {
             state,
             dirty: false,
+            allows_gaps: false,
         };
         let device = table::identity::device_part(key);
         self.devices -= usize::from(self.is_connected(device));
@@ -199,6 +202,14 @@ impl Sessions {
         Some(&entry.state)
     }
 
+    /// Lets the current sessions skip sequence numbers. Returns whether there are any.
+    pub(crate) fn allow_gaps(&mut self) -> bool {
+        for entry in self.by_key.values_mut() {
+            entry.allows_gaps = true;
+        }
+        !self.by_key.is_empty()
+    }
+
     /// Checks a record's epoch and sequence number, and advances the session if the record is to be stored.
     pub(crate) fn admit(
         &mut self,
@@ -225,7 +236,7 @@ impl Sessions {
                 Verdict::Duplicate
             };
         }
-        if sequence - last > 1 {
+        if sequence - last > 1 && !entry.allows_gaps {
             return Verdict::Refuse(AppendRejection::OutOfOrder { expected: last + 1 });
         }
         if entry.advance(sequence, at) {

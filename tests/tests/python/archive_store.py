@@ -5,6 +5,7 @@ Arguments: the `roost` binary, a folder, the first address, and optionally names
 
 import base64
 import contextlib
+import copy
 import json
 import os
 import random
@@ -16,6 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 from pathlib import Path
 
+from dev_cluster import token
 from plain.harness import Hub, equal, run_stories, until
 from point_in_time import catch_up, follow, new_hub, options_of, send, serving
 
@@ -210,6 +212,9 @@ def bases_share_their_events(cluster):
         restored = follower.attempt(*restore)
         assert b"the second event" in restored.stdout and second.name.encode() in restored.stderr, restored.stderr
 
+        skipping = follower.run(*restore, "--skip-damaged-events")
+        equal(read_backup(skipping), read_backup(restored.stdout))
+
         print("the next base stores it again")
         follower.start()
         until("the range", second.exists)
@@ -217,6 +222,71 @@ def bases_share_their_events(cluster):
     first.unlink()
     for command in (restore, ["backup", "verify", follower.target]):
         assert first.name in hub.run(*command, fails=True)
+
+
+def events_of(hub):
+    """Returns the sequence number and body of each event."""
+    pages = [hub.rest("GET", f"/messages/events/partitions/{number}?from=earliest&wait=0") for number in range(2)]
+    return [(event["sequenceNumber"], event["bodyText"]) for page in pages for event in page["events"]]
+
+
+def check_restore_without(hub, follower, lost, name, kept):
+    """Restores the hub as `name` while the range `lost` is missing. Only its last `kept` events must remain."""
+    content = lost.read_bytes()
+    lost.unlink()
+    restore = ["restore", follower.target, "--at", "latest"]
+    refusal = hub.run(*restore, "--out", "-", fails=True)
+    assert lost.name in refusal and "--skip-damaged-events" in refusal, refusal
+    done = hub.command(*restore, "--skip-damaged-events", "--cluster", "--name", name, "--pause-routes")
+    assert done.returncode == 0 and lost.name in done.stderr, done.stderr
+    equal("leaving out all events" in done.stderr, kept == 0)
+    lost.write_bytes(content)
+
+    restored = copy.copy(hub)
+    restored.owner = f"HostName={name};{hub.owner.split(';', 1)[1]}"
+    equal(restored.rest("GET", "/twins/sender")["tags"], {"state": "wanted"})
+    original = events_of(hub)
+    send(restored, "after the restore")
+    *older, (number, _) = events_of(restored)
+    equal(older, original[len(original) - kept :])
+    assert number > original[-1][0], (number, original)
+
+
+def a_lost_range_costs_only_its_events_and_older_ones(cluster):
+    hub = new_hub(cluster, "lost")
+    send(hub, "in the old range")
+    with follow(hub, "lost", "--base-every", "1s") as follower:
+        until("a base", lambda: bases_of(follower))
+        send(hub, "in the newest range")
+        count = len(bases_of(follower))
+        until("two more bases", lambda: len(bases_of(follower)) >= count + 2)
+        follower.kill()
+        follower.follow_options[-2:] = []
+        follower.start()
+        send(hub, "in the log")
+        hub.rest("PATCH", "/twins/sender", {"tags": {"state": "wanted"}})
+        catch_up(follower)
+    old, newest = sorted(Path(follower.target).glob("*/events-*"))
+    for base in bases_of(follower)[:-1]:
+        base.unlink()
+    check_restore_without(hub, follower, old, "without-old.local", kept=2)
+    check_restore_without(hub, follower, newest, "without-newest.local", kept=1)
+
+
+def twins_survive_the_loss_of_a_connected_devices_newest_events(cluster):
+    hub = new_hub(cluster, "connected")
+    key = hub.rest("GET", "/devices/sender")["authentication"]["symmetricKey"]["primaryKey"]
+    login = {"client_id": "sender", "password": token("connected.local/devices/sender", key)}
+    device = hub.client("connected.local/sender/?api-version=2021-04-12", version=3, **login)
+    device.publish("devices/sender/messages/events/", "in the range")
+    with follow(hub, "connected") as follower:
+        follower.wait_for(0)
+        device.publish("devices/sender/messages/events/", "in the log")
+        hub.rest("PATCH", "/twins/sender", {"tags": {"state": "wanted"}})
+        catch_up(follower)
+    device.close()
+    [only] = Path(follower.target).glob("*/events-*")
+    check_restore_without(hub, follower, only, "without-events.local", kept=0)
 
 
 def a_backup_reuses_only_the_same_history_from_a_killed_one(cluster):
@@ -301,6 +371,8 @@ def main():
         azurite_may_fail_one_request_in_twenty,
         a_restore_falls_back_on_an_older_base,
         bases_share_their_events,
+        a_lost_range_costs_only_its_events_and_older_ones,
+        twins_survive_the_loss_of_a_connected_devices_newest_events,
         a_backup_reuses_only_the_same_history_from_a_killed_one,
         a_shorter_or_omitted_keep_prunes_nothing_at_once,
     ]

@@ -267,8 +267,10 @@ impl RestorePlan {
         }
         for (range, error) in skipped.into_iter().rev() {
             let partition = base.partitions.get(usize::from(range.partition));
-            if !partition.is_some_and(PartitionBackup::is_exact) {
-                return Err(error.context("the replay needs the newest events of the base"));
+            let mut older_bases = self.older_bases.iter();
+            let can_fall_back = older_bases.any(|(_, older)| !older.footer.ranges.contains(&range));
+            if can_fall_back && !partition.is_some_and(PartitionBackup::is_exact) {
+                return Err(error.context("an exact replay needs the newest events of the base"));
             }
             Bar::bytes(None).note(&format!(
                 "warning: {}; leaving out the events of partition {} before {}",

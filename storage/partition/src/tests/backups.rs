@@ -81,6 +81,28 @@ fn a_trim_during_a_backup_leaves_no_gap_in_the_restored_events() {
 }
 
 #[test]
+fn a_session_continues_on_a_base_that_has_lost_its_newest_events() {
+    let mut source = four_events();
+    let mut target = Replica::new();
+    let mut base = PartitionBackup::new(PARTITION);
+    let mut export = source.reader().base_rows().unwrap();
+    while let Some(chunk) = export.next_chunk().unwrap() {
+        BackupRow::write_all(&base.read_rows(chunk).unwrap(), &target.store, TARGET).unwrap();
+    }
+    assert!(!base.is_exact());
+    base.trim_to_received_events(&target.store, TARGET).unwrap();
+    target.switch_to(TARGET);
+    assert!(target.partition.allow_session_gaps());
+
+    source.log.clear();
+    source.send_event("dev", "later");
+    target.partition.apply_entries(source.log.clone()).unwrap();
+    assert_eq!(target.bodies(), ["later"]);
+    assert_eq!(target.reader().bounds().next, source.reader().bounds().next);
+    target.assert_invariants();
+}
+
+#[test]
 fn a_reader_ahead_of_the_backup_misses_no_new_event() {
     let mut target = restored(&mut four_events(), |_, _| {});
     let reader = target.reader();
