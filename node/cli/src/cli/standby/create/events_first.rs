@@ -26,6 +26,10 @@ use crate::service::ServiceClient;
 const MIN_EVENT_BYTES: u64 = 32 << 20;
 /// After a round this short, few enough events are left to take the slot.
 const SHORT_ROUND: Duration = Duration::from_secs(10);
+/// After a round this long, the slot might not last for the remaining events.
+const LONG_ROUND: Duration = Duration::from_secs(60);
+/// The slot is taken anyway once this many long rounds were no shorter than their predecessors.
+const MAX_SETBACKS: u32 = 3;
 /// How long to retry without progress.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_DELAY: Duration = Duration::from_secs(3);
@@ -37,6 +41,13 @@ struct Transfer<'a> {
     site: PrimarySite,
     standby: &'a ServiceClient,
     planned: &'a StandbyCopy,
+}
+
+/// Decides when to take the slot.
+#[derive(Default)]
+struct Rounds {
+    previous: Option<Duration>,
+    setbacks: u32,
 }
 
 /// Returns whether the hub is copied by [`copy`].
@@ -75,25 +86,36 @@ pub(super) async fn copy(
     base.context("no base was sent")
 }
 
+impl Rounds {
+    /// Records a complete round, and returns whether it is the last.
+    fn end_after(&mut self, duration: Duration) -> bool {
+        let previous = self.previous.replace(duration);
+        if previous.is_none_or(|previous| duration < previous) {
+            return duration < SHORT_ROUND;
+        }
+        self.setbacks += 1;
+        duration < LONG_ROUND || self.setbacks >= MAX_SETBACKS
+    }
+}
+
 impl Transfer<'_> {
     /// Copies events until the rounds are short, or get no shorter. Returns what the standby then has.
     async fn copy_old_events(&self) -> anyhow::Result<Vec<Vec<u8>>> {
-        let mut previous = Duration::MAX;
+        let mut rounds = Rounds::default();
         let mut least_missing = u64::MAX;
         let mut failing_since = None;
         loop {
             let (started, before) = (Instant::now(), least_missing);
             match Box::pin(self.round(&mut least_missing)).await {
-                Ok(held) if !(SHORT_ROUND..previous).contains(&started.elapsed()) => {
-                    return Ok(held);
-                }
-                Ok(_) => (previous, failing_since) = (started.elapsed(), None),
+                Ok(held) if rounds.end_after(started.elapsed()) => return Ok(held),
+                Ok(_) => failing_since = None,
                 Err(error) => {
                     if failing_since.is_none() || least_missing < before {
                         input::warn(&format!("{error:#}; retrying for a minute"));
-                        (previous, failing_since) = (Duration::MAX, Some(Instant::now()));
+                        (rounds.previous, failing_since) = (None, Some(Instant::now()));
                     }
-                    if failing_since.is_some_and(|since: Instant| since.elapsed() > RETRY_TIMEOUT) {
+                    // Only the next attempt shows whether a long one has made progress.
+                    if failing_since.is_some_and(|since: Instant| started > since + RETRY_TIMEOUT) {
                         return Err(error);
                     }
                     sleep(RETRY_DELAY).await;
@@ -204,5 +226,25 @@ impl Transfer<'_> {
         let fetched = fetch(&self.source, &output, options).await;
         output.close().await?;
         Ok(fetched?.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_slow_round_does_not_take_the_slot_while_many_events_are_missing() {
+        for series in [
+            &[900, 300, 400, 100, 9][..],
+            &[90, 20, 21],
+            &[100, 200, 300, 400],
+        ] {
+            let mut rounds = Rounds::default();
+            let last = series
+                .iter()
+                .position(|seconds| rounds.end_after(Duration::from_secs(*seconds)));
+            assert_eq!(last, Some(series.len() - 1), "{series:?}");
+        }
     }
 }
