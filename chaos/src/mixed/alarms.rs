@@ -56,10 +56,14 @@ impl Alarms {
         Ok(alarms)
     }
 
+    pub(super) async fn stop_device(&mut self) {
+        self.sender.shutdown().await;
+    }
+
     /// Stops the device, deletes the rule, and describes the violation, if there is one. All nodes must be up.
     pub(super) async fn finish(mut self) -> anyhow::Result<Option<String>> {
         self.wait_for_raised(MIN_RAISED).await?;
-        self.sender.shutdown().await;
+        self.stop_device().await;
         // The rule lags behind the stream, so a difference counts only if it stays.
         let agreement = until("the alarms of all messages", WAIT_TIMEOUT, async || {
             let (numbers, found) = self.read().await?;

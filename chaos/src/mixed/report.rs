@@ -105,6 +105,19 @@ impl Report {
     }
 }
 
+/// Prints a failed step and adds it to `broken`, so that the remaining checks can still run.
+pub(super) fn record_failure<T>(
+    step: &str,
+    outcome: anyhow::Result<T>,
+    broken: &mut Vec<String>,
+) -> Option<T> {
+    if let Err(error) = &outcome {
+        println!("  FAILED {step}: {error:#}");
+        broken.push(format!("{step}: {error:#}"));
+    }
+    outcome.ok()
+}
+
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{HEADER}")?;
@@ -149,5 +162,19 @@ impl fmt::Display for Report {
             )?;
         }
         write!(f, "broken promises: {}", self.broken.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::record_failure;
+
+    #[test]
+    fn a_failed_step_becomes_a_violation_with_its_cause() {
+        let mut broken = Vec::new();
+        let failed = Err(anyhow::anyhow!("503").context("no page"));
+        assert_eq!(record_failure::<u8>("events", failed, &mut broken), None);
+        assert_eq!(record_failure("jobs", Ok(7), &mut broken), Some(7));
+        assert_eq!(broken, ["events: no page: 503"]);
     }
 }

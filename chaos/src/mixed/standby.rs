@@ -27,7 +27,7 @@ use tokio::time::{Instant, sleep};
 
 use super::alarms::Alarms;
 use super::hit::Exemption;
-use super::report::Report;
+use super::report::{Report, record_failure};
 use super::tunnel::Tunnels;
 use super::work::{Work, WorkloadSize};
 use super::{NODES, RATE, WAIT_TIMEOUT};
@@ -60,8 +60,8 @@ const DISCONNECT_GRACE: Duration = Duration::from_secs(2);
 /// Runs the scenario on two new clusters.
 ///
 /// # Errors
-/// The clusters cannot be started, a failover does not finish or is not refused, a provisioned device changes, or the
-/// workload stalls. Other violated guarantees are recorded in the report.
+/// The clusters or the clients cannot be started. Later failures are recorded in the report. A failover that does not
+/// finish, or a stalled workload, ends the failovers, but the audits still run.
 pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     let mut sites = Box::pin(Sites::start(&plan.folder, plan.first_address)).await?;
     let size = WorkloadSize {
@@ -73,7 +73,7 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     };
     let work = Box::pin(Work::start(&sites.name, size)).await?;
     let tunnels = Tunnels::start(&sites.name, NODES).await?;
-    let alarms = Alarms::start(&sites.name, NODES).await?;
+    let mut alarms = Alarms::start(&sites.name, NODES).await?;
     sites.create_standby().await?;
     let probes = Probes::start(&sites).await?;
 
@@ -81,37 +81,55 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     let failovers = plan.failovers.next_multiple_of(2);
     let mut exemptions = Vec::new();
     let mut provisioned = Vec::new();
-    for number in 1..=failovers {
-        let faults = Faults::choose(&mut random);
-        println!("failover {number}: {faults}");
-        if let Some(obstacle) = Obstacle::before(number) {
-            // No exemption covers this time, so the primary must keep its connections.
-            obstacle.inject(&mut sites, &work).await?;
-            obstacle.expect_refusal(&sites).await?;
-            work.wait_for_progress(WAIT_TIMEOUT).await?;
-            probes.wait_for_progress(sites.primary()).await?;
-            obstacle.remove(&mut sites).await?;
+    let mut violations = Vec::new();
+    let rounds = Box::pin(async {
+        for number in 1..=failovers {
+            let step = format!("failover {number}");
+            let faults = Faults::choose(&mut random);
+            println!("{step}: {faults}");
+            if let Some(obstacle) = Obstacle::before(number) {
+                // No exemption covers this time, so the primary must keep its connections.
+                obstacle.inject(&mut sites, &work).await?;
+                let refusal = obstacle.expect_refusal(&sites).await;
+                record_failure(&step, refusal, &mut violations);
+                work.wait_for_progress(WAIT_TIMEOUT).await?;
+                probes.wait_for_progress(sites.primary()).await?;
+                obstacle.remove(&mut sites).await?;
+            }
+            let from = Instant::now();
+            let outcome = Box::pin(round(&mut sites, &faults, &work, &probes)).await;
+            let to = Instant::now() + DISCONNECT_GRACE;
+            exemptions.extend((1..=NODES).map(|node| Exemption { node, from, to }));
+            outcome.with_context(|| step.clone())?;
+            println!("  workload recovered after {:.1?}", from.elapsed());
+            tunnels.wait_for_progress(WAIT_TIMEOUT).await?;
+            println!("  tunnels recovered after {:.1?}", from.elapsed());
+            if number == 1 {
+                provisioned = provisioning::enroll(&sites).await?;
+            }
+            // A device that fails is dropped, or it might wait for a timeout in every round.
+            for mut device in std::mem::take(&mut provisioned) {
+                let checked = device.check(&sites, number).await;
+                if record_failure(&step, checked, &mut violations).is_some() {
+                    provisioned.push(device);
+                }
+            }
         }
-        let from = Instant::now();
-        let outcome = Box::pin(round(&mut sites, &faults, &work, &probes)).await;
-        outcome.with_context(|| format!("failover {number}"))?;
-        let to = Instant::now() + DISCONNECT_GRACE;
-        exemptions.extend((1..=NODES).map(|node| Exemption { node, from, to }));
-        tunnels.wait_for_progress(WAIT_TIMEOUT).await?;
-        if number == 1 {
-            provisioned = provisioning::enroll(&sites).await?;
-        }
-        for device in &mut provisioned {
-            device.check(&sites, number).await?;
-        }
-    }
+        Ok::<_, anyhow::Error>(())
+    });
+    let outcome = rounds.await;
+    record_failure("the failovers ended early", outcome, &mut violations);
 
-    let mut violations = probes.finish(&sites, failovers).await?;
-    violations.extend(alarms.finish().await?);
+    violations.extend(probes.finish(&sites, failovers).await?);
+    alarms.stop_device().await;
     let done = Box::pin(work.finish(&sites.name, 1, Vec::new(), exemptions)).await?;
     let mut report = done.report;
+    // This audit reads a partition to its end, which it might never reach while the workload writes.
+    let audited = alarms.finish().await;
+    let audited = record_failure("the audit of alarms", audited, &mut violations);
+    violations.extend(audited.flatten());
     let verified = sites.verify_standby().await;
-    violations.extend(verified.err().map(|error| format!("{error:#}")));
+    record_failure("the audit of the standby", verified, &mut violations);
     report.add_violations(violations);
     tunnels.add_to(&mut report);
     Ok(report)

@@ -132,6 +132,7 @@ async fn connect_repeatedly(port: SocketAddr, tally: Arc<Mutex<Tally>>) {
             Ok(_) => None,
         };
         let fault = fault.map(|fault| format!("a connection through the tunnel at {port} {fault}"));
+        let fault = fault.inspect(|fault| println!("  {fault}"));
         tally.lock().broken.extend(fault);
         tokio::time::sleep(CONNECTION_INTERVAL).await;
     }

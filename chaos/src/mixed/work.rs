@@ -11,7 +11,7 @@ use super::history::History;
 use super::hit::{Exemption, Hit};
 use super::invariant::{self, Facts};
 use super::operation::Operation;
-use super::report::Report;
+use super::report::{Report, record_failure};
 use super::workload::{job, upload};
 use crate::harness::{Fleet, Timeout};
 use crate::load::{Flow, Journal, Load, Pace, Publisher, Read, Reading, audit};
@@ -135,7 +135,7 @@ impl Work {
     /// disconnects.
     ///
     /// # Errors
-    /// The stored data cannot be read.
+    /// No client for `reporter` can be created. An audit that cannot read its data counts as a violation.
     pub(crate) async fn finish(
         mut self,
         fleet: &Fleet,
@@ -146,18 +146,28 @@ impl Work {
         let duration = self.begin.elapsed();
         let mut broken = Vec::new();
         self.clients.finish(&mut broken).await;
-        let jobs = job::audit(&self.clients.jobs, &self.clients.nodes[0], &mut broken).await?;
+        let jobs = job::audit(&self.clients.jobs, &self.clients.nodes[0], &mut broken).await;
+        let jobs = record_failure("the audit of jobs", jobs, &mut broken);
         let journals = self.load.finish().await;
-        let read = self.reading.finish().await?;
-        let replicas = fleet.service(reporter)?.compare_replicas().await?;
+        let read = self.reading.finish().await;
+        let read = record_failure("the audits of events and devices", read, &mut broken);
+        let replicas = fleet.service(reporter)?.compare_replicas().await;
+        let replicas =
+            record_failure("the audit of replicas", replicas, &mut broken).unwrap_or_default();
         broken.extend(replicas.broken.iter().cloned());
+        let files = upload::audit(&self.clients.uploads, &self.clients.nodes).await;
+        let files = record_failure("the audit of files", files, &mut broken);
+        broken.extend(files.unwrap_or_default());
 
         let mut report = Report::new(duration, hits, exemptions, broken);
         report.peak = self.peak;
-        report.evidence.jobs = jobs;
+        report.evidence.jobs = jobs.unwrap_or_default();
         report.evidence.replicas = replicas.compared;
-        let read = self.clients.check_invariants(read, &mut report).await?;
-        report.audit(audit(&journals, read.telemetry));
+        if let Some(read) = read {
+            let read = self.clients.check_invariants(read, &mut report).await;
+            report.audit(audit(&journals, read.telemetry));
+        }
+        report.evidence.uploads = self.clients.uploads.acknowledgements();
         let ledgers = self.clients.ledgers.iter().chain(&self.clients.sdk_ledgers);
         let mut operations: Vec<Operation> =
             ledgers.flat_map(|ledger| ledger.operations()).collect();
@@ -172,13 +182,15 @@ impl Work {
 
 impl Clients {
     /// Checks the invariants for these clients' devices. Returns the events of other devices.
-    async fn check_invariants(&self, mut read: Read, report: &mut Report) -> anyhow::Result<Read> {
+    async fn check_invariants(&self, mut read: Read, report: &mut Report) -> Read {
+        let mut broken = Vec::new();
         let batches = self.feedback.batches();
         for ledger in &self.ledgers {
-            let twins = self.get_from_all(&twin_path(&ledger.device)).await?;
-            let entries = self
-                .get_from_all(&format!("/devices/{}", ledger.device))
-                .await?;
+            let twins = self.get_from_all(&twin_path(&ledger.device)).await;
+            let twins = record_failure("reading a twin", twins, &mut broken).unwrap_or_default();
+            let path = format!("/devices/{}", ledger.device);
+            let entries = self.get_from_all(&path).await;
+            let entries = record_failure(&path, entries, &mut broken).unwrap_or_default();
             let hub_events = read.hub_events.remove(ledger.device.as_str());
             let history = History::of(&hub_events.unwrap_or_default());
             let takeover_sessions = read.telemetry.remove(&ledger.takeover_device());
@@ -192,8 +204,7 @@ impl Clients {
             };
             report.add(&facts, invariant::check(&facts));
         }
-        report.add_violations(upload::audit(&self.uploads, &self.nodes).await?);
-        report.evidence.uploads = self.uploads.acknowledgements();
+        report.add_violations(broken);
         let nothing = History::of(&[]);
         for ledger in &self.sdk_ledgers {
             let telemetry = read.telemetry.remove(ledger.device.as_str());
@@ -203,7 +214,7 @@ impl Clients {
             };
             report.add(&facts, invariant::check_sdk(&facts));
         }
-        Ok(read)
+        read
     }
 }
 

@@ -17,6 +17,7 @@ use super::sites::{Site, Sites};
 use crate::harness::{ServiceClient, until};
 use crate::mixed::back_end::{BackEnd, twin_path};
 use crate::mixed::journal::{NOT_SENT, Outcome};
+use crate::mixed::report::record_failure;
 use crate::mixed::stage::{Stage, Ticker};
 use crate::mixed::{NODES, WAIT_TIMEOUT};
 
@@ -108,9 +109,10 @@ impl Probes {
         for node in 1..=NODES {
             let service = sites.service(sites.primary(), node)?;
             let path = twin_path(&device_of(node)?);
-            let twin: Value = service.call(Method::GET, &path, None).await?;
+            let twin = service.call::<Value>(Method::GET, &path, None).await;
+            let twin = record_failure(&path, twin, &mut broken);
             let own = Vec::from_iter(writes.iter().copied().filter(|write| write.node == node));
-            let last = twin["version"].as_u64().unwrap_or_default();
+            let last = twin.map_or(u64::MAX, |it| it["version"].as_u64().unwrap_or_default());
             broken.extend(check_versions(own, last).map(|what| format!("{path}: {what}")));
         }
         println!("probes: {} writes acknowledged", writes.len());

@@ -11,7 +11,8 @@ use super::sites::{Site, Sites};
 use crate::harness::{ServiceClient, from_now, until};
 use crate::mixed::WAIT_TIMEOUT;
 
-const GROUP: &str = "line";
+/// Also the prefix of the ids, whose hashes assign four devices to each hub.
+const GROUP: &str = "series";
 const DEVICES: usize = 8;
 const TOKEN_LIFETIME: Duration = Duration::from_secs(3600);
 
@@ -67,7 +68,10 @@ pub(super) async fn enroll(sites: &Sites) -> anyhow::Result<Vec<Device>> {
     }
     let count = devices.iter().filter(|it| it.is_in_linked_hub).count();
     println!("  {count} of {DEVICES} devices are assigned to the linked hub");
-    ensure!((1..DEVICES).contains(&count), "one hub got all devices");
+    ensure!(
+        count.min(DEVICES - count) >= 2,
+        "a hub got no enabled device"
+    );
     Ok(devices)
 }
 
