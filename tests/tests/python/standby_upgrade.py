@@ -24,7 +24,7 @@ class Upgrade:
     def __init__(self, pair, binary):
         self.pair, self.binary = pair, binary
         self.acknowledged, self.writer = [], None
-        self.numbers = itertools.count()
+        self.numbers, self.state = itertools.count(), None
 
     @contextlib.contextmanager
     def writing(self):
@@ -75,7 +75,11 @@ class Upgrade:
 
     def change(self):
         """Changes each kind of data at the primary, and returns the result."""
-        data.change(self.pair.primary, f"state-{next(self.numbers)}")
+        if self.state:
+            # A hub has at most 16 policies.
+            self.pair.primary.as_owner("policy", "delete", self.state, "--yes")
+        self.state = f"state-{next(self.numbers)}"
+        data.change(self.pair.primary, self.state)
         return data.contents(self.pair.primary)
 
     def check_events(self):
