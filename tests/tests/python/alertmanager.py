@@ -1,6 +1,6 @@
 """Alarms reach a mailbox through Debian's Alertmanager, also when it restarts.
 
-    alertmanager.py ROOST FOLDER ADDRESS outage|restart|cluster|instances|failover
+    alertmanager.py ROOST FOLDER ADDRESS outage|restart|shared|cluster|instances|failover
 """
 
 import base64

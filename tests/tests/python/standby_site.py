@@ -28,6 +28,7 @@ from standby.backups import (
     check_backup_of_a_demoted_site,
     check_backups_during_a_cut,
     check_deleted_slot_is_lost,
+    check_latest_avoids_a_superseded_site,
     slot_gauge,
 )
 from standby.data import (
@@ -405,6 +406,7 @@ def a_forced_failover_keeps_what_it_promises_and_the_old_primary_keeps_the_rest(
         for upload in overwrites:
             check_lost_block_is_not_substituted(upload)
         equal(home.status()["role"], "primary")
+        check_latest_avoids_a_superseded_site(away, home)
 
     print("the old primary stops once the sites reach each other")
     home.wait_for_status("the demotion", lambda status: status["role"] == "demoted")

@@ -8,7 +8,7 @@ from datetime import datetime
 from pathlib import Path
 
 from plain.harness import TIMEOUT, equal, until
-from point_in_time import options_of
+from point_in_time import catch_up, follow, options_of, refusal
 
 
 def back_up_and_restore(site):
@@ -56,3 +56,18 @@ def check_deleted_slot_is_lost(pair):
     until("the gauges", lambda: (slot_gauge(primary, "lag_seconds"), slot_gauge(primary, "lost")) == (0, 1))
     equal(slot_gauge(pair.standby, "lost"), 0)
     primary.run("cluster", "status", "--wait")
+
+
+def check_latest_avoids_a_superseded_site(successor, superseded):
+    """Both sites must be primaries. The superseded one is archived last, so it has the newest restorable time."""
+    target = successor.folder / "forked"
+    target.mkdir()
+    for site in (successor, superseded):
+        with follow(site, "forked", target=target) as follower:
+            catch_up(follower)
+        site.as_owner("backup", "slot", "delete", "archive")
+    message = refusal(successor, follower, "latest")
+    timeline = re.search(r"has failed over from it to timeline ([^\s:]+)", message)
+    assert timeline, message
+    restored = follower.restore("latest", "--timeline", timeline[1], "--out", "-")
+    assert b"after the forced failover" in restored and b"never shipped" not in restored
