@@ -93,8 +93,14 @@ impl Rounds {
         if previous.is_none_or(|previous| duration < previous) {
             return duration < SHORT_ROUND;
         }
+        if duration < LONG_ROUND {
+            return true;
+        }
+        input::warn(
+            "the primary stores events faster than they are copied: check the CPU load at both sites, and the link",
+        );
         self.setbacks += 1;
-        duration < LONG_ROUND || self.setbacks >= MAX_SETBACKS
+        self.setbacks >= MAX_SETBACKS
     }
 }
 
