@@ -11,7 +11,7 @@ const HEAD_BYTES: usize = 4;
 pub enum InvalidText {
     /// Windows calls its single-byte encodings ANSI. They have no byte order mark and cannot be distinguished.
     #[error(
-        "line {line} is not UTF-8 but probably ANSI (Windows-1252): save the file as UTF-8, or convert it with `iconv -f WINDOWS-1252 -t UTF-8`"
+        "line {line} is not UTF-8 but probably ANSI (Windows-1252): save the file as UTF-8 (in Excel, \"CSV UTF-8\"), or convert it with `iconv -f WINDOWS-1252 -t UTF-8`"
     )]
     NotUtf8 {
         /// The line with the first such byte.
@@ -108,7 +108,12 @@ impl Decoder {
 fn encoding_of(head: &[u8]) -> Result<&'static Encoding, InvalidText> {
     let binary = |description| Err(InvalidText::Binary(description));
     match head {
-        [b'P', b'K', 3, 4, ..] => binary("a ZIP archive or an Excel workbook"),
+        [b'P', b'K', 3, 4, ..] => {
+            binary(r#"a ZIP archive or an Excel workbook (save a sheet as "CSV UTF-8")"#)
+        }
+        [0xd0, 0xcf, 0x11, 0xe0, ..] => {
+            binary(r#"an old or encrypted Excel workbook (save a sheet as "CSV UTF-8")"#)
+        }
         [0x1f, 0x8b, ..] => binary("compressed with gzip"),
         [0xff, 0xfe, ..] => Ok(UTF_16LE),
         [0xfe, 0xff, ..] => Ok(UTF_16BE),

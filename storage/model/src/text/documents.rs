@@ -7,6 +7,7 @@
 //! ```
 
 mod cursor;
+mod missing_id;
 mod state;
 mod table;
 mod tag_column;
@@ -65,6 +66,10 @@ pub enum Unreadable {
 #[derive(Debug, Default)]
 pub struct Documents {
     subject: Subject,
+    /// The column of a table that holds the device ids, if the user chose one.
+    id_column: Option<String>,
+    /// The cells of a header that has no column of ids.
+    refused_header: Vec<String>,
     cursor: Cursor,
     ended: bool,
     /// The number of unread bytes needed before parsing is tried again.
@@ -107,6 +112,15 @@ impl Documents {
         }
     }
 
+    /// Creates a parser for devices. A table has their ids in `id_column`, or by default in `id` or `deviceId`.
+    #[doc(hidden)]
+    pub fn of_devices(id_column: Option<String>) -> Self {
+        Self {
+            id_column,
+            ..Self::default()
+        }
+    }
+
     /// Formats an error with the examples and column names for this parser's kind of document.
     pub fn explain(&self, error: &Unreadable) -> String {
         match (self.subject, error) {
@@ -124,6 +138,9 @@ impl Documents {
                     "the table has an unknown column {name:?}: expected {}; other fields need JSON",
                     known.join(", ")
                 )
+            }
+            (Subject::Devices, Unreadable::Neither { line }) if !self.refused_header.is_empty() => {
+                missing_id::explain(*line, &self.refused_header, self.id_column.as_deref())
             }
             _ => error.to_string(),
         }
@@ -368,10 +385,11 @@ impl Documents {
             self.cursor.advance(bytes);
             return self.next_json();
         }
-        let table = Table::new(header, self.subject)?;
-        let table = table.ok_or(Unreadable::Neither {
-            line: self.cursor.line(),
-        })?;
+        let Some(table) = Table::new(header, self.subject, self.id_column.as_deref())? else {
+            self.refused_header = table::split_header(header).1;
+            let line = self.cursor.line();
+            return Err(Unreadable::Neither { line });
+        };
         let bytes = header.len();
         self.cursor.advance(bytes);
         self.is_detected = true;

@@ -58,6 +58,8 @@ fn ansi_input_is_reported_with_its_line() {
 fn binary_input_is_reported_with_its_format() {
     for (bytes, expected) in [
         (&b"PK\x03\x04\x14\x00"[..], "Excel workbook"),
+        (b"PK\x03\x04", "CSV UTF-8"),
+        (b"\xd0\xcf\x11\xe0", "CSV UTF-8"),
         (b"\x1f\x8b\x08\x00", "gzip"),
         (b"\xff\xfe{\x00\x00\xd8\x00\x00", "UTF-16"),
         (b"\xff\xfe{", "UTF-16"),

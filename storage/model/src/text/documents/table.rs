@@ -8,7 +8,7 @@ use super::super::json::{NotJson, unquote_cell};
 use super::super::numeric::is_changed_by_spreadsheet;
 use super::super::paste::is_blank;
 use super::Unreadable;
-use super::tag_column::{MAX_TAG_COLUMNS, TagColumn, is_skipped};
+use super::tag_column::{MAX_TAG_COLUMNS, TagColumn, is_credential, is_skipped};
 
 /// A column's name, and the path of its field in a document.
 type Column = (&'static str, &'static [&'static str]);
@@ -144,26 +144,27 @@ impl Table {
     /// Parses a header. Returns `None` if there is no id column.
     ///
     /// Fails on an unknown or repeated column.
-    pub(super) fn new(header: &str, subject: Subject) -> Result<Option<Self>, Unreadable> {
-        let count = |delimiter: &char| header.trim().matches(*delimiter).count();
-        let delimiter = [',', ';', '\t']
-            .into_iter()
-            .max_by_key(count)
-            .unwrap_or(',');
-        let Some((_, names)) = cells(header, delimiter, true) else {
-            return Ok(None);
-        };
+    pub(super) fn new(
+        header: &str,
+        subject: Subject,
+        id_column: Option<&str>,
+    ) -> Result<Option<Self>, Unreadable> {
+        let (delimiter, names) = split_header(header);
+        let chosen = id_column.and_then(|wanted| {
+            let exact = names.iter().find(|name| name.as_str() == wanted);
+            exact.or_else(|| names.iter().find(|name| names_match(wanted, name)))
+        });
         let find_column = |name: &String| {
             subject
                 .columns()
                 .iter()
                 .find(|(known, _)| names_match(known, name))
         };
-        if !names
+        let has_id = names
             .iter()
             .filter_map(find_column)
-            .any(|(_, path)| matches!(*path, ["id" | "registrationId" | "enrollmentGroupId"]))
-        {
+            .any(|(_, path)| matches!(*path, ["id" | "registrationId" | "enrollmentGroupId"]));
+        if chosen.is_none() && (id_column.is_some() || !has_id) {
             return Ok(None);
         }
         let mut columns = Vec::new();
@@ -172,11 +173,16 @@ impl Table {
         for name in &names {
             let unknown = || Unreadable::Column { name: name.clone() };
             let target = match find_column(name) {
+                _ if chosen == Some(name) && is_credential(name) => return Err(unknown()),
+                _ if chosen == Some(name) => Target::Field(&["id"]),
+                Some(&(_, ["id"])) if chosen.is_some() => {
+                    Target::Tag(tag_column(&format!("tags.{name}")).map_err(|_| unknown())?)
+                }
                 Some(&(_, path)) => Target::Field(path),
                 None if name.is_empty() => Target::Unnamed,
                 None if subject == Subject::Enrollments => return Err(unknown()),
                 None if is_skipped(name) => Target::Skipped,
-                None if tags.len() == MAX_TAG_COLUMNS => return Err(unknown()),
+                None if tags.len() >= MAX_TAG_COLUMNS => return Err(unknown()),
                 None => Target::Tag(tag_column(name).map_err(|_| unknown())?),
             };
             let is_repeated = match &target {
@@ -263,6 +269,17 @@ impl Table {
     }
 }
 
+/// Returns a header's delimiter and cells. It has no cells if a quote is not closed.
+pub(super) fn split_header(header: &str) -> (char, Vec<String>) {
+    let count = |delimiter: &char| header.trim().matches(*delimiter).count();
+    let delimiter = [',', ';', '\t']
+        .into_iter()
+        .max_by_key(count)
+        .unwrap_or(',');
+    let (_, names) = cells(header, delimiter, true).unwrap_or_default();
+    (delimiter, names)
+}
+
 fn tag_column(name: &str) -> Result<TagColumn, String> {
     let fields = Vec::from_iter(DEVICE_COLUMNS.iter().map(|(field, _)| *field));
     TagColumn::parse(name, &fields)
@@ -299,10 +316,8 @@ fn without_guards(cell: &str) -> String {
 
 /// Compares column names loosely: `Device ID` and `device_id` match `deviceId`.
 fn names_match(known: &str, name: &str) -> bool {
-    let plain = name.chars().filter(|c| !matches!(c, ' ' | '_' | '-'));
-    plain
-        .map(|c| c.to_ascii_lowercase())
-        .eq(known.chars().map(|c| c.to_ascii_lowercase()))
+    let plain = |text: &str| text.trim_end_matches('.').replace([' ', '_', '-'], "");
+    plain(known).eq_ignore_ascii_case(&plain(name))
 }
 
 fn put(document: &mut Map<String, Value>, path: &[&str], cell: String) {

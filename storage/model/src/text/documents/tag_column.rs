@@ -69,6 +69,12 @@ pub(super) fn is_skipped(name: &str) -> bool {
     name.starts_with('#') || READ_ONLY.iter().any(|known| is_same(known, name))
 }
 
+/// Returns whether a name without the prefix `tags.` suggests a credential.
+pub(super) fn is_credential(name: &str) -> bool {
+    let letters = name.to_ascii_lowercase().replace([' ', '_', '-'], "");
+    !letters.starts_with("tags.") && CREDENTIAL_WORDS.iter().any(|word| letters.contains(word))
+}
+
 impl TagColumn {
     /// Parses a column's name, such as `site`, `tags.location.floor` or `tags.floor:json`. `fields` has the names of
     /// the identity's columns. The error says why the column cannot be a tag.
@@ -83,6 +89,13 @@ impl TagColumn {
         // The keys of a twin cannot contain spaces.
         let keys = dotted.split('.').map(|key| key.trim().replace(' ', "_"));
         let mut path = Vec::from_iter(keys);
+        // A final dot ends an abbreviation, as in `Serial No.`.
+        if let [.., key, last] = path.as_slice()
+            && last.is_empty()
+            && !key.eq_ignore_ascii_case("tags")
+        {
+            path.pop();
+        }
         if path.iter().any(String::is_empty) || path.len() > MAX_CONFIGURABLE_TWIN_DEPTH {
             return Err("is not the path of a tag, such as tags.location.floor".to_owned());
         }
@@ -116,13 +129,12 @@ impl TagColumn {
 
 /// Says why a name without the prefix `tags.` is probably not meant as a tag. `first` is its first key.
 fn doubt(name: &str, first: &str, fields: &[&str]) -> Option<String> {
-    let letters = name.to_ascii_lowercase().replace([' ', '_', '-'], "");
     let unknown = || format!("is not one of {}", fields.join(", "));
     if RESERVED.iter().any(|reserved| is_same(reserved, first)) {
         Some(format!("{}, and other fields need JSON", unknown()))
     } else if let Some(field) = nearest(name, fields.iter().copied(), Reach::Mistyped) {
         Some(format!("may be a misspelling of {field}"))
-    } else if CREDENTIAL_WORDS.iter().any(|word| letters.contains(word)) {
+    } else if is_credential(name) {
         Some(format!("may hold credentials, and {}", unknown()))
     } else {
         None

@@ -5,11 +5,18 @@ use crate::text::decode;
 
 /// Returns the document or error of each row, or the error of the header.
 fn rows(text: &str) -> Result<Vec<Value>, String> {
-    let mut documents = Documents::default();
+    rows_by(None, text)
+}
+
+fn rows_by(id_column: Option<&str>, text: &str) -> Result<Vec<Value>, String> {
+    let mut documents = Documents::of_devices(id_column.map(str::to_owned));
     documents.push(text);
     documents.end();
     let mut rows = Vec::new();
-    while let Some(found) = documents.next_found().map_err(|error| error.to_string())? {
+    while let Some(found) = documents
+        .next_found()
+        .map_err(|error| documents.explain(&error))?
+    {
         rows.push(match found {
             Found::Document(document) => serde_json::from_str(&document.text).unwrap(),
             Found::Fault(fault) => fault.to_string().into(),
@@ -96,4 +103,30 @@ fn an_exported_list_loses_its_read_only_columns_and_its_guards_against_formulas(
     let ids = rows("id,connectionState\n'007,\n''a,\n").unwrap();
     assert_eq!(ids, [json!({"id": "007"}), json!({"id": "'a"})]);
     assert_eq!(rows("id\n'=a\n").unwrap(), [json!({"id": "'=a"})]);
+}
+
+#[test]
+fn a_chosen_column_holds_the_ids_and_final_dots_are_dropped() {
+    let table = "ID;Sensor_ID;Serial No.;a.b.:json\n1;a;07;2\n";
+    let tags = json!({"ID": "1", "Serial_No": "07", "a": {"b": 2}});
+    assert_eq!(
+        rows_by(Some("sensor id"), table).unwrap(),
+        [json!({"id": "a", "tags": tags})]
+    );
+    assert_eq!(rows(table).unwrap()[0]["id"], "1");
+    for (chosen, header, cause) in [
+        (
+            None,
+            "Sensor;Name",
+            r#""Sensor", "Name", and none is the id"#,
+        ),
+        (None, "a;AAAAAAAAAAAAAAAAAAAAAA==", "\"AAAA…\""),
+        (None, "id;tags.", "is not the path of a tag"),
+        (Some("EUI"), "id;Name", "no column \"EUI\""),
+        (Some("EUI"), "EUI;Password.", "may hold credentials"),
+        (Some("Password"), "EUI;Password", "may hold credentials"),
+    ] {
+        let error = rows_by(chosen, header).unwrap_err();
+        assert!(error.contains(cause), "{error}");
+    }
 }
