@@ -16,6 +16,7 @@ mod new_keys;
 mod options;
 mod preview;
 mod reader;
+mod removed_tags;
 mod report;
 mod work;
 
@@ -68,7 +69,7 @@ pub(crate) fn start(
         guard: LoginGuard::for_call(call),
         options,
     };
-    let receiver = if options.is_dry_run {
+    let receiver = if params.options.is_dry_run {
         let (response, receiver) = mpsc::channel(preview::BUFFERED_CHUNKS);
         hub.spawn(preview::run(chunks, response, hub.clone(), params));
         receiver

@@ -11,6 +11,7 @@ mod enrollments;
 mod export;
 mod feed;
 mod import;
+mod imported;
 mod journal;
 mod preview;
 mod report;
@@ -18,5 +19,6 @@ mod source;
 
 pub(crate) use enrollments::{export_enrollments, import_enrollments};
 pub(crate) use export::{export, export_identities_to_temporary, export_to_temporary};
-pub(crate) use import::{Generations, Import, Imported};
+pub(crate) use import::{Generations, Import};
+pub(crate) use imported::Imported;
 pub(crate) use preview::Preview;

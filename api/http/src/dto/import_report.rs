@@ -18,6 +18,7 @@ const MAX_STATUS_CHARS: usize = 2048;
 // utoipa does not read `rename_all_fields`, so each variant renames its own.
 #[serde(tag = "type", rename_all = "camelCase")]
 pub(crate) enum ImportReport {
+    #[serde(rename_all = "camelCase")]
     Progress {
         /// Every line up to this one is done.
         line: u64,
@@ -26,6 +27,9 @@ pub(crate) enum ImportReport {
         /// Devices and modules that lines have deleted so far; absent if none.
         #[serde(skip_serializing_if = "Option::is_none")]
         deleted: Option<u64>,
+        /// The paths of the tags removed so far, if the request asked for them; absent if none.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        removed_tags: Option<Vec<String>>,
     },
     #[serde(rename_all = "camelCase")]
     Error {
@@ -66,6 +70,12 @@ pub(crate) enum ImportReport {
         /// With `keepGenerations`, the lines that may create an identity and have no `generationId`; absent if none.
         #[serde(skip_serializing_if = "Option::is_none")]
         without_generation: Option<u64>,
+        /// The paths of the tags removed so far, if the request asked for them; absent if none.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        removed_tags: Option<Vec<String>>,
+        /// Duplicate ids, and rows that look like totals; absent if none.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        warnings: Option<Vec<String>>,
         /// Only in a dry run.
         #[serde(skip_serializing_if = "Option::is_none")]
         totals: Option<ImportTotals>,
@@ -83,6 +93,7 @@ impl ImportReport {
             succeeded: progress.succeeded,
             failed: progress.failed,
             deleted: None,
+            removed_tags: None,
         }
     }
 
@@ -113,6 +124,8 @@ impl ImportReport {
             new_keys,
             deleted: None,
             without_generation: None,
+            removed_tags: None,
+            warnings: None,
             totals: None,
             complete: abort_reason.is_none(),
             reason: abort_reason,
@@ -132,6 +145,20 @@ impl ImportReport {
         } = &mut self
         {
             *without_generation = (count > 0).then_some(count);
+        }
+        self
+    }
+
+    pub(crate) fn with_removed_tags(mut self, paths: Vec<String>) -> Self {
+        if let Self::Progress { removed_tags, .. } | Self::Result { removed_tags, .. } = &mut self {
+            *removed_tags = (!paths.is_empty()).then_some(paths);
+        }
+        self
+    }
+
+    pub(crate) fn with_warnings(mut self, found: Vec<String>) -> Self {
+        if let Self::Result { warnings, .. } = &mut self {
+            *warnings = (!found.is_empty()).then_some(found);
         }
         self
     }

@@ -4,7 +4,7 @@ use crate::call::Caller;
 use crate::login_guard::LoginGuard;
 
 /// The options of an import request.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(crate) struct Options {
     pub(crate) first_line: u64,
     /// Whether lines that were already received are dropped when the client disconnects.
@@ -14,6 +14,11 @@ pub(crate) struct Options {
     pub(crate) is_dry_run: bool,
     /// Whether the whole body is read before its first line is imported.
     pub(crate) is_buffered: bool,
+    /// Whether the tags of a line are merged into the stored ones.
+    pub(crate) merges_tags: bool,
+    pub(crate) reports_removed_tags: bool,
+    /// The column of a table that holds the device ids.
+    pub(crate) id_column: Option<String>,
 }
 
 /// The caller and the options of an import.

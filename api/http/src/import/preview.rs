@@ -15,6 +15,7 @@ use std::time::Duration;
 use actix_web::web::Bytes;
 use roost_actors::client::{HubClient, ImportProgress};
 use roost_model::Action;
+use roost_model::text::IdWarnings;
 use tokio::sync::mpsc;
 
 use super::feed::BodyError;
@@ -43,6 +44,7 @@ struct Preview {
     progress: ImportProgress,
     totals: ImportTotals,
     new_keys: u64,
+    warnings: IdWarnings,
 }
 
 /// Previews lines until the body ends, and then reports the totals.
@@ -63,9 +65,11 @@ pub(super) async fn run(
         response,
         totals: ImportTotals::default(),
         new_keys: 0,
+        warnings: IdWarnings::default(),
     };
     let abort_reason = preview.read_body(chunks).await.err();
     let result = ImportReport::result(preview.progress, 0, preview.new_keys, abort_reason);
+    let result = result.with_warnings(preview.warnings.to_vec());
     let line = result.with_totals(preview.totals).to_line();
     // Sending fails only if the client has disconnected or stopped reading.
     let _ = preview.send(line).await;
@@ -77,7 +81,7 @@ impl Preview {
         &mut self,
         mut chunks: mpsc::Receiver<Result<Bytes, BodyError>>,
     ) -> Result<(), String> {
-        let mut reader = Reader::new(self.params.options.first_line);
+        let mut reader = Reader::for_request(&self.params.options);
         while let Some(chunk) = chunks.recv().await {
             let bytes = chunk.map_err(|end| end.to_string())?;
             let read = offload::always(move || Ok((reader.push(&bytes), reader))).await;
@@ -159,6 +163,9 @@ impl Preview {
     /// Makes the checks that an import makes before it submits a line.
     async fn check(&self, line: Result<ParsedLine, ApiError>) -> Result<Line, ApiError> {
         let mut line = line?;
+        if self.params.options.merges_tags {
+            line.merge_tags();
+        }
         if self.params.options.keep_generations {
             line.take_generation()?;
         }
@@ -184,6 +191,8 @@ impl Preview {
         name: &UncheckedIds,
         outcome: Result<Change, ApiError>,
     ) -> Option<ImportReport> {
+        self.warnings
+            .check(line, &name.device, name.module.as_deref(), &name.mode);
         let Change { action, fields } = match outcome {
             Ok(change) => change,
             Err(error) => {

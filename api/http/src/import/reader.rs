@@ -11,6 +11,7 @@ use roost_model::ErrorCode;
 use roost_model::text::{self, Decoder, Documents, Found, InvalidDocument, InvalidText};
 
 use super::lines::{Line, Lines, MAX_LINE_BYTES};
+use super::options::Options;
 use crate::error::ApiError;
 
 /// The number of leading bytes needed to detect UTF-16.
@@ -52,7 +53,8 @@ enum Encoding {
 
 #[derive(Debug)]
 enum Format {
-    Unknown,
+    /// Not detected yet. Holds the chosen id column, in case it is a table.
+    Unknown(Option<String>),
     /// One document per line.
     Lines,
     /// Documents in any layout. Holds their parser and the number of lines that precede the first document.
@@ -70,7 +72,15 @@ impl Reader {
             encoding: Encoding::Unknown(Vec::new()),
             lines: Lines::new(MAX_LINE_BYTES),
             line: first_line.saturating_sub(1),
-            format: Format::Unknown,
+            format: Format::Unknown(None),
+        }
+    }
+
+    /// Creates a reader for the body of an import request.
+    pub(super) fn for_request(options: &Options) -> Self {
+        Reader {
+            format: Format::Unknown(options.id_column.clone()),
+            ..Self::new(options.first_line)
         }
     }
 
@@ -202,11 +212,17 @@ impl Format {
             }
         };
         let trimmed = text.trim_matches(text::is_blank);
-        if matches!(self, Format::Unknown) && !trimmed.is_empty() {
+        if let Format::Unknown(id_column) = self
+            && !trimmed.is_empty()
+        {
+            let id_column = id_column.take();
             let document = text::document(trimmed);
             *self = match document {
                 Ok(document) if document.get().starts_with('{') => Format::Lines,
-                _ => Format::FreeForm(Box::default(), number.saturating_sub(1)),
+                _ => Format::FreeForm(
+                    Box::new(Documents::of_devices(id_column)),
+                    number.saturating_sub(1),
+                ),
             };
         }
         match self {
@@ -218,7 +234,7 @@ impl Format {
                     items.push(Item::invalid(number, error));
                 }
             }
-            Format::Lines | Format::Unknown | Format::Failed => {
+            Format::Lines | Format::Unknown(_) | Format::Failed => {
                 let content = match self {
                     Format::Lines if !trimmed.is_empty() => parse_line(trimmed),
                     _ => Content::Empty,
@@ -277,7 +293,7 @@ fn drain_documents(
                 let line = line_offset.saturating_add(fault.line);
                 items.push(Item::invalid(line, malformed(&fault)));
             }
-            Err(error) => return Some(ApiError::malformed(error.to_string())),
+            Err(error) => return Some(ApiError::malformed(documents.explain(&error))),
         }
     }
 }

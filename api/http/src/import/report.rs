@@ -9,6 +9,7 @@ use tokio::sync::mpsc;
 
 use super::logins::PendingLogins;
 use super::new_keys::NewKeys;
+use super::removed_tags::RemovedTags;
 use crate::audit::{ChangedItem, Effect, PendingItems};
 use crate::dto::{ImportReport, UncheckedIds};
 use crate::error::ApiError;
@@ -23,6 +24,7 @@ pub(super) struct Reports {
     pub(super) new_keys: NewKeys,
     pub(super) logins: PendingLogins,
     pub(super) items: PendingItems,
+    pub(super) removed_tags: RemovedTags,
     deleted: Arc<AtomicU64>,
     unlisted: Arc<AtomicU64>,
     without_generation: Arc<AtomicU64>,
@@ -36,6 +38,7 @@ impl Reports {
             new_keys: NewKeys::default(),
             logins: PendingLogins::default(),
             items: PendingItems::default(),
+            removed_tags: RemovedTags::default(),
             deleted: Arc::default(),
             unlisted: Arc::default(),
             without_generation: Arc::default(),
@@ -61,6 +64,9 @@ impl Reports {
             reports
                 .items
                 .fail(failure.line, &failure.identity, may_be_applied);
+            if !may_be_applied {
+                reports.removed_tags.cancel(failure.line, &failure.identity);
+            }
             reports.logins.cancel(failure.line, &failure.identity);
             let name = UncheckedIds {
                 device: failure.identity.device.to_string(),
@@ -97,6 +103,10 @@ impl Reports {
         let (progress, _) = self.new_keys.count(progress);
         let report =
             ImportReport::progress(progress).with_deleted(self.deleted.load(Ordering::Relaxed));
+        // The paths can be long, so they must not accumulate for a client that is not reading.
+        let removed = self.removed_tags.up_to(progress.line);
+        let is_read = self.lines.capacity() == BUFFERED_LINES;
+        let report = report.with_removed_tags(if is_read { removed } else { Vec::new() });
         let _ = self.lines.try_send(report.to_line());
     }
 
@@ -105,10 +115,13 @@ impl Reports {
         &self,
         progress: ImportProgress,
         abort_reason: Option<String>,
+        warnings: Vec<String>,
     ) -> ImportProgress {
         let unlisted = self.unlisted.load(Ordering::Relaxed);
         let (progress, new_keys) = self.new_keys.count(progress);
         let report = ImportReport::result(progress, unlisted, new_keys, abort_reason)
+            .with_removed_tags(self.removed_tags.up_to(u64::MAX))
+            .with_warnings(warnings)
             .with_missing_generations(self.without_generation.load(Ordering::Relaxed))
             .with_deleted(self.deleted.load(Ordering::Relaxed));
         // Sending fails only if the client has disconnected.

@@ -3,19 +3,22 @@
 use std::time::{Duration, Instant};
 
 use actix_web::web::Bytes;
+use futures::future::join_all;
 use roost_actors::PutMode;
 use roost_actors::client::{BulkOperation, HubClient, ImportProgress, Importer, OmittedFields};
 use roost_broker::LoginChange;
 use roost_edge::TimeSlice;
+use roost_model::text::IdWarnings;
 use roost_model::throttle::OperationClass;
-use roost_model::twin::check_object_count;
-use roost_model::{Action, Generation, Limits, Status};
+use roost_model::twin::{SectionChange, check_object_count};
+use roost_model::{Action, Generation, Identity, Limits, Patch, Status};
 use tokio::sync::mpsc;
 
 use super::authentication::{change_thumbprints, check_has_keys};
 use super::feed::BodyError;
 use super::options::ImportParams;
 use super::reader::{self, Content, Item, Reader};
+use super::removed_tags::PathSet;
 use super::report::Reports;
 use crate::audit::{Record, check_capacity};
 use crate::dto::{ImportRequest, ThumbprintChange, UncheckedIds};
@@ -24,6 +27,11 @@ use crate::rights::check_twin;
 use crate::{json, metrics, offload};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
+/// The number of lines whose stored tags are read together.
+const CONCURRENT_READS: usize = 64;
+
+/// The size of a line that is not empty, the ids that it names, and its operation.
+type ParsedItem = (usize, UncheckedIds, Result<ParsedLine, ApiError>);
 
 struct ImportTask {
     params: ImportParams,
@@ -37,6 +45,7 @@ struct ImportTask {
     slice: TimeSlice,
     /// The number of lines whose identity was stored but whose MQTT login could not be.
     failed_logins: u64,
+    warnings: IdWarnings,
 }
 
 /// Imports until the body ends, and reports the result when all operations have finished.
@@ -48,7 +57,7 @@ pub(super) async fn run(
     params: ImportParams,
     record: Option<Record>,
 ) {
-    let mut reader = Reader::new(params.options.first_line);
+    let mut reader = Reader::for_request(&params.options);
     let can_write_twins = params.caller.allows(Action::WriteTwins);
     let mut work = ImportTask {
         params,
@@ -60,6 +69,7 @@ pub(super) async fn run(
         can_write_twins,
         slice: TimeSlice::default(),
         failed_logins: 0,
+        warnings: IdWarnings::default(),
     };
     let mut tick = tokio::time::interval(PROGRESS_INTERVAL);
     let abort_reason = loop {
@@ -98,7 +108,8 @@ pub(super) async fn run(
     let progress = store_logins(&reports, &work.hub, progress, &mut work.failed_logins).await;
     let items = reports.finished_items(u64::MAX);
     let reason = abort_reason.clone();
-    let progress = reports.result(progress, abort_reason).await;
+    let warnings = work.warnings.to_vec();
+    let progress = reports.result(progress, abort_reason, warnings).await;
     metrics::imported(progress.succeeded, progress.failed);
     if let Some(record) = work.record {
         record
@@ -140,6 +151,30 @@ pub(crate) struct ParsedLine {
 }
 
 impl ParsedLine {
+    /// Makes the line keep the stored tags that it does not name.
+    pub(super) fn merge_tags(&mut self) {
+        if let BulkOperation::Put {
+            twin: Some(twin), ..
+        } = &mut self.operation
+        {
+            twin.update.tags = twin.update.tags.take().map(|change| match change {
+                SectionChange::Replace(patch) => SectionChange::Merge(patch),
+                other => other,
+            });
+        }
+    }
+
+    /// Returns the identity and its new tags, if they may replace stored ones.
+    fn tag_replacement(&self) -> Option<(&Identity, &Patch)> {
+        if let BulkOperation::Put { twin, mode, .. } = &self.operation
+            && *mode != PutMode::Create
+            && let Some(SectionChange::Replace(tags)) = &twin.as_ref()?.update.tags
+        {
+            return Some((self.operation.identity(), tags));
+        }
+        None
+    }
+
     /// Returns whether the line has keys or thumbprints, or a type that needs neither.
     pub(super) fn has_credentials(&self) -> bool {
         matches!(&self.operation, BulkOperation::Put { draft, .. } if draft.authentication.is_some())
@@ -225,20 +260,37 @@ impl ImportTask {
     /// gives the reason.
     async fn import_items(&mut self, items: Vec<Item>) -> Result<(), String> {
         let mut previous_line = None;
-        for item in items {
-            // Progress counts whole lines, and a line can hold several documents.
-            if previous_line.replace(item.line) != Some(item.line) {
-                if self.params.options.stop_on_disconnect && self.reports.is_closed() {
-                    return Err("the client disconnected".to_owned());
-                }
-                if self.reported_at.elapsed() >= PROGRESS_INTERVAL {
-                    self.report_progress().await?;
-                }
+        let reads_tags = self.params.options.reports_removed_tags
+            && self.params.caller.allows(Action::ReadTwins);
+        let batch_size = if reads_tags { CONCURRENT_READS } else { 1 };
+        let mut items = items.into_iter();
+        while !items.as_slice().is_empty() {
+            let batch = Vec::from_iter(items.by_ref().take(batch_size));
+            let batch = self.parse_batch(batch).await;
+            let mut reads = Vec::new();
+            for (_, item) in &batch {
+                let replacement = match item {
+                    Some((.., Ok(parsed))) if reads_tags => parsed.tag_replacement(),
+                    _ => None,
+                };
+                reads.push(self.reports.removed_tags.find(&self.hub, replacement));
             }
-            self.revalidate()?;
-            let started = Instant::now();
-            self.import_item(item).await;
-            self.slice.spend(started.elapsed()).await;
+            let removals = join_all(reads).await;
+            for ((line, item), removed) in batch.into_iter().zip(removals) {
+                // Progress counts whole lines, and a line can hold several documents.
+                if previous_line.replace(line) != Some(line) {
+                    if self.params.options.stop_on_disconnect && self.reports.is_closed() {
+                        return Err("the client disconnected".to_owned());
+                    }
+                    if self.reported_at.elapsed() >= PROGRESS_INTERVAL {
+                        self.report_progress().await?;
+                    }
+                }
+                self.revalidate()?;
+                let started = Instant::now();
+                self.import_item(line, item, removed).await;
+                self.slice.spend(started.elapsed()).await;
+            }
         }
         Ok(())
     }
@@ -270,18 +322,43 @@ impl ImportTask {
         })
     }
 
-    async fn import_item(&mut self, item: Item) {
+    async fn parse_batch(&mut self, items: Vec<Item>) -> Vec<(u64, Option<ParsedItem>)> {
+        let mut batch = Vec::new();
+        for item in items {
+            let started = Instant::now();
+            let line = item.line;
+            batch.push((line, self.parse_item(item).await));
+            self.slice.spend(started.elapsed()).await;
+        }
+        batch
+    }
+
+    async fn parse_item(&mut self, item: Item) -> Option<ParsedItem> {
         let Item { line, content } = item;
         let text = match content {
-            Content::Empty => return self.importer.skip(line),
+            Content::Empty => return None,
             Content::Document(text) => text,
-            Content::Invalid(error) => return self.refuse(line, &UncheckedIds::default(), &error),
+            Content::Invalid(error) => return Some((0, UncheckedIds::default(), Err(error))),
         };
         let size = text.len();
         let limits = self.hub.limits();
         let can_write_twins = self.can_write_twins;
         let read = offload::run(size, move || Ok(operation(&text, &limits, can_write_twins))).await;
-        let (name, operation) = read.unwrap_or_else(|error| (UncheckedIds::default(), Err(error)));
+        let (name, mut parsed) = read.unwrap_or_else(|error| (UncheckedIds::default(), Err(error)));
+        self.warnings
+            .check(line, &name.device, name.module.as_deref(), &name.mode);
+        if self.params.options.merges_tags
+            && let Ok(parsed) = &mut parsed
+        {
+            parsed.merge_tags();
+        }
+        Some((size, name, parsed))
+    }
+
+    async fn import_item(&mut self, line: u64, item: Option<ParsedItem>, removed: Option<PathSet>) {
+        let Some((size, name, operation)) = item else {
+            return self.importer.skip(line);
+        };
         let (operation, generation) =
             match operation.and_then(|parsed| self.take_generation(parsed)) {
                 Ok(found) => found,
@@ -293,6 +370,11 @@ impl ImportTask {
         match operation.and_then(|parsed| self.reports.logins.register(&self.hub, line, parsed)) {
             Ok(operation) => {
                 self.reports.items.register(line, &operation);
+                if let Some(paths) = removed {
+                    self.reports
+                        .removed_tags
+                        .register(line, operation.identity(), paths);
+                }
                 if let Some(probe) = self.reports.new_keys.probe(line, &operation) {
                     self.importer.push(line, probe, 0).await;
                 }

@@ -65,6 +65,12 @@ pub(crate) async fn export(call: Call) -> HandlerResult {
         ("buffer" = Option<bool>, Query,
             description = "Reads the whole body, of at most 16 MiB, before the first line is imported. For clients \
                 that cannot read a response while they send, such as browsers"),
+        ("mergeTags" = Option<bool>, Query,
+            description = "Merges the tags of each line into the stored ones, instead of replacing them"),
+        ("idColumn" = Option<String>, Query,
+            description = "The column of a CSV body that holds the device ids; `id` or `deviceId` when absent"),
+        ("roost-report-removed-tags" = Option<bool>, Header,
+            description = "Whether reports have `removedTags`. It costs a read for each line that replaces tags"),
         ("roost-stop-on-disconnect" = Option<bool>, Header,
             description = "Whether a disconnect also drops the lines that were received and have not started")),
     request_body(
@@ -98,6 +104,19 @@ pub(crate) async fn import(mut call: Call) -> HandlerResult {
         .headers()
         .get(STOP_ON_DISCONNECT)
         .is_some_and(|value| value == "true");
+    let reports_removed_tags = call
+        .headers()
+        .get("roost-report-removed-tags")
+        .is_some_and(|value| value == "true");
+    if reports_removed_tags {
+        call.rely_on(Action::ReadTwins.into());
+    }
+    let merges_tags = call.query.flag("mergeTags")?;
+    let id_column = call
+        .query
+        .get("idColumn")?
+        .filter(|name| !name.is_empty())
+        .map(str::to_owned);
     let is_buffered = call.query.flag("buffer")?;
     body::refuse_compressed(&call.request)?;
     let payload = call.take_payload()?;
@@ -107,6 +126,9 @@ pub(crate) async fn import(mut call: Call) -> HandlerResult {
         keep_generations,
         is_dry_run,
         is_buffered,
+        merges_tags,
+        reports_removed_tags,
+        id_column,
     };
     let stream = import::start(&call, payload, options)?;
     Ok(HttpResponse::Ok()

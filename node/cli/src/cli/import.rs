@@ -23,6 +23,8 @@ Examples:
   roost import devices.txt --errors failed.txt
   roost import devices.txt --first-line 250001     resume an interrupted import
   roost import devices.txt --keep-generations      keep IoT Edge modules working
+  roost import sites.csv --merge-tags              keep the tags that the file omits
+  roost import sensors.csv --id-column Sensor_ID
   roost import - < devices.txt
   roost import --mosquitto-passwords /etc/mosquitto/passwd --profile unrestricted
   roost import --mosquitto-passwords /etc/mosquitto/passwd --mosquitto-acl /etc/mosquitto/acl
@@ -77,6 +79,14 @@ pub(super) struct ImportArgs {
     #[arg(long)]
     keep_generations: bool,
 
+    /// Keep the tags that a line does not name, instead of replacing all tags of its device
+    #[arg(long, conflicts_with_all = ["mosquitto_passwords", "mosquitto_acl"])]
+    merge_tags: bool,
+
+    /// The column of a CSV file that holds the device ids [default: id or deviceId]
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["mosquitto_passwords", "mosquitto_acl"])]
+    id_column: Option<String>,
+
     /// Show what each line would change, field by field, and change nothing; fails if a line would
     #[arg(long, conflicts_with = "errors")]
     dry_run: bool,
@@ -108,18 +118,23 @@ impl ImportArgs {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let errors = self.errors.unwrap_or_else(|| error_file_for(&file));
         let import = if self.dry_run {
-            Import::dry_run(client, &file, self.first_line)?
+            Import::dry_run(client, &file, self.first_line, self.id_column)?
         } else {
-            Import::new(client, &file, &errors, self.first_line)?
+            Import::new(client, &file, &errors, self.first_line, self.id_column)?
         };
         let generations = if self.keep_generations {
             Generations::Keep
         } else {
             Generations::New
         };
-        let import = import.with_generations(generations);
+        let import = import
+            .with_generations(generations)
+            .with_merge_tags(self.merge_tags);
         let confirmation = confirm_old_node(self.confirm, &file);
         let imported = import.run_avoiding_old_nodes(confirmation).await?;
+        for warning in &imported.warnings {
+            eprintln!("warning: {}", one_line(warning));
+        }
         if imported.without_generation > 0 {
             let lines = format_count(imported.without_generation, &imported);
             eprintln!(

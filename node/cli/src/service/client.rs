@@ -281,6 +281,7 @@ impl ServiceClient {
 
     /// Starts an import that stops when its connection closes, so that it does not compete with a retry.
     /// Nodes of releases before 0.5 refuse it unless `dry_run` is `None`.
+    /// If `merge_tags` is `Some(false)`, the hub reports the tags that it removes.
     ///
     /// # Errors
     /// The hub is unreachable or rejects the request.
@@ -289,6 +290,7 @@ impl ServiceClient {
         first_line: u64,
         keep_generations: bool,
         dry_run: Option<bool>,
+        merge_tags: Option<bool>,
         body: Body,
     ) -> Result<Response, ServiceError> {
         let first_line = first_line.to_string();
@@ -297,12 +299,19 @@ impl ServiceClient {
         if keep_generations {
             query.push(("keepGenerations", "true"));
         }
+        if merge_tags == Some(true) {
+            query.push(("mergeTags", "true"));
+        }
         if let Some(is_dry_run) = dry_run {
             query.push(("dryRun", if is_dry_run { "true" } else { "false" }));
         }
         let request = self
             .request(Method::POST, &["admin", "import"], &query)
             .header("roost-stop-on-disconnect", "true")
+            .header(
+                "roost-report-removed-tags",
+                (merge_tags == Some(false)).to_string(),
+            )
             .body(body);
         Ok(self.send(request).await?.response)
     }

@@ -257,7 +257,7 @@ mod tests {
 
     fn feed(path: &Path, content: &str) -> Arc<Feed> {
         std::fs::write(path, content).unwrap();
-        Arc::new(Feed::new(Source::open(path, 1).unwrap(), 1))
+        Arc::new(Feed::new(Source::open(path, 1, None).unwrap(), 1))
     }
 
     #[tokio::test]

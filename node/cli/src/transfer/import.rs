@@ -11,10 +11,10 @@ use roost::output::Bar;
 use roost::{files, output};
 use roost_model::ErrorCode;
 
-use super::causes::Causes;
 use super::feed::Feed;
+use super::imported::Imported;
 use super::journal::Journal;
-use super::preview::{Preview, Totals};
+use super::preview::Preview;
 use super::report::{Parser, Report};
 use super::source::{End as SourceEnd, Source};
 use crate::service::{ServiceClient, ServiceError, next_chunk};
@@ -41,6 +41,8 @@ pub(crate) struct Import {
     is_resumable: bool,
     generations: Generations,
     old_nodes: OldNodes,
+    /// Whether tags are merged, if the user has the choice. `Some(false)` warns of removed tags.
+    merge_tags: Option<bool>,
 }
 
 /// Whether an import uses nodes of releases before 0.5, which reset the fields that a line omits.
@@ -74,33 +76,6 @@ pub(crate) enum Generations {
     KeepIfAllowed,
 }
 
-/// The result of an import.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Imported {
-    /// Devices and modules processed, including failed ones.
-    pub(crate) total: u64,
-    /// The lines that failed and are in the file of errors.
-    pub(crate) failed: u64,
-    /// Failed lines that the hub counted but did not list.
-    pub(crate) unlisted: u64,
-    /// A summary of why lines failed.
-    pub(crate) causes: Causes,
-    /// Devices and modules for which the hub made keys, because the file had none.
-    pub(crate) new_keys: u64,
-    /// Devices and modules that the import deleted.
-    pub(crate) deleted: u64,
-    /// Lines that had no generation to keep.
-    pub(crate) without_generation: u64,
-    /// Why [`Generations::KeepIfAllowed`] fell back to new generations, if it did.
-    pub(crate) generations_refusal: Option<&'static str>,
-    /// Whether the file had one document per line.
-    pub(crate) is_line_delimited: bool,
-    /// Skipped parts of the file that do not describe devices.
-    pub(crate) skipped_parts: Vec<String>,
-    /// The totals, if this was a dry run.
-    pub(crate) dry_run: Option<Totals>,
-}
-
 /// How one connection ended.
 enum AttemptEnd {
     Complete,
@@ -116,6 +91,7 @@ impl Import {
         file: &Path,
         errors: &Path,
         first_line: u64,
+        id_column: Option<String>,
     ) -> anyhow::Result<Self> {
         if file.is_file() && file.canonicalize().ok() == errors.canonicalize().ok() {
             bail!(
@@ -123,7 +99,7 @@ impl Import {
                 file.display()
             );
         }
-        let source = Source::open(file, first_line)?;
+        let source = Source::open(file, first_line, id_column)?;
         let output = Output::Errors(Journal::new(errors, first_line)?);
         Ok(Self::from_source(client, source, file, output, first_line))
     }
@@ -136,8 +112,9 @@ impl Import {
         client: ServiceClient,
         file: &Path,
         first_line: u64,
+        id_column: Option<String>,
     ) -> anyhow::Result<Self> {
-        let source = Source::open(file, first_line)?;
+        let source = Source::open(file, first_line, id_column)?;
         let output = Output::DryRun(Preview::default());
         Ok(Self::from_source(client, source, file, output, first_line))
     }
@@ -190,6 +167,7 @@ impl Import {
             is_resumable: false,
             old_nodes: OldNodes::Allowed,
             generations: Generations::New,
+            merge_tags: None,
         })
     }
 
@@ -210,6 +188,7 @@ impl Import {
             old_nodes: OldNodes::Allowed,
             imported: Imported::default(),
             generations: Generations::New,
+            merge_tags: None,
         }
     }
 
@@ -222,6 +201,11 @@ impl Import {
             generations,
             ..self
         }
+    }
+
+    pub(crate) fn with_merge_tags(mut self, merge_tags: bool) -> Self {
+        self.merge_tags = Some(merge_tags);
+        self
     }
 
     /// Sends the file. After a broken connection, resumes after the last line that the hub confirmed.
@@ -243,7 +227,10 @@ impl Import {
         confirmation: impl Future<Output = anyhow::Result<()>>,
     ) -> anyhow::Result<Imported> {
         // Old nodes refuse the other kinds of import anyway.
-        if !self.is_dry_run() && self.generations == Generations::New {
+        if !self.is_dry_run()
+            && self.generations == Generations::New
+            && self.merge_tags != Some(true)
+        {
             self.old_nodes = OldNodes::Avoided { refusals: 0 };
         }
         let end = match self.send().await {
@@ -266,6 +253,8 @@ impl Import {
             sent = self.send_all(bar.as_ref()) => sent,
             _ = tokio::signal::ctrl_c() => Err(anyhow!("interrupted")),
         };
+        drop(bar);
+        self.imported.warn_of_removed_tags();
         sent.map_err(|error| match (self.imported.total, self.feed.line()) {
             (total, _) if total == 0 || !self.is_resumable => error,
             (_, line) => {
@@ -293,6 +282,7 @@ impl Import {
         Ok(Imported {
             is_line_delimited: end.is_line_delimited,
             skipped_parts: end.skipped_parts,
+            warnings: end.warnings,
             ..self.imported
         })
     }
@@ -331,6 +321,7 @@ impl Import {
             first,
             keep_generations,
             needs_new_node.then_some(is_dry_run),
+            self.merge_tags,
             Body::wrap_stream(body),
         );
         let mut response = match request.await {
@@ -380,6 +371,10 @@ impl Import {
             self.client.prefer_other_addresses();
             return Ok(AttemptEnd::Interrupted(reason.to_owned()));
         }
+        if self.merge_tags == Some(true) && error.is(ErrorCode::ArgumentInvalid) {
+            let cause = "--merge-tags needs a node of release 0.6 or later";
+            return Err(anyhow::Error::new(error).context(cause));
+        }
         if self.is_dry_run() && error.is(ErrorCode::ArgumentInvalid) {
             return Err(
                 anyhow::Error::new(error).context("--dry-run needs a node of release 0.5 or later")
@@ -411,7 +406,12 @@ impl Import {
         deleted_before: u64,
     ) -> anyhow::Result<Option<AttemptEnd>> {
         match report {
-            Report::Progress { line, deleted } => {
+            Report::Progress {
+                line,
+                deleted,
+                removed_tags,
+            } => {
+                self.imported.removed_tags.extend(removed_tags);
                 self.confirm(line)?;
                 self.imported.deleted = deleted_before + deleted;
             }
@@ -423,12 +423,14 @@ impl Import {
                 new_keys,
                 deleted,
                 without_generation,
+                removed_tags,
                 complete,
                 reason,
             } => {
                 self.confirm(line)?;
                 self.imported.unlisted += unlisted_errors;
                 self.imported.new_keys += new_keys;
+                self.imported.removed_tags.extend(removed_tags);
                 self.imported.without_generation += without_generation;
                 self.imported.deleted = deleted_before + deleted;
                 return Ok(Some(if complete {

@@ -19,6 +19,9 @@ pub(super) enum Report {
         /// Identities that this request has deleted so far.
         #[serde(default)]
         deleted: u64,
+        /// The paths of the tags that this request has removed so far.
+        #[serde(default)]
+        removed_tags: Vec<String>,
     },
     Error {
         line: u64,
@@ -44,6 +47,9 @@ pub(super) enum Report {
         /// Lines that had no generation to keep.
         #[serde(default)]
         without_generation: u64,
+        /// The paths of the tags that this request has removed so far.
+        #[serde(default)]
+        removed_tags: Vec<String>,
         complete: bool,
         reason: Option<String>,
     },
@@ -98,7 +104,8 @@ mod tests {
             reports[0],
             Report::Progress {
                 line: 7,
-                deleted: 0
+                deleted: 0,
+                removed_tags: Vec::new()
             }
         );
         let Report::Error { line: 9, rest } = &reports[1] else {

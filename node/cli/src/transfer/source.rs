@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use roost::files::{self, FileError};
-use roost_model::text::{Decoder, Documents, Found, InvalidDocument};
+use roost_model::text::{Decoder, Documents, Found, IdWarnings, InvalidDocument};
 use tokio::sync::mpsc;
 
 const CHUNK_BYTES: usize = 256 << 10;
@@ -31,6 +31,8 @@ pub(super) struct End {
     pub(super) is_line_delimited: bool,
     /// Skipped parts of the file that do not describe devices.
     pub(super) skipped_parts: Vec<String>,
+    /// Duplicate ids, and rows that look like totals.
+    pub(super) warnings: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -51,9 +53,14 @@ impl Source {
     ///
     /// # Errors
     /// The file cannot be opened, or its encoding is not recognized.
-    pub(super) fn open(path: &Path, first_line: u64) -> Result<Self, FileError> {
+    pub(super) fn open(
+        path: &Path,
+        first_line: u64,
+        id_column: Option<String>,
+    ) -> Result<Self, FileError> {
         check(path)?;
-        Ok(Self::new(files::open(path)?, first_line))
+        let documents = Documents::of_devices(id_column);
+        Ok(Self::start(files::open(path)?, documents, first_line))
     }
 
     /// Like [`Source::open`], for a whole file of enrollments.
@@ -76,6 +83,7 @@ impl Source {
         let read = Arc::<AtomicU64>::default();
         let reader = Reader {
             documents,
+            warnings: IdWarnings::default(),
             first_line,
             send,
             read: Arc::clone(&read),
@@ -128,6 +136,7 @@ fn check(path: &Path) -> Result<(), FileError> {
 }
 
 struct Reader {
+    warnings: IdWarnings,
     documents: Documents,
     first_line: u64,
     send: mpsc::Sender<Piece>,
@@ -141,6 +150,7 @@ impl Reader {
             read_error,
             is_line_delimited: self.documents.one_a_line(),
             skipped_parts: self.documents.passed_over().to_vec(),
+            warnings: self.warnings.to_vec(),
         };
         // The receiver is gone when the import has failed.
         let _ = self.send.blocking_send(Piece::End(end));
@@ -194,6 +204,9 @@ impl Reader {
                 },
             };
             if item.line >= self.first_line {
+                if let Ok(text) = &item.document {
+                    self.warnings.check_document(item.line, text);
+                }
                 items.push(item);
             }
         }
@@ -210,7 +223,7 @@ mod tests {
     use super::*;
 
     async fn read(path: &Path, first_line: u64) -> (Vec<u64>, End) {
-        let mut source = Source::open(path, first_line).unwrap();
+        let mut source = Source::open(path, first_line, None).unwrap();
         let mut lines = Vec::new();
         loop {
             match source.next().await {
@@ -241,7 +254,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("devices.txt");
         std::fs::write(&path, b"{\"id\":\"1\"}\n{\"id\":\"K\xf6ln\"}\n").unwrap();
-        let error = Source::open(&path, 1).unwrap_err().to_string();
+        let error = Source::open(&path, 1, None).unwrap_err().to_string();
         assert!(error.contains("line 2 is not UTF-8"), "{error}");
     }
 

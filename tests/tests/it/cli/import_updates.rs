@@ -216,3 +216,32 @@ async fn a_dry_run_of_mosquitto_files_creates_neither_devices_nor_profiles() {
     assert!(owner(0).device(&"dry-user".parse().unwrap()).await.is_err());
     assert!(!get("/admin/profiles").await.to_string().contains("dry/run"));
 }
+
+#[tokio::test]
+async fn an_import_names_the_tags_that_it_removes_unless_it_merges() {
+    let stderr = async |arguments: &[&str], table: &str| {
+        let output = run(arguments, table.as_bytes()).await;
+        String::from_utf8(output.stderr).unwrap()
+    };
+    let device = json!({"id": "retag", "tags": {"kind": "fridge", "room": {"floor": 2}}});
+    import(&owner(0), &[device]).await;
+
+    let merge = ["import", "-", "--merge-tags", "--id-column", "Sensor"];
+    let text = stderr(&merge, "Sensor;room.door\nretag;6\nretag;7\nretag-new;8").await;
+    assert!(
+        text.contains("duplicates the id of line 2") && !text.contains("removed"),
+        "{text}"
+    );
+    let merged = json!({"kind": "fridge", "room": {"floor": 2, "door": "7"}});
+    assert_eq!(get("/twins/retag").await["tags"], merged);
+    assert_eq!(get("/twins/retag-new").await["tags"]["room"]["door"], "8");
+
+    let text = stderr(&["import", "-"], "id,room.door\nretag,8").await;
+    assert!(text.contains("omits: kind, room.floor;"), "{text}");
+    let text = stderr(&["import", "-"], "id,room.door\nretag,9").await;
+    assert!(!text.contains("warning"), "{text}");
+    assert_eq!(
+        get("/twins/retag").await["tags"],
+        json!({"room": {"door": "9"}})
+    );
+}
