@@ -208,6 +208,7 @@ const STORIES = {
     await tab.go("devices");
     await tab.push("Import");
     await tab.getByLabel("File", { exact: true }).setInputFiles({ name: "tags.txt", mimeType: "text/plain", buffer });
+    await tab.getByLabel("Merge tags").uncheck();
     await tab.push("Dry run");
     await tab.sees("0 to create, 1 to update");
     const changes = tab.getByRole("region", { name: "Changes" });
@@ -217,10 +218,32 @@ const STORIES = {
     assert.equal((await hub.call("GET", "/twins/key-1")).tags.site, "south");
     await tab.push("Import", tab.getByRole("dialog"));
     await tab.sees("1 line imported, 0 failed");
+    await tab.sees("Removed tags: floor");
     const { status, statusReason, tags } = await hub.call("GET", "/twins/key-1");
     assert.deepEqual([status, statusReason, tags], ["disabled", "stolen", { site: "north" }]);
     await tab.push("Close");
     await hub.call("POST", "/devices", [{ id: "key-1", importMode: "delete" }]);
+  },
+
+  async "a spreadsheet is imported with a chosen encoding and id column, and merges tags"({ hub, tab }) {
+    await hub.call("POST", "/devices", [{ id: "sheet-1", importMode: "create", tags: { floor: 2 } }]);
+    const buffer = Buffer.from("Sensor;site\nsheet-1;Bonn\nsheet-1;Köln\n", "latin1");
+    await tab.go("devices");
+    await tab.push("Import");
+    await tab.getByLabel("File", { exact: true }).setInputFiles({ name: "sheet.csv", mimeType: "text/csv", buffer });
+    await tab.push("Dry run");
+    await tab.sees("CSV UTF-8");
+    await tab.getByLabel("Encoding").selectOption("windows-1252");
+    await tab.push("Dry run");
+    await tab.sees("none is the id");
+    await tab.getByLabel("Id column").selectOption("Sensor");
+    await tab.push("Dry run");
+    await tab.sees("duplicates the id of line 2");
+    await tab.push("Import", tab.getByRole("dialog"));
+    await tab.sees("2 lines imported, 0 failed");
+    assert.deepEqual((await hub.call("GET", "/twins/sheet-1")).tags, { floor: 2, site: "Köln" });
+    await tab.push("Close");
+    await hub.call("POST", "/devices", [{ id: "sheet-1", importMode: "delete" }]);
   },
 
   async "devices are imported, found, and changed together"({ hub, tab }) {

@@ -5,6 +5,7 @@ import { count, leaves, plural } from "../../core/format";
 import { Button } from "../../parts/controls";
 import { Notice } from "../../parts/layout";
 import { Table } from "../../parts/table";
+import { Warnings } from "../../parts/warnings";
 import type { ImportFieldChange, ImportReport } from "../../schemas";
 import { isNumberText } from "./numeric-text";
 
@@ -40,7 +41,7 @@ function numericTextTags(reports: LineReport[]): string[] {
 }
 
 /** Shows the totals and the first changes. `succeeded` also counts the lines that would change nothing. */
-export function preview(succeeded: number, reports: LineReport[]): VNode {
+export function preview(succeeded: number, reports: LineReport[], warnings: string[]): VNode {
   const groups = Map.groupBy(reports, actionOf);
   const total = (action: (typeof ACTIONS)[number]): number => groups.get(action)?.length ?? 0;
   const changes = (["create", "update", "delete"] as const).map((action) => `${count(total(action))} to ${action}`);
@@ -60,6 +61,7 @@ export function preview(succeeded: number, reports: LineReport[]): VNode {
       >
         Nothing has been changed yet.
       </Notice>
+      <Warnings warnings={warnings} />
       {numeric.length > 0 && (
         <Notice tone="info" title={`The numbers in ${numeric.join(", ")} will be stored as text`}>
           To compare them as numbers, add :json to the name of a CSV column, as in {numeric[0]}:json.

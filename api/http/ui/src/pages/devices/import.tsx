@@ -3,13 +3,15 @@ import type { VNode } from "preact";
 import { saveFile } from "../../core/download";
 import { count, isObject, plural } from "../../core/format";
 import { capitalize, type Failure, send } from "../../core/http";
-import { roost } from "../../core/shell";
-import { Button } from "../../parts/controls";
+import { roost, shellWord } from "../../core/shell";
+import { Button, type Fields } from "../../parts/controls";
 import { type EditorProps, FieldError, type Files } from "../../parts/editor";
 import { Notice } from "../../parts/layout";
 import { show } from "../../parts/overlay";
 import { Table } from "../../parts/table";
+import { Warnings } from "../../parts/warnings";
 import type { ImportReport } from "../../schemas";
+import { columnsOf, convert, ENCODINGS } from "./import-file";
 import { type LineReport, preview } from "./import-preview";
 
 /** The hub's limit for a request that it buffers. */
@@ -24,6 +26,8 @@ interface Outcome {
   failed: number;
   /** The failed lines, and in a dry run also those that would change something. */
   reports: LineReport[];
+  warnings: string[];
+  removedTags: string[];
   /** Why the import ended early. */
   interruption?: string;
 }
@@ -42,9 +46,17 @@ function isDocument(line: string): boolean {
   }
 }
 
-/** Returns the requests for a file. Only JSON lines can be split without parsing, which is left to the hub. */
-async function split({ file }: Files): Promise<Part[]> {
+/** Replaces the hub's advice for the command line. */
+const forForm = (message: string): string =>
+  message.replace(/convert it with `iconv.*/, "choose its encoding").replace("with --id-column", "as the id column");
+
+async function read({ encoding }: Fields, { file }: Files): Promise<Blob> {
   if (!file?.size) throw new FieldError("file", "The file is empty");
+  return file.size > LARGEST_FILE_MIB * 2 ** 20 ? file : convert(file, encoding);
+}
+
+/** Returns the requests for a file. Only JSON lines can be split without parsing, which is left to the hub. */
+async function split(file: Blob): Promise<Part[]> {
   if (file.size <= LARGEST_REQUEST_MIB * 2 ** 20) return [{ body: file, firstLine: 1 }];
   const lines = file.size > LARGEST_FILE_MIB * 2 ** 20 ? [] : (await file.text()).trimEnd().split("\n");
   if (!isDocument(lines[0] ?? "")) {
@@ -59,27 +71,33 @@ async function split({ file }: Files): Promise<Part[]> {
   return parts;
 }
 
-async function upload(files: Files, isDryRun: boolean): Promise<Outcome> {
-  const outcome: Outcome = { succeeded: 0, failed: 0, reports: [] };
-  for (const { body, firstLine } of await split(files)) {
+async function upload(file: Blob, { mergeTags, idColumn }: Fields, isDryRun: boolean): Promise<Outcome> {
+  const outcome: Outcome = { succeeded: 0, failed: 0, reports: [], warnings: [], removedTags: [] };
+  const options = new URLSearchParams({ dryRun: String(isDryRun) });
+  if (mergeTags) options.set("mergeTags", "true");
+  if (idColumn) options.set("idColumn", idColumn);
+  for (const { body, firstLine } of await split(file)) {
     let done = firstLine - 1;
     try {
       // A browser reads no response until it has sent the whole request, so the hub must buffer it.
-      const response = await send(`/api/admin/import?buffer=true&firstLine=${firstLine}&dryRun=${isDryRun}`, {
+      const response = await send(`/api/admin/import?buffer=true&firstLine=${firstLine}&${options}`, {
         body,
-        headers: { "content-type": "application/octet-stream" },
+        headers: { "content-type": "application/octet-stream", "roost-report-removed-tags": "true" },
       });
       const reports = (await response.text())
         .split("\n")
         .flatMap((line): ImportReport[] => (line ? [JSON.parse(line)] : []));
       const result = reports.find((report) => report.type === "result");
+      for (const report of reports) if (report.type === "error") report.errorStatus = forForm(report.errorStatus);
+      outcome.warnings.push(...(result?.warnings ?? []));
+      outcome.removedTags.push(...(result?.removedTags ?? []));
       outcome.reports = outcome.reports.concat(
         reports.filter((report) => report.type === "error" || report.type === "change"),
       );
       outcome.succeeded += result?.succeeded ?? 0;
       outcome.failed += result?.failed ?? 0;
       done = Math.max(done, result?.line ?? 0);
-      if (!result?.complete) throw new Error(capitalize(result?.reason ?? "the response ended early"));
+      if (!result?.complete) throw new Error(capitalize(forForm(result?.reason ?? "the response ended early")));
     } catch (failure) {
       if (isDryRun || (firstLine === 1 && (failure as Failure).status)) throw failure;
       const interruption = `${(failure as Error).message}. The lines from ${done + 1} on may not have been imported.`;
@@ -89,7 +107,7 @@ async function upload(files: Files, isDryRun: boolean): Promise<Outcome> {
   return outcome;
 }
 
-const report = ({ succeeded, failed, reports: errors, interruption }: Outcome): VNode => (
+const report = ({ succeeded, failed, reports: errors, warnings, removedTags, interruption }: Outcome): VNode => (
   <>
     <Notice
       tone={interruption ? "bad" : failed ? "warn" : "good"}
@@ -97,6 +115,8 @@ const report = ({ succeeded, failed, reports: errors, interruption }: Outcome): 
     >
       {interruption}
     </Notice>
+    <Warnings warnings={warnings} />
+    {removedTags.length > 0 && <Notice tone="warn" title={`Removed tags: ${[...new Set(removedTags)].join(", ")}`} />}
     <Table
       label="Failed lines"
       rows={{ data: errors.slice(0, SHOWN_ERRORS) }}
@@ -121,23 +141,44 @@ const report = ({ succeeded, failed, reports: errors, interruption }: Outcome): 
   </>
 );
 
-export const importEditor = (): EditorProps => ({
-  submit: "Import",
-  intro:
-    "A line creates or updates the device with its id, unless its importMode says otherwise. Fields that it omits keep their values; tags that it gives replace the old ones.",
-  inputs: [
-    {
-      name: "file",
-      label: "File",
-      type: "file",
-      required: true,
-      hint: 'CSV with a header such as id,site,tags.room.floor, or JSON lines such as {"id": "pump-1", "tags": {"site": "north"}}',
+function command({ file = "", encoding, mergeTags, idColumn }: Fields): string {
+  const line = roost("import", [encoding ? "-" : file], { "merge-tags": Boolean(mergeTags), "id-column": idColumn });
+  return encoding ? `iconv -f ${encoding} -t UTF-8 < ${shellWord(file)} | ${line}` : line;
+}
+
+export function importEditor(): EditorProps {
+  /** The columns that the last dry run found. */
+  let columns: string[] = [];
+  return {
+    submit: "Import",
+    intro:
+      "A line creates or updates the device with its id, unless its importMode says otherwise. Fields that it omits keep their values.",
+    initial: { mergeTags: "on", idColumn: "" },
+    inputs: ({ idColumn }) => [
+      {
+        name: "file",
+        label: "File",
+        type: "file",
+        required: true,
+        hint: 'CSV with a header such as id,site,tags.room.floor, or JSON lines such as {"id": "pump-1", "tags": {"site": "north"}}',
+      },
+      { name: "encoding", label: "Encoding", choices: ENCODINGS, half: true },
+      (columns.length > 0 || Boolean(idColumn)) && {
+        name: "idColumn",
+        label: "Id column",
+        choices: { "": "id or deviceId", ...Object.fromEntries(columns.map((name) => [name, name])) },
+        half: true,
+      },
+      { name: "mergeTags", label: "Merge tags", type: "checkbox", hint: "Keeps the tags that a line does not name" },
+    ],
+    command,
+    dryRun: async (values, files) => {
+      const file = await read(values, files);
+      const { succeeded, reports, warnings } = await upload(file, values, true);
+      columns = await columnsOf(file);
+      return preview(succeeded, reports, warnings);
     },
-  ],
-  command: ({ file }) => roost("import", [file]),
-  dryRun: async (_, files) => {
-    const { succeeded, reports } = await upload(files, true);
-    return preview(succeeded, reports);
-  },
-  run: async (_, files) => show("Result of the import", report(await upload(files, false))),
-});
+    run: async (values, files) =>
+      show("Result of the import", report(await upload(await read(values, files), values, false))),
+  };
+}
