@@ -4,6 +4,7 @@ mod alarm_records;
 mod alarm_targets;
 mod alarms;
 mod authorities;
+mod certificates;
 mod configuration;
 mod credential;
 mod device_configurations;
@@ -53,6 +54,8 @@ use crate::node::Context;
 use crate::node::settings::Settings;
 use crate::wire::request::Request;
 
+#[doc(hidden)]
+pub use crate::wire::credential::Requester;
 pub use crate::wire::entries::LoginView;
 pub use crate::wire::error::HubError;
 pub use crate::wire::events::{Checkpoint, PartitionInfo, ReadFrom};

@@ -10,6 +10,7 @@ mod activity;
 mod admission;
 mod agent;
 mod alarms;
+mod certificates;
 mod configurations;
 mod connection;
 mod credential;

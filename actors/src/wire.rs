@@ -55,7 +55,7 @@ use roost_model::job::{Job, JobFile, JobId, LinkToken, ShareReport, TransferJob}
 use roost_model::kv::Entry;
 use roost_model::plain::RetainedPage;
 use roost_model::routing::SetAside;
-use roost_model::{ETag, FeedbackBatch, LockToken, SymmetricKeys, Timestamp};
+use roost_model::{ETag, FeedbackBatch, Grant, LockToken, SymmetricKeys, Timestamp};
 use roost_partition::{
     DeadLetterView, EpochBlock, FileOutcome, SessionBucket, WaitingMessage, operation,
 };
@@ -176,6 +176,7 @@ request::requests! {
     }
     credential {
         BindUpload [27, 20] -> [0] (), AtLeader, Always, 7;
+        ReadGrant [46] -> [0] Grant, AtLeader, Always, 9;
     }
     device_stream {
         FindStreamSession [26, 0]
@@ -225,6 +226,8 @@ request::requests! {
         RecordCloseCause [30, 3, 5] -> [0, 0] (), AtLeader, IfNotStarted, 7;
         AcknowledgeAlarm [30, 3, 11] -> [0, 0] (), AtLeader, IfNotStarted, 8;
         RecordRelays [30, 3, 12] -> [0, 0] (), AtLeader, IfNotStarted, 8;
+        RecordCertificate [47] -> [0] (), AtLeader, IfNotStarted, 9;
+        RevokeCertificates [48] -> [0] (), AtLeader, IfNotStarted, 9;
     }
     alarms {
         CountAlarms [30, 20] -> [0] Vec<(Timestamp, AlarmCounts)>, AtLeader, Always, 7;

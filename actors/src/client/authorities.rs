@@ -1,6 +1,7 @@
 //! The certificate authorities (CAs) that sign device certificates.
 
 use roost_cluster::{AccessCommand, blocking};
+use roost_model::document::Issuance;
 use roost_model::x509::{certificate_from, certificates_from, crl_from};
 use roost_model::{CertificateAuthority, ErrorCode, Precondition, RevocationList, Timestamp};
 
@@ -45,6 +46,12 @@ impl HubClient {
     ) -> Result<CertificateAuthority, HubError> {
         let certificate = certificate_from(upload).map_err(invalid)?;
         self.check_not_cluster_ca(&certificate)?;
+        if !self
+            .authority(name)
+            .is_ok_and(|stored| stored.certificate == certificate)
+        {
+            self.check_not_issuing(name, "its certificate cannot be replaced")?;
+        }
         let authority =
             CertificateAuthority::new(name, certificate, self.now()).map_err(invalid)?;
         let change = AccessCommand::PutAuthority {
@@ -55,7 +62,8 @@ impl HubClient {
         self.authority(name)
     }
 
-    /// Deletes a CA. Sessions whose certificates chain to it are closed before this returns.
+    /// Deletes a CA, with its key if the hub holds it. Sessions whose certificates chain to it are closed before this
+    /// returns.
     ///
     /// # Errors
     /// 404008 if it does not exist, 412001 if the precondition fails.
@@ -68,7 +76,17 @@ impl HubClient {
             name: name.to_owned(),
             precondition,
         };
-        self.change_access(change).await
+        let Some((_, etag)) = self.document::<Issuance>(name)? else {
+            return self.change_access(change).await;
+        };
+        let precondition = match self.change_access(change).await {
+            Ok(()) => Precondition::Matches(etag),
+            // The CA is pending, or an earlier deletion was interrupted.
+            Err(error) if error.code() == ErrorCode::CertificateNotFound => precondition,
+            Err(error) => return Err(error),
+        };
+        let deleted = self.update_document::<Issuance>(name, precondition, |_| Ok(None));
+        Box::pin(deleted).await.map(drop)
     }
 
     /// Generates a verification code. The CA becomes unverified, and its devices' sessions close before this returns.
@@ -80,6 +98,7 @@ impl HubClient {
         name: &str,
         precondition: Precondition,
     ) -> Result<CertificateAuthority, HubError> {
+        self.check_not_issuing(name, "it needs no proof of possession")?;
         let change = AccessCommand::AskForProof {
             name: name.to_owned(),
             code: random::verification_code()?,
@@ -153,7 +172,17 @@ impl HubClient {
         self.authority(name)
     }
 
-    fn check_not_cluster_ca(&self, certificate: &[u8]) -> Result<(), HubError> {
+    fn check_not_issuing(&self, name: &str, consequence: &str) -> Result<(), HubError> {
+        if self.document::<Issuance>(name)?.is_none() {
+            return Ok(());
+        }
+        let reason = format!("the hub holds the key of the CA {name}, so {consequence}");
+        Err(HubError::new(ErrorCode::GenericConflict, reason))
+    }
+
+    /// Fails with 400004 if the certificate's key could sign for nodes.
+    #[doc(hidden)]
+    pub fn check_not_cluster_ca(&self, certificate: &[u8]) -> Result<(), HubError> {
         if !self.context.cluster.trusts_authority(certificate) {
             return Ok(());
         }

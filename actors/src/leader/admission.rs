@@ -3,9 +3,10 @@
 use roost_cluster::blocking;
 use roost_model::device_stream::is_agent;
 use roost_model::history::protocol_name;
+use roost_model::issued::time_of_issue;
 use roost_model::{
-    AuthKind, AuthScope, Authentication, ConnectionEpoch, ErrorCode, Grant, Identity,
-    IdentityRecord, Level, Status, SymmetricKeys,
+    AuthKind, AuthScope, Authentication, CertificateError, ConnectionEpoch, ErrorCode, Grant,
+    Identity, IdentityRecord, Level, Status, SymmetricKeys,
 };
 use roost_partition::{Detach, DetachReason};
 
@@ -13,7 +14,7 @@ use super::{Leadership, gateway};
 use crate::node::auth;
 use crate::node::auth::{Proof, TokenRules};
 use crate::wire::credential::Credential;
-use crate::wire::error::Refused;
+use crate::wire::error::{Refused, storage_error};
 use crate::wire::session::AttachSession;
 
 /// Authenticates a new session as [`admit`] does. Only AMQP can limit a session to the endpoint of its token.
@@ -155,7 +156,31 @@ async fn verify_with_rules(
         let keys = device_keys.as_ref();
         auth::verify_device(&settings, &trust, record, keys, credential, rules, now)
     };
-    verified.map_err(|error| Refused::rejected(ErrorCode::IotHubUnauthorized, error.explain(now)))
+    let proof = verified
+        .map_err(|error| Refused::rejected(ErrorCode::IotHubUnauthorized, error.explain(now)))?;
+    check_not_revoked(leadership, &record.identity, &proof.grant)?;
+    Ok(proof)
+}
+
+/// Fails if the grant is for a certificate that the hub has issued to the identity's device, and has revoked.
+pub(super) fn check_not_revoked(
+    leadership: &Leadership,
+    identity: &Identity,
+    grant: &Grant,
+) -> Result<(), Refused> {
+    if let Grant::Authority(grant) = grant
+        && let Some(leaf) = grant.path.first()
+        && time_of_issue(leaf).is_some()
+        && let Some(record) = leadership
+            .reader()
+            .certificates(&identity.device)
+            .map_err(storage_error)?
+        && record.is_revoked(leaf)
+    {
+        let reason = CertificateError::Revoked(leaf.serial_text()).to_string();
+        return Err(Refused::rejected(ErrorCode::IotHubUnauthorized, reason));
+    }
+    Ok(())
 }
 
 /// The keys of a module's device, which may sign for the module. Returns `None` below cluster level 2, because older

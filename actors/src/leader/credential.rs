@@ -7,7 +7,7 @@ use roost_model::{
 };
 use roost_partition::{FileCommand, PartitionError, Reader, SessionState};
 
-use super::admission::{admit_to_endpoint, enabled_record};
+use super::admission::{admit_to_endpoint, check_not_revoked, enabled_record};
 use super::{Leadership, ServeAtLeader, gateway};
 use crate::wire::credential::{BindUpload, Credential};
 use crate::wire::error::{HubError, Refused, not_found, storage_error};
@@ -87,6 +87,7 @@ pub(super) async fn revalidate_device(
         return Err(not_found(identity));
     }
     leadership.context.revalidate_grant(credential)?;
+    check_not_revoked(leadership, identity, &credential.grant)?;
     let registered = leadership
         .registered(&owner(identity, credential))?
         .authentication;

@@ -4,7 +4,7 @@ use std::fmt;
 
 use bincode::{Decode, Encode};
 use roost_model::file::UploadId;
-use roost_model::{CertificateChain, Identity};
+use roost_model::{CertificateChain, ConnectionEpoch, Identity};
 
 /// A device's proof of its identity. The leader of the identity's partition checks it.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
@@ -23,6 +23,19 @@ pub(crate) struct BindUpload {
     pub(crate) identity: Identity,
     pub(crate) upload: UploadId,
     pub(crate) credential: Credential,
+}
+
+/// Authenticates a device, and returns the source of its authorization.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReadGrant(pub(crate) Identity, pub(crate) Requester);
+
+/// The sender of a device's request.
+#[derive(Debug, Clone, Encode, Decode)]
+pub enum Requester {
+    /// The device's session with this epoch.
+    Session(ConnectionEpoch),
+    /// A client without a session.
+    Credential(Credential),
 }
 
 /// Chains with up to this many certificates besides the leaf (a root and one intermediate CA) are verified inline.

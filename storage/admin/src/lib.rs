@@ -19,6 +19,8 @@ mod endpoint_test;
 mod file;
 mod hub;
 mod hub_move;
+#[doc(hidden)]
+pub mod issuance;
 mod login;
 pub mod monitor;
 pub mod oidc;

@@ -17,6 +17,7 @@ mod disks;
 mod files;
 mod former_partitions;
 mod history;
+mod issuance;
 mod jobs;
 mod lineage;
 mod mqtt;
@@ -53,6 +54,8 @@ pub use self::disks::{DiskSettings, WhenFull};
 pub use self::files::FileStoreSettings;
 pub use self::former_partitions::FormerPartitions;
 pub use self::history::HistorySettings;
+#[doc(hidden)]
+pub use self::issuance::Issuance;
 pub use self::jobs::JobSettings;
 pub use self::mqtt::MqttSettings;
 pub use self::mqtt_limits::MqttLimits;
@@ -144,6 +147,7 @@ impl DocumentKind {
                 Self::AlarmRules | Self::ProvisioningSettings | Self::Profile | Self::UserDirectory,
                 Some(2..),
             ) => Level::V0_5,
+            (Self::EnrollmentGroup, Some(2..)) => Level::V0_6,
             _ => self.level(),
         }
     }
@@ -239,4 +243,5 @@ kinds! {
     DiskSettings "settings of disks", since Level::V0_6;
     DeletedHubs "deleted hubs", since Level::V0_6;
     BackupOrigin "origin of the backup" as opaque, since Level::V0_6;
+    Issuance "the issuing CA", since Level::V0_6;
 }

@@ -94,6 +94,9 @@ pub enum Keyspace {
     /// The cleared alarms of each device and rule. Written only from level 8.
     #[doc(hidden)]
     PastAlarmIndex,
+    /// The certificates that the hub has issued to each device. They outlive their device. Written only from level 9.
+    #[doc(hidden)]
+    Certificate,
 }
 
 /// The name of an entry within its partition. Entries are ordered by keyspace and bytes.
@@ -195,6 +198,7 @@ impl Key {
             | Keyspace::PublishRules
             | Keyspace::Retained => return None,
             Keyspace::Alarm
+            | Keyspace::Certificate
             | Keyspace::CloseCauses
             | Keyspace::Enrollment
             | Keyspace::History

@@ -64,6 +64,8 @@ pub mod grant;
 pub mod history;
 pub mod id;
 pub mod identity;
+#[doc(hidden)]
+pub mod issued;
 pub mod job;
 pub mod key;
 pub mod kv;

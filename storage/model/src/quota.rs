@@ -105,6 +105,7 @@ impl Keyspace {
             Self::PastAlarmIndex => (SMALL_ROW, None, Quota::IndexOf(Self::PastAlarm)),
             Self::Audit => (LOG_ENTRY, None, Quota::Fixed),
             Self::Intermediates => (2 * MAX_CHAIN_BYTES, Some(Connect), identities),
+            Self::Certificate => (SMALL_ROW, Some(Connect), Quota::ScaledByIdentities),
             Self::PublishRules => (LARGE_ROW, None, Quota::Documents),
             Self::LinkCredentials => (SMALL_ROW, None, identities),
             Self::CloseCauses => (SMALL_ROW, Some(Connect), Quota::IndexOf(Self::History)),
@@ -119,7 +120,7 @@ impl DocumentKind {
         let (rate, quota) = match self {
             Self::DeviceConfiguration => (Some(Job), Quota::Documents),
             Self::EnrollmentGroup => (Some(Registry), Quota::Documents),
-            Self::Profile => (None, Quota::Documents),
+            Self::Issuance | Self::Profile => (None, Quota::Documents),
             // Deleting a configuration must succeed when the budget is full.
             Self::ConfigurationRemovals => (Some(Job), Quota::Reserved),
             Self::AccessSettings

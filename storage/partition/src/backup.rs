@@ -361,6 +361,12 @@ impl BackupRow {
         Ok(self.table == PARTITION && entry::needs_level_8(&self.suffix, &self.value)?)
     }
 
+    /// Like [`Self::needs_level_8`], for level 9.
+    #[doc(hidden)]
+    pub fn needs_level_9(&self) -> Result<bool, PartitionError> {
+        Ok(self.table == PARTITION && entry::needs_level_9(&self.suffix, &self.value)?)
+    }
+
     /// Checks that the row decodes fully.
     ///
     /// # Errors

@@ -22,6 +22,7 @@ use crate::error::PartitionError;
 use crate::op;
 pub use crate::op::IdentityPut;
 pub use crate::rejection::OperationError;
+use crate::session::EndedSession;
 use crate::table::checkpoint::Checkpoint;
 
 /// The result of applying an [`Operation`].
@@ -47,6 +48,8 @@ macros::operations! {
     IndexChildren [25, 3] -> (), Level::DOCUMENTS;
     RestoreIdentity [25, 8] -> IdentityPut, Level::V0_5, it.put.size_hint();
     MergeIdentity [25, 9] -> IdentityPut, Level::V0_5, it.size_hint();
+    RecordCertificate [26] -> (), Level::V0_6, it.transaction.size();
+    RevokeCertificates [27] -> Vec<EndedSession>, Level::V0_6;
 
     Attach [3] -> op::Attached, Level::FIRST, it.size_hint();
     Detach [4] -> op::Detached, Level::FIRST;

@@ -4,6 +4,7 @@ mod aggregates;
 mod alarms;
 mod backups;
 mod bulk;
+mod certificates;
 mod checkpoints;
 mod edge;
 mod event_copies;

@@ -27,7 +27,7 @@ const RECOUNT_INTERVAL: Duration = Duration::from_secs(5);
 impl HubClient {
     /// Checks a transaction against the size limits and quotas. If the stored entries had to be counted, returns a
     /// guard to hold until the commit, so that the next count includes this transaction.
-    pub(super) async fn check_bounds(
+    pub(in crate::client) async fn check_bounds(
         &self,
         transaction: &Transaction,
     ) -> Result<Option<MutexGuard<'_, BTreeMap<Keyspace, EntryCredit>>>, HubError> {

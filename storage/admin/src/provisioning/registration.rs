@@ -16,7 +16,7 @@ pub struct RegistrationRequest {
     /// Not supported.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tpm: Option<Value>,
-    /// Not supported.
+    /// A certificate signing request: PKCS #10, DER in base64. The enrollment must name an issuing CA.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub csr: Option<Value>,
 }

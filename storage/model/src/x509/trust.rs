@@ -264,8 +264,20 @@ impl TrustStore {
 
 // === impl IssuedCertificate ===
 
+#[doc(hidden)]
 impl IssuedCertificate {
-    fn of(der: &[u8]) -> Result<Self, CertificateError> {
+    /// Returns the `issuer` of the certificates that a CA signs, given the CA's certificate in DER.
+    pub fn issuer_id(authority: &[u8]) -> Option<[u8; 16]> {
+        Some(half_digest(parse(authority).ok()?.subject().as_raw()))
+    }
+
+    /// Returns the serial number in hexadecimal.
+    pub fn serial_text(&self) -> String {
+        hexadecimal(&self.serial)
+    }
+
+    /// Reads a certificate in DER.
+    pub fn of(der: &[u8]) -> Result<Self, CertificateError> {
         Ok(Self::read(&parse(der)?))
     }
 

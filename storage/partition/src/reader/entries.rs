@@ -2,6 +2,7 @@
 
 use bincode::Decode;
 use roost_model::history::{Connection, ConnectionEnd};
+use roost_model::issued::DeviceCertificates;
 use roost_model::kv::{Entry, Key, Keyspace};
 use roost_model::plain::{Login, RetainedLimits};
 use roost_model::{DetachReason, DeviceId, Identity, Timestamp};
@@ -19,6 +20,15 @@ impl Reader {
     pub fn entry(&self, key: &Key) -> Result<Option<Entry>, PartitionError> {
         let row = self.read(|rows, _| Ok(rows.get(PARTITION, &entry::suffix(key))?))?;
         row.map(|row| entry::decode(key.clone(), &row)).transpose()
+    }
+
+    /// Returns the record of the certificates that the hub has issued to a device.
+    #[doc(hidden)]
+    pub fn certificates(
+        &self,
+        device: &DeviceId,
+    ) -> Result<Option<DeviceCertificates>, PartitionError> {
+        self.internal_entry(&DeviceCertificates::key(device))
     }
 
     /// Returns the entry of each key, in order, until they fill a page.

@@ -30,6 +30,7 @@
 use bincode::{Decode, Encode};
 use roost_model::alarm::{AlarmRecord, PastAlarm};
 use roost_model::history::{CloseCauses, Connection};
+use roost_model::issued::DeviceCertificates;
 use roost_model::kv::{Entry, ForkPoint, Key, Keyspace};
 use roost_model::plain::{Login, PublishRules, Retained, RetainedLimits};
 use roost_model::{
@@ -153,6 +154,18 @@ pub(crate) fn needs_level_8(suffix: &[u8], row: &[u8]) -> Result<bool, Partition
     Ok(key.keyspace >= Keyspace::PendingModule)
 }
 
+/// Returns whether a row is an entry that nodes below level 9 cannot decode.
+pub(crate) fn needs_level_9(suffix: &[u8], row: &[u8]) -> Result<bool, PartitionError> {
+    if suffix.first() != Some(&TAG) {
+        return Ok(false);
+    }
+    let key = parse_suffix(suffix)?;
+    if matches!(key.keyspace, Keyspace::Enrollment | Keyspace::Registration) {
+        return Ok(codec::version(&decode(key, row)?.value) > Some(1));
+    }
+    Ok(key.keyspace >= Keyspace::Certificate)
+}
+
 /// Checks that a backup row decodes as the type that the state machine expects.
 pub(crate) fn check(suffix: &[u8], row: &[u8]) -> Result<(), PartitionError> {
     let key = parse_suffix(suffix)?;
@@ -188,6 +201,7 @@ pub(crate) fn check(suffix: &[u8], row: &[u8]) -> Result<(), PartitionError> {
         Keyspace::PastAlarmIndex => decode_internal::<Vec<alarm::Position>>(row).map(drop),
         Keyspace::CloseCauses => decode_internal::<CloseCauses>(row).map(drop),
         Keyspace::PendingModule => decode_internal::<ETag>(row).map(drop),
+        Keyspace::Certificate => decode_internal::<DeviceCertificates>(row).map(drop),
         Keyspace::Login => decode_internal::<Login>(row).map(drop),
         Keyspace::PublishRules => decode_internal::<PublishRules>(row).map(drop),
         Keyspace::ProfileUse => decode_internal::<u64>(row).map(drop),

@@ -1,0 +1,96 @@
+//! The certificates that the hub issues to devices. All requests need level 9.
+
+use roost_cluster::AccessCommand;
+use roost_model::document::Issuance;
+use roost_model::issued::DeviceCertificates;
+use roost_model::kv::Transaction;
+use roost_model::x509::IssuedCertificate;
+use roost_model::{
+    CertificateAuthority, DeviceId, Grant, Identity, IdentityRecord, Precondition, Timestamp,
+};
+use roost_partition::operation::{RecordCertificate, RevokeCertificates};
+
+use super::HubClient;
+use crate::wire::credential::{ReadGrant, Requester};
+use crate::wire::error::HubError;
+
+#[doc(hidden)]
+impl HubClient {
+    /// Registers a CA whose key the hub holds, and which therefore needs no proof of possession.
+    pub async fn register_issuing_authority(
+        &self,
+        mut authority: CertificateAuthority,
+    ) -> Result<(), HubError> {
+        authority.verified = true;
+        let change = AccessCommand::PutAuthority {
+            authority: Box::new(authority),
+            precondition: Precondition::None,
+        };
+        self.change_access(change).await
+    }
+
+    /// Returns the name and expiry of each issuing CA that has less than two lifetimes left.
+    pub fn expiring_authorities(&self) -> Vec<(String, Timestamp)> {
+        let all = self.documents::<Issuance>().unwrap_or_default().into_iter();
+        all.filter(|(_, issuance, _)| issuance.is_expiring(self.now()))
+            .filter_map(|(name, issuance, _)| Some((name, issuance.expiry()?)))
+            .collect()
+    }
+
+    /// Authenticates a device, and returns the source of its authorization. Waits in the queue of new connections.
+    pub async fn device_grant(
+        &self,
+        identity: &Identity,
+        requester: Requester,
+    ) -> Result<Grant, HubError> {
+        let partition = self.try_partition_of(identity)?;
+        let _turn = self.context.connect_permit(partition).await?;
+        self.ask(partition, ReadGrant(identity.clone(), requester))
+            .await
+    }
+
+    /// Like [`HubClient::commit`], but also fails with 412001 if `device` has changed. Waits in the queue of new
+    /// connections.
+    pub async fn record_certificate(
+        &self,
+        device: &IdentityRecord,
+        transaction: Transaction,
+    ) -> Result<(), HubError> {
+        let partition = self.try_partition_of(&device.identity)?;
+        let _quota_guard = self.check_bounds(&transaction).await?;
+        let _turn = self.context.connect_permit(partition).await?;
+        let request = RecordCertificate {
+            device: device.identity.device.clone(),
+            identity_etag: device.etag,
+            transaction,
+        };
+        self.ask(partition, request).await
+    }
+
+    /// Revokes all certificates that the hub has issued to a device, and ends whatever relies on them.
+    pub async fn revoke_certificates(&self, device: &DeviceId) -> Result<(), HubError> {
+        let partition = self.try_partition_of(&Identity::device(device.clone()))?;
+        let key = DeviceCertificates::key(device);
+        let mut entries = self.read_entries(partition, vec![key.clone()]).await?;
+        if entries.pop().flatten().is_none() {
+            let addition = Transaction::default().put(key, Vec::new());
+            drop(self.check_bounds(&addition).await?);
+        }
+        let now = self.now();
+        let mut request = RevokeCertificates {
+            device: device.clone(),
+            issuers: Vec::new(),
+            last_expiry: now,
+        };
+        for (_, issuance, _) in self.documents::<Issuance>()? {
+            if let Some(certificate) = issuance.chain.first() {
+                request
+                    .issuers
+                    .extend(IssuedCertificate::issuer_id(certificate));
+                let expiry = now.saturating_add(issuance.lifetime);
+                request.last_expiry = request.last_expiry.max(expiry);
+            }
+        }
+        self.ask(partition, request).await
+    }
+}
