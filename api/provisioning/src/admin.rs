@@ -2,6 +2,8 @@
 
 mod change;
 mod enrollments;
+mod issuance;
+mod issued;
 mod logins;
 mod registrations;
 mod settings;
@@ -9,9 +11,11 @@ mod typed;
 
 pub use enrollments::MAX_BULK_CHANGES;
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use roost_actors::HubClient;
+use roost_admin::issuance::EnrollmentIssuer;
 use roost_edge::Edge;
 use roost_model::document::Document;
 use roost_model::{Action, DeviceId, ETag, ErrorCode, Permissions, Precondition};
@@ -27,6 +31,7 @@ pub struct Administration {
     permissions: Permissions,
     shows_secrets: bool,
     protected_logins: Option<LoginFilter>,
+    issuers: BTreeMap<String, EnrollmentIssuer>,
 }
 
 /// Given a plain MQTT profile and devices that have it, returns the devices whose logins the caller may not use.
@@ -48,6 +53,7 @@ impl Administration {
             permissions,
             shows_secrets: true,
             protected_logins: None,
+            issuers: BTreeMap::new(),
         }
     }
 
@@ -66,6 +72,15 @@ impl Administration {
             protected_logins: Some(filter),
             ..self
         }
+    }
+
+    /// Adds fields to the request's first document for the enrollment `id`. Without them, it keeps its issuing CA.
+    #[doc(hidden)]
+    pub fn with_issuer(mut self, id: &str, fields: EnrollmentIssuer) -> Administration {
+        self.issuers
+            .entry(id.to_ascii_lowercase())
+            .or_insert(fields);
+        self
     }
 
     /// Replaces or deletes a document that has the version `expected_etag`. Returns `false` if another change came

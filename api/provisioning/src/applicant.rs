@@ -1,36 +1,38 @@
 //! Protocol-independent handling of a device's provisioning requests.
 
+mod certificate;
 mod delay;
+mod est;
 mod ownership;
 mod payload;
+mod register;
 mod site;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures::future::BoxFuture;
 use roost_admin::provisioning::RegistrationState;
 use roost_edge::client_exceptions::provisioning::{needs_object_payload, unquote_object};
 use roost_edge::{ClientKind, Credential, Edge};
 use roost_model::Timestamp;
+use roost_model::issued::IssuanceProtocol;
 use roost_model::network::peer_address;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use self::delay::{Delay, wait_for_rate_limit};
+use self::delay::Delay;
+pub(crate) use self::delay::wait_for_rate_limit;
 use crate::attest::{Attested, Attester};
 use crate::catalog::{self, Catalog};
-use crate::enrollment::AllocationPolicy;
 use crate::error::Error;
 use crate::id::{DeviceAddress, Id, excerpt};
-use crate::operation::{self, Placement, RETRY_BACKOFF};
-use crate::registration::{Operation, Progress, Registration, Step};
+use crate::issuance::IssueError;
+use crate::operation::{self, RETRY_BACKOFF};
+use crate::registration::Registration;
 use crate::reply::{Reply, operation_number};
-use crate::settings::{HubRef, Settings};
 use crate::store::{Row, Store};
-use crate::webhook::WebhookCall;
-use crate::{allocation, metrics, random};
+use crate::{metrics, random};
 
 /// Maximum body size of a registration request, in bytes.
 pub const MAX_REQUEST_BYTES: usize = 64 * 1024;
@@ -40,7 +42,7 @@ pub const RETRY_AFTER_SECONDS: u16 = 1;
 pub const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a request waits for a leader. The wait is long because some clients never retry, but it ends before the
 /// Python SDK's response timeout of 30 s.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(18);
+pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(18);
 
 /// A device that claims a registration id. Each of its requests checks the credential again. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -63,6 +65,19 @@ struct AuthenticatedDevice {
     attested: Attested,
     row: Option<Row<Registration>>,
 }
+
+/// The content of a request to register.
+#[derive(Default)]
+struct Submission {
+    payload: Option<Value>,
+    /// An unverified signing request in DER, and how it arrived.
+    csr: Option<(Vec<u8>, IssuanceProtocol)>,
+    /// The only CA whose certificate the client accepts.
+    required_ca: Option<String>,
+}
+
+/// The number of an operation, its state, and the certificate chain that it has issued.
+type OperationState = (u64, RegistrationState, Vec<Vec<u8>>);
 
 impl Applicant {
     /// Selects the hub by the id scope.
@@ -143,14 +158,24 @@ impl Applicant {
     /// As [`Applicant::authenticate`]; 400004 for an invalid body, 429001 if the hub's connection rate limit
     /// does not admit it within 20 s, 503001 if this site lacks the device's linked hub.
     pub async fn register(&self, body: &[u8]) -> Result<Reply, Error> {
-        let payload = Arc::new(self.0.parse_payload(body));
+        let number = self.submit(self.0.parse_body(body)).await?;
+        Ok(Reply::new(
+            number,
+            self.0.minimal_state("assigning"),
+            Vec::new(),
+        ))
+    }
+
+    /// Returns the number of the operation. An invalid request is reported only to an authenticated device.
+    async fn submit(&self, request: Result<Submission, Error>) -> Result<u64, IssueError> {
+        let request = Arc::new(request);
         let was_admitted = Arc::new(AtomicBool::new(false));
         let number = self.serve(move |claim, token_time| {
-            let payload = Arc::clone(&payload);
+            let request = Arc::clone(&request);
             let was_admitted = Arc::clone(&was_admitted);
             async move {
                 let mut caller = claim.attest(token_time).await?;
-                let payload = Result::as_ref(&payload).map_err(Error::clone)?;
+                let request = Result::as_ref(&request).map_err(Error::clone)?;
                 // A repeated attempt neither counts nor waits again.
                 if !was_admitted.swap(true, Ordering::Relaxed)
                     && wait_for_rate_limit(&claim.edge, &caller.attested.device).await?
@@ -158,18 +183,24 @@ impl Applicant {
                     // The enrollment may have changed meanwhile.
                     caller = claim.attest(token_time).await?;
                 }
-                // `serve` must not retry this refusal, which lasts until an operator acts.
-                if let Err(error) = caller.check_hubs(&claim.edge) {
-                    metrics::refused(claim.edge.hub_label(), error.code());
-                    return Ok(Err(error));
+                let order = match caller.check_hubs(&claim.edge) {
+                    Ok(()) => claim.order(&mut caller, request).await,
+                    Err(error) => Err(IssueError::Other(error)),
+                };
+                match order {
+                    Ok(order) => claim
+                        .register_boxed(caller, request.payload.as_ref(), order.as_ref())
+                        .await
+                        .map(Ok),
+                    // `serve` must not retry these refusals, which last until an operator acts.
+                    Err(error) => {
+                        metrics::refused(claim.edge.hub_label(), Error::from(error.clone()).code());
+                        Ok(Err(error))
+                    }
                 }
-                claim.register_boxed(caller, payload.as_ref()).await.map(Ok)
             }
         });
-        Ok(Reply::new(
-            number.await??,
-            self.0.minimal_state("assigning"),
-        ))
+        number.await?
     }
 
     /// Returns the state of an operation, or of a later one that has replaced it.
@@ -183,8 +214,8 @@ impl Applicant {
             let id = id.clone();
             async move {
                 match (claim.state(token_time).await?, requested) {
-                    (Some((number, state)), Some(requested)) if requested <= number => {
-                        Ok(Reply::new(requested, state))
+                    (Some((number, state, chain)), Some(requested)) if requested <= number => {
+                        Ok(Reply::new(requested, state, chain))
                     }
                     _ => Err(Error::not_found("operation", &id)),
                 }
@@ -199,10 +230,23 @@ impl Applicant {
     /// As [`Applicant::authenticate`]; 404201 if the device has not registered.
     pub async fn last_state(&self) -> Result<RegistrationState, Error> {
         self.serve(|claim, token_time| async move {
-            let state = claim.state(token_time).await?.map(|(_, state)| state);
+            let state = claim.state(token_time).await?.map(|(_, state, _)| state);
             state.ok_or_else(|| Error::not_found("registration", claim.id.as_str()))
         })
         .await
+    }
+
+    /// Like [`Applicant::last_state`], for a request with a body. Fails with 400004 if that has a `csr`.
+    #[doc(hidden)]
+    pub async fn look_up(&self, body: &[u8]) -> Result<RegistrationState, Error> {
+        if serde_json::from_slice::<Value>(body).is_ok_and(|body| !body["csr"].is_null()) {
+            self.authenticate().await?;
+            return Err(Error::field(
+                "csr",
+                "a status lookup issues no certificate: register instead",
+            ));
+        }
+        self.last_state().await
     }
 
     /// Logs a refused MQTT or AMQP request, and returns the error body for the device.
@@ -239,7 +283,7 @@ impl Applicant {
                     Err(refusal) => Err(refusal.into()),
                 };
                 let error = match outcome {
-                    Err(error) if error.is_conflict() || error.code().http_status() == 503 => error,
+                    Err(error) if error.should_retry() => error,
                     result => return result,
                 };
                 // A promotion is worth the wait, but a standby stays one.
@@ -258,15 +302,6 @@ impl Applicant {
 }
 
 impl Claim {
-    /// Boxes [`Claim::register`], so that the protocol crates do not compile it.
-    fn register_boxed<'a>(
-        &'a self,
-        caller: AuthenticatedDevice,
-        payload: Option<&'a Value>,
-    ) -> BoxFuture<'a, Result<u64, Error>> {
-        Box::pin(self.register(caller, payload))
-    }
-
     async fn attest(&self, token_time: Timestamp) -> Result<AuthenticatedDevice, Error> {
         self.edge
             .check_peer(ClientKind::Device)
@@ -290,6 +325,7 @@ impl Claim {
         };
         let last_group = row.as_ref().and_then(|row| row.value.group.as_ref());
         let attested = attester.attest(&self.credential, individual, last_group)?;
+        self.check_not_revoked(&catalog).await?;
         Ok(AuthenticatedDevice {
             catalog,
             attested,
@@ -298,20 +334,17 @@ impl Claim {
     }
 
     /// Returns the number of the last operation and its state. Resumes the operation if it has stalled.
-    async fn state(
-        &self,
-        token_time: Timestamp,
-    ) -> Result<Option<(u64, RegistrationState)>, Error> {
+    async fn state(&self, token_time: Timestamp) -> Result<Option<OperationState>, Error> {
         let caller = self.attest(token_time).await?;
         let Some(registration) = caller.own_registration() else {
             if !caller.attested.enrollment.is_enabled {
-                return Ok(Some((0, self.minimal_state("disabled"))));
+                return Ok(Some((0, self.minimal_state("disabled"), Vec::new())));
             }
             return Ok(caller.takeover_refusal(&self.edge).await?.map(|error| {
                 let mut state = self.minimal_state("failed");
                 state.error_code = Some(error.code().number());
                 state.error_message = Some(error.to_string());
-                (0, state)
+                (0, state, Vec::new())
             }));
         };
         operation::resume_if_stalled(&self.edge, registration);
@@ -322,7 +355,8 @@ impl Claim {
         {
             unquote_object(payload);
         }
-        Ok(Some((registration.number, state)))
+        let chain = caller.issued_chain(&self.edge, registration)?;
+        Ok(Some((registration.number, state, chain)))
     }
 
     fn minimal_state(&self, status: &str) -> RegistrationState {
@@ -331,141 +365,6 @@ impl Claim {
             status: status.to_owned(),
             ..RegistrationState::default()
         }
-    }
-
-    /// Starts or joins a registration and returns the number of the operation to poll.
-    async fn register(
-        &self,
-        caller: AuthenticatedDevice,
-        payload: Option<&Value>,
-    ) -> Result<u64, Error> {
-        let edge = &self.edge;
-        let row = caller.row.as_ref();
-        let before = row.map(|row| &row.value);
-        let enrollment = &caller.attested.enrollment;
-        let is_own = caller.own_registration().is_some();
-        if !is_own && !enrollment.is_enabled && enrollment.group().is_some() {
-            // A group is disabled when its key has leaked, and that key must neither add rows nor change those of other
-            // enrollments.
-            metrics::finished(edge, Progress::Disabled.name());
-            return Ok(0);
-        }
-        if let Some(pending) = before.filter(|before| before.operation().is_some()) {
-            operation::resume_if_stalled(edge, pending);
-            let busy = || Error::unavailable("another enrollment is registering this id");
-            return is_own.then_some(pending.number).ok_or_else(busy);
-        }
-        if let Some(error) = caller.takeover_refusal(edge).await? {
-            log_refusal(Some(edge.hub_label()), "", self.id.as_str(), &error);
-            metrics::finished(edge, Progress::Failed(error).name());
-            return Ok(0);
-        }
-        let mut after = Registration::begin(
-            &self.id,
-            enrollment.group(),
-            before,
-            Progress::Disabled,
-            edge.now(),
-        );
-        let mut has_written = false;
-        if enrollment.is_enabled {
-            match self.assign(&caller, payload, &mut after).await {
-                Ok(written) => has_written = written,
-                Err(error) if error.is_transient() || error.is_conflict() => return Err(error),
-                Err(error) => after.progress = Progress::Failed(error),
-            }
-        }
-        if let Some(before) =
-            before.filter(|before| !has_written && is_same_outcome(before, &after))
-        {
-            let is_assigned = matches!(before.progress, Progress::Assigned { .. });
-            metrics::finished(
-                edge,
-                if is_assigned {
-                    "unchanged"
-                } else {
-                    before.progress.name()
-                },
-            );
-            return Ok(before.number);
-        }
-        operation::store(edge, row, &after).await?;
-        if after.operation().is_some() {
-            operation::start(edge, &after);
-        }
-        Ok(after.number)
-    }
-
-    /// Assigns the device at once, or records a pending operation in `after`, the new registration row. Returns whether
-    /// an identity was written.
-    async fn assign(
-        &self,
-        caller: &AuthenticatedDevice,
-        payload: Option<&Value>,
-        after: &mut Registration,
-    ) -> Result<bool, Error> {
-        let settings = caller.catalog.settings()?;
-        let mut operation = self.plan(settings, &caller.attested, after, payload)?;
-        if !matches!(operation.step, Step::Allocate(_)) {
-            let placement = Placement {
-                own_hub: &self.edge,
-                settings,
-                id: &self.id,
-                row: caller.row.as_ref(),
-                operation: &operation,
-            };
-            if let Some((placed, has_written)) = placement.try_assign_directly().await? {
-                after.assignment = Some(placement.assignment(placed));
-                after.progress = Progress::Assigned {
-                    substatus: placed.substatus,
-                    payload: None,
-                };
-                return Ok(has_written);
-            }
-            operation.step = placement.first_step();
-        }
-        after.progress = Progress::Assigning(Box::new(operation));
-        Ok(false)
-    }
-
-    fn plan(
-        &self,
-        settings: &Settings,
-        attested: &Attested,
-        registration: &Registration,
-        payload: Option<&Value>,
-    ) -> Result<Operation, Error> {
-        let enrollment = &attested.enrollment;
-        let current = registration.assignment.as_ref();
-        let hubs = allocation::candidates(&self.edge, settings, enrollment, current)?;
-        let call = match enrollment.policy {
-            AllocationPolicy::Custom => {
-                WebhookCall::new(&self.edge, &self.id, attested, current, &hubs, payload)
-            }
-            _ => None,
-        };
-        let (target, step) = match call {
-            Some(call) => (HubRef::Own, Step::Allocate(call)),
-            None => (allocation::by_hash(&self.id, hubs), Step::Create),
-        };
-        // A device that sends its id in a different letter case keeps its identity.
-        let is_same = |device: &&roost_model::DeviceId| {
-            enrollment.device_id.is_none()
-                && device
-                    .as_str()
-                    .eq_ignore_ascii_case(attested.device.as_str())
-        };
-        let device = current.map(|current| &current.device).filter(is_same);
-        Ok(Operation {
-            device: device.unwrap_or(&attested.device).clone(),
-            proof: attested.proof.clone(),
-            iot_edge: enrollment.iot_edge,
-            migrates_data: enrollment.migrates_data,
-            target,
-            twin: enrollment.twin.clone(),
-            payload: None,
-            step,
-        })
     }
 }
 
@@ -479,13 +378,4 @@ fn log_refusal(hub: Option<&str>, peer: &str, id: &str, error: &Error) -> String
         tracing::warn!(hub, %peer, ?id, %code, %tracking, "registration refused: {error}");
     }
     tracking
-}
-
-/// Returns `true` if `after` adds nothing to the stored row, so that the write can be skipped.
-fn is_same_outcome(before: &Registration, after: &Registration) -> bool {
-    let is_same = match (&before.progress, &after.progress) {
-        (Progress::Assigned { payload, .. }, Progress::Assigned { .. }) => payload.is_none(),
-        (before, after) => before == after,
-    };
-    is_same && before.assignment == after.assignment && before.group == after.group
 }

@@ -12,7 +12,7 @@ use roost_model::x509::thumbprints;
 use roost_model::{
     Authentication, CertificateAuthority, CertificateChain, CertificateError, CertificateFacts,
     DeviceId, KeyFingerprint, SasToken, SymmetricKey, SymmetricKeys, Thumbprints, Timestamp,
-    TrustStore,
+    TrustStore, codec,
 };
 
 use crate::catalog::Catalog;
@@ -269,6 +269,32 @@ impl Proof {
                     secondary: None,
                 }),
             },
+        }
+    }
+
+    /// Returns the fingerprint of the key or certificate that the device has presented.
+    pub(crate) fn fingerprint(&self) -> Vec<u8> {
+        match self {
+            Proof::Key { used, .. } => codec::encode(1, used),
+            Proof::Certificate { chain, .. } => sha256(chain.leaf()).into_bytes(),
+        }
+    }
+
+    /// Like [`Proof::fingerprint`], for both the primary and the secondary credential.
+    pub(crate) fn all_fingerprints(&self) -> Vec<Vec<u8>> {
+        match self {
+            Proof::Key { keys, .. } => keys
+                .both()
+                .map(|key| codec::encode(1, &key.fingerprint()))
+                .to_vec(),
+            Proof::Certificate {
+                enrolled: Some(enrolled),
+                ..
+            } => {
+                let both = enrolled.primary.iter().chain(&enrolled.secondary);
+                both.map(|text| text.as_bytes().to_vec()).collect()
+            }
+            Proof::Certificate { .. } => vec![self.fingerprint()],
         }
     }
 

@@ -1,22 +1,27 @@
 //! Individual enrollments and enrollment groups, as they are stored.
 
 mod certificate;
+mod issuer;
 mod parse;
 mod show;
 
 use bincode::{Decode, Encode};
 use roost_model::document::{Document, DocumentKind, InvalidDocument};
 use roost_model::twin::{Object, SectionChange, TwinLimits};
-use roost_model::{DeviceId, ETag, Limits, Patch, SymmetricKeys, Timestamp, TwinUpdate};
+use roost_model::{
+    DeviceId, ETag, Level, Limits, Patch, SymmetricKeys, Timestamp, TwinUpdate, codec,
+};
 use serde_json::{Map, Value};
 
 pub(crate) use self::certificate::Certificate;
 use self::certificate::CertificateRecord;
+use self::issuer::IssuerNames;
 pub(crate) use self::parse::Parser;
 pub(crate) use self::show::Detail;
 use crate::error::Error;
 use crate::id::Id;
 use crate::settings::HubRef;
+use crate::trailing::Trailing;
 
 /// The two kinds of enrollments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
@@ -49,6 +54,8 @@ pub(crate) struct Enrollment {
     pub(crate) created_at: Timestamp,
     /// Increases with every change, and serves as the entity tag.
     pub(crate) updated_at: Timestamp,
+    /// Stored only from level 9.
+    issuer: Trailing<IssuerNames>,
 }
 
 /// An enrollment's keys or certificates. The lists hold the primary, and the secondary if there is one.
@@ -86,7 +93,11 @@ pub(crate) struct WebhookDefinition {
 /// Groups are stored as documents in the meta group. Individual enrollments are stored in partitions instead.
 impl Document for Enrollment {
     const KIND: DocumentKind = DocumentKind::EnrollmentGroup;
-    const VERSION: u8 = 1;
+    const VERSION: u8 = 2;
+
+    fn encode_at(&self, _level: Level) -> Vec<u8> {
+        self.to_bytes()
+    }
 
     fn validate(&self) -> Result<(), InvalidDocument> {
         let id = Id::parse(self.kind.id_field(), self.id.as_str());
@@ -112,6 +123,15 @@ impl EnrollmentKind {
 }
 
 impl Enrollment {
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        codec::encode(self.issuer.version(), self)
+    }
+
+    /// Returns the name of the CA that signs the requests of this enrollment's devices.
+    pub(crate) fn issuing_ca(&self) -> Option<&str> {
+        self.issuer.0.as_ref()?.ca.as_deref()
+    }
+
     pub(crate) fn etag(&self) -> ETag {
         ETag(self.updated_at.as_millis())
     }

@@ -59,6 +59,10 @@ impl Error {
         Error::new(ErrorCode::ServiceUnavailable, cause)
     }
 
+    pub(crate) fn internal(cause: impl std::fmt::Display) -> Error {
+        Error::new(ErrorCode::ServerError, cause.to_string())
+    }
+
     pub(crate) fn with_public_message(mut self, message: &str) -> Error {
         self.public = Some(message.to_owned());
         self
@@ -89,6 +93,11 @@ impl Error {
                 | ErrorCode::DeviceNotFound
                 | ErrorCode::ModuleNotFound
         )
+    }
+
+    /// Returns whether the hub should repeat the request itself: after a conflict, and while there is no leader.
+    pub(crate) fn should_retry(&self) -> bool {
+        self.is_conflict() || self.code.http_status() == 503
     }
 
     /// Returns the error body for a device. `tracking_id` ties it to the log line.

@@ -15,6 +15,7 @@
 //! | `applicant`, `attest` | the device's three requests, and the check of its credential |
 //! | `allocation`, `webhook`, `site` | the choice of a hub |
 //! | `operation` | the idempotent steps of a registration, and the task that resumes them |
+//! | `issuance`, `renewal`, `est` | the signing of device certificates, and the requests for them besides registration |
 //! | `admin` | the service API |
 //! | `enrollment`, `registration`, `settings` | the stored types |
 //! | `store`, `catalog` | their rows in partitions, and their documents in the meta group |
@@ -27,17 +28,23 @@ mod attest;
 mod catalog;
 mod enrollment;
 mod error;
+#[doc(hidden)]
+pub mod est;
 mod id;
+mod issuance;
 mod level;
 mod metrics;
 mod operation;
 mod random;
 mod registration;
+#[doc(hidden)]
+pub mod renewal;
 mod reply;
 mod service;
 mod settings;
 mod site;
 mod store;
+mod trailing;
 mod webhook;
 
 pub use self::metrics::describe;
@@ -47,6 +54,8 @@ pub use attest::derive_key;
 pub use enrollment::EnrollmentKind;
 pub use error::Error;
 pub use id::{DeviceAddress, check_registration_id, is_provisioning_name};
+#[doc(hidden)]
+pub use issuance::{IssueError, sweep_certificates};
 pub use operation::{is_reserved_status_reason, resume_registrations};
 pub use reply::Reply;
 #[doc(hidden)]

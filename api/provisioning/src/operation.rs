@@ -11,6 +11,7 @@
 //! step is harmless too. It reads the identity's ETag, checks that the row is unchanged, and then writes conditionally
 //! on that ETag. New identities are created in the disabled state.
 
+mod certificate;
 mod credential;
 mod identity;
 mod resume;
@@ -22,6 +23,7 @@ use roost_edge::Edge;
 use roost_model::feed;
 use tokio::time::Instant;
 
+pub(crate) use self::credential::{accepts_proof, issued_registrant};
 pub(crate) use self::identity::Placement;
 pub use self::identity::is_reserved_status_reason;
 pub use self::resume::resume_registrations;
@@ -100,6 +102,7 @@ async fn run_step(edge: &Edge, id: &Id, number: u64) -> Result<bool, Error> {
         id,
         row: Some(&row),
         operation,
+        order: row.value.order(),
     };
     let next = steps::run(placement, &row.value).await?;
     store(edge, Some(&row), &next).await?;

@@ -12,7 +12,9 @@ use crate::attest::Proof;
 use crate::enrollment::{InitialTwin, next_time};
 use crate::error::Error;
 use crate::id::Id;
+use crate::issuance::Order;
 use crate::settings::HubRef;
+use crate::trailing::Trailing;
 use crate::webhook::WebhookCall;
 
 /// The age at which a step counts as stalled, and another node resumes it.
@@ -32,6 +34,19 @@ pub(crate) struct Registration {
     pub(crate) progress: Progress,
     pub(crate) created_at: Timestamp,
     pub(crate) updated_at: Timestamp,
+    /// Stored only from level 9.
+    pub(crate) certificate: Trailing<CertificateState>,
+}
+
+/// The certificate of an operation whose device has sent a signing request.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) enum CertificateState {
+    Requested(Box<Order>),
+    /// The name of the CA, and the certificate in DER.
+    Issued {
+        ca: String,
+        leaf: Vec<u8>,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -114,18 +129,29 @@ impl Registration {
             progress,
             created_at: before.map_or(now, |before| before.created_at),
             updated_at,
+            certificate: Trailing(None),
         }
     }
 
     /// Returns the row after a step of its operation.
     pub(crate) fn advanced(&self, progress: Progress, now: Timestamp) -> Registration {
+        let is_pending = matches!(progress, Progress::Assigning(_));
         Registration {
+            certificate: Trailing(self.certificate.0.clone().filter(|_| is_pending)),
             progress,
             updated_at: next_time(Some(self.updated_at), now),
             id: self.id.clone(),
             group: self.group.clone(),
             assignment: self.assignment.clone(),
             ..*self
+        }
+    }
+
+    /// Returns the certificate request of the operation that is in progress.
+    pub(crate) fn order(&self) -> Option<&Order> {
+        match &self.certificate.0 {
+            Some(CertificateState::Requested(order)) => Some(order),
+            _ => None,
         }
     }
 

@@ -18,8 +18,8 @@ use crate::error::Error;
 use crate::id::Id;
 use crate::registration::Registration;
 
-/// The format version of the values.
-const VERSION: u8 = 1;
+/// The newest format version of the values.
+const VERSION: u8 = 2;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Store<'a>(pub(crate) &'a Edge);
@@ -121,7 +121,9 @@ impl Store<'_> {
             transaction = transaction.put(key.clone(), Vec::new());
         }
         let transaction = match after {
-            Some(after) => transaction.put(row_key, encode(after)),
+            Some(after) => {
+                transaction.put(row_key, codec::encode(after.certificate.version(), after))
+            }
             None => transaction.delete(row_key),
         };
         self.commit(self.partition(id), transaction).await
@@ -266,10 +268,6 @@ fn index_keys(registration: Option<&Registration>) -> Vec<Key> {
         .into_iter()
         .chain(registration.group.as_ref().map(group_key))
         .collect()
-}
-
-pub(crate) fn encode(value: &impl bincode::Encode) -> Vec<u8> {
-    codec::encode(VERSION, value)
 }
 
 pub(crate) fn decode<T: bincode::Decode<()>>(entry: &Entry) -> Result<Row<T>, Error> {

@@ -19,6 +19,8 @@ mod pem;
 mod subject_key;
 mod trust;
 
+#[doc(hidden)]
+pub use authority::check_authority_name;
 pub use authority::revocation::{InvalidRevocationList, RevocationList};
 pub use authority::{CertificateAuthority, InvalidAuthority, is_within_authority};
 pub use chain::{CertificateChain, InvalidChain};

@@ -13,7 +13,7 @@ use crate::enrollment::{AllocationPolicy, Enrollment, EnrollmentKind, Parser};
 use crate::error::Error;
 use crate::id::Id;
 use crate::settings::Settings;
-use crate::store::{Store, encode, key};
+use crate::store::{Store, key};
 
 const MAX_GROUPS: usize = 200;
 /// Maximum number of enrollments per read and per transaction.
@@ -90,6 +90,7 @@ impl Administration {
             edge: &self.edge,
             settings,
             authorities: &catalog.authorities,
+            issuers: &self.issuers,
             kind,
             may_read_twin: self.may_read_twin(),
             may_set_twin: self.may_set_twin(),
@@ -208,7 +209,7 @@ impl Administration {
                 if change.enables_unconditionally(stored, after.as_ref()) {
                     enabled.push(&change.id);
                 }
-                let value = after.as_ref().map(encode);
+                let value = after.as_ref().map(Enrollment::to_bytes);
                 bytes += value.as_ref().map_or(0, Vec::len);
                 transaction = transaction.expect(key.clone(), row.map(|row| row.etag));
                 transaction = match value {

@@ -53,6 +53,15 @@ impl Administration {
         before: Option<&Enrollment>,
         after: &Enrollment,
     ) -> Result<bool, Error> {
+        // With an issuing CA, any credential of the enrollment can be exchanged for a certificate.
+        let is_unchanged = before.is_some_and(|before| {
+            before.issuing_ca() == after.issuing_ca()
+                && before.attestation == after.attestation
+                && before.device_id == after.device_id
+        });
+        if after.issuing_ca().is_some() && !is_unchanged {
+            return Ok(true);
+        }
         if let Some(thumbprints) = after.attestation.client_thumbprints() {
             let previous = before
                 .filter(|before| before.device_id == after.device_id)

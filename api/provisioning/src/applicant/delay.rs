@@ -37,7 +37,7 @@ impl Delay {
 }
 
 /// Counts a registration against the hub's connection rate limit, and returns whether it had to wait.
-pub(super) async fn wait_for_rate_limit(edge: &Edge, device: &DeviceId) -> Result<bool, Error> {
+pub(crate) async fn wait_for_rate_limit(edge: &Edge, device: &DeviceId) -> Result<bool, Error> {
     let client = edge.client();
     let identity = Identity::from(device.clone());
     let mut admitted =

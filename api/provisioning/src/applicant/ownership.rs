@@ -1,11 +1,11 @@
 //! Protects a registration from the credentials of other enrollments.
 
 use roost_edge::Edge;
-use roost_model::{ErrorCode, Identity};
+use roost_model::{Authentication, ErrorCode, Identity};
 
 use super::AuthenticatedDevice;
-use crate::catalog::Catalog;
 use crate::error::Error;
+use crate::operation::{accepts_proof, issued_registrant};
 use crate::registration::Registration;
 
 impl AuthenticatedDevice {
@@ -20,33 +20,48 @@ impl AuthenticatedDevice {
         is_own.then_some(registration)
     }
 
-    /// Returns an error (409000) if registering through a group would replace a credential that an individual
-    /// enrollment assigned. The error is never stored, because the registration would then belong to the group.
+    /// Returns an error (409000) if registering through a group would take over an identity that an individual
+    /// enrollment assigned, or another group's identity by means of issued certificates. The error is never stored,
+    /// because the registration would then belong to the group.
     pub(super) async fn takeover_refusal(&self, own_hub: &Edge) -> Result<Option<Error>, Error> {
+        let enrollment = &self.attested.enrollment;
         let row = self.row.as_ref();
-        let row = row.filter(|row| row.value.group.is_none() && self.own_registration().is_none());
+        let row = row.filter(|_| enrollment.group().is_some() && self.own_registration().is_none());
         let Some(assignment) = row.and_then(|row| row.value.assignment.as_ref()) else {
             return Ok(None);
         };
+        let is_of_group = row.is_some_and(|row| row.value.group.is_some());
         let settings = self.catalog.settings()?;
         if settings.overwrite || !settings.has_hub(own_hub, &assignment.hub) {
             return Ok(None);
         }
-        let hub = settings.open(own_hub, &assignment.hub)?;
-        let device = &assignment.device;
-        let identity = Identity::device(device.clone());
+        let hub = match settings.open(own_hub, &assignment.hub) {
+            // The operation fails with this cause.
+            Err(error) if is_of_group && !error.is_transient() => return Ok(None),
+            opened => opened?,
+        };
+        let identity = Identity::device(assignment.device.clone());
         let record = match hub.client().identity(&identity).await {
             Ok(view) => view.record,
             Err(error) if error.code() == ErrorCode::DeviceNotFound => return Ok(None),
             Err(error) => return Err(error.into()),
         };
-        let catalog = Catalog::of(&hub)?;
-        let proof = &self.attested.proof;
-        if proof.authenticates(device, &record.authentication, &catalog.trust, hub.now()) {
+        // A CA identity would accept the caller's new certificate beside its own.
+        let would_share = enrollment.issuing_ca().is_some()
+            && record.authentication == Authentication::CertificateAuthority;
+        let is_protected =
+            !is_of_group || would_share || issued_registrant(&hub, &record).await?.is_some();
+        if !is_protected || accepts_proof(&hub, &record, &self.attested.proof).await? {
             return Ok(None);
         }
-        let cause = "an individual enrollment has registered this id with another credential: \
-            delete its device, or set provisioning's `overwrite`";
+        let owner = if is_of_group {
+            "another group"
+        } else {
+            "an individual enrollment"
+        };
+        let cause = format!(
+            "{owner} has registered this id with another credential: delete its device, or set provisioning's `overwrite`"
+        );
         Ok(Some(Error::new(ErrorCode::GenericConflict, cause)))
     }
 }

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use roost_admin::issuance::EnrollmentIssuer;
 use roost_admin::provisioning as api;
 use roost_edge::Edge;
 use roost_model::{DeviceId, Identity, SymmetricKey, SymmetricKeys};
 
+use super::issuer::IssuerNames;
 use super::show::DEFAULT_API_VERSION;
 use super::{
     AllocationPolicy, Attestation, Certificate, CertificateRecord, Enrollment, EnrollmentKind,
@@ -16,6 +18,7 @@ use crate::id::{Id, excerpt};
 use crate::level::require_upgrade;
 use crate::random;
 use crate::settings::{HubRef, Settings};
+use crate::trailing::Trailing;
 
 const MAX_INFORMATION_BYTES: usize = 8 * 1024;
 const MAX_URL_BYTES: usize = 2048;
@@ -28,6 +31,8 @@ pub(crate) struct Parser<'a> {
     pub(crate) settings: &'a Settings,
     /// The hub's CAs by name.
     pub(crate) authorities: &'a BTreeMap<String, Certificate>,
+    /// The issuing CAs that the request sets, by lowercase enrollment id.
+    pub(crate) issuers: &'a BTreeMap<String, EnrollmentIssuer>,
     pub(crate) kind: EnrollmentKind,
     pub(crate) may_read_twin: bool,
     pub(crate) may_set_twin: bool,
@@ -50,6 +55,11 @@ impl Parser<'_> {
             stored.and_then(|previous| previous.webhook.as_ref()),
         )?;
         let hubs = document.iot_hubs.unwrap_or_default();
+        let stored_issuer = stored.and_then(|stored| stored.issuer.0.as_ref());
+        let issuer = match self.issuers.get(&id.key()) {
+            Some(fields) => IssuerNames::parse(self.edge, self.settings, fields, stored_issuer)?,
+            None => stored_issuer.cloned(),
+        };
         let enrollment = Enrollment {
             kind: self.kind,
             id: stored.map_or(id, |stored| &stored.id).clone(),
@@ -75,6 +85,7 @@ impl Parser<'_> {
             device_information: information(document.optional_device_information)?,
             created_at: stored.map_or(now, |stored| stored.created_at),
             updated_at: next_time(stored.map(|stored| stored.updated_at), now),
+            issuer: Trailing(issuer),
         };
         if enrollment.policy == AllocationPolicy::Static && enrollment.hubs.len() > 1 {
             return Err(Error::field(

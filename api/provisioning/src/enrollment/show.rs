@@ -25,6 +25,12 @@ impl Enrollment {
     pub(crate) fn show(&self, own_hub: &Edge, detail: Detail) -> Value {
         let mut document = json!(self.without_attestation(own_hub, detail));
         document["attestation"] = self.attestation.show(detail.credentials);
+        if let Some(issuer) = &self.issuer.0
+            && let Value::Object(fields) = json!(issuer.show())
+            && let Value::Object(document) = &mut document
+        {
+            document.extend(fields);
+        }
         document
     }
 

@@ -1,14 +1,44 @@
 //! Determines the authentication of a provisioned identity.
 
 use roost_edge::Edge;
+use roost_model::issued::Registrant;
 use roost_model::kv::{Key, Transaction};
-use roost_model::{Authentication, CertificateChain, DeviceId, Level};
+use roost_model::{Authentication, CertificateChain, DeviceId, IdentityRecord, Level};
 
 use crate::attest::Proof;
 use crate::catalog::Catalog;
 use crate::error::Error;
+use crate::issuance::StoredCertificates;
 use crate::level::has_level;
 use crate::registration::Operation;
+
+/// Returns whether the identity belongs to the holder of `proof`: it accepts that credential, or a registration has
+/// exchanged that credential for a certificate.
+pub(crate) async fn accepts_proof(
+    hub: &Edge,
+    record: &IdentityRecord,
+    proof: &Proof,
+) -> Result<bool, Error> {
+    let catalog = Catalog::of(hub)?;
+    let device = &record.identity.device;
+    if proof.authenticates(device, &record.authentication, &catalog.trust, hub.now()) {
+        return Ok(true);
+    }
+    let registrant = issued_registrant(hub, record).await?;
+    Ok(registrant.is_some_and(|registrant| registrant.fingerprints.contains(&proof.fingerprint())))
+}
+
+/// Returns the registration that obtained a certificate for the identity, if it still has CA authentication.
+pub(crate) async fn issued_registrant(
+    hub: &Edge,
+    record: &IdentityRecord,
+) -> Result<Option<Registrant>, Error> {
+    if record.authentication != Authentication::CertificateAuthority {
+        return Ok(None);
+    }
+    let stored = StoredCertificates::read(hub, &record.identity.device).await?;
+    Ok(stored.registrant_of(record).cloned())
+}
 
 /// Returns the authentication of the device in `hub`. `own_hub` is the provisioning hub.
 ///

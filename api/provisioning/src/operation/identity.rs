@@ -7,16 +7,16 @@ use roost_model::identity::{MOVING_REASON, PENDING_REASON_PREFIX};
 use roost_model::kv::{Entry, MoveLock, Transaction};
 use roost_model::twin::{Object, ObjectRef, SectionChange, SectionJson, StoredSection};
 use roost_model::{
-    ErrorCode, Identity, IdentityRecord, Limits, PartitionId, Patch, Precondition, Status,
-    TwinUpdate,
+    Authentication, ErrorCode, Identity, IdentityRecord, Limits, PartitionId, Patch, Precondition,
+    Status, TwinUpdate,
 };
 
-use super::credential::prepare_authentication;
+use super::credential::{accepts_proof, issued_registrant, prepare_authentication};
 use crate::assignment::Assignment;
 use crate::attest::Proof;
-use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::id::Id;
+use crate::issuance::Order;
 use crate::registration::{Operation, PlacedIdentity, Registration, Substatus};
 use crate::settings::Settings;
 use crate::store::{Row, Store};
@@ -29,6 +29,7 @@ pub(crate) struct Placement<'a> {
     pub(crate) id: &'a Id,
     pub(crate) row: Option<&'a Row<Registration>>,
     pub(crate) operation: &'a Operation,
+    pub(crate) order: Option<&'a Order>,
 }
 
 /// Returns whether a status reason indicates that an operation has disabled the identity, and will enable it. An
@@ -76,26 +77,19 @@ impl Placement<'_> {
             return Ok(None);
         };
         // An identity that was imported again may have a new generation.
-        let is_same =
-            record.generation == former.generation || self.accepts_proof(&hub, &record)?;
+        let is_same = record.generation == former.generation
+            || accepts_proof(&hub, &record, &self.operation.proof).await?;
         Ok(is_same.then_some((hub, record)))
     }
 
-    fn accepts_proof(&self, hub: &Edge, record: &IdentityRecord) -> Result<bool, Error> {
-        let proof = &self.operation.proof;
-        let trust = &Catalog::of(hub)?.trust;
-        Ok(proof.authenticates(
-            &record.identity.device,
-            &record.authentication,
-            trust,
-            hub.now(),
-        ))
-    }
-
     /// Prevents a non-gateway enrollment from replacing a gateway's credential, which would expose its children.
-    pub(super) fn protect_gateway(&self, hub: &Edge, record: &IdentityRecord) -> Result<(), Error> {
+    pub(super) async fn protect_gateway(
+        &self,
+        hub: &Edge,
+        record: &IdentityRecord,
+    ) -> Result<(), Error> {
         let is_allowed = !record.iot_edge || self.operation.iot_edge || self.settings.overwrite;
-        if is_allowed || self.accepts_proof(hub, record)? {
+        if is_allowed || accepts_proof(hub, record, &self.operation.proof).await? {
             return Ok(());
         }
         let cause = format!(
@@ -109,7 +103,10 @@ impl Placement<'_> {
     /// access to its login.
     async fn protect_login(&self, hub: &Edge, record: &IdentityRecord) -> Result<(), Error> {
         let is_certificate = matches!(self.operation.proof, Proof::Certificate { .. });
-        if !is_certificate || !hub.access().least_privilege || self.accepts_proof(hub, record)? {
+        if !is_certificate
+            || !hub.access().least_privilege
+            || accepts_proof(hub, record, &self.operation.proof).await?
+        {
             return Ok(());
         }
         let device = &record.identity.device;
@@ -169,9 +166,11 @@ impl Placement<'_> {
             substatus: Substatus::Initial,
         };
         if self.current() == Some(&self.assignment(placed)) {
-            self.protect_gateway(hub, record)?;
+            self.protect_gateway(hub, record).await?;
             placed.substatus = Substatus::SameHub;
-        } else if !self.settings.overwrite && !self.accepts_proof(hub, record)? {
+        } else if !self.settings.overwrite
+            && !accepts_proof(hub, record, &self.operation.proof).await?
+        {
             let cause = format!(
                 "the hub {} has a device {device} with another credential: delete it, or set provisioning's `overwrite`",
                 hub.hub()
@@ -183,7 +182,14 @@ impl Placement<'_> {
         if is_locked(hub, record).await? {
             self.write_lock(hub, record, None).await?;
         }
-        let authentication = prepare_authentication(self.own_hub, hub, self.operation).await?;
+        let mut authentication = prepare_authentication(self.own_hub, hub, self.operation).await?;
+        // Issued certificates must keep working.
+        if record.authentication == Authentication::CertificateAuthority
+            && authentication != record.authentication
+            && (self.order.is_some() || issued_registrant(hub, record).await?.is_some())
+        {
+            authentication = Authentication::CertificateAuthority;
+        }
         let before = draft_of(record);
         let mut draft = IdentityDraft {
             authentication: Some(authentication),
@@ -273,12 +279,16 @@ impl Placement<'_> {
 
     /// Checks that the registration row is unchanged, then writes. The operations carry ETags read before that check,
     /// so they fail if another node has run this step or a later one since.
-    async fn write_fenced(&self, hub: &Edge, operations: Vec<BulkOperation>) -> Result<(), Error> {
+    pub(super) async fn write_fenced(
+        &self,
+        hub: &Edge,
+        operations: Vec<BulkOperation>,
+    ) -> Result<(), Error> {
         self.confirm_row().await?;
         write(hub, operations).await
     }
 
-    async fn confirm_row(&self) -> Result<(), Error> {
+    pub(super) async fn confirm_row(&self) -> Result<(), Error> {
         let row = Store(self.own_hub).registration(self.id).await?;
         if row.map(|row| row.etag) != self.row.map(|row| row.etag) {
             return Err(Error::changed("registration", self.id.as_str()));
@@ -326,7 +336,7 @@ async fn write(hub: &Edge, operations: Vec<BulkOperation>) -> Result<(), Error> 
 }
 
 /// Builds an update that is conditional on the version of `existing`, or a creation if that is `None`.
-fn put(
+pub(super) fn put(
     draft: IdentityDraft,
     existing: Option<&IdentityRecord>,
     twin: Option<TwinUpdate>,
@@ -348,7 +358,7 @@ fn put(
 }
 
 /// Returns a draft with the record's current values.
-fn draft_of(record: &IdentityRecord) -> IdentityDraft {
+pub(super) fn draft_of(record: &IdentityRecord) -> IdentityDraft {
     IdentityDraft {
         identity: record.identity.clone(),
         status: record.status,

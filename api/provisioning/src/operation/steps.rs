@@ -65,10 +65,15 @@ pub(super) async fn run(
                 substatus: placed.substatus,
                 payload: operation.payload.clone(),
             };
-            Registration {
-                assignment: Some(placement.assignment(placed)),
-                ..row.advanced(progress, now)
+            let mut after = row.advanced(progress, now);
+            after.assignment = Some(placement.assignment(placed));
+            match Box::pin(placement.issue_certificate(placed)).await {
+                Ok(certificate) => after.certificate.0 = certificate,
+                Err(error) if error.should_retry() => return Err(error),
+                // The device stays assigned, and can ask again.
+                Err(error) => after.progress = Progress::Failed(error),
             }
+            after
         }
     })
 }
@@ -84,11 +89,12 @@ async fn allocate(placement: Placement<'_>, call: &WebhookCall) -> Result<Next, 
     if let Some(twin) = allocation.twin {
         operation.twin = twin;
     }
-    let step = Placement {
+    let chosen = Placement {
         operation: &operation,
         ..placement
-    }
-    .first_step();
+    };
+    chosen.check_signer()?;
+    let step = chosen.first_step();
     Ok(Next::Allocated(Box::new(Operation { step, ..operation })))
 }
 
@@ -96,7 +102,7 @@ async fn disable_old(placement: Placement<'_>) -> Result<Next, Error> {
     // Check the link to the target first, so that a revoked link does not disconnect the device.
     placement.target()?;
     while let Some((hub, old)) = placement.old_identity().await? {
-        placement.protect_gateway(&hub, &old)?;
+        placement.protect_gateway(&hub, &old).await?;
         if let lock @ Some(_) = MoveLock::of(&old) {
             placement.write_lock(&hub, &old, lock).await?;
             break;

@@ -58,7 +58,7 @@ impl CertificateAuthority {
     /// # Errors
     /// Fails on an invalid name, a non-CA certificate or one outside its validity period.
     pub fn new(name: &str, certificate: Vec<u8>, now: Timestamp) -> Result<Self, InvalidAuthority> {
-        check_name(name)?;
+        check_authority_name(name)?;
         let facts = CertificateFacts::read(&certificate)?;
         if !facts.is_authority {
             return Err(if parse(&certificate)?.version() == X509Version::V3 {
@@ -140,7 +140,8 @@ pub fn is_within_authority(certificate: &[u8], authority: &[u8]) -> bool {
     certificate.public_key().raw == key.raw || certificate.verify_signature(Some(key)).is_ok()
 }
 
-fn check_name(name: &str) -> Result<(), InvalidAuthority> {
+/// Checks the name under which a CA is registered.
+pub fn check_authority_name(name: &str) -> Result<(), InvalidAuthority> {
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_');
     if (1..=MAX_AUTHORITY_NAME_CHARS).contains(&name.len()) && name.bytes().all(allowed) {
         Ok(())
