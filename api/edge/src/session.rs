@@ -36,7 +36,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// An attached session. Dropping it without [`Session::detach`] counts as a lost connection.
 pub struct Session {
     slot: Arc<EdgeSession>,
-    scope: Arc<HubScope>,
+    pub(crate) scope: Arc<HubScope>,
     protocol: Protocol,
     /// The alias with which the device addressed the hub, or `None` if it used the hub's name.
     alias: Option<Box<str>>,

@@ -80,6 +80,9 @@ pub(crate) trait Dialect: Sized {
     /// Writes the packets that have become due. Called before each wait.
     fn write(&mut self, link: &mut Link<Self>) -> Result<(), Ending>;
 
+    /// Writes the last packets of a connection that is ending.
+    fn before_close(&mut self, _link: &Link<Self>) {}
+
     /// Records an ending on the device, and returns it as the log and the client should see it.
     fn on_ending(&mut self, ending: Ending) -> Ending;
 
@@ -150,6 +153,7 @@ impl<D: Dialect> Connection<D> {
     }
 
     async fn finish(mut self: Box<Self>, ending: Ending) {
+        self.dialect.before_close(&self.link);
         if matches!(ending, Ending::Stopping | Ending::Closed(_)) && !self.link.requests.is_empty()
         {
             // The client should reconnect without waiting for its requests.

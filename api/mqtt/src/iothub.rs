@@ -23,7 +23,7 @@ use roost_edge::{
 };
 use roost_model::{ErrorCode, Identity};
 
-use self::feature::{FeatureState, devicebound, telemetry, twin};
+use self::feature::{FeatureState, credentials, devicebound, telemetry, twin};
 pub(crate) use self::handshake::{accept, check_login};
 use self::held::HeldEvents;
 use self::subscriptions::Subscriptions;
@@ -51,6 +51,7 @@ pub(crate) enum Event {
     Delivery(Delivery),
     Queued(telemetry::Queued),
     Twin(Box<twin::Answered>),
+    Renewal(Box<credentials::Answered>),
     Subscribed(Box<subscribe::Changed>),
     /// The subscriptions before a PINGREQ are answered.
     Ping,
@@ -135,6 +136,7 @@ impl Dialect for IotHub {
             Event::Delivery(delivery) => feature::deliver(self, link, delivery),
             Event::Queued(queued) => telemetry::on_queued(self, link, queued)?,
             Event::Twin(answered) => twin::on_answered(self, link, *answered)?,
+            Event::Renewal(answered) => credentials::on_answered(self, link, *answered),
             Event::Subscribed(changed) => self.on_changed(link, *changed)?,
             Event::Ping => link.pong(),
         }
@@ -148,6 +150,10 @@ impl Dialect for IotHub {
         }
         self.held.set_blocked(waits_for_space && link.is_blocked());
         Ok(())
+    }
+
+    fn before_close(&mut self, link: &Link) {
+        credentials::interrupt(self, link);
     }
 
     fn on_ending(&mut self, ending: Ending) -> Ending {

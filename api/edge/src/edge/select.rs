@@ -23,6 +23,7 @@ use roost_model::{HubId, HubName, SasToken};
 use super::Edge;
 use crate::refusal::Refusal;
 use crate::scope::HubScope;
+use crate::session::Session;
 
 impl Edge {
     /// Returns a handle pinned to the hub with this name or alias, ignoring case and any port.
@@ -56,6 +57,13 @@ impl Edge {
     pub fn pinned(&self) -> Edge {
         let current = self.pinned_to(&self.node.directory.meta(), self.scope.hub.id());
         current.unwrap_or_else(|| self.with_scope(Arc::clone(&self.scope)))
+    }
+
+    /// Returns a handle pinned to a session's hub.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_session(&self, session: &Session) -> Edge {
+        self.with_scope(Arc::clone(&session.scope))
     }
 
     /// Returns a pinned handle for each hub, the oldest first.

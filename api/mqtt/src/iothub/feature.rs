@@ -1,6 +1,7 @@
 //! The device features available over MQTT. Each has a file with its topics, handlers and state, and is listed
 //! here and nowhere else.
 
+pub(crate) mod credentials;
 pub(crate) mod devicebound;
 mod input;
 mod method;
@@ -38,6 +39,7 @@ pub(super) struct FeatureState {
     messages: devicebound::InFlightMessages,
     methods: method::PendingMethods,
     streams: stream::PendingOffers,
+    renewals: credentials::PendingRenewals,
 }
 
 /// The parsed topic of a PUBLISH from a device or module.
@@ -48,6 +50,8 @@ enum InboundTopic<'a> {
     Twin(twin::TwinRequest),
     MethodResponse(method::ResponseTopic<'a>),
     StreamResponse(&'a str),
+    /// A request for a certificate, with its id.
+    Renewal(&'a str),
 }
 
 impl<'a> InboundTopic<'a> {
@@ -58,6 +62,7 @@ impl<'a> InboundTopic<'a> {
             .or_else(|| twin::parse_topic(topic).map(Self::Twin))
             .or_else(|| method::parse_topic(topic).map(Self::MethodResponse))
             .or_else(|| stream::parse_topic(topic).map(Self::StreamResponse))
+            .or_else(|| credentials::parse_topic(topic).map(Self::Renewal))
     }
 }
 
@@ -97,6 +102,7 @@ pub(super) fn publish(
             method::on_response(client, link, topic, &payload);
         }
         Some(InboundTopic::StreamResponse(topic)) => stream::on_response(client, topic),
+        Some(InboundTopic::Renewal(rid)) => credentials::on_request(client, link, rid, &payload)?,
         None => {
             let topic = ForbiddenTopic::new(&topic, client.identity());
             return Err(PacketError::ForeignTopic(topic).into());

@@ -67,7 +67,7 @@ pub(super) fn is_well_formed(filter: &str) -> bool {
 }
 
 /// Returns whether a filter matches all topics of this form (MQTT 3.1.1, 4.7).
-fn matches<'a>(filter: &str, topic: impl Iterator<Item = Level<'a>>) -> bool {
+pub(super) fn matches<'a>(filter: &str, topic: impl Iterator<Item = Level<'a>>) -> bool {
     let mut levels = filter.split('/');
     for (depth, expected) in topic.enumerate() {
         let is_reserved = matches!(expected, Exact(text) if depth == 0 && text.starts_with('$'));

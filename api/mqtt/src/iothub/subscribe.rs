@@ -44,12 +44,13 @@ impl IotHub {
         let mut status = Vec::new();
         for (filter, options) in filters {
             let channels = feature::channels(filter, self.identity());
-            if channels.is_empty() {
+            if !channels.is_empty() {
+                self.subscriptions.add(filter, &channels, options.qos > 0);
+            } else if !feature::credentials::is_response_filter(filter) {
                 refused.push(filter.as_str());
                 status.push(SubscribeReturnCode::Failure);
                 continue;
             }
-            self.subscriptions.add(filter, &channels, options.qos > 0);
             affected.extend(channels);
             status.push(SubscribeReturnCode::Success(match options.qos {
                 0 => QoS::AtMostOnce,
