@@ -62,6 +62,11 @@ impl ProblemCache {
         problems.extend(refusal_problem(&overview.refusals));
         problems.extend(overview.throttles.iter().filter_map(throttle_problem));
         problems.extend(overview.consumer_groups.iter().filter_map(lag_problem));
+        problems.extend(
+            hub.expiring_authorities()
+                .into_iter()
+                .map(authority_problem),
+        );
         let mut cached = self.0.lock().await;
         if !hub.unit().site_role().is_primary() {
             // A standby runs no routes, jobs, alarms or backups. The cluster's status reports its replication.
@@ -107,6 +112,16 @@ impl Cached {
         }
         self.read_at = Some(Instant::now());
     }
+}
+
+fn authority_problem((name, expiry): (String, Timestamp)) -> Problem {
+    let title = format!("Issuing CA {name} is valid only until {expiry}");
+    let remedy = format!(
+        "Run `roost ca create NEW --renews {name}`, and name the new CA in the enrollments."
+    );
+    Problem::warning(ProblemKind::Cluster, title)
+        .with_subject(name)
+        .with_detail(remedy)
 }
 
 fn slot_problem(slot: &SlotStatus) -> Option<Problem> {

@@ -33,7 +33,7 @@ pub use partial::PartialBackup;
 #[doc(hidden)]
 pub use repartition::check_partition_count;
 pub use repartition::repartition;
-#[doc(hidden)]
-pub use restoring::check_name_is_no_address;
 pub use restoring::{adjust, expiry_warnings};
+#[doc(hidden)]
+pub use restoring::{check_name_is_no_address, issuing_authorities, shared_key_warning};
 pub use roost_files::Extract;

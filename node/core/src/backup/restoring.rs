@@ -9,7 +9,7 @@ use humantime_serde::re::humantime::format_duration;
 use roost_cluster::HubRecord;
 use roost_http::RestoreOptions;
 use roost_model::Timestamp;
-use roost_model::document::{DocumentKey, FileStoreSettings};
+use roost_model::document::{DocumentKey, DocumentKind, FileStoreSettings};
 use roost_partition::BackupCounts;
 
 use super::Backup;
@@ -47,6 +47,22 @@ pub fn check_name_is_no_address(hub: &HubRecord, options: &RestoreOptions) -> an
         "the hub's name {name} is an address, which clients of other hubs may dial: give the hub a name with --name"
     );
     Ok(())
+}
+
+/// Returns the names of the CAs whose private keys are in the record.
+pub fn issuing_authorities(hub: &HubRecord) -> Vec<&str> {
+    let documents = hub.documents.of_kind(DocumentKind::Issuance);
+    documents.map(|(name, _)| name).collect()
+}
+
+/// Returns a warning if `options` make a copy of a hub that has issuing CAs. Call it before [`adjust`].
+pub fn shared_key_warning(hub: &HubRecord, options: &RestoreOptions) -> Option<String> {
+    let original = &hub.unit.settings.configuration.name;
+    let copy = options.name.as_ref().filter(|name| *name != original)?;
+    let names = issuing_authorities(hub).join(", ");
+    (!names.is_empty()).then(|| {
+        format!("{copy} has the same issuing CAs as {original} ({names}), so both hubs accept each other's device certificates")
+    })
 }
 
 /// Describes the restored data that expires, if deletion by age resumes at `until`.

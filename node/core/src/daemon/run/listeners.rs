@@ -133,6 +133,8 @@ fn start_background_tasks(
         edge.clone(),
         shutdown.child_token(),
     ));
+    let sweep = Box::pin(roost_provisioning::sweep_certificates(edge.clone()));
+    tokio::spawn(shutdown.clone().run_until_cancelled_owned(sweep));
     if let Some(exporter) = OtlpExporter::new(&config.otlp)? {
         tokio::spawn(exporter.run(edge.clone(), shutdown.child_token()));
     }

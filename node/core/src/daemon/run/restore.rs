@@ -10,11 +10,13 @@ use roost_cluster::{Cluster, HubAdminError, HubRecord};
 use roost_http::{AdminError, RestoreOptions, RestoredHub};
 use roost_model::Level;
 use roost_model::document::RestoreGrace;
+use roost_partition::BackupRow;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
 use crate::backup::{
     Backup, FileRestore, Found, adjust, check_name_is_no_address, expiry_warnings, read_frames,
+    shared_key_warning,
 };
 
 pub(super) async fn restore(
@@ -57,13 +59,15 @@ async fn try_restore(
             let begun = runtime.block_on(HubRestore::begin(&node, &hub));
             Ok(begun.map_err(RecoveryError::from)?)
         })?;
+        let warning = shared_key_warning(&backup.hub, &options);
         prepare(&mut backup.hub, &options)?;
-        anyhow::Ok((restore, backup))
+        anyhow::Ok((restore, backup, warning))
     });
-    let (restore, backup) = receiving.await??;
+    let (restore, backup, warning) = receiving.await??;
     let name = backup.hub.unit.settings.configuration.name.to_string();
     let addresses = backup.hub.addresses.clone();
     let mut warnings = describe_expiry(cluster, &backup);
+    warnings.extend(warning);
     let hub_id = restore.commit(backup.hub, backup.partitions).await?;
     tracing::info!(hub = name, "the hub is restored from a backup");
     for ip in addresses {
@@ -105,7 +109,10 @@ pub(super) fn receive(
                 storage.claim(cluster, started.unit())?;
                 restore = Some(started);
             }
-            (Found::Rows(id, rows), Some(restore)) => restore.write(id, &rows)?,
+            (Found::Rows(id, rows), Some(restore)) => {
+                check_level(cluster, &rows)?;
+                restore.write(id, &rows)?;
+            }
             (Found::Discard(id), Some(restore)) => restore.discard(id)?,
             (Found::File(id, piece), Some(restore)) => files.write(restore.unit(), id, piece)?,
             (_, None) => anyhow::bail!("the backup has rows before its hub"),
@@ -114,6 +121,19 @@ pub(super) fn receive(
     };
     let backup = read_frames(input, "cannot use the backup", drop, visit)?;
     Ok((restore.context("the backup holds no hub")?, backup))
+}
+
+/// Refuses the rows of issued certificates below level 9. They may outlive their CA, so the hub's record does not show
+/// that they follow.
+fn check_level(cluster: &Cluster, rows: &[BackupRow]) -> Result<(), RecoveryError> {
+    if cluster.meta_state().level < Level::V0_6 {
+        for row in rows {
+            if row.needs_level_9()? {
+                return Err(HubAdminError::UpgradeUnfinished.into());
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Checks and applies the restore options.
