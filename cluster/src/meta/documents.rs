@@ -69,7 +69,8 @@ impl Documents {
     }
 
     /// Removes all documents of one kind.
-    pub(crate) fn remove_kind(&mut self, kind: DocumentKind) {
+    #[doc(hidden)]
+    pub fn remove_kind(&mut self, kind: DocumentKind) {
         self.0.retain(|key, _| key.kind != kind);
     }
 

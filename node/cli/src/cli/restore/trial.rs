@@ -1,10 +1,11 @@
 //! `roost restore --trial`: runs a copy of a hub as a development cluster of one node.
 //!
 //! The copy cannot affect anything else. It listens on a loopback address, its endpoints are paused, it has no floating
-//! IPs, and its node may not connect to any network.
+//! IPs and no keys of issuing CAs, and its node may not connect to any network.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
+use std::sync::Arc;
 
 use roost::backup::adjust;
 use roost::daemon::config::NodeConfig;
@@ -13,6 +14,7 @@ use roost::policies::Policies;
 use roost_cluster::HubRecord;
 use roost_http::RestoreOptions;
 use roost_model::HubName;
+use roost_model::document::DocumentKind;
 
 use crate::dev::{self, DevError, Manifest, Options, Rollback};
 
@@ -67,6 +69,7 @@ impl Trial {
             ..RestoreOptions::default()
         };
         adjust(hub, &options);
+        Arc::make_mut(&mut hub.documents).remove_kind(DocumentKind::Issuance);
         let settings = &mut hub.unit.settings;
         settings
             .configuration
