@@ -52,6 +52,11 @@ EXPECTED = {
         "roost lag": Expect("billing.*checkpoint"),
     },
     "history": {"--latest|/series": Expect("temperature")},
+    "fleet": {
+        "--sort": Expect(r"room-3.*23\.5.*room-2.*room-1"),
+        "--list-fields": Expect("humidity"),
+        "--csv": Expect(r"room-1,[^\n]*,21\.5,"),
+    },
     "twins": {
         "PATCH": Expect(others_print=("interval 3",)),
         "roost query": Expect(r"thermostat-1\D+10\b", repeat=True),
@@ -85,6 +90,9 @@ EXPECTED = {
         "alarm ack": Expect("by policy iothubowner"),
         "alarm history": Expect("conditionCleared.*policy iothubowner", repeat=True),
         "--dry-run": Expect("would have raised 1 alarm for 2 messages", repeat=True),
+        "alarm unjudged": Expect("fridge-1.*9,5", repeat=True),
+        "list --rule shelves": Expect(r"(?=.*\btop\b).*t = 12", repeat=True),
+        "alarm mutes": Expect("fridge-1.*Defrosting", repeat=True),
         "list --rule valves": Expect("valve-1", repeat=True),
         "rule list": Expect("critical .* for 5m.*valves +15m"),
     },
