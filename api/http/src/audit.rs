@@ -277,10 +277,8 @@ impl Record {
 
     fn write(mut self, result: &'static str, refused: Option<&Refusal>, reason: Option<&str>) {
         let mut lists = items::lists(&std::mem::take(&mut self.items));
-        if let Some(last) = lists.pop() {
-            self.write_parts(lists, result);
-            self.details = Some(last);
-        }
+        self.details = self.details.take().or_else(|| lists.pop());
+        self.write_parts(lists, result);
         self.write_line(result, refused, reason);
     }
 

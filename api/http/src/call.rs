@@ -1,8 +1,10 @@
 //! A handler's view of its request: hub, caller, parameters and body.
 
+mod caller;
+
 use std::cell::Cell;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use actix_web::http::header::{AUTHORIZATION, HeaderMap};
 use actix_web::web::{self, Bytes};
@@ -11,8 +13,7 @@ use futures::future::LocalBoxFuture;
 use roost_actors::client::HubClient;
 use roost_cluster::Cluster;
 use roost_edge::client_exceptions::http::HttpClient;
-use roost_edge::{Credential, Edge, Principal, Refusal};
-use roost_model::document::SiteRole;
+use roost_edge::{Credential, Edge, Principal};
 use roost_model::pool::SharedPool;
 use roost_model::{
     Action, Actions, DeviceId, ErrorCode, Identity, ModuleId, PartitionId, SasToken,
@@ -21,6 +22,7 @@ use roost_monitor::Monitor;
 use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::caller::Caller;
 use crate::admin::Admin;
 use crate::bounds::Size;
 use crate::error::{ApiError, Code};
@@ -29,9 +31,6 @@ use crate::params::Params;
 use crate::query::Query;
 use crate::state::{HttpState, Shared};
 use crate::{body, certificate, headers, json, offload};
-
-/// How often a waiting request checks that its caller is still authorized.
-const REVALIDATION_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The context of one request, passed to its handler.
 pub(crate) struct Call {
@@ -63,101 +62,6 @@ pub(crate) struct HideKeys;
 /// Marks a request that a demoted site serves, for as long as it stays demoted.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ServedWhileDemoted;
-
-/// The caller of a long-running request, whose rights are revalidated while it runs.
-#[derive(Debug, Clone)]
-pub(crate) struct Caller {
-    edge: Edge,
-    principal: Option<Principal>,
-    is_served_while_demoted: bool,
-    /// Whether to end a stream without an error when the token expires.
-    pub(crate) ends_silently_on_expiry: bool,
-}
-
-impl Caller {
-    /// Returns the value of the log field `hub`.
-    pub(crate) fn hub_label(&self) -> &str {
-        self.edge.hub_label()
-    }
-
-    /// Returns whether this site is still the primary of the caller's hub.
-    pub(crate) fn is_at_primary(&self) -> bool {
-        self.edge.is_primary()
-    }
-
-    /// Checks that the caller is still authorized.
-    ///
-    /// Errors: the same as for a new request, if the policy has since lost the key or the permission.
-    pub(crate) fn revalidate(&self) -> Result<(), Refusal> {
-        match &self.principal {
-            Some(principal) => self.edge.revalidate(principal),
-            None => self.edge.check_peer(roost_edge::ClientKind::Device),
-        }
-    }
-
-    /// Awaits `work` for as long as the caller's token is valid.
-    ///
-    /// Errors: IotHubUnauthorized when the token expires first, or the policy has lost the key or the right.
-    /// ServiceUnavailable when the site stops being the hub's primary.
-    pub(crate) async fn while_authorized<T>(
-        &self,
-        work: impl Future<Output = T>,
-    ) -> Result<T, Refusal> {
-        self.watch(work, true).await
-    }
-
-    /// Like [`Caller::while_authorized`], but lets the token expire.
-    pub(crate) async fn until_revoked<T>(
-        &self,
-        work: impl Future<Output = T>,
-    ) -> Result<T, Refusal> {
-        self.watch(work, false).await
-    }
-
-    async fn watch<T>(
-        &self,
-        work: impl Future<Output = T>,
-        ends_with_token: bool,
-    ) -> Result<T, Refusal> {
-        let Some(principal) = &self.principal else {
-            return Ok(work.await);
-        };
-        let mut work = std::pin::pin!(work);
-        let mut meta = self.edge.unit().cluster().meta();
-        loop {
-            if !self.is_served_while_demoted || self.edge.unit().site_role() != SiteRole::Demoted {
-                self.edge.check_primary()?;
-            }
-            // Wait in short steps, because the clock may be adjusted in the meantime.
-            let remaining = if ends_with_token {
-                self.edge.token_left(principal).min(REVALIDATION_INTERVAL)
-            } else {
-                REVALIDATION_INTERVAL
-            };
-            let output = tokio::select! {
-                biased;
-                output = tokio::time::timeout(remaining, &mut work) => output.ok(),
-                refusal = self.edge.deleted() => return Err(refusal),
-                Ok(()) = meta.changed() => None,
-            };
-            if ends_with_token {
-                self.edge.revalidate_token(principal)?;
-            } else {
-                self.edge.revalidate(principal)?;
-            }
-            if let Some(output) = output {
-                return Ok(output);
-            }
-        }
-    }
-
-    /// Returns whether the caller is a policy or user that may perform `action`.
-    pub(crate) fn allows(&self, action: Action) -> bool {
-        self.principal
-            .as_ref()
-            .is_some_and(|principal| principal.allows(action))
-    }
-}
 
 impl Call {
     pub(crate) fn new(
@@ -271,6 +175,17 @@ impl Call {
             let token = SasToken::parse(token.to_str().unwrap_or_default());
             token.is_ok_and(|token| token.path().is_empty())
         })
+    }
+
+    /// Checks that the caller may read the telemetry of all devices. `what` names the request in the error.
+    pub(crate) fn require_all_events(&self, what: &str) -> Result<(), ApiError> {
+        if !self.covers_hub() {
+            let text = format!(
+                "{what} reads the events of all devices, so it needs a token for the whole hub"
+            );
+            return Err(ApiError::new(ErrorCode::IotHubUnauthorizedAccess, text));
+        }
+        self.require(Action::ReadEvents)
     }
 
     /// Makes a long-running request end if its caller loses permission for one of `actions`. Call this before
@@ -392,8 +307,15 @@ impl Call {
 
     /// Reads the whole body. A body can be read only once, by any of these methods.
     pub(crate) async fn body(&mut self) -> Result<Bytes, ApiError> {
+        self.body_up_to(usize::MAX).await
+    }
+
+    /// Like [`Call::body`], with a limit that may be below the listener's.
+    pub(crate) async fn body_up_to(&mut self, max_bytes: usize) -> Result<Bytes, ApiError> {
         let payload = self.take_declared(Size::Buffered)?;
-        let body = body::read(&self.request, payload, self.shared.body).await?;
+        let mut limits = self.shared.body;
+        limits.size = limits.size.min(max_bytes);
+        let body = body::read(&self.request, payload, limits).await?;
         self.reauthorize().await?;
         Ok(body)
     }

@@ -62,6 +62,7 @@ pub(crate) fn begin_audit(request: &HttpRequest, found: &Match) -> Option<Pendin
 fn to_client_format(request: &HttpRequest, route: &Route, error: ApiError) -> ApiError {
     match route.access {
         Access::File(_) => error.for_blob_client(None),
+        Access::Est => error.for_est_client(),
         Access::Registration => error.for_provisioning_client(),
         _ if route.has_provisioning_errors() => error.for_enrollment_client(),
         Access::Device | Access::Gateway => error.for_device(),
@@ -166,7 +167,7 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Han
 fn client_kind(request: &HttpRequest, access: Access, has_own_token: bool) -> Option<ClientKind> {
     match access {
         Access::Operator | Access::Tunnel | Access::Registration => None,
-        Access::Device | Access::Gateway => Some(ClientKind::Device),
+        Access::Device | Access::Gateway | Access::Est => Some(ClientKind::Device),
         _ if has_own_token => Some(ClientKind::Device),
         _ if is_module_owner(request, access) => Some(ClientKind::Device),
         _ => Some(ClientKind::Service),
@@ -176,7 +177,7 @@ fn client_kind(request: &HttpRequest, access: Access, has_own_token: bool) -> Op
 /// Returns the request's token, unless the route has a credential of another kind.
 fn hub_token(request: &HttpRequest, access: Access) -> Option<&str> {
     match access {
-        Access::Operator | Access::Tunnel | Access::Registration => None,
+        Access::Operator | Access::Tunnel | Access::Registration | Access::Est => None,
         _ => authorization(request),
     }
 }
@@ -193,6 +194,8 @@ fn select_hub(request: &HttpRequest, access: Access, node: &Edge) -> Result<Edge
     // The dashboard passes on the hub of its session.
     let signed_in = request.extensions().get::<Edge>().cloned();
     let edge = match signed_in.map_or_else(|| node.for_request(&host, authorization(request)), Ok) {
+        // An unknown name must not select another hub, whose CA the client would then trust.
+        _ if access == Access::Est => node.named(&host)?,
         // Let the hub named by `Host` refuse the device, so that it counts the refusal and records the cause.
         Err(refusal)
             if access == Access::Device && refusal.code() == ErrorCode::IotHubUnauthorized =>

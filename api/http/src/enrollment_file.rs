@@ -7,6 +7,13 @@ use serde_json::Value;
 use crate::json::UnknownFields;
 
 const DOCUMENT_NAME: &str = "the enrollment";
+/// The fields of `EnrollmentIssuer`, in lower case.
+const ISSUER_FIELDS: [&str; 4] = [
+    "certificateauthorityname",
+    "credentialpolicyname",
+    "namespacename",
+    "certificatepolicyname",
+];
 
 /// Parses one enrollment or group of a file. Field names may have any letter case.
 ///
@@ -36,6 +43,7 @@ pub fn read_enrollment(text: &str) -> Result<Enrollment, String> {
 pub(crate) fn check_fields<T: DeserializeOwned>(text: &str) -> Result<(), String> {
     let mut content: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
     remove_unused_fields(&mut content);
+    remove_issuer_fields(&mut content);
     let stripped = content.to_string();
     drop(content);
     let read = UnknownFields::Refuse.read::<T>(DOCUMENT_NAME, &stripped);
@@ -65,6 +73,16 @@ fn check_attestation(attestation: &Attestation) -> Result<(), String> {
         return Ok(());
     };
     Err(problem.to_owned())
+}
+
+/// Removes the fields that are parsed separately from an enrollment, or from those of a bulk operation.
+fn remove_issuer_fields(value: &mut Value) {
+    let Some(fields) = value.as_object_mut() else {
+        return;
+    };
+    fields.retain(|name, _| !ISSUER_FIELDS.contains(&name.to_ascii_lowercase().as_str()));
+    let lists = fields.values_mut().filter_map(Value::as_array_mut);
+    lists.flatten().for_each(remove_issuer_fields);
 }
 
 /// Removes the redundant fields that Azure's tools print: read-only state, and empty fields of features that are not in
@@ -106,6 +124,7 @@ mod tests {
     fn a_bulk_operation_is_checked_like_its_enrollments() {
         let check = check_fields::<roost_admin::provisioning::BulkEnrollmentOperation>;
         check(r#"{"enrollments":[{"trustBundleId":null,"registrationState":{"x":1}}]}"#).unwrap();
+        check(r#"{"enrollments":[{"CredentialPolicyName":"ca"}]}"#).unwrap();
         let message = check(r#"{"enrollments":[{"status":"disabled"}]}"#).unwrap_err();
         assert!(message.contains("`enrollments[0].status`"), "{message}");
     }

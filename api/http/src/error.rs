@@ -62,6 +62,8 @@ enum BodyFormat {
     Both,
     /// The hub's fields, with a JSON document in `Message`.
     Nested,
+    /// Plain text instead of JSON.
+    Est,
 }
 
 impl ApiError {
@@ -105,6 +107,12 @@ impl ApiError {
     /// Replaces the HTTP status. The error's name and number stay.
     pub(crate) fn with_status(mut self, status: u16) -> Self {
         self.code.status = status;
+        self
+    }
+
+    /// Formats the error as plain text, with a challenge if its status is 401.
+    pub(crate) fn for_est_client(mut self) -> Self {
+        self.format = BodyFormat::Est;
         self
     }
 
@@ -236,6 +244,14 @@ impl ResponseError for ApiError {
             BodyFormat::Hub => response.body(self.body().to_json()),
             BodyFormat::Nested => response.body(self.nested_body().to_json()),
             BodyFormat::Provisioning => response.json(ProvisioningErrorBody::of(self)),
+            BodyFormat::Est => {
+                if self.code.status() == StatusCode::UNAUTHORIZED {
+                    response.insert_header((header::WWW_AUTHENTICATE, "Basic realm=\"est\""));
+                }
+                response
+                    .insert_header((header::CONTENT_TYPE, "text/plain; charset=utf-8"))
+                    .body(format!("{}\n", self.text))
+            }
             BodyFormat::Both => response.json(EnrollmentErrorBody::of(self)),
         }
     }

@@ -1,6 +1,7 @@
 //! Parses and validates query strings.
 
 use percent_encoding::percent_decode_str;
+use roost_model::Timestamp;
 use roost_model::nearest::{Reach, is_same, nearest};
 
 use crate::error::ApiError;
@@ -21,7 +22,7 @@ impl Query {
             .map(|pair| {
                 let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
                 // Forms and most libraries write a plus sign for a space. In ids, a plus sign is literal.
-                let is_free_text = ["text", "field", "group", "subject"]
+                let is_free_text = ["text", "field", "group", "subject", "where", "sort"]
                     .iter()
                     .any(|free| name.eq_ignore_ascii_case(free));
                 let value = if is_free_text {
@@ -115,6 +116,12 @@ impl Query {
             Some(text) if text.eq_ignore_ascii_case("false") => Ok(false),
             Some(_) => Err(ApiError::invalid(format!("{name} must be true or false"))),
         }
+    }
+
+    /// Parses a time, if the parameter is present.
+    pub(crate) fn time(&self, name: &str) -> Result<Option<Timestamp>, ApiError> {
+        let time = self.get(name)?.map(Timestamp::parse_strict).transpose();
+        time.map_err(|error| ApiError::invalid(format!("{name} {error}")))
     }
 
     /// Parses an integer within `range`. Returns `default` if the parameter is absent.

@@ -48,6 +48,7 @@ mod routing_dead_letters;
 mod routing_health;
 mod row;
 mod slot;
+mod sorted_page;
 mod standby;
 mod statistics;
 mod stream;

@@ -38,8 +38,6 @@ fn changes_and_reads_of_keys_are_audited() {
                     "/consumerGroups/{cg}",
                     "/files/{path}",
                     "/configurations/{id}",
-                    "/alarms/rules/{name}",
-                    "/acknowledge",
                     "/applyConfigurationContent",
                     "/messages/retained",
                 ];
@@ -48,6 +46,7 @@ fn changes_and_reads_of_keys_are_audited() {
                     .any(|suffix| route.template.ends_with(suffix))
                     || route.template.contains("/streams/")
                     || route.template.starts_with("/jobs/")
+                    || route.template.starts_with("/alarms/")
             }
             Access::Gateway => route.method == Method::PUT || route.template.contains("/delete"),
             Access::File(_) => route.method == Method::DELETE,

@@ -64,6 +64,7 @@ impl Code {
     /// Returns the code for a bare status produced by the web framework.
     pub(crate) fn from_status(status: StatusCode) -> Self {
         match status.as_u16() {
+            401 => ErrorCode::IotHubUnauthorized.into(),
             403 => Code::FORBIDDEN,
             404 => Code::NOT_FOUND,
             405 => Code::METHOD_NOT_ALLOWED,
@@ -71,6 +72,7 @@ impl Code {
             409 => Code::CONFLICT,
             413 => Code::TOO_LARGE,
             415 => ErrorCode::GenericUnsupportedMediaType.into(),
+            429 => ErrorCode::ThrottlingException.into(),
             503 => ErrorCode::ServiceUnavailable.into(),
             500.. => ErrorCode::ServerError.into(),
             _ => Code::BAD_REQUEST,

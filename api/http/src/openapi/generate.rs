@@ -1,7 +1,9 @@
 //! Generates `docs/openapi.json` from the handlers and the route table.
 
+use roost_admin::issuance::EnrollmentIssuer;
 use utoipa::openapi::path::Operation;
-use utoipa::{Modify, OpenApi};
+use utoipa::openapi::{RefOr, Schema};
+use utoipa::{Modify, OpenApi, PartialSchema as _};
 
 use super::operation;
 use super::security::Security;
@@ -38,7 +40,7 @@ pub(super) fn generate() -> String {
         (name = "admin", description = "Roost extension. Managing a hub needs every permission, \
             as the policy iothubowner has. Managing the cluster needs the cluster key"),
     ),
-    components(schemas(ErrorBody, ProvisioningErrorBody)),
+    components(schemas(ErrorBody, ProvisioningErrorBody, EnrollmentIssuer)),
     modifiers(&Paths, &Security),
 )]
 struct Document;
@@ -51,11 +53,22 @@ impl Modify for Paths {
         for operations in route::operations() {
             document.merge(operations);
         }
+        add_issuer_fields(document);
         let annotated = route::all().map(|route| operation_of(document, route).clone());
         let annotated = Vec::from_iter(annotated);
         for route in route::all() {
             operation::complete(route, operation_of(document, route), &annotated);
         }
+    }
+}
+
+/// Adds the fields of an enrollment that have a Rust type of their own.
+fn add_issuer_fields(document: &mut utoipa::openapi::OpenApi) {
+    let schemas = &mut document.components.get_or_insert_default().schemas;
+    if let Some(RefOr::T(Schema::Object(enrollment))) = schemas.get_mut("Enrollment")
+        && let RefOr::T(Schema::Object(issuer)) = EnrollmentIssuer::schema()
+    {
+        enrollment.properties.extend(issuer.properties);
     }
 }
 

@@ -77,7 +77,8 @@ fn tag(route: &Route) -> &'static str {
         | Access::Gateway
         | Access::File(_)
         | Access::Tunnel
-        | Access::Registration => "device",
+        | Access::Registration
+        | Access::Est => "device",
     }
 }
 
@@ -113,8 +114,8 @@ fn complete_response(route: &Route, status: StatusCode, response: &mut Response)
         return;
     }
     let error: RefOr<Schema> = match route.access {
-        // The blob API's errors are XML.
-        Access::File(_) => return,
+        // The blob API's errors are XML, and those of EST are plain text.
+        Access::File(_) | Access::Est => return,
         Access::Registration => Ref::from_schema_name(ProvisioningErrorBody::name()).into(),
         _ => Ref::from_schema_name(ErrorBody::name()).into(),
     };

@@ -14,7 +14,7 @@ pub(super) fn of(route: &Route) -> Vec<Parameter> {
         let name = pair[1].strip_prefix('{')?.strip_suffix('}')?;
         let schema = match (collection, name) {
             ("partitions", "p") => u16::schema(),
-            ("nodes", "id") | ("deadletters", "sequence") => u64::schema(),
+            ("mutes" | "nodes", "id") | ("deadletters", "sequence") => u64::schema(),
             _ => String::schema(),
         };
         let parameter = ParameterBuilder::new()
@@ -33,7 +33,7 @@ fn description(route: &Route, collection: &str, name: &str) -> Option<&'static s
     Some(match (collection, name) {
         ("", "scope") => "The id scope, which selects the hub",
         ("addresses", "ip") => "An IPv4 or IPv6 address",
-        ("certificates", "name") => "Name of the CA, case-sensitive",
+        ("certificates", "name") | ("est", "ca") => "Name of the CA, case-sensitive",
         ("configurations", "id") => "Configuration id, in lower case",
         ("consumerGroups", "cg") => "Name of the group, not case-sensitive",
         ("deadletters", "sequence") => "Its sequence number",

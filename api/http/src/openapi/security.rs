@@ -2,7 +2,9 @@
 
 use roost_model::Action;
 use utoipa::Modify;
-use utoipa::openapi::security::{ApiKey, ApiKeyValue, SecurityRequirement, SecurityScheme};
+use utoipa::openapi::security::{
+    ApiKey, ApiKeyValue, Http, HttpAuthScheme, SecurityRequirement, SecurityScheme,
+};
 
 use crate::route::{Access, Route};
 
@@ -34,6 +36,10 @@ impl Modify for Security {
             "`Bearer <JWT>` of a user, or the signature of a policy, with a role that has the listed action",
         );
         components.add_security_scheme("Role", SecurityScheme::ApiKey(ApiKey::Header(key)));
+        components.add_security_scheme(
+            "EnrollmentKey",
+            SecurityScheme::Http(Http::new(HttpAuthScheme::Basic)),
+        );
         let description =
             "A device's certificate, which must match the identity's authentication settings";
         components.add_security_scheme(
@@ -50,6 +56,9 @@ impl Modify for Security {
 /// Returns the permissions of a route as roles beside the scheme (OpenAPI 3.1, "Security Requirement Object"), so that
 /// the document's diff shows when they change.
 pub(super) fn requirements(route: &Route) -> Vec<SecurityRequirement> {
+    if route.access == Access::Est && route.method.is_safe() {
+        return for_access(Access::Public);
+    }
     let other = route
         .other_right()
         .map(|right| SecurityRequirement::new("SharedAccessSignature", [right.to_string()]));
@@ -87,6 +96,10 @@ fn for_access(access: Access) -> Vec<SecurityRequirement> {
         // The owner policy is accepted only until there is a cluster key.
         Access::Operator => vec![owner(), SecurityRequirement::new("ClusterKey", [""; 0])],
         Access::Device | Access::Registration => device(),
+        Access::Est => vec![
+            SecurityRequirement::new("EnrollmentKey", [""; 0]),
+            SecurityRequirement::new("ClientCertificate", [""; 0]),
+        ],
         Access::Gateway => vec![signature(&["DeviceConnect"])],
         Access::File(action) => [
             service(action),

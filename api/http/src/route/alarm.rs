@@ -1,8 +1,11 @@
 //! The routes of alarms and their rules.
 
+mod action;
+mod coverage;
 mod document;
 mod filter;
 mod history;
+mod mute;
 mod open;
 mod request;
 mod rule;
@@ -11,7 +14,8 @@ mod warnings;
 use super::row::routes;
 
 routes! {
-    GET    "/alarms"              ReadTwins => open::list ["rule" "device" "max" "cursor"]
+    GET    "/alarms"              ReadTwins => open::list
+        ["rule" "device" "order" "acknowledged" "severity" "latest" "max" "cursor"]
         {extension, bounds(NoBody, Query, NoGrowth)},
     GET    "/alarms/history"      ReadTwins => history::list ["rule" "device" "from" "to" "max" "cursor"]
         {extension, bounds(NoBody, Query, NoGrowth)},
@@ -23,4 +27,20 @@ routes! {
         {extension, audit("delete alarm rule"), bounds(NoBody, Query, NoGrowth)},
     POST   "/alarms/rules/{name}/devices/{id}/acknowledge" WriteTwins => open::acknowledge ["since"]
         {extension, audit("acknowledge alarm"), bounds(NoBody, Query, NoGrowth)},
+    GET    "/alarms/rules/{name}/unjudged" ReadTwins => coverage::unjudged
+        ["max" "cursor"] {extension, bounds(NoBody, Query, NoGrowth)},
+    POST   "/alarms/rules/{name}/raise" WriteConfigurations => coverage::raise
+        {extension, audit("raise existing alarms"), bounds(NoBody, Query, NoGrowth)},
+    POST   "/alarms/acknowledge" WriteTwins => action::acknowledge
+        {extension, audit("acknowledge alarms"), bounds(Buffered, Query, NoGrowth)},
+    POST   "/alarms/clear" WriteTwins => action::clear
+        {extension, audit("clear alarms"), bounds(Buffered, Query, NoGrowth)},
+    POST   "/alarms/notes" WriteTwins => action::add_note
+        {extension, audit("add note to alarms"), bounds(Buffered, Query, NoGrowth)},
+    GET    "/alarms/mutes" ReadTwins => mute::list
+        {extension, bounds(NoBody, Query, NoGrowth)},
+    POST   "/alarms/mutes" WriteTwins => mute::create
+        {extension, audit("mute alarms"), bounds(Buffered, Query, Documents)},
+    DELETE "/alarms/mutes/{id}" WriteTwins => mute::delete
+        {extension, audit("unmute alarms"), bounds(NoBody, Query, NoGrowth)},
 }

@@ -2,6 +2,7 @@
 
 mod device_telemetry;
 mod feed;
+mod fleet;
 mod lag;
 mod limits;
 mod merged;
@@ -48,6 +49,11 @@ routes! {
         {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     GET "/messages/events/lag"    ReadEvents     => lag::get ["consumerGroup"]
         {extension, bounds(NoBody, Unthrottled, NoGrowth)},
+    GET    "/fleet/values" ReadTwins => fleet::values
+        ["field" "where" "device" "alarms" "sort" "descending" "max" "cursor"]
+        {extension, bounds(NoBody, Query, NoGrowth)},
+    GET    "/fleet/fields" ReadTwins => fleet::fields
+        ["where"] {extension, bounds(NoBody, Query, NoGrowth)},
 }
 
 impl From<MonitorError> for ApiError {

@@ -2,6 +2,9 @@
 
 mod enrollment;
 mod enrollment_group;
+mod est;
+mod issuance;
+mod issued;
 mod register;
 mod registration;
 mod settings;
@@ -23,6 +26,8 @@ use crate::respond::{self, HandlerResult};
 
 /// The maximum page size.
 const MAX_PAGE: u32 = 1000;
+/// Replaces the cause of a server error, which only the log gets.
+const SERVER_ERROR_TEXT: &str = "the hub could not complete the request, try again";
 
 routes! {
     POST   "/enrollments/query"                        ReadDevices    => enrollment::query
@@ -73,12 +78,42 @@ routes! {
         {bounds(Buffered, Unthrottled, NoGrowth)},
     POST   "/{scope}/registrations/{id}"               Registration   => register::last_state
         {bounds(Buffered, Unthrottled, NoGrowth)},
+    GET    "/admin/issuances" ManageHub => issuance::list
+        {extension, bounds(NoBody, Unthrottled, NoGrowth)},
+    GET    "/admin/certificates/{name}/issuance" ManageHub => issuance::get
+        {extension, bounds(NoBody, Unthrottled, NoGrowth)},
+    PUT    "/admin/certificates/{name}/issuance" ManageHub => issuance::put
+        {extension, audit("put issuing certificate authority"), bounds(Buffered, Unthrottled, Documents)},
+    PUT    "/admin/certificates/{name}/issuance/chain" ManageHub => issuance::activate
+        {extension, audit("activate issuing certificate authority"), bounds(Buffered, Unthrottled, Documents)},
+    GET    "/admin/certificates/{name}/issued" ReadDevices => issued::by_authority
+        ["expiresBefore" "after" "max"] {extension, bounds(NoBody, Query, NoGrowth)},
+    GET    "/devices/{id}/certificates" ReadDevices => issued::to_device
+        {extension, bounds(NoBody, Registry, NoGrowth)},
+    POST   "/devices/{id}/certificates/revoke" WriteDevices => issued::revoke
+        {extension, audit("revoke device certificates"), bounds(NoBody, Unthrottled, NoGrowth)},
+    GET    "/.well-known/est/cacerts" Est => est::cacerts
+        {extension, bounds(NoBody, Unthrottled, NoGrowth)},
+    GET    "/.well-known/est/{ca}/cacerts" Est => est::cacerts_of_ca
+        {extension, bounds(NoBody, Unthrottled, NoGrowth)},
+    GET    "/.well-known/est/csrattrs" Est => est::csrattrs
+        {extension, bounds(NoBody, Unthrottled, NoGrowth)},
+    GET    "/.well-known/est/{ca}/csrattrs" Est => est::csrattrs_of_ca
+        {extension, bounds(NoBody, Unthrottled, NoGrowth)},
+    POST   "/.well-known/est/simpleenroll" Est => est::simpleenroll
+        {extension, bounds(Buffered, PerItem, Enrollments)},
+    POST   "/.well-known/est/{ca}/simpleenroll" Est => est::simpleenroll_of_ca
+        {extension, bounds(Buffered, PerItem, Enrollments)},
+    POST   "/.well-known/est/simplereenroll" Est => est::simplereenroll
+        {extension, bounds(Buffered, PerItem, Enrollments)},
+    POST   "/.well-known/est/{ca}/simplereenroll" Est => est::simplereenroll_of_ca
+        {extension, bounds(Buffered, PerItem, Enrollments)},
 }
 
 impl From<Error> for ApiError {
     fn from(error: Error) -> Self {
         let text = match error.code().http_status() {
-            500.. => "the hub could not complete the request, try again",
+            500.. => SERVER_ERROR_TEXT,
             _ => error.message(),
         };
         ApiError::new(error.code(), text).because(&error)

@@ -181,6 +181,8 @@ pub(crate) enum Access {
     Tunnel,
     /// A device that registers: the handler selects the hub by the id scope, and checks the credential.
     Registration,
+    /// An EST client in the device networks of the hub that `Host` names. The handler checks any credential.
+    Est,
 }
 
 impl Access {
@@ -197,7 +199,8 @@ impl Access {
             | Access::Device
             | Access::Gateway
             | Access::Tunnel
-            | Access::Registration => None,
+            | Access::Registration
+            | Access::Est => None,
         }
     }
 
@@ -236,6 +239,9 @@ macro_rules! access {
     };
     (Tunnel) => {
         $crate::route::Access::Tunnel
+    };
+    (Est) => {
+        $crate::route::Access::Est
     };
     (Registration) => {
         $crate::route::Access::Registration

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use reqwest::{Method, Response};
+use roost_chaos::harness::from_now;
 use serde_json::Value;
 
 use super::callers::{fill, identities, policies, rows, unauthenticated};
-use crate::fixture::{FEEDBACK, NOTIFICATIONS, cluster, owner};
+use crate::fixture::{FEEDBACK, NOTIFICATIONS, WAIT_TIMEOUT, cluster, owner};
 
 /// Each route and the names of its [callers](super::callers::Caller). All others get 401, including unauthenticated
-/// clients and other devices. `*` is anyone: the protocol in the WebSocket asks for a credential.
+/// clients and other devices. `*` is anyone: the route is public, or its WebSocket asks for a credential.
 pub(super) const RIGHTS: &str = "
 GET    /devices                                                        O R W
 POST   /devices                                                        O W
@@ -70,6 +71,16 @@ GET    /alarms/rules                                                   O S
 GET    /alarms/rules/{name}                                            O S
 PUT    /alarms/rules/{name}                                            O S
 DELETE /alarms/rules/{name}                                            O S
+GET    /alarms/rules/{name}/unjudged                                   O S
+POST   /alarms/rules/{name}/raise                                      O S
+POST   /alarms/acknowledge                                             O S
+POST   /alarms/clear                                                   O S
+POST   /alarms/notes                                                   O S
+GET    /alarms/mutes                                                   O S
+POST   /alarms/mutes                                                   O S
+DELETE /alarms/mutes/{id}                                              O S
+GET    /fleet/values                                                   O S
+GET    /fleet/fields                                                   O S
 GET    /configurations                                                 O S
 POST   /configurations/testQueries                                     O S
 GET    /configurations/{id}                                            O S
@@ -178,6 +189,21 @@ DELETE /admin/certificates/{name}                                      O
 POST   /admin/certificates/{name}/verification-code                    O
 POST   /admin/certificates/{name}/verify                               O
 PUT    /admin/certificates/{name}/crl                                  O
+GET    /admin/issuances                                                O
+GET    /admin/certificates/{name}/issuance                             O
+PUT    /admin/certificates/{name}/issuance                             O
+PUT    /admin/certificates/{name}/issuance/chain                       O
+GET    /admin/certificates/{name}/issued                               O R W
+GET    /devices/{id}/certificates                                      O R W
+POST   /devices/{id}/certificates/revoke                               O W
+GET    /.well-known/est/cacerts                                        *
+GET    /.well-known/est/{ca}/cacerts                                   *
+GET    /.well-known/est/csrattrs                                       *
+GET    /.well-known/est/{ca}/csrattrs                                  *
+POST   /.well-known/est/simpleenroll
+POST   /.well-known/est/{ca}/simpleenroll
+POST   /.well-known/est/simplereenroll
+POST   /.well-known/est/{ca}/simplereenroll
 GET    /admin/cluster/healing                                          O
 PUT    /admin/cluster/healing                                          O
 POST   /devices/{id}/modules/$edgeHub/devicesAndModulesInTargetDeviceScope e
@@ -347,4 +373,43 @@ async fn every_caller_has_exactly_the_rights_in_the_table() {
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     println!("{refused} calls refused, {allowed} calls allowed");
+}
+
+#[tokio::test]
+async fn a_token_for_one_device_or_path_does_not_reach_the_fleet() {
+    let client = owner(0);
+    for (resource, method, path, status) in [
+        ("", Method::GET, "/fleet/values?device=scoped", 200),
+        ("fleet", Method::GET, "/fleet/values", 401),
+        ("fleet", Method::GET, "/fleet/fields", 401),
+        (
+            "devices/scoped",
+            Method::GET,
+            "/fleet/values?device=scoped",
+            401,
+        ),
+        ("devices/scoped", Method::POST, "/alarms/clear", 401),
+        ("alarms/rules/a", Method::POST, "/alarms/mutes", 401),
+        (
+            "devices/scoped",
+            Method::GET,
+            "/devices/scoped/certificates",
+            404,
+        ),
+        (
+            "devices/scoped",
+            Method::POST,
+            "/devices/other/certificates/revoke",
+            401,
+        ),
+    ] {
+        let path_of_token = Vec::from_iter(resource.split_terminator('/'));
+        let token = client.token(&path_of_token, from_now(WAIT_TIMEOUT.limit));
+        let request = client.request(method, path).header("Authorization", token);
+        assert_eq!(
+            request.send().await.unwrap().status().as_u16(),
+            status,
+            "{resource}: {path}"
+        );
+    }
 }

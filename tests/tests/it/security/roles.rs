@@ -37,6 +37,7 @@ const ROLES: &str = "
 /admin/import                                       -       gCo
 /admin/profiles                                     rtgCo   o
 /admin/provisioning                                 rtgCo   o
+/admin/certificates/{name}/issued                   rtgCo   -
 /admin                                              o       o
 /files                                              cCo     Co
 /twins/{id}/streams                                 -       uo
@@ -56,7 +57,9 @@ const ROLES: &str = "
 /jobs                                               rtgCo   gCo
 /configurations                                     rtgCo   Co
 /alarms/rules/{name}/devices                        -       tCo
-/alarms                                             rtgCo   Co
+/alarms/rules                                       rtgCo   Co
+/alarms                                             rtgCo   tCo
+/fleet                                              rtgCo   -
 /messages/serviceBound                              cCo     cCo
 /messages/events/consumerGroups/{cg}/partitions     rctgCo  cCo
 /messages                                           rctgCo  Co
@@ -163,6 +166,7 @@ async fn a_role_allows_its_operations_and_links_and_nothing_else() {
     let mut hub = Hub::start().await;
     check_keys(&hub).await;
     check_operations(&hub).await;
+    check_mutes(&hub).await;
     check_revocation(&hub).await;
     check_links(&hub);
     check_commands(&hub).await;
@@ -203,6 +207,27 @@ async fn check_keys(hub: &Hub) {
             "{refusal}"
         );
     }
+}
+
+/// Muting all devices of a rule, or ending such a mute, needs the right to change the rule.
+async fn check_mutes(hub: &Hub) {
+    let rule = json!({ "silentFor": "1h" });
+    hub.cluster
+        .call(Method::PUT, "/alarms/rules/quiet", Some(&rule))
+        .await;
+    let mute = |policy: &str, body: &Value| {
+        hub.request(policy, Method::POST, "/alarms/mutes")
+            .json(body)
+    };
+    let mut body = json!({ "rule": "quiet", "duration": "1h" });
+    expect(401, mute("twin-contributor", &body)).await;
+    let created = expect(200, mute("contributor", &body)).await;
+    let path = format!("/alarms/mutes/{}", created["id"]);
+    expect(401, hub.request("twin-contributor", Method::DELETE, &path)).await;
+    body["deviceIds"] = json!([]);
+    expect(400, mute("twin-contributor", &body)).await;
+    body["deviceIds"] = json!([LAMP]);
+    expect(200, mute("twin-contributor", &body)).await;
 }
 
 async fn check_operations(hub: &Hub) {

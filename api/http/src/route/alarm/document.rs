@@ -1,21 +1,29 @@
 //! Converts stored rules and alarms to the documents of the API.
 
-use roost_admin::alarm::{Alarm, AlarmDryRun, AlarmRule, AlarmSeverity};
-use roost_model::alarm::{AlarmCause, AlarmRecord, DryRun, PastAlarm, Severity};
+use std::time::Duration;
+
+use roost_admin::alarm::{Alarm, AlarmCoverage, AlarmDryRun, AlarmNote, AlarmRule, AlarmSeverity};
+use roost_model::alarm::{AlarmCause, AlarmRecord, CoverageCounts, DryRun, PastAlarm, Severity};
 use roost_model::{Timestamp, document, duration};
 
 /// Returns the document of a rule, without its counts.
 pub(super) fn rule(name: &str, stored: &document::AlarmRule) -> AlarmRule {
     let mut rule = AlarmRule::default();
     name.clone_into(&mut rule.name);
-    if let Some(value) = &stored.value {
-        let trigger = &value.trigger;
+    if let Some(trigger) = stored.trigger() {
         rule.raise_when = Some(trigger.raise_when.clone());
-        rule.hold_for = (!trigger.hold_for.is_zero()).then(|| duration::to_text(trigger.hold_for));
-        rule.clear_when = (!trigger.clear_when.is_empty()).then(|| trigger.clear_when.clone());
+        rule.hold_for = non_zero(trigger.hold_for);
+        rule.clear_when = non_empty(&trigger.clear_when);
     } else {
         rule.silent_for = duration::to_text(stored.silent_for);
     }
+    let options = &stored.options;
+    rule.field = non_empty(&options.field);
+    rule.per = non_empty(&options.per);
+    rule.time_from = non_empty(&options.time_from);
+    rule.every_item = options.tests_every_item.then_some(true);
+    rule.clear_after = non_zero(options.clear_after);
+    rule.keep_for = non_zero(options.keep_for);
     rule.target_condition.clone_from(&stored.target_condition);
     rule.severity = severity(stored.severity);
     rule.created_time = stored.created_at.to_iso();
@@ -23,21 +31,30 @@ pub(super) fn rule(name: &str, stored: &document::AlarmRule) -> AlarmRule {
 }
 
 pub(super) fn alarm(record: AlarmRecord) -> Alarm {
+    let message_at = record.message_at();
     let mut alarm = Alarm::default();
     alarm.device_id = record.device.to_string();
     alarm.rule = record.rule;
     alarm.since = record.since.to_iso();
     alarm.severity = severity(record.severity);
-    let message_at = match record.cause {
-        AlarmCause::Silence {
-            last_message_at, ..
-        } => last_message_at,
+    match record.cause {
+        AlarmCause::Silence { .. } => {}
+        AlarmCause::SilentField { field, .. } => alarm.field = Some(field),
         AlarmCause::Value(cause) => {
             alarm.values = cause.values.to_json().into_iter().collect();
             alarm.raise_when = Some(cause.raise_when);
-            cause.message_at
         }
-    };
+    }
+    let details = record.details;
+    alarm.sensor = non_empty(&details.sensor);
+    alarm.sensor_time = details.sensor_time.map(Timestamp::to_iso);
+    alarm.cleared_by = details.cleared_by;
+    let notes = details.notes.into_iter().map(|note| AlarmNote {
+        text: note.text,
+        by: note.author.by,
+        time: note.author.at.to_iso(),
+    });
+    alarm.notes = notes.collect();
     alarm.last_message_time = (!message_at.is_never()).then(|| message_at.to_iso());
     if let Some(acknowledgement) = record.acknowledgement {
         alarm.acknowledged_time = Some(acknowledgement.at.to_iso());
@@ -65,6 +82,24 @@ pub(super) fn dry_run(run: DryRun) -> AlarmDryRun {
         document.alarms.push(listed);
     }
     document
+}
+
+pub(super) fn coverage(counts: CoverageCounts) -> AlarmCoverage {
+    AlarmCoverage {
+        judged_devices: counts.judged,
+        unjudged_devices: counts.unjudged,
+        faulty_devices: counts.faulty,
+        meeting_devices: counts.meeting,
+        complete: !counts.is_partial,
+    }
+}
+
+pub(super) fn non_empty(text: &str) -> Option<String> {
+    (!text.is_empty()).then(|| text.to_owned())
+}
+
+fn non_zero(time: Duration) -> Option<String> {
+    (!time.is_zero()).then(|| duration::to_text(time))
 }
 
 fn severity(stored: Severity) -> AlarmSeverity {

@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use roost_model::{DeviceId, Timestamp};
+use roost_model::DeviceId;
 
 use crate::error::ApiError;
 use crate::query::Query;
@@ -53,10 +53,4 @@ impl<'q> Filter<'q> {
         let device = self.device.as_ref().map_or("", DeviceId::as_str);
         format!("{}/{device}/", self.rule.unwrap_or_default())
     }
-}
-
-/// Parses a query parameter that is a time.
-pub(super) fn time(query: &Query, name: &str) -> Result<Option<Timestamp>, ApiError> {
-    let time = query.get(name)?.map(Timestamp::parse_strict).transpose();
-    time.map_err(|error| ApiError::invalid(format!("{name} {error}")))
 }

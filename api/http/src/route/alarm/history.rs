@@ -5,7 +5,7 @@ use roost_model::alarm::HistoryPosition;
 use roost_model::{PartitionId, Timestamp};
 
 use super::document;
-use super::filter::{self, Filter};
+use super::filter::Filter;
 use crate::call::Call;
 use crate::error::ApiError;
 use crate::respond::{self, HandlerResult};
@@ -24,8 +24,8 @@ use crate::respond::{self, HandlerResult};
     responses((status = 200, body = AlarmPage), (status = 503))))]
 pub(crate) async fn list(call: Call) -> HandlerResult {
     let filter = Filter::parse(&call.query)?;
-    let from = filter::time(&call.query, "from")?.unwrap_or(Timestamp::NEVER);
-    let to = filter::time(&call.query, "to")?;
+    let from = call.query.time("from")?.unwrap_or(Timestamp::NEVER);
+    let to = call.query.time("to")?;
     if to.is_some_and(|to| to < from) {
         return Err(ApiError::invalid("from must not be later than to"));
     }

@@ -1,39 +1,112 @@
 //! `/alarms`: the open alarms, and their acknowledgement.
 
 use roost_admin::alarm::{Alarm, AlarmPage};
-use roost_edge::Principal;
-use roost_model::DeviceId;
+use roost_model::alarm::{AlarmFilter, AlarmId, AlarmRecord};
+use roost_model::document::AlarmMutes;
+use roost_model::{DeviceId, Timestamp};
 
-use super::document;
-use super::filter::{self, Filter};
+use super::filter::Filter;
+use super::{document, request};
 use crate::audit::Record;
 use crate::call::Call;
 use crate::error::ApiError;
 use crate::respond::{self, HandlerResult};
+use crate::route::sorted_page;
 
 /// Lists the open alarms. Roost extension.
+///
+/// `acknowledged`, `severity` and `latest` imply `order=urgency`.
 #[cfg_attr(test, utoipa::path(get, path = "/alarms", operation_id = "listAlarms",
     params(
         ("rule" = Option<String>, Query, description = "Only the alarms of this rule"),
         ("device" = Option<String>, Query, description = "Only the alarms of this device"),
+        ("order" = Option<String>, Query, description = "`urgency`: unacknowledged, then critical, then newest first"),
+        ("acknowledged" = Option<bool>, Query, description = "Only acknowledged alarms, or only the others"),
+        ("severity" = Option<String>, Query, description = "Only `warning` or only `critical`"),
+        ("latest" = Option<bool>, Query, description = "Adds `latestValues`, if the caller may read all events"),
         ("max" = Option<u64>, Query, minimum = 1, maximum = 1000, description = "At most this many; 100 by default"),
         ("cursor" = Option<String>, Query, description = "The cursor of the previous page")),
-    responses((status = 200, body = AlarmPage), (status = 404), (status = 503))))]
+    responses((status = 200, body = AlarmPage), (status = 404), (status = 409), (status = 503))))]
 pub(crate) async fn list(call: Call) -> HandlerResult {
     let filter = Filter::parse(&call.query)?;
-    let after = filter.position(|text| {
-        let (device, rule) = text.rsplit_once('/')?;
-        Some((DeviceId::parse(device).ok()?, rule.to_owned()))
-    })?;
+    let query = &call.query;
+    let order = query.get("order")?;
+    if let Some(other) = order.filter(|order| !order.eq_ignore_ascii_case("urgency")) {
+        return Err(ApiError::unknown_value("order", other, &["urgency"]));
+    }
+    let severity = query
+        .get("severity")?
+        .map(request::parse_severity)
+        .transpose()?;
+    let is_acknowledged = query
+        .get("acknowledged")?
+        .is_some()
+        .then_some(query.flag("acknowledged")?);
+    if query.flag("latest")? || order.is_some() || severity.is_some() || is_acknowledged.is_some() {
+        let filter = AlarmFilter {
+            rule: filter.rule.map(str::to_owned),
+            device: filter.device,
+            severity,
+            is_acknowledged,
+        };
+        return Box::pin(list_by_urgency(&call, filter)).await;
+    }
+    let after = filter.position(parse_position)?;
     let device = filter.device.as_ref();
     let read = call
         .hub()
         .open_alarms(filter.rule, device, after, filter.limit);
     let (alarms, last) = read.await?;
     let mut page = AlarmPage::default();
-    page.cursor = last.map(|last| filter.cursor(&format!("{}/{}", last.device, last.rule)));
-    page.alarms = alarms.into_iter().map(document::alarm).collect();
+    page.cursor = last.map(|last| filter.cursor(&format_position(&last.id())));
+    let (mutes, now) = (call.hub().alarm_mutes(), call.edge().now());
+    page.alarms = alarms
+        .into_iter()
+        .map(|record| open_alarm(record, &mutes, now))
+        .collect();
     respond::document(&page)
+}
+
+async fn list_by_urgency(call: &Call, filter: AlarmFilter) -> HandlerResult {
+    let range = sorted_page::range(&call.query, "urgency")?;
+    let with_latest = call.query.flag("latest")? && call.require_all_events("latest").is_ok();
+    let found = call.hub().urgent_alarms(filter, range, with_latest).await?;
+    let (mutes, now) = (call.hub().alarm_mutes(), call.edge().now());
+    let mut page = AlarmPage::default();
+    page.cursor = sorted_page::cursor(&found, "urgency");
+    page.total = Some(found.total);
+    for (_, (record, latest)) in found.items {
+        let mut alarm = open_alarm(record, &mutes, now);
+        if let Some(latest) = latest {
+            alarm.latest_time = Some(latest.message_at.to_iso());
+            alarm.latest_values = latest.values.to_json().into_iter().collect();
+        }
+        page.alarms.push(alarm);
+    }
+    respond::document(&page)
+}
+
+fn open_alarm(record: AlarmRecord, mutes: &AlarmMutes, now: Timestamp) -> Alarm {
+    let muted_until = mutes.until(&record.id(), now);
+    let mut alarm = document::alarm(record);
+    alarm.muted_until = muted_until.map(Timestamp::to_iso);
+    alarm
+}
+
+/// Omits an empty sensor, so that nodes of earlier releases can read the cursor.
+fn format_position(id: &AlarmId) -> String {
+    let separator = if id.sensor.is_empty() { "" } else { "/" };
+    format!("{}/{}{separator}{}", id.device, id.rule, id.sensor)
+}
+
+fn parse_position(text: &str) -> Option<AlarmId> {
+    let (device, rest) = text.split_once('/')?;
+    let (rule, sensor) = rest.split_once('/').unwrap_or((rest, ""));
+    Some(AlarmId {
+        device: DeviceId::parse(device).ok()?,
+        rule: rule.to_owned(),
+        sensor: sensor.to_owned(),
+    })
 }
 
 /// Records that the caller has seen an open alarm. Roost extension.
@@ -51,23 +124,26 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
 pub(crate) async fn acknowledge(call: Call) -> HandlerResult {
     let device = call.device_id()?;
     let rule = call.params.get("name");
-    let since = filter::time(&call.query, "since")?;
-    let by = call.principal.as_ref().map(display_name);
-    let by = by.ok_or_else(|| ApiError::internal("an acknowledgement has no caller"))?;
+    let since = call.query.time("since")?;
+    let by = caller_name(&call)?;
     let stored = call
         .hub()
         .acknowledge_alarm(&device, rule, &by, since)
         .await?;
-    let alarm: Alarm = document::alarm(stored);
+    let alarm = open_alarm(stored, &call.hub().alarm_mutes(), call.edge().now());
     Record::set_details(&call.request, &format!("since={}", alarm.since));
     respond::document(&alarm)
 }
 
 /// Names a policy or a user. A user's own name comes after the subject, because users can choose it.
-fn display_name(principal: &Principal) -> String {
-    match principal.user() {
+pub(super) fn caller_name(call: &Call) -> Result<String, ApiError> {
+    let principal = call
+        .principal
+        .as_ref()
+        .ok_or_else(|| ApiError::internal("the request has no caller"))?;
+    Ok(match principal.user() {
         None => format!("policy {}", principal.policy),
         Some(user) if user.name.is_empty() => format!("user {}", user.subject),
         Some(user) => format!("user {} ({})", user.subject, user.name),
-    }
+    })
 }

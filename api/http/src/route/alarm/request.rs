@@ -1,42 +1,44 @@
-//! Reads the body of a request that saves an alarm rule.
+//! Reads alarm rules, and the fields that other requests about alarms share.
 
 use std::time::Duration;
 
 use roost_admin::alarm::AlarmRuleRequest;
 use roost_model::alarm::Severity;
-use roost_model::document::{AlarmRule, AlarmRuleSpec, AlarmTrigger, ValueTrigger};
-use roost_model::duration;
+use roost_model::document::{AlarmRule, AlarmRuleSpec, AlarmTrigger, RuleOptions, ValueTrigger};
+use roost_model::{DeviceId, Timestamp, duration};
 use serde_json::{Map, Value};
 
 use crate::error::{ApiError, Code};
 
 /// The fields that only a response has. A request may repeat them, so that a rule can be read, edited and written.
-const READ_ONLY_FIELDS: [&str; 5] = [
+const READ_ONLY_FIELDS: [&str; 6] = [
     "name",
     "createdTime",
     "matchedDevices",
     "openAlarms",
     "warnings",
+    "coverage",
 ];
 
 /// Returns the rule that `fields` describe. `stored` is the rule that it would replace.
 ///
 /// Clients of earlier releases know only `silentFor` and `targetCondition`. So that they cannot drop the other fields
-/// unnoticed, an absent severity is kept, and a rule cannot change its kind.
+/// unnoticed, an absent severity or option is kept, and a rule cannot change its kind.
 pub(super) fn parse(
-    fields: Map<String, Value>,
+    mut fields: Map<String, Value>,
     stored: Option<&AlarmRule>,
 ) -> Result<AlarmRuleSpec, ApiError> {
+    let mut options = stored.map(|rule| rule.options.clone()).unwrap_or_default();
+    take_options(&mut fields, &mut options)?;
     let mut request = read_fields(fields)?;
     let target_condition = request.target_condition.take().unwrap_or_default();
     let severity = match request.severity.take() {
         None => stored.map(|rule| rule.severity).unwrap_or_default(),
-        Some(text) => Severity::parse(&text)
-            .ok_or_else(|| ApiError::unknown_value("severity", &text, &["warning", "critical"]))?,
+        Some(text) => parse_severity(&text)?,
     };
     let trigger = trigger(request)?;
     let is_on_values = matches!(trigger, AlarmTrigger::Value(_));
-    if stored.is_some_and(|rule| rule.value.is_some() != is_on_values) {
+    if stored.is_some_and(|rule| rule.trigger().is_some() != is_on_values) {
         let (old, new) = if is_on_values {
             ("silentFor", "raiseWhen")
         } else {
@@ -51,7 +53,40 @@ pub(super) fn parse(
         trigger,
         target_condition,
         severity,
+        options,
     })
+}
+
+/// Moves the options that a request has from `fields` to `options`.
+fn take_options(
+    fields: &mut Map<String, Value>,
+    options: &mut RuleOptions,
+) -> Result<(), ApiError> {
+    for (name, option) in [
+        ("field", &mut options.field),
+        ("per", &mut options.per),
+        ("timeFrom", &mut options.time_from),
+    ] {
+        if let Some(value) = fields.remove(name) {
+            *option = parse_text(name, value)?.unwrap_or_default();
+        }
+    }
+    for (name, option) in [
+        ("clearAfter", &mut options.clear_after),
+        ("keepFor", &mut options.keep_for),
+    ] {
+        if let Some(value) = fields.remove(name) {
+            let time = parse_text(name, value)?.map(|text| parse_duration(name, &text));
+            *option = time.transpose()?.unwrap_or_default();
+        }
+    }
+    options.tests_every_item = match fields.remove("everyItem") {
+        None => options.tests_every_item,
+        Some(Value::Bool(is_set)) => is_set,
+        Some(value) if value.is_null() || value.as_str() == Some("") => false,
+        Some(_) => return Err(ApiError::invalid("everyItem must be true or false")),
+    };
+    Ok(())
 }
 
 /// Refuses unknown fields, because a mistyped `targetCondition` would select all devices.
@@ -69,13 +104,11 @@ fn read_fields(fields: Map<String, Value>) -> Result<AlarmRuleRequest, ApiError>
             other => {
                 return Err(ApiError::invalid(format!(
                     "an alarm rule has no field {other:.64}, only silentFor, raiseWhen, for, clearWhen, \
-                     targetCondition and severity"
+                     targetCondition, severity, field, per, timeFrom, everyItem, clearAfter and keepFor"
                 )));
             }
         };
-        let text: Option<String> = serde_json::from_value(value)
-            .map_err(|_| ApiError::invalid(format!("{name} must be a string")))?;
-        *field = text.filter(|text| !text.trim().is_empty());
+        *field = parse_text(&name, value)?;
     }
     Ok(request)
 }
@@ -104,7 +137,54 @@ fn trigger(request: AlarmRuleRequest) -> Result<AlarmTrigger, ApiError> {
     }
 }
 
-fn parse_duration(field: &str, text: &str) -> Result<Duration, ApiError> {
+/// Returns `None` for null and for a blank string.
+fn parse_text(field: &str, value: Value) -> Result<Option<String>, ApiError> {
+    let text: Option<String> = serde_json::from_value(value)
+        .map_err(|_| ApiError::invalid(format!("{field} must be a string")))?;
+    Ok(text.filter(|text| !text.trim().is_empty()))
+}
+
+pub(super) fn parse_severity(text: &str) -> Result<Severity, ApiError> {
+    Severity::parse(text)
+        .ok_or_else(|| ApiError::unknown_value("severity", text, &["warning", "critical"]))
+}
+
+pub(super) fn parse_device(field: &str, text: &str) -> Result<DeviceId, ApiError> {
+    DeviceId::parse(text).map_err(|error| ApiError::invalid(format!("{field}: {error}")))
+}
+
+pub(super) fn parse_time(field: &str, text: &str) -> Result<Timestamp, ApiError> {
+    Timestamp::parse_strict(text).map_err(|error| ApiError::invalid(format!("{field} {error}")))
+}
+
+pub(super) fn parse_duration(field: &str, text: &str) -> Result<Duration, ApiError> {
     duration::parse(text)
         .map_err(|error| ApiError::invalid(format!("{field}: {:.256}", error.to_string())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_absent_option_is_kept_and_an_empty_one_is_removed() {
+        let mut options = RuleOptions::default();
+        for (body, is_set) in [
+            (
+                r#"{"per":"$body.id","keepFor":"1m","everyItem":true}"#,
+                true,
+            ),
+            ("{}", true),
+            (r#"{"per":"","keepFor":null,"everyItem":false}"#, false),
+        ] {
+            let mut fields: Map<String, Value> = serde_json::from_str(body).unwrap();
+            take_options(&mut fields, &mut options).unwrap();
+            let found = [
+                !options.per.is_empty(),
+                !options.keep_for.is_zero(),
+                options.tests_every_item,
+            ];
+            assert_eq!(found, [is_set; 3], "{body}");
+        }
+    }
 }

@@ -1,15 +1,16 @@
 //! `/alarms/rules`: the rules that raise alarms.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use actix_web::http::header::IF_NONE_MATCH;
 use roost_admin::alarm::AlarmRule;
 #[cfg(test)]
 use roost_admin::alarm::AlarmRuleRequest;
-use roost_model::alarm::AlarmCounts;
-use roost_model::document::{AlarmRule as StoredRule, AlarmRuleSpec, AlarmTrigger};
-use roost_model::{Action, ErrorCode, Precondition, Timestamp, duration};
+use roost_model::alarm::{AlarmCounts, CoverageCounts};
+use roost_model::document::{AlarmRule as StoredRule, AlarmRuleSpec, AlarmTrigger, RuleOptions};
+use roost_model::{ErrorCode, Precondition, Timestamp, duration};
 
 use super::{document, request, warnings};
 use crate::audit::Record;
@@ -18,15 +19,19 @@ use crate::error::{ApiError, Code};
 use crate::headers::if_match;
 use crate::respond::{self, HandlerResult};
 
+/// How long the response to a saved rule waits for the hub to examine all devices.
+const COVERAGE_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// Lists the alarm rules, ordered by name. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/alarms/rules", operation_id = "listAlarmRules",
     responses((status = 200, body = Vec<AlarmRule>), (status = 503))))]
 pub(crate) async fn list(call: Call) -> HandlerResult {
     let rules = call.hub().alarm_rules()?;
     let counts = call.hub().alarm_counts().await?;
+    let coverage = call.hub().alarm_coverage(Duration::ZERO).await?;
     let rules = rules
         .iter()
-        .map(|(name, rule)| with_counts(name, rule, &counts));
+        .map(|(name, rule)| with_counts(name, rule, &counts, &coverage));
     respond::document(&Vec::from_iter(rules))
 }
 
@@ -37,7 +42,8 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     let name = call.params.get("name");
     let rule = call.hub().alarm_rule(name)?;
     let counts = call.hub().alarm_counts().await?;
-    let response = with_counts(name, &rule, &counts);
+    let coverage = call.hub().alarm_coverage(Duration::ZERO).await?;
+    let response = with_counts(name, &rule, &counts, &coverage);
     respond::tagged(StatusCode::OK, &rule.etag().to_string(), &response)
 }
 
@@ -77,11 +83,18 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let rule = hub
         .save_alarm_rule(name, &spec, may_replace, precondition)
         .await?;
-    let reads_events = require_events(&call).is_ok();
+    let reads_events = call.require_all_events("a dry run").is_ok();
     let warnings = warnings::check_saved(hub, name, (&spec, &rule), reads_events).await;
     // The rule is stored, so missing counts must not fail the request.
+    let coverage = match rule.value {
+        Some(_) => hub
+            .alarm_coverage(COVERAGE_TIMEOUT)
+            .await
+            .unwrap_or_default(),
+        None => BTreeMap::new(),
+    };
     let counts = hub.alarm_counts().await.unwrap_or_default();
-    let mut response = with_counts(name, &rule, &counts);
+    let mut response = with_counts(name, &rule, &counts, &coverage);
     response.warnings = warnings;
     respond::tagged(StatusCode::OK, &rule.etag().to_string(), &response)
 }
@@ -100,7 +113,7 @@ async fn dry_run(call: &Call, name: &str, spec: &AlarmRuleSpec) -> HandlerResult
     let hub = call.hub();
     let rule = hub.preview_alarm_rule(name, spec)?;
     if rule.value.is_some() {
-        require_events(call)?;
+        call.require_all_events("a dry run")?;
     }
     let work = async {
         let run = match rule.value {
@@ -114,7 +127,10 @@ async fn dry_run(call: &Call, name: &str, spec: &AlarmRuleSpec) -> HandlerResult
     let mut response = document::rule(name, &rule);
     response.matched_devices = devices;
     response.warnings = warnings::describe(&rule, Some(devices), run.as_ref());
-    response.dry_run = run.map(document::dry_run);
+    if let Some((run, findings)) = run {
+        response.dry_run = Some(document::dry_run(run));
+        response.coverage = findings.map(|found| document::coverage(found.coverage));
+    }
     respond::document(&response)
 }
 
@@ -136,18 +152,8 @@ fn check_replacement(
     Ok(())
 }
 
-/// Checks that the caller may read the telemetry of all devices, which a dry run reveals.
-fn require_events(call: &Call) -> Result<(), ApiError> {
-    if !call.covers_hub() {
-        let text =
-            "a dry run reads the events of all devices, so it needs a token for the whole hub";
-        return Err(ApiError::new(ErrorCode::IotHubUnauthorizedAccess, text));
-    }
-    call.require(Action::ReadEvents)
-}
-
 fn audit_details(spec: &AlarmRuleSpec) -> String {
-    let trigger = match &spec.trigger {
+    let mut trigger = match &spec.trigger {
         AlarmTrigger::Silence(time) => format!("silentFor={}", duration::to_text(*time)),
         AlarmTrigger::Value(value) => format!(
             "for={}; raiseWhen={:.1024}; clearWhen={:.1024}",
@@ -156,6 +162,18 @@ fn audit_details(spec: &AlarmRuleSpec) -> String {
             value.clear_when
         ),
     };
+    let options = &spec.options;
+    if *options != RuleOptions::default() {
+        trigger += &format!(
+            "; field={:.256}; per={:.256}; timeFrom={:.256}; everyItem={}; clearAfter={}; keepFor={}",
+            options.field,
+            options.per,
+            options.time_from,
+            options.tests_every_item,
+            duration::to_text(options.clear_after),
+            duration::to_text(options.keep_for)
+        );
+    }
     let (severity, target) = (spec.severity.name(), &spec.target_condition);
     format!("severity={severity}; {trigger}; targetCondition={target:.1024}")
 }
@@ -164,10 +182,12 @@ fn with_counts(
     name: &str,
     rule: &StoredRule,
     counts: &BTreeMap<Timestamp, AlarmCounts>,
+    coverage: &BTreeMap<String, CoverageCounts>,
 ) -> AlarmRule {
     let counts = counts.get(&rule.created_at).copied().unwrap_or_default();
     let mut response = document::rule(name, rule);
     response.matched_devices = counts.matched;
     response.open_alarms = counts.open;
+    response.coverage = coverage.get(name).copied().map(document::coverage);
     response
 }

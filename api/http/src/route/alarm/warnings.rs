@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use roost_actors::client::HubClient;
-use roost_model::alarm::DryRun;
+use roost_model::alarm::{DryRun, DryRunFindings};
 use roost_model::document::{AlarmRule, AlarmRuleSpec};
 use roost_model::query::{QueryText, Source};
 use tokio::time::timeout;
@@ -18,7 +18,7 @@ const SAMPLE_EVENTS: u64 = 16_384;
 pub(super) fn describe(
     rule: &AlarmRule,
     devices: Option<u64>,
-    dry_run: Option<&DryRun>,
+    dry_run: Option<&(DryRun, Option<DryRunFindings>)>,
 ) -> Vec<String> {
     let condition = rule.target_condition.trim();
     let mut warnings = QueryText::Condition(condition, Source::Devices).stored_warnings();
@@ -26,7 +26,14 @@ pub(super) fn describe(
         warnings.push(format!("no device matches the condition {condition:.256}"));
     }
     warnings.extend(rule.warnings());
-    warnings.extend(dry_run.into_iter().flat_map(DryRun::warnings));
+    if let Some((run, findings)) = dry_run {
+        warnings.extend(run.warnings());
+        warnings.extend(
+            findings
+                .iter()
+                .flat_map(|found| found.warnings.values().cloned()),
+        );
+    }
     warnings
 }
 

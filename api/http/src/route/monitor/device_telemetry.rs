@@ -22,7 +22,7 @@ const FIELDS_COST_FACTOR: usize = 16;
 /// The headers that tell why a CSV file lacks points.
 const IGNORED_HEADER: &str = "roost-ignored";
 const UNKNOWN_FIELDS_HEADER: &str = "roost-unknown-fields";
-const CURSOR_HEADER: &str = "roost-cursor";
+pub(super) const CURSOR_HEADER: &str = "roost-cursor";
 
 /// Events of one device or module.
 #[cfg(test)]

@@ -1,11 +1,12 @@
 //! `/enrollments`: individual enrollments. The `serve_*` functions also serve enrollment groups.
 
 use actix_web::http::StatusCode;
+use roost_admin::issuance::EnrollmentIssuer;
 #[cfg(test)]
 use roost_admin::provisioning::{Attestation, BulkEnrollmentResult, EnrollmentQuery};
 use roost_admin::provisioning::{BulkEnrollmentOperation, Enrollment};
 use roost_model::twin::check_object_count;
-use roost_provisioning::{EnrollmentKind, MAX_BULK_CHANGES};
+use roost_provisioning::{Administration, EnrollmentKind, MAX_BULK_CHANGES};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
@@ -20,7 +21,23 @@ use crate::offload;
 use crate::respond::{self, HandlerResult};
 use crate::throttle;
 
-const NO_CREDENTIAL_POLICIES: &str = "`credentialPolicyName` is not supported: the hub issues no certificates to devices that register";
+/// The documents of a bulk operation, each parsed as a `T`.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Lists<T> {
+    enrollments: Option<Vec<T>>,
+    enrollment_groups: Option<Vec<T>>,
+}
+
+impl<T> Lists<T> {
+    fn of_kind(self, kind: EnrollmentKind) -> Vec<T> {
+        let list = match kind {
+            EnrollmentKind::Individual => self.enrollments,
+            EnrollmentKind::Group => self.enrollment_groups.or(self.enrollments),
+        };
+        list.unwrap_or_default()
+    }
+}
 
 /// Lists individual enrollments.
 #[cfg_attr(test, utoipa::path(post, path = "/enrollments/query", operation_id = "queryEnrollments",
@@ -133,7 +150,7 @@ async fn query_page(mut call: Call, kind: EnrollmentKind) -> HandlerResult {
 }
 
 pub(super) async fn serve_bulk(mut call: Call, kind: EnrollmentKind) -> HandlerResult {
-    let operation: BulkEnrollmentOperation =
+    let (operation, issuers): (BulkEnrollmentOperation, Lists<EnrollmentIssuer>) =
         read_body(&mut call, move |text| check_count(text, kind)).await?;
     let lists = operation
         .enrollments
@@ -149,7 +166,11 @@ pub(super) async fn serve_bulk(mut call: Call, kind: EnrollmentKind) -> HandlerR
     let count: usize = lists.map(Vec::len).sum();
     let mut items = requested_items(&operation, kind);
     Record::set_items(&call.request, items.clone());
-    let service = service(&call);
+    let issuers = requested_ids(&operation, kind).zip(issuers.of_kind(kind));
+    let service = service_with_issuers(
+        &call,
+        issuers.filter_map(|(id, fields)| Some((id?, fields))),
+    );
     // Run on the hub's runtime, because parsing a thousand enrollments must not hold up this thread's other requests.
     let result = call
         .on_cluster(|_| async move { service.bulk(kind, operation).await })
@@ -176,21 +197,12 @@ pub(super) async fn serve_bulk(mut call: Call, kind: EnrollmentKind) -> HandlerR
 /// Checks the number of enrollments before parsing them, because an empty one takes three bytes in the body but
 /// hundreds in memory.
 fn check_count(text: &str, kind: EnrollmentKind) -> Result<(), ApiError> {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct Lists {
-        enrollments: Option<Vec<IgnoredAny>>,
-        enrollment_groups: Option<Vec<IgnoredAny>>,
-    }
-    let lists: Lists = UnknownFields::Ignore.read_verbatim("the body", text)?;
-    let (field, list) = match kind {
-        EnrollmentKind::Individual => ("enrollments", lists.enrollments),
-        EnrollmentKind::Group => (
-            "enrollmentGroups",
-            lists.enrollment_groups.or(lists.enrollments),
-        ),
+    let lists: Lists<IgnoredAny> = UnknownFields::Ignore.read_verbatim("the body", text)?;
+    let field = match kind {
+        EnrollmentKind::Individual => "enrollments",
+        EnrollmentKind::Group => "enrollmentGroups",
     };
-    let count = list.unwrap_or_default().len();
+    let count = lists.of_kind(kind).len();
     if count > MAX_BULK_CHANGES {
         return Err(ApiError::invalid(format!(
             "invalid {field}: has {count} items; it must have 1 to {MAX_BULK_CHANGES}"
@@ -207,6 +219,15 @@ fn requested_items(operation: &BulkEnrollmentOperation, kind: EnrollmentKind) ->
         "delete" => Effect::Deleted,
         _ => Effect::CreatedOrUpdated,
     };
+    let ids = requested_ids(operation, kind).flatten().map(str::to_owned);
+    ids.map(|id| ChangedItem { effect, id }).collect()
+}
+
+/// Returns the id of each document in a bulk operation.
+fn requested_ids(
+    operation: &BulkEnrollmentOperation,
+    kind: EnrollmentKind,
+) -> impl Iterator<Item = Option<&str>> {
     let documents = match kind {
         EnrollmentKind::Individual => operation.enrollments.as_ref(),
         EnrollmentKind::Group => operation
@@ -214,27 +235,40 @@ fn requested_items(operation: &BulkEnrollmentOperation, kind: EnrollmentKind) ->
             .as_ref()
             .or(operation.enrollments.as_ref()),
     };
-    let ids = documents
+    documents
         .into_iter()
         .flatten()
-        .filter_map(|document| match kind {
-            EnrollmentKind::Individual => document.registration_id.clone(),
-            EnrollmentKind::Group => document.enrollment_group_id.clone(),
-        });
-    ids.map(|id| ChangedItem { effect, id }).collect()
+        .map(move |document| match kind {
+            EnrollmentKind::Individual => document.registration_id.as_deref(),
+            EnrollmentKind::Group => document.enrollment_group_id.as_deref(),
+        })
+}
+
+/// Returns the provisioning service, with the issuing CAs that the request sets for these enrollments.
+fn service_with_issuers<'a>(
+    call: &Call,
+    issuers: impl IntoIterator<Item = (&'a str, EnrollmentIssuer)>,
+) -> Administration {
+    let version = call.query.all("api-version").next().unwrap_or_default();
+    issuers
+        .into_iter()
+        .filter(|(_, fields)| fields.replaces_stored(version))
+        .fold(service(call), |service, (id, fields)| {
+            service.with_issuer(id, fields)
+        })
 }
 
 pub(super) async fn serve_put(mut call: Call, kind: EnrollmentKind) -> HandlerResult {
     let limits = call.edge().limits();
     let max_twin_bytes = limits.max_tags_bytes + limits.max_desired_bytes;
-    let document: Enrollment = read_body(&mut call, move |text| {
+    let (document, issuer): (Enrollment, EnrollmentIssuer) = read_body(&mut call, move |text| {
         check_object_count(text, max_twin_bytes)
             .map_err(|error| ApiError::invalid(format!("invalid initialTwin: {error}")))
     })
     .await?;
     let id = call.params.get("id");
+    let service = service_with_issuers(&call, [(id, issuer)]);
     if let Err(throttled) = throttle::check(&call) {
-        let service = service(&call);
         let is_revocation = service.is_revocation(kind, id, document.clone()).await;
         if !is_revocation.unwrap_or(false) {
             return Err(throttled);
@@ -242,36 +276,30 @@ pub(super) async fn serve_put(mut call: Call, kind: EnrollmentKind) -> HandlerRe
     }
     let precondition = precondition(&call);
     tagged(
-        &service(&call)
+        &service
             .put_enrollment_json(kind, id, document, precondition)
             .await?,
     )
 }
 
 /// Parses the body. Unknown fields are ignored, as in DPS, but the first that has a value is logged as a warning.
-/// `check_size` is called with the text before it is parsed.
-async fn read_body<T: DeserializeOwned + Send + 'static>(
+/// `check_size` is called with the text before it is parsed. `I` receives the fields that name issuing CAs.
+async fn read_body<T: DeserializeOwned + Send + 'static, I: DeserializeOwned + Send + 'static>(
     call: &mut Call,
     check_size: impl FnOnce(&str) -> Result<(), ApiError> + Send + 'static,
-) -> Result<T, ApiError> {
+) -> Result<(T, I), ApiError> {
     let body = call.json_body().await?;
     let size = body.len();
     let parse = move || -> Result<_, ApiError> {
         let text = json::text(&body)?;
         check_size(&text)?;
         // The check comes first, so that only one parsed copy exists at a time.
-        let checked = check_fields::<T>(&text).map_err(|problem| {
-            // Only the first problem is logged, and this one matters most.
-            if names_credential_policy(&text) {
-                NO_CREDENTIAL_POLICIES.to_owned()
-            } else {
-                problem
-            }
-        });
+        let checked = check_fields::<T>(&text);
         let document: T = UnknownFields::Ignore.read("the body", &text)?;
-        Ok((document, checked))
+        let issuers: I = UnknownFields::Ignore.read_verbatim("the body", &text)?;
+        Ok((document, issuers, checked))
     };
-    let (document, checked) = offload::run(size, parse).await?;
+    let (document, issuers, checked) = offload::run(size, parse).await?;
     if let Err(problem) = checked {
         tracing::warn!(
             path = call.request.path(),
@@ -279,30 +307,7 @@ async fn read_body<T: DeserializeOwned + Send + 'static>(
             "a field of an enrollment is ignored"
         );
     }
-    Ok(document)
-}
-
-/// Returns whether an enrollment, or one of a bulk operation, has a value in `credentialPolicyName`.
-fn names_credential_policy(text: &str) -> bool {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct Fields {
-        credential_policy_name: Option<String>,
-        enrollments: Option<Vec<Fields>>,
-        enrollment_groups: Option<Vec<Fields>>,
-    }
-    let read = UnknownFields::Ignore.read_verbatim::<Fields>("the body", text);
-    read.is_ok_and(|body| {
-        let items = body
-            .enrollments
-            .iter()
-            .chain(&body.enrollment_groups)
-            .flatten();
-        let mut names = items
-            .chain([&body])
-            .flat_map(|fields| &fields.credential_policy_name);
-        names.any(|name| !name.is_empty())
-    })
+    Ok((document, issuers))
 }
 
 fn tagged(enrollment: &Value) -> HandlerResult {
@@ -315,22 +320,7 @@ fn tagged(enrollment: &Value) -> HandlerResult {
 
 #[cfg(test)]
 mod tests {
-    use super::{EnrollmentKind, check_count, names_credential_policy};
-
-    #[test]
-    fn a_credential_policy_is_found_beside_other_unknown_fields() {
-        for (text, expected) in [
-            (r#"{"a":1,"credentialPolicyName":"p"}"#, true),
-            (r#"{"enrollments":[{},{"CredentialPolicyName":"p"}]}"#, true),
-            (r#"{"a":1,"credentialPolicyName":null}"#, false),
-            (
-                r#"{"initialTwin":{"tags":{"credentialPolicyName":"p"}}}"#,
-                false,
-            ),
-        ] {
-            assert_eq!(names_credential_policy(text), expected, "{text}");
-        }
-    }
+    use super::{EnrollmentKind, check_count};
 
     #[test]
     fn enrollments_are_counted_before_they_are_parsed() {

@@ -1,7 +1,9 @@
 //! `/{scope}/registrations/{id}`: a device registers, and polls for the result.
 
+use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
 use actix_web::http::header::{CONTENT_LENGTH, HeaderValue, RETRY_AFTER, USER_AGENT};
+use actix_web::web::Bytes;
 #[cfg(test)]
 use roost_admin::provisioning::{RegistrationOperation, RegistrationRequest, RegistrationState};
 use roost_edge::Credential;
@@ -23,6 +25,11 @@ const SHORT_BODY_BYTES: usize = 4096;
         (status = 429), (status = 503))))]
 pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let applicant = applicant(&mut call)?;
+    let body = read_body(&mut call, &applicant).await?;
+    Ok(reply_response(&applicant.register(&body).await?))
+}
+
+async fn read_body(call: &mut Call, applicant: &Applicant) -> Result<Bytes, ApiError> {
     let length = call
         .headers()
         .get(CONTENT_LENGTH)
@@ -31,8 +38,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
         // Authenticate before the body is read, so that unauthenticated clients cannot fill the node's memory.
         applicant.authenticate().await?;
     }
-    let body = call.body().await?;
-    reply_response(&applicant.register(&body).await?)
+    call.body().await
 }
 
 /// Polls a registration.
@@ -48,16 +54,16 @@ pub(crate) async fn poll(mut call: Call) -> HandlerResult {
         .await?;
     // Node's SDK sends a body, and an unread one would end the connection.
     call.body().await?;
-    reply_response(&reply)
+    Ok(reply_response(&reply))
 }
 
 /// Reads a device's last registration.
 #[cfg_attr(test, utoipa::path(post, path = "/{scope}/registrations/{id}", operation_id = "getOwnRegistration",
     responses((status = 200, body = RegistrationState), (status = 404), (status = 503))))]
 pub(crate) async fn last_state(mut call: Call) -> HandlerResult {
-    let state = applicant(&mut call)?.last_state().await?;
-    call.body().await?;
-    respond::document(&state)
+    let applicant = applicant(&mut call)?;
+    let body = read_body(&mut call, &applicant).await?;
+    respond::document(&applicant.look_up(&body).await?)
 }
 
 fn applicant(call: &mut Call) -> Result<Applicant, ApiError> {
@@ -78,13 +84,14 @@ fn applicant(call: &mut Call) -> Result<Applicant, ApiError> {
     Ok(applicant)
 }
 
-fn reply_response(reply: &Reply) -> HandlerResult {
+fn reply_response(reply: &Reply) -> HttpResponse {
+    let mut response = respond::json(reply.body().into_bytes());
     if reply.status() == StatusCode::OK {
-        return respond::document(reply.document());
+        return response;
     }
-    let mut response = respond::with_status(StatusCode::ACCEPTED, reply.document())?;
+    *response.status_mut() = StatusCode::ACCEPTED;
     response
         .headers_mut()
         .insert(RETRY_AFTER, HeaderValue::from(RETRY_AFTER_SECONDS));
-    Ok(response)
+    response
 }

@@ -1,0 +1,128 @@
+//! `/alarms/mutes`: the times during which alarms are raised without their events.
+
+use roost_admin::alarm::{AlarmMute, AlarmMuteRequest};
+use roost_model::Action;
+use roost_model::alarm::Acknowledgement;
+use roost_model::document::AlarmMute as StoredMute;
+
+use super::document::non_empty;
+use super::open::caller_name;
+use super::request::{parse_device, parse_duration, parse_time};
+use crate::audit::{ChangedItem, Effect, Record};
+use crate::call::Call;
+use crate::error::{ApiError, Code};
+use crate::respond::{self, HandlerResult};
+
+/// Lists the mutes that have not ended. Roost extension.
+#[cfg_attr(test, utoipa::path(get, path = "/alarms/mutes",
+    operation_id = "listAlarmMutes",
+    responses((status = 200, body = Vec<AlarmMute>))))]
+pub(crate) async fn list(call: Call) -> HandlerResult {
+    let mutes = call.hub().alarm_mutes().by_id.into_iter();
+    respond::document(&Vec::from_iter(
+        mutes.map(|(id, mute)| to_document(id, mute)),
+    ))
+}
+
+/// Mutes alarms. A mute of all devices also needs `write-configurations`. Roost extension.
+#[cfg_attr(test, utoipa::path(post, path = "/alarms/mutes",
+    operation_id = "muteAlarms",
+    request_body = AlarmMuteRequest,
+    responses((status = 200, body = AlarmMute), (status = 404), (status = 409), (status = 503))))]
+pub(crate) async fn create(mut call: Call) -> HandlerResult {
+    let request: AlarmMuteRequest = call.json().await?;
+    let author = Acknowledgement::new(&caller_name(&call)?, call.edge().now());
+    let mute = parse(request, author)?;
+    audit(&call, &mute);
+    authorize(&call, &mute)?;
+    let id = Box::pin(call.hub().mute_alarms(&mute)).await?;
+    respond::document(&to_document(id, mute))
+}
+
+/// Ends a mute. A mute of all devices also needs `write-configurations`. Roost extension.
+#[cfg_attr(test, utoipa::path(delete, path = "/alarms/mutes/{id}",
+    operation_id = "unmuteAlarms",
+    responses((status = 204), (status = 404), (status = 503))))]
+pub(crate) async fn delete(call: Call) -> HandlerResult {
+    let id = call
+        .params
+        .get("id")
+        .parse::<u64>()
+        .map_err(|_| ApiError::invalid("the id of a mute must be a whole number"))?;
+    let mute = call.hub().alarm_mutes().by_id.remove(&id);
+    let mute =
+        mute.ok_or_else(|| ApiError::new(Code::NOT_FOUND, format!("there is no mute {id}")))?;
+    audit(&call, &mute);
+    authorize(&call, &mute)?;
+    call.hub().unmute_alarms(id).await?;
+    respond::no_content()
+}
+
+/// A mute of all devices turns a rule off, so it needs the right to change rules.
+fn authorize(call: &Call, mute: &StoredMute) -> Result<(), ApiError> {
+    if mute.devices.is_empty() {
+        call.require(Action::WriteConfigurations)?;
+    }
+    Ok(())
+}
+
+fn parse(request: AlarmMuteRequest, author: Acknowledgement) -> Result<StoredMute, ApiError> {
+    for (field, is_empty) in [
+        (
+            "deviceIds",
+            request.device_ids.as_ref().is_some_and(Vec::is_empty),
+        ),
+        ("rule", request.rule.as_deref() == Some("")),
+    ] {
+        if is_empty {
+            return Err(ApiError::invalid(format!(
+                "{field} is empty: omit it to mute all"
+            )));
+        }
+    }
+    let until = match (request.until, request.duration) {
+        (Some(text), None) => parse_time("until", &text)?,
+        (None, Some(text)) => author.at.saturating_add(parse_duration("duration", &text)?),
+        _ => return Err(ApiError::invalid("a mute needs either until or duration")),
+    };
+    let ids = request.device_ids.iter().flatten();
+    Ok(StoredMute {
+        devices: ids
+            .map(|id| parse_device("deviceIds", id))
+            .collect::<Result<_, _>>()?,
+        rule: request.rule,
+        sensor: request.sensor,
+        until,
+        author,
+        note: request.note.unwrap_or_default().trim().to_owned(),
+    })
+}
+
+fn audit(call: &Call, mute: &StoredMute) {
+    let details = format!(
+        "until={}; rule={:?}; sensor={:?}; note={:?}",
+        mute.until.to_iso(),
+        mute.rule.as_deref().unwrap_or("*"),
+        mute.sensor.as_deref().unwrap_or("*"),
+        mute.note
+    );
+    Record::set_details(&call.request, &details);
+    let items = mute.devices.iter().map(|device| ChangedItem {
+        effect: Effect::Updated,
+        id: device.to_string(),
+    });
+    Record::set_items(&call.request, items.collect());
+}
+
+fn to_document(id: u64, mute: StoredMute) -> AlarmMute {
+    AlarmMute {
+        id,
+        device_ids: mute.devices.iter().map(ToString::to_string).collect(),
+        rule: mute.rule,
+        sensor: mute.sensor,
+        until: mute.until.to_iso(),
+        note: non_empty(&mute.note),
+        created_by: mute.author.by,
+        created_time: mute.author.at.to_iso(),
+    }
+}
