@@ -1,16 +1,28 @@
 #!/usr/bin/env python3
-"""Measures how late alarms are raised and cleared, for silence and for values, and what rules on values cost ingest."""
+"""Measures the delays of alarms and of the fleet's table, and what both cost ingest."""
 
+import argparse
 import json
+import os
+import signal
+import subprocess
+import sys
 import time
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, contextmanager
 from datetime import datetime
+from functools import partial
 from http import HTTPStatus
-from http.client import HTTPSConnection
+from pathlib import Path
 from statistics import median
+from threading import Event
+from typing import Any, NamedTuple
+from urllib.parse import urlencode
 
-from dev_hub import KEY, KEYS, DevHub, load, new_hub, parse_arguments, print_head, print_row, token
+from dev_hub import KEYS, DevHub, load, new_hub, print_head, print_row
 from node_counters import metrics
+from side_by_side.processes import cpu_seconds
 
 SILENT_FOR = 10
 TIMEOUT = 600
@@ -29,9 +41,89 @@ VALUE_RULES = [
     {"raiseWhen": "$body.status = 'fault' AND $body.temperature > 36"},
     {"raiseWhen": "abs($body.temperature - 22) > 20 OR $body.humidity > 99"},
 ]
-HOT = '{"temperature": 39}'
-STEADY_RATE = 10_000
+HOT = {"temperature": 39}
+COLUMNS = ["temperature", "humidity", "pressure", "co2", "battery", "rssi", "status", "site", "firmware", "seq"]
 MESSAGES = "roost_mqtt_messages_total"
+EVALUATED = "roost_alarm_messages_total"
+WARM_UP = 1
+# The control stops the nodes for this share of each period, which is too short for an election.
+PAUSED_SHARE, PAUSE_PERIOD = 0.2, 0.25
+CONTROL_TOLERANCE = 0.1
+CONTROL = f"control: nodes stopped {PAUSED_SHARE:.0%} of the time"
+NEITHER, RULES, BOTH = "neither rules nor table", "ten rules", "ten rules, and ten columns each second"
+IDLE_CORES = 0.3
+
+
+class Ingest(NamedTuple):
+    per_second: float
+    cpu_micros: float
+
+
+class Client:
+    """One connection of the owner, so that no measurement includes a handshake."""
+
+    def __init__(self, hub: DevHub) -> None:
+        self.connection, self.headers = hub.connect(), {"Authorization": hub.owner_token}
+
+    def close(self) -> None:
+        self.connection.close()
+
+    def call(self, method: str, path: str, body: object = None) -> Any:
+        self.connection.request(method, path, None if body is None else json.dumps(body), self.headers)
+        response = self.connection.getresponse()
+        content = response.read()
+        if response.status >= HTTPStatus.MULTIPLE_CHOICES:
+            raise SystemExit(f"{method} {path}: {response.status} {content.decode()}")
+        return json.loads(content or "null")
+
+    def send(self, device: str, body: object) -> None:
+        self.call("POST", f"/devices/{device}/messages/events", body)
+
+    def page(self, column: str = "temperature", **more: str) -> Any:
+        """Returns a complete page of the fleet's table, with the highest values of `column` first."""
+        query = urlencode({"field": COLUMNS, "sort": f"values.{column}", "descending": "true", **more}, doseq=True)
+        path = f"/fleet/values?{query}"
+        return until("a complete page", lambda: (page := self.call("GET", path))["complete"] and page)
+
+    def raise_alarm(self, device: str) -> None:
+        self.send(device, HOT)
+        until(f"an alarm of {device}", lambda: self.call("GET", f"/alarms?device={device}")["alarms"])
+
+    def move_to_top(self, device: str) -> None:
+        self.send(device, {"pressure": time.time()})
+        until(f"the value of {device}", lambda: self.page("pressure")["devices"][0]["deviceId"] == device)
+
+
+def until(what: str, condition: Callable[[], Any], interval: float = 0.01) -> Any:
+    deadline = time.monotonic() + TIMEOUT
+    while not (result := condition()):
+        if time.monotonic() > deadline:
+            raise SystemExit(f"timed out waiting for {what}")
+        time.sleep(interval)
+    return result
+
+
+def milliseconds(action: Callable[..., object], *arguments: str) -> float:
+    began = time.monotonic()
+    action(*arguments)
+    return (time.monotonic() - began) * 1000
+
+
+@contextmanager
+def repeating(action: Callable[[], object], period: float) -> Iterator[None]:
+    stopped = Event()
+
+    def repeat() -> None:
+        while not stopped.wait(period - milliseconds(action) / 1000):
+            pass
+
+    with ThreadPoolExecutor(1) as pool:
+        running = pool.submit(repeat)
+        try:
+            yield
+        finally:
+            stopped.set()
+        running.result()
 
 
 def create_devices(hub: DevHub, count: int) -> None:
@@ -41,32 +133,18 @@ def create_devices(hub: DevHub, count: int) -> None:
     hub.roost("import", str(file))
 
 
-def post(hub: DevHub, connection: HTTPSConnection, device: str, body: str) -> None:
-    headers = {"Authorization": token(f"{hub.host}/devices/{device}", KEY)}
-    connection.request("POST", f"/devices/{device}/messages/events?api-version=2021-04-12", body, headers)
-    response = connection.getresponse()
-    response.read()
-    if response.status != HTTPStatus.NO_CONTENT:
-        raise SystemExit(f"a message is refused: {response.status}")
-
-
 def send(hub: DevHub, device: str) -> None:
-    connection = hub.connect()
-    post(hub, connection, device, "{}")
-    connection.close()
+    with closing(Client(hub)) as client:
+        client.send(device, {})
 
 
 def wait_for_alarms(hub: DevHub, count: int) -> None:
-    deadline = time.monotonic() + TIMEOUT
-    while (found := hub.call("GET", RULE)["openAlarms"]) != count:
-        if time.monotonic() > deadline:
-            raise SystemExit(f"{found} alarms are open instead of {count}")
-        time.sleep(0.1)
+    until(f"{count} open alarms", lambda: hub.call("GET", RULE)["openAlarms"] == count, 0.1)
 
 
-def devices(hub: DevHub, quick: bool) -> None:
+def devices(hub: DevHub, options: argparse.Namespace) -> None:
     print_head("silence, single devices", "seconds")
-    count = 20 if quick else 100
+    count = 20 if options.quick else 100
     create_devices(hub, count)
     for number in range(count):
         send(hub, f"d{number}")
@@ -83,9 +161,9 @@ def devices(hub: DevHub, quick: bool) -> None:
     print_row("an alarm cleared, after a message", f"{time.monotonic() - begin:.2f}")
 
 
-def fleet(hub: DevHub, quick: bool) -> None:
+def fleet(hub: DevHub, options: argparse.Namespace) -> None:
     print_head("silence, a fleet", "seconds")
-    count = 10_000 if quick else 100_000
+    count = options.devices
     create_devices(hub, count)
     deadline = time.monotonic() + SILENT_FOR
     hub.call("PUT", RULE, {"silentFor": f"{SILENT_FOR}s"})
@@ -93,101 +171,174 @@ def fleet(hub: DevHub, quick: bool) -> None:
     print_row(f"all of {count:,} alarms, after their deadline", f"{time.monotonic() - deadline:.2f}")
 
 
-def create_value_rules(hub: DevHub, count: int) -> None:
-    """Returns once the leaders have examined all `count` devices."""
-    for number, rule in enumerate(VALUE_RULES):
-        hub.call("PUT", f"{RULE}-{number}", rule)
-    deadline = time.monotonic() + TIMEOUT
-    while (matched := min(rule["matchedDevices"] for rule in hub.call("GET", "/alarms/rules"))) < count:
-        if time.monotonic() > deadline:
-            raise SystemExit(f"a rule matches {matched} devices instead of {count}")
-        time.sleep(0.1)
+def with_readings(hub: DevHub, count: int) -> DevHub:
+    """Restarts the hub with `count` devices, each of which has sent one reading."""
+    hub.roost("cluster", "status", "--wait")
+    hub.system.stop()
+    shape = [f"--data={hub.system.folder}", f"--devices={count}", f"--readings={count}", "--seconds=10"]
+    subprocess.run([str(hub.binaries / "roost-load"), "backfill", *shape], check=True, stdout=sys.stderr)
+    hub.system.resume()
+    hub = DevHub(hub.binaries, hub.system)
+    hub.roost("cluster", "status", "--wait")
+    return hub
 
 
-def delete_value_rules(hub: DevHub) -> None:
-    for number in range(len(VALUE_RULES)):
-        hub.roost("alarm", "rule", "delete", f"bench-{number}")
+def wait_until_idle(hub: DevHub, seconds: int = 5) -> None:
+    """Keeps the compactions and scans that one step has caused out of the next measurement."""
+    for _ in range(2 * seconds):
+        before = cpu_seconds(hub.system.pids())
+        time.sleep(0.5)
+        if cpu_seconds(hub.system.pids()) - before < IDLE_CORES / 2:
+            return
+    print(f"warning: the nodes are still busy after {seconds} s", file=sys.stderr)
 
 
-def alarm_delays(hub: DevHub, numbers: range) -> list[float]:
-    """For each device in turn, the milliseconds from sending a message until the API lists its alarm."""
-    connection = hub.connect()
-    delays = []
-    for number in numbers:
-        began = time.monotonic()
-        post(hub, connection, f"d{number}", HOT)
-        while True:
-            connection.request("GET", f"/alarms?device=d{number}", None, {"Authorization": hub.owner_token})
-            if json.load(connection.getresponse())["alarms"]:
-                break
-            if time.monotonic() > began + TIMEOUT:
-                raise SystemExit(f"d{number} has no alarm")
-            time.sleep(0.01)
-        delays.append((time.monotonic() - began) * 1000)
-    connection.close()
-    return delays
+def set_value_rules(hub: DevHub, are_wanted: bool, count: int) -> None:
+    """Creates or deletes the rules. Returns once the leaders have examined all `count` devices."""
+    stored = partial(hub.call, "GET", "/alarms/rules")
+    if not are_wanted:
+        for rule in stored():
+            hub.roost("alarm", "rule", "delete", rule["name"])
+    elif not stored():
+        # Each request waits for a trial of its rule.
+        with ThreadPoolExecutor(len(VALUE_RULES)) as pool:
+            list(pool.map(partial(hub.call, "PUT"), [f"{RULE}-{n}" for n in range(len(VALUE_RULES))], VALUE_RULES))
+
+        def is_ready(rule: Any) -> bool:
+            return bool(rule["matchedDevices"] >= count and rule["coverage"]["complete"])
+
+        until("the rules' coverage", lambda: all(map(is_ready, stored())), 0.5)
 
 
-def publish(hub: DevHub, seconds: int, *shape: str) -> float:
-    report = load(hub.binaries, "publish", "--json", *hub.target, "--seconds", str(seconds), *shape)
-    return float(report["acked_per_second"])
+def pause(pids: list[int]) -> None:
+    with ExitStack() as stack:
+        for pid in pids:
+            stack.callback(os.kill, pid, signal.SIGCONT)
+            os.kill(pid, signal.SIGSTOP)
+        time.sleep(PAUSED_SHARE * PAUSE_PERIOD)
 
 
-def delays_beside_steady_load(hub: DevHub, seconds: int, rate: int, numbers: range) -> list[float]:
-    delays = []
-    with ThreadPoolExecutor(1) as pool:
-        # The generator first connects, and then warms up with a second's messages.
-        warmed_up = metrics(hub)[MESSAGES] + rate
-        running = pool.submit(publish, hub, seconds, "--rate", str(rate), "-w", "16")
-        while metrics(hub)[MESSAGES] < warmed_up and not running.done():
-            time.sleep(0.1)
-        for number in numbers:
-            delays += alarm_delays(hub, range(number, number + 1))
-            if running.done():
-                break
-        running.result()
-    return delays
+def publish(hub: DevHub, seconds: int, *shape: str) -> dict[str, Any]:
+    times = [f"--seconds={seconds}", f"--warm-up={WARM_UP}"]
+    return load(hub.binaries, "publish", "--json", *hub.target, "--window=16", *times, *shape)
 
 
-def values(hub: DevHub, quick: bool) -> None:
-    count, rounds, seconds, rate = (1_000, 1, 2, 500) if quick else (100_000, 3, 4, STEADY_RATE)
-    create_devices(hub, count)
-    windows = ["1", "16"]
-    rates: dict[tuple[str, bool], list[float]] = {(window, on): [] for window in windows for on in (False, True)}
-    after_peak = []
-    for turn in range(rounds):
-        if turn:
-            delete_value_rules(hub)
-        for window in windows:
-            rates[window, False].append(publish(hub, seconds, "-w", window))
-        create_value_rules(hub, count)
-        for index, window in enumerate(windows):
-            rates[window, True].append(publish(hub, seconds, "-w", window))
-            # This alarm waits for whatever backlog the load has left in its partition.
-            number = turn * len(windows) + index
-            after_peak += alarm_delays(hub, range(number, number + 1))
-    title = f"{len(VALUE_RULES)} rules over {count:,} devices"
-    print_head(f"ingest, {title}", "msg/s without rules", "with them", "ratio")
-    for window in windows:
-        without, with_rules = (median(rates[window, on]) for on in (False, True))
-        print_row(f"50 × {window}", f"{without:,.0f}", f"{with_rules:,.0f}", f"{with_rules / without:.2f}")
-    step = count // (20 if quick else 50)
-    situations = {
-        "an idle hub": alarm_delays(hub, range(10, count, step)),
-        f"beside {rate:,} msg/s": delays_beside_steady_load(hub, 2 * seconds, rate, range(11, count, step)),
-        "right after the highest load": after_peak,
-    }
-    print_head(f"from a message to its alarm, {title}", "alarms", "p50 ms", "max ms")
+def measure_ingest(hub: DevHub, situation: str, seconds: int) -> Ingest:
+    """Rules run after the acknowledgement, so both figures include the backlog that the load leaves to them."""
+    pids = hub.system.pids()
+    wait_until_idle(hub)
+    with ExitStack() as stack:
+        evaluated = metrics(hub)[EVALUATED]
+        if situation == BOTH:
+            client = stack.enter_context(closing(Client(hub)))
+            client.page()
+            stack.callback(client.page)
+            stack.enter_context(repeating(client.page, 1))
+        elif situation == CONTROL:
+            stack.enter_context(repeating(partial(pause, pids), PAUSE_PERIOD))
+        cpu_before = cpu_seconds(pids)
+        report = publish(hub, seconds)
+        evaluated += report["acked_in_all"] if situation in (RULES, BOTH) else 0
+        catching_up = milliseconds(lambda: until("the rules", lambda: metrics(hub)[EVALUATED] >= evaluated, 0.05))
+    return Ingest(
+        report["acked_in_all"] / (WARM_UP + seconds + catching_up / 1000),
+        (cpu_seconds(pids) - cpu_before) / report["acked_in_all"] * 1e6,
+    )
+
+
+def print_ingest(runs: dict[str, list[Ingest]], count: int) -> None:
+    def ratios(situation: str, figure: int) -> list[float]:
+        return [run[figure] / base[figure] for run, base in zip(runs[situation], runs[NEITHER], strict=True)]
+
+    print_head(f"ingest, {count:,} devices", "msg/s", "ratio (range)", "CPU µs for a message", "ratio (range)")
+    for situation, own in runs.items():
+        cells = []
+        for figure, digits in enumerate([0, 1]):
+            found = ratios(situation, figure)
+            cells.append(f"{median(run[figure] for run in own):,.{digits}f}")
+            cells.append(f"{median(found):.2f} ({min(found):.2f} to {max(found):.2f})")
+        print_row(situation, *cells)
+    if abs(median(ratios(CONTROL, 0)) - (1 - PAUSED_SHARE)) > CONTROL_TOLERANCE:
+        print(f"\n**These ratios are unreliable:** the control's rate should be {1 - PAUSED_SHARE:.2f}.")
+
+
+def print_delays(title: str, situations: dict[str, list[float]]) -> None:
+    print_head(title, "samples", "p50 ms", "max ms")
     for name, delays in situations.items():
         print_row(name, str(len(delays)), f"{median(delays):.0f}", f"{max(delays):.0f}")
 
 
+def measure_pages(hub: DevHub, count: int) -> None:
+    with closing(Client(hub)) as client:
+        delays = {"the first, after a start": [milliseconds(client.page)]}
+        # Devices without a value come last in both directions, so the check uses another order.
+        sample = client.page(sort="deviceId")
+        if sample["total"] != count or any(len(row["values"]) != len(COLUMNS) for row in sample["devices"]):
+            raise SystemExit("the table lacks devices or values")
+        delays["sorted by another column"] = [milliseconds(client.page, column) for column in COLUMNS]
+        cursors = {column: client.page(column, max="10")["cursor"] for column in COLUMNS[:5]}
+        delays["after a cursor"] = [milliseconds(partial(client.page, it, cursor=cursors[it])) for it in cursors]
+    print_delays(f"a sorted page of {count:,} devices", delays)
+
+
+def measure_delays(hub: DevHub, options: argparse.Namespace) -> None:
+    delays: dict[str, list[float]] = {}
+    names = (f"sensor-{number:07}" for number in range(options.devices))
+    with closing(Client(hub)) as client, ThreadPoolExecutor(1) as pool:
+
+        def sample(situation: str, is_over: Callable[[], bool]) -> None:
+            for _, device in zip(range(20), names, strict=False):
+                for what, action in [("its alarm", client.raise_alarm), ("its value in the table", client.move_to_top)]:
+                    delays.setdefault(f"{what}, {situation}", []).append(milliseconds(action, device))
+                if is_over():
+                    break
+
+        sample("in an idle hub", lambda: False)
+        warmed_up = metrics(hub)[MESSAGES] + WARM_UP * options.rate
+        running = pool.submit(publish, hub, 2 * options.seconds, f"--rate={options.rate}")
+        until("the load", lambda: metrics(hub)[MESSAGES] >= warmed_up or running.done(), 0.1)
+        sample(f"beside {options.rate:,} msg/s", running.done)
+        running.result()
+    print_delays(f"from a message, with {options.devices:,} devices, to", dict(sorted(delays.items())))
+
+
+def values(hub: DevHub, options: argparse.Namespace) -> None:
+    hub = with_readings(hub, options.devices)
+    wait_until_idle(hub, 30)
+    measure_pages(hub, options.devices)
+    # The first load creates its devices and fills the caches.
+    publish(hub, options.seconds)
+    runs: dict[str, list[Ingest]] = {situation: [] for situation in (CONTROL, NEITHER, RULES, BOTH)}
+    for turn in range(options.rounds):
+        # Reversing every other round cancels a steady drift.
+        for situation in reversed(runs) if turn % 2 else runs:
+            set_value_rules(hub, situation in (RULES, BOTH), options.devices)
+            runs[situation].append(measure_ingest(hub, situation, options.seconds))
+            print(f"round {turn + 1}, {situation}: {runs[situation][-1].per_second:,.0f} msg/s", file=sys.stderr)
+        if turn == 0:
+            measure_delays(hub, options)
+    print_ingest(runs, options.devices)
+
+
 def main() -> None:
     parts = {"devices": devices, "fleet": fleet, "values": values}
-    binaries, chosen, quick = parse_arguments(__doc__, list(parts))
-    for part in chosen:
-        with new_hub(binaries) as hub:
-            parts[part](hub, quick)
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binaries", type=Path, help="folder with roost and roost-load")
+    parser.add_argument("--part", choices=list(parts), help="this part instead of all")
+    parser.add_argument("--quick", action="store_true", help="smaller and shorter")
+    parser.add_argument("--nodes", type=int, choices=[1, 3], default=3)
+    parser.add_argument("--devices", type=int, default=100_000, help="size of the fleet")
+    parser.add_argument("--rounds", type=int, default=6, help="rounds of ingest; best an even number")
+    parser.add_argument("--seconds", type=int, default=5, help="length of each load")
+    parser.add_argument("--rate", type=int, default=10_000, help="messages per second beside the delays")
+    if parser.parse_args().quick:
+        parser.set_defaults(devices=1_000, rounds=2, seconds=1, rate=500)
+    options = parser.parse_args()
+    if options.devices < 100 or min(options.rounds, options.seconds, options.rate) < 1:
+        parser.error("--devices must be at least 100, and the other numbers at least 1")
+    for part in [options.part] if options.part else parts:
+        with new_hub(options.binaries, options.nodes) as hub:
+            parts[part](hub, options)
 
 
 if __name__ == "__main__":

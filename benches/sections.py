@@ -69,7 +69,7 @@ SECTIONS = [
     Section("million", "a million devices", 4, script("fleet_scenarios.py", "--part million"), "--quick"),
     Section("scenarios", "a fleet in failures", 7, script("fleet_scenarios.py", "--part scenarios"), "--quick"),
     Section("history", "a device's history", 3, script("history.py"), "--quick"),
-    Section("alarms", "alarms", 2.5, script("alarms.py"), "--quick"),
+    Section("alarms", "alarms and the fleet's values", 8, script("alarms.py"), "--quick"),
     Section("tokens", "tokens and the IP filter", 1, script("tokens.py"), "--quick"),
     Section("archive", "continuous backup", 3, script("archive.py"), "--quick"),
     Section("standby", "a standby site", 3.5, script("standby.py"), "--quick"),
