@@ -225,6 +225,32 @@ def mistakes_are_refused(site, server):
     assert server.alerts() == []
 
 
+def sensors_and_mutes(site, server, others):
+    def report(probe):
+        site.hub.call("POST", "/devices/brief/messages/events", {"probe": probe, "level": 9})
+
+    def sensors():
+        return {alert["labels"]["sensor"]: alert for alert in server.alerts() if "sensor" in alert["labels"]}
+
+    print("each sensor has its own alert, and a muted one fires when its mute ends")
+    site.run("route", "create", "tanks", "--endpoint", "on-call", "--condition", "$body.rule = 'full'")
+    site.run("alarm", "rule", "create", "full", "--when", "$body.level > 8", "--per", "$body.probe")
+    mute = site.hub.call("POST", "/alarms/mutes", {"rule": "full", "sensor": "a", "duration": "1h"})
+    report("a")
+    report("b")
+    assert list(until("the alert of the later message", sensors, ROUND_TIMEOUT)) == ["b"]
+    site.run("alarm", "note", "brief", "--rule", "full", "--sensor", "a", "--note", "<b>draining</b>")
+    site.run("alarm", "unmute", str(mute["id"]))
+    server.await_firing(*others, "full brief", "full brief")
+    assert sensors()["a"]["annotations"]["note"] == "<b>draining</b>", sensors()
+
+    print("clearing one sensor resolves only its alert, and a mute resolves none")
+    site.run("alarm", "mute", "brief", "--for", "1h")
+    site.run("alarm", "clear", "brief", "--rule", "full", "--sensor", "b")
+    server.await_firing(*others, "full brief")
+    assert list(sensors()) == ["a"], sensors()
+
+
 def outage(site):
     server = site.start(Alertmanager)
     for device in ["early", "ends", "brief", "late"]:
@@ -272,6 +298,8 @@ def outage(site):
     site.run("endpoint", "replay", "on-call", "--from", "earliest")
     site.await_delivery()
     server.await_firing(*expected)
+
+    sensors_and_mutes(site, server, expected)
 
     site.run("endpoint", "test", "on-call", "--send")
     site.smtp.await_mail("FIRING", "RoostEndpointTest")
