@@ -23,6 +23,7 @@ mod enrollment;
 mod events;
 mod export;
 mod files;
+mod fleet;
 mod help;
 mod hub;
 mod identity;
@@ -118,6 +119,7 @@ enum Command {
     Registration(registration::RegistrationArgs),
     MonitorEvents(monitor_events::MonitorEventsArgs),
     Telemetry(telemetry::TelemetryArgs),
+    Fleet(fleet::FleetArgs),
     Events(events::EventsArgs),
     ConsumerGroup(consumer_group::ConsumerGroupArgs),
     Lag(lag::LagArgs),
@@ -127,7 +129,7 @@ enum Command {
     Query(query::QueryArgs),
     Job(job::JobArgs),
     Configuration(configuration::ConfigurationArgs),
-    Alarm(alarm::AlarmArgs),
+    Alarm(Box<alarm::AlarmArgs>),
     Tunnel(tunnel::TunnelArgs),
     Agent(agent::AgentArgs),
     Route(route::RouteArgs),
@@ -196,6 +198,7 @@ impl Cli {
             Command::Registration(args) => block_on(args.execute()),
             Command::MonitorEvents(args) => block_on(args.execute()),
             Command::Telemetry(args) => block_on(args.execute()),
+            Command::Fleet(args) => block_on(args.execute()),
             Command::Events(args) => block_on(args.execute()),
             Command::ConsumerGroup(args) => block_on(args.execute()),
             Command::Lag(args) => block_on(args.execute()),

@@ -48,7 +48,7 @@ pub(crate) use hubs::hub_table;
 pub(crate) use login::Login;
 pub(crate) use message::Draft as MessageDraft;
 pub(crate) use provider::{Provider, Tokens};
-pub(crate) use provisioning::enrollments_path;
+pub(crate) use provisioning::{EnrollmentDocument, bulk_operation, enrollments_path};
 pub(crate) use received::Received;
 pub(crate) use resolver::failover_client;
 pub(crate) use routing::{endpoint_named, position_of, remove_endpoint, route_position};

@@ -31,7 +31,7 @@ use crate::service::{ServiceClient, ServiceError, Target, load_tls_config};
 use device::SimulatedDevice;
 use stats::Stats;
 
-pub(crate) use cold_room::ColdRoom;
+pub(crate) use cold_room::{ColdRoom, Probe};
 pub(crate) use stats::Summary;
 
 /// How long to wait for the last acknowledgements, including any reconnects.

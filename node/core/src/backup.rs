@@ -35,5 +35,5 @@ pub use repartition::check_partition_count;
 pub use repartition::repartition;
 pub use restoring::{adjust, expiry_warnings};
 #[doc(hidden)]
-pub use restoring::{check_name_is_no_address, issuing_authorities, shared_key_warning};
+pub use restoring::{check_name_is_no_address, shared_key_warning, unencrypted_key_warning};
 pub use roost_files::Extract;

@@ -1,17 +1,23 @@
 //! `roost alarm …`
 
+mod action;
+mod coverage;
+mod mute;
+mod options;
 mod rule;
 mod tables;
 
 use clap::{Args, Subcommand};
-use roost::output::{Paint, one_line, out, outln, pretty_json};
-use roost_admin::alarm::Alarm;
-use roost_model::{DeviceId, Timestamp};
+use reqwest::StatusCode;
+use roost::output::{out, outln, pretty_json};
+use roost_model::Timestamp;
 
-use super::input;
+use super::confirm::Confirm;
 use crate::service::{ServiceClient, TargetArgs};
-use crate::style;
 use crate::time::time;
+use action::ActionArgs;
+use coverage::CoverageArgs;
+use mute::MuteCommand;
 use rule::RuleCommand;
 
 const EXAMPLES: &str = "\
@@ -19,9 +25,15 @@ Examples:
   roost alarm rule create too-warm --when '$body.temperature > 8' --for 5m --dry-run
   roost alarm rule create too-warm --when '$body.temperature > 8' --for 5m
   roost alarm rule create meters --silent-for 15m --where \"tags.kind = 'meter'\"
+  roost alarm rule create leak --when '$body.wet = true' --per '$body.sensor'
+  roost alarm rule create probes --silent-for 15m --field '$body.temperature'
   roost alarm rule update meters --silent-for 20m
+  roost alarm unjudged too-warm
   roost alarm list
   roost alarm ack cold-room-07 --rule too-warm
+  roost alarm ack --all --note 'Power cut'
+  roost alarm clear gateway-1 --rule leak --sensor cellar
+  roost alarm mute cold-room-07 --for 1h --note Defrosting
   roost alarm history --since 1d
 
 A route with the source DeviceAlarmEvents delivers an event when an alarm is raised or cleared.";
@@ -38,12 +50,27 @@ pub(super) struct AlarmArgs {
 enum AlarmCommand {
     /// Create, change, list and delete the rules that raise alarms
     #[command(subcommand)]
-    Rule(RuleCommand),
-    /// List the open alarms
-    List(ListArgs),
-    /// Record that you have seen an open alarm; it stays open
+    Rule(Box<RuleCommand>),
+    /// List the devices that a rule cannot judge, with the causes
+    Unjudged(CoverageArgs),
+    /// Raise alarms for the devices whose last message is older than a rule, and meets its condition
+    Raise(CoverageArgs),
+    /// List the open alarms, the most urgent first
+    List(OpenArgs),
+    /// Record that you have seen open alarms; they stay open
     #[command(visible_alias = "acknowledge")]
-    Ack(AckArgs),
+    Ack(ActionArgs),
+    /// Clear open alarms; later messages can raise them again
+    Clear {
+        #[command(flatten)]
+        args: ActionArgs,
+        #[command(flatten)]
+        confirm: Confirm,
+    },
+    /// Add the text of --note to open alarms
+    Note(ActionArgs),
+    #[command(flatten)]
+    Muting(MuteCommand),
     /// List cleared alarms, the most recently cleared first
     History(HistoryArgs),
 }
@@ -64,18 +91,15 @@ struct ListArgs {
 }
 
 #[derive(Debug, Args)]
-struct AckArgs {
-    /// The device that has the alarm
-    #[arg(value_parser = input::device_id)]
-    device: DeviceId,
-    /// The rule that raised it
-    #[arg(long, value_name = "NAME")]
-    rule: String,
-    /// Print the alarm as JSON
+struct OpenArgs {
+    /// Only the alarms that nobody has acknowledged
     #[arg(long)]
-    json: bool,
+    unacknowledged: bool,
+    /// Only the alarms with this severity
+    #[arg(long, value_parser = ["warning", "critical"])]
+    severity: Option<String>,
     #[command(flatten)]
-    target: TargetArgs,
+    list: ListArgs,
 }
 
 #[derive(Debug, Args)]
@@ -99,48 +123,54 @@ impl AlarmArgs {
         match self.command {
             AlarmCommand::Rule(command) => command.execute().await,
             AlarmCommand::List(args) => args.execute().await,
-            AlarmCommand::Ack(args) => args.execute().await,
+            AlarmCommand::Unjudged(args) => args.list_unjudged().await,
+            AlarmCommand::Raise(args) => args.raise().await,
+            AlarmCommand::Ack(args) => args.acknowledge().await,
+            AlarmCommand::Clear { args, confirm } => args.clear(confirm).await,
+            AlarmCommand::Note(args) => args.add_note().await,
+            AlarmCommand::Muting(command) => command.execute().await,
             AlarmCommand::History(args) => args.execute().await,
         }
     }
 }
 
 impl ListArgs {
-    async fn execute(self) -> anyhow::Result<()> {
-        let client = ServiceClient::new(&self.target.resolve()?)?;
-        let filter = self.filter();
-        let mut alarms = client.alarms(&["alarms"], &filter, usize::MAX).await?;
-        alarms.sort_by(|a, b| a.device_id.cmp(&b.device_id));
-        if self.json {
-            outln!("{}", pretty_json(&alarms)?);
-        } else {
-            out!("{}", tables::open_alarms(&alarms));
-        }
-        Ok(())
-    }
-
     fn filter(&self) -> Vec<(&str, &str)> {
         let parameters = [("rule", &self.rule), ("device", &self.device)].into_iter();
         Vec::from_iter(parameters.filter_map(|(name, value)| Some((name, value.as_deref()?))))
     }
 }
 
-impl AckArgs {
+impl OpenArgs {
     async fn execute(self) -> anyhow::Result<()> {
-        let client = ServiceClient::new(&self.target.resolve()?)?;
-        let alarm: Alarm = client.acknowledge_alarm(&self.device, &self.rule).await?;
-        if self.json {
-            outln!("{}", pretty_json(&alarm)?);
-            return Ok(());
+        let client = ServiceClient::new(&self.list.target.resolve()?)?;
+        let severity = self.severity.as_deref();
+        let mut filter = self.list.filter();
+        filter.extend([("order", "urgency"), ("latest", "true")]);
+        filter.extend(self.unacknowledged.then_some(("acknowledged", "false")));
+        filter.extend(severity.map(|name| ("severity", name)));
+        let sorted = client.alarms(&["alarms"], &filter, usize::MAX).await;
+        let status = sorted
+            .as_ref()
+            .err()
+            .and_then(|error| Some(error.refusal()?.status));
+        // A hub refuses these parameters until its upgrade to 0.6 is finished.
+        let alarms = if matches!(status, Some(StatusCode::BAD_REQUEST | StatusCode::CONFLICT)) {
+            let mut alarms = client
+                .alarms(&["alarms"], &self.list.filter(), usize::MAX)
+                .await?;
+            alarms.retain(|alarm| !self.unacknowledged || alarm.acknowledged_by.is_none());
+            alarms.retain(|alarm| severity.is_none_or(|name| name == alarm.severity.name()));
+            alarms.sort_by(|a, b| a.device_id.cmp(&b.device_id));
+            alarms
+        } else {
+            sorted?
+        };
+        if self.list.json {
+            outln!("{}", pretty_json(&alarms)?);
+        } else {
+            out!("{}", tables::open_alarms(&alarms));
         }
-        outln!(
-            "{} {} of {}, by {} at {}",
-            Paint::stdout().good("acknowledged"),
-            alarm.rule,
-            alarm.device_id,
-            one_line(&alarm.acknowledged_by.unwrap_or_default()),
-            style::time(alarm.acknowledged_time.unwrap_or_default())
-        );
         Ok(())
     }
 }

@@ -181,6 +181,11 @@ impl BackupArgs {
         if let Some(warning) = backup.staleness_warning() {
             warn(&warning);
         }
+        if self.encrypt_to.is_empty()
+            && let Some(warning) = backup::unencrypted_key_warning(&backup.hub)
+        {
+            warn(&warning);
+        }
         let (_, missing_files) = backup.count_files();
         ensure!(
             self.no_files || missing_files == 0,

@@ -1,5 +1,6 @@
 //! `roost ca …`
 
+mod issuance;
 mod verify;
 
 use std::path::{Path, PathBuf};
@@ -11,6 +12,7 @@ use roost::output::{Paint, Table, out, outln, pretty_json};
 use roost_admin::CertificateAuthority;
 
 use super::confirm::Confirm;
+use super::input::warn;
 use crate::service::{Received, ServiceClient, TargetArgs};
 use crate::style;
 
@@ -25,7 +27,17 @@ Examples:
 A CA whose key is elsewhere:
   roost ca verify factory                          prints a code
   roost ca verify factory --proof proof.pem        a certificate for that code, signed there
-  roost ca crl factory crl.pem                     its revocation list";
+  roost ca crl factory crl.pem                     its revocation list
+
+A CA with which the hub issues and renews certificates:
+  roost ca create fleet --lifetime 90d
+  roost enrollment create line-1 --group --issuing-ca fleet
+  roost ca issued fleet --expiring 14d
+
+The same below your own root:
+  roost ca create fleet --external
+  roost ca show fleet --csr                        the request for your root to sign
+  roost ca activate fleet chain.pem";
 
 /// Manage the CAs that issue device certificates
 #[derive(Debug, Args)]
@@ -41,6 +53,8 @@ enum CaCommand {
     Add(AddArgs),
     Verify(verify::VerifyArgs),
     Crl(CrlArgs),
+    #[command(flatten)]
+    Issuance(issuance::IssuanceCommand),
     Delete(DeleteArgs),
 }
 
@@ -101,6 +115,7 @@ impl CaArgs {
         match self.command {
             CaCommand::List(args) => args.execute().await,
             CaCommand::Verify(args) => args.execute().await,
+            CaCommand::Issuance(command) => command.execute().await,
             CaCommand::Add(args) => {
                 let path = ["admin", "certificates", &args.name];
                 upload(&args.target, Method::PUT, &path, &args.certificate).await?;
@@ -124,6 +139,11 @@ impl CaArgs {
             }
             CaCommand::Delete(args) => {
                 let client = ServiceClient::new(&args.target.resolve()?)?;
+                if args.confirm.is_interactive()
+                    && let Err(error) = issuance::warn_of_dependents(&client, &args.name).await
+                {
+                    warn(&format!("cannot tell what depends on the CA: {error:#}"));
+                }
                 args.confirm.ask_to_delete(&client, "CA", &[&args.name])?;
                 client
                     .delete(&["admin", "certificates", &args.name])

@@ -19,7 +19,7 @@ use devices::DeviceFile;
 const EXAMPLES: &str = "\
 Examples:
   roost dev                        three nodes on 127.0.0.1, 127.0.0.2 and 127.0.0.3
-  roost dev --demo                 with a simulated fleet, a route, a rollout and an alarm
+  roost dev --demo                 with a simulated fleet, a route, a rollout and alarms
   roost dev --nodes 1              one node: quicker, nothing is replicated
   roost dev --fresh                delete what an earlier run left and start over
   roost dev --plaintext            also MQTT without TLS, at port 1883

@@ -7,6 +7,7 @@ mod delete;
 mod list;
 mod login;
 mod regenerate_key;
+mod revoke_certificates;
 pub(super) mod show;
 mod status;
 mod subscriptions;
@@ -27,6 +28,7 @@ Examples:
   roost device show thermostat-1 --json
   roost device connection-string thermostat-1
   roost device regenerate-key thermostat-1 --key secondary
+  roost device revoke-certificates thermostat-1
   roost device disable thermostat-1 --reason stolen
   roost device enable thermostat-1
   roost device update thermostat-1 --parent gateway-1
@@ -53,6 +55,7 @@ enum DeviceCommand {
     Enable(status::StatusArgs),
     ConnectionString(connection_string::ConnectionStringArgs),
     RegenerateKey(regenerate_key::RegenerateKeyArgs),
+    RevokeCertificates(revoke_certificates::RevokeCertificatesArgs),
     SetProfile(login::SetProfileArgs),
     Password(login::PasswordArgs),
     Subscriptions(subscriptions::SubscriptionsArgs),
@@ -70,6 +73,7 @@ impl DeviceArgs {
             DeviceCommand::Enable(args) => args.execute("enabled").await,
             DeviceCommand::ConnectionString(args) => args.execute().await,
             DeviceCommand::RegenerateKey(args) => args.execute().await,
+            DeviceCommand::RevokeCertificates(args) => args.execute().await,
             DeviceCommand::SetProfile(args) => args.execute().await,
             DeviceCommand::Password(args) => args.execute().await,
             DeviceCommand::Subscriptions(args) => args.execute().await,

@@ -10,14 +10,14 @@ use clap::{Args, Subcommand};
 use reqwest::Method;
 use roost::files;
 use roost::output::{Paint, Table, out, outln, pretty_json};
-use roost_admin::provisioning::{Attestation, Enrollment};
+use roost_admin::provisioning::Attestation;
 use roost_model::text::tidy;
 use roost_model::{ErrorCode, SymmetricKey, exponential_backoff};
 use serde_json::json;
 
 use super::confirm::Confirm;
 use super::provisioning::CommonArgs;
-use crate::service::{ServiceClient, ServiceError, enrollments_path};
+use crate::service::{EnrollmentDocument, ServiceClient, ServiceError, enrollments_path};
 use crate::style;
 use crate::transfer::{export_enrollments, import_enrollments};
 
@@ -28,6 +28,7 @@ Examples:
   roost enrollment create line-1 --group --twin '{\"tags\":{\"line\":1}}'
   roost enrollment derive-key line-1 pump-9               the key that the factory puts on pump-9
   roost enrollment create line-2 --group --ca factory     all devices with a certificate of this CA
+  roost enrollment create line-3 --group --issuing-ca fleet
   roost enrollment disable line-1                         blocks registrations; devices stay connected
   roost enrollment export enrollments.jsonl
   roost enrollment import enrollments.jsonl
@@ -160,7 +161,7 @@ impl EnrollmentArgs {
 impl EnrollmentRef {
     /// Looks up the individual enrollment with this id, or else the group. Also returns the client and the first
     /// segment of the enrollment's API path.
-    async fn find(&self) -> anyhow::Result<(ServiceClient, &'static str, Enrollment)> {
+    async fn find(&self) -> anyhow::Result<(ServiceClient, &'static str, EnrollmentDocument)> {
         let client = self.common.connect()?;
         let kinds: &[bool] = if self.group { &[true] } else { &[false, true] };
         for is_group in kinds {
@@ -180,11 +181,11 @@ impl EnrollmentRef {
     }
 
     async fn show(&self, with_keys: bool) -> anyhow::Result<()> {
-        let (client, path, mut enrollment) = self.find().await?;
+        let (client, path, mut document) = self.find().await?;
         if with_keys {
-            enrollment.attestation = Some(attestation(&client, path, &self.id).await?);
+            document.enrollment.attestation = Some(attestation(&client, path, &self.id).await?);
         }
-        outln!("{}", style::document(&enrollment, self.common.json)?);
+        outln!("{}", style::document(&document, self.common.json)?);
         Ok(())
     }
 
@@ -222,9 +223,9 @@ impl EnrollmentRef {
             tokio::time::sleep(exponential_backoff(MIN_BACKOFF, MAX_BACKOFF, failures)).await;
             lookup = self.find().await;
         }
-        let (client, path, mut enrollment) = lookup?;
+        let (client, path, EnrollmentDocument { mut enrollment, .. }) = lookup?;
         enrollment.provisioning_status = Some(status.to_owned());
-        // The hub keeps the stored attestation if the request has none.
+        // The hub keeps the stored attestation and issuing CA if the request has none.
         enrollment.attestation = None;
         let etag = enrollment.etag.as_deref();
         client
@@ -289,7 +290,7 @@ async fn derive_key(
 
 async fn list(only_groups: bool, common: &CommonArgs) -> anyhow::Result<()> {
     let client = common.connect()?;
-    let mut enrollments: Vec<Enrollment> = Vec::new();
+    let mut enrollments: Vec<EnrollmentDocument> = Vec::new();
     let mut add = |enrollment| {
         enrollments.push(enrollment);
         Ok(())
@@ -298,7 +299,11 @@ async fn list(only_groups: bool, common: &CommonArgs) -> anyhow::Result<()> {
     if !only_groups {
         client.for_each_enrollment(false, false, add).await?;
     }
-    enrollments.sort_by(|a, b| a.registration_id.cmp(&b.registration_id));
+    enrollments.sort_by(|a, b| {
+        a.enrollment
+            .registration_id
+            .cmp(&b.enrollment.registration_id)
+    });
     if common.json {
         outln!("{}", pretty_json(&enrollments)?);
         return Ok(());
@@ -311,7 +316,7 @@ async fn list(only_groups: bool, common: &CommonArgs) -> anyhow::Result<()> {
         "allocation",
         "registration",
     ]);
-    for entry in enrollments {
+    for entry in enrollments.into_iter().map(|document| document.enrollment) {
         let kind = if entry.enrollment_group_id.is_some() {
             "group"
         } else {

@@ -16,6 +16,7 @@ const GROUPS: &[(&str, &[&str])] = &[
         &[
             "monitor-events",
             "telemetry",
+            "fleet",
             "alarm",
             "files",
             "consumer-group",

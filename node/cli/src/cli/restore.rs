@@ -17,11 +17,14 @@ mod upload;
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 
 use anyhow::{Context, ensure};
 use clap::{ArgGroup, Args};
 use roost::archive::RestorePlan;
-use roost::backup::{Backup, InputArgs, adjust, check_partition_count, is_backup, repartition};
+use roost::backup::{
+    Backup, InputArgs, adjust, check_partition_count, is_backup, repartition, shared_key_warning,
+};
 use roost::daemon::config::NodeConfig;
 use roost::files::{self, Target};
 use roost::output::outln;
@@ -354,7 +357,11 @@ impl RestoreArgs {
                 temporary.iter().try_for_each(TempFolder::remove)?;
                 // Archives of release 0.4 do not record that their hub had a slot.
                 let is_archived = self.point.has_time() && self.further.is_empty();
+                let warned = Once::new();
                 let prepare = |hub: &mut HubRecord| {
+                    if let Some(warning) = shared_key_warning(hub, &options) {
+                        warned.call_once(|| warn(&warning));
+                    }
                     adjust(hub, &options);
                     if is_archived {
                         hub.expect_slot();

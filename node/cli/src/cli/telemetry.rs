@@ -1,6 +1,6 @@
 //! `roost telemetry`
 
-mod csv;
+pub(super) mod csv;
 mod series;
 
 use std::time::Duration;

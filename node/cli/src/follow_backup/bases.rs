@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::Context;
 use indicatif::HumanBytes;
 use roost::archive::{ArchiveRetention, CheckedBases};
+use roost::backup::unencrypted_key_warning;
 use roost::output::reasons;
 use roost_model::Timestamp;
 use tokio::time::sleep;
@@ -142,6 +143,11 @@ async fn take_base(
         rate: session.options.rate,
     };
     let hub = hub_record(session.client).await?;
+    if session.options.recipients.is_empty()
+        && let Some(warning) = unencrypted_key_warning(&hub)
+    {
+        log(format!("warning: {warning}"));
+    }
     let writer = session.writer.sized_for(&hub).await?;
     let (output, mut ranges) = if stored.is_incremental {
         let (output, ranges) = writer.create_incremental_base(number, checked).await?;

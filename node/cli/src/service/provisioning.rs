@@ -1,13 +1,35 @@
 //! The provisioning service of a hub.
 
 use reqwest::Method;
+use roost_admin::issuance::EnrollmentIssuer;
 use roost_admin::provisioning::{Enrollment, ProvisioningReport};
-use serde_json::json;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use super::client::REQUEST_TIMEOUT;
 use super::{ServiceClient, ServiceError};
 
 const CONTINUATION: &str = "x-ms-continuation";
+
+/// An enrollment with the fields that name its issuing CA. The hub keeps those if a request has none of them.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct EnrollmentDocument {
+    #[serde(flatten)]
+    pub(crate) enrollment: Enrollment,
+    #[serde(flatten)]
+    pub(crate) issuer: EnrollmentIssuer,
+}
+
+/// Returns the body of a bulk operation.
+pub(crate) fn bulk_operation(
+    mode: &str,
+    is_group: bool,
+    documents: &[&EnrollmentDocument],
+) -> Value {
+    let mut operation = json!({"mode": mode});
+    operation[enrollments_path(is_group)] = json!(documents);
+    operation
+}
 
 /// Returns the first API path segment for enrollment groups, or for individual enrollments.
 pub(crate) fn enrollments_path(is_group: bool) -> &'static str {
@@ -38,7 +60,7 @@ impl ServiceClient {
         &self,
         is_group: bool,
         with_keys: bool,
-        mut visit: impl FnMut(Enrollment) -> anyhow::Result<()>,
+        mut visit: impl FnMut(EnrollmentDocument) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         let query = [("includeKeys", if with_keys { "true" } else { "false" })];
         let mut continuation = None::<String>;
@@ -52,7 +74,7 @@ impl ServiceClient {
             }
             let response = self.send(request.timeout(REQUEST_TIMEOUT)).await?;
             continuation = response.header(CONTINUATION).map(str::to_owned);
-            let page: Vec<Enrollment> = response.json().await?;
+            let page: Vec<EnrollmentDocument> = response.json().await?;
             page.into_iter().try_for_each(&mut visit)?;
             if continuation.is_none() {
                 return Ok(());

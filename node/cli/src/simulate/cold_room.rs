@@ -10,8 +10,6 @@ use serde_json::{Value, json};
 const GET_TWIN: &str = "$iothub/twin/GET/?$rid=1";
 const REPORT: &str = "$iothub/twin/PATCH/properties/reported/?$rid=2";
 const FACTORY_FIRMWARE: &str = "1.0";
-/// The default target temperature, in degrees Celsius.
-const DEFAULT_SETPOINT: f64 = 4.0;
 const COMPRESSOR_CYCLE_SECONDS: u64 = 240;
 const DOOR_OPEN_SECONDS: f64 = 20.0;
 /// How long a faulty compressor stands still, and how long it then works.
@@ -19,6 +17,21 @@ const OUTAGE_SECONDS: u64 = 300;
 /// How far the temperature rises without the compressor, in degrees Celsius.
 const OUTAGE_WARMING: f64 = 7.0;
 const MESSAGES_ON_BATTERY: u64 = 3;
+const MESSAGES_BEFORE_PROBE_STOPS: u64 = 5;
+/// The mean temperature of each freezer, in degrees Celsius.
+const FREEZERS: [f64; 4] = [-12.0, -6.0, -19.0, -22.0];
+
+/// The source of a controller's `temperature`.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Probe {
+    Working,
+    /// The field is missing after the first few messages.
+    Stopping,
+    /// The field has an error code instead of a number.
+    Broken,
+    /// The controller is a gateway, and each message has the reading of the next freezer.
+    Freezers,
+}
 
 /// Measures a room, follows the desired `setpoint` and `fw.version`, and answers the method `ping`.
 #[derive(Debug)]
@@ -30,6 +43,7 @@ pub(crate) struct ColdRoom {
     /// When its compressor first stops, if that is faulty.
     first_outage: Option<Timestamp>,
     setpoint: f64,
+    probe: Probe,
 }
 
 impl ColdRoom {
@@ -38,8 +52,13 @@ impl ColdRoom {
             number,
             is_on_battery,
             first_outage: None,
-            setpoint: DEFAULT_SETPOINT,
+            setpoint: default_setpoint(number),
+            probe: Probe::Working,
         }
+    }
+
+    pub(crate) fn with_probe(self, probe: Probe) -> Self {
+        Self { probe, ..self }
     }
 
     /// Makes the compressor stop at `start`, and from then on work only half of the time.
@@ -66,8 +85,30 @@ impl ColdRoom {
         !self.is_on_battery || message_number <= MESSAGES_ON_BATTERY
     }
 
+    /// Returns the body of a message. The first one has the number 1.
+    pub(super) fn message(&self, number: u64, now: Timestamp) -> Value {
+        let mut body = self.reading(now);
+        match self.probe {
+            Probe::Working => {}
+            Probe::Stopping => {
+                if number > MESSAGES_BEFORE_PROBE_STOPS
+                    && let Some(fields) = body.as_object_mut()
+                {
+                    fields.retain(|name, _| name != "temperature");
+                }
+            }
+            Probe::Broken => body["temperature"] = json!("ERR"),
+            Probe::Freezers => {
+                let index = (number - 1) as usize % FREEZERS.len();
+                let sensor = format!("freezer-{}", index + 1);
+                body = json!({"sensor": sensor, "temperature": measured(FREEZERS[index], 0.6)});
+            }
+        }
+        body
+    }
+
     /// Returns a reading. It depends on the time, so that the curves continue after a restart.
-    pub(super) fn reading(&self, now: Timestamp) -> Value {
+    fn reading(&self, now: Timestamp) -> Value {
         let seconds = now.as_secs() + 37 * self.number;
         let cycle =
             TAU * (seconds % COMPRESSOR_CYCLE_SECONDS) as f64 / COMPRESSOR_CYCLE_SECONDS as f64;
@@ -77,9 +118,6 @@ impl ColdRoom {
             since_opened / DOOR_OPEN_SECONDS
         } else {
             ((DOOR_OPEN_SECONDS - since_opened) / 45.0).exp()
-        };
-        let measured = |value: f64, noise: f64| {
-            ((value + noise * (rand::random::<f64>() - 0.5)) * 10.0).round() / 10.0
         };
         let (is_out, warming) = self.outage(now);
         let is_cooling = cycle.cos() < 0.0 && !is_out;
@@ -132,7 +170,7 @@ impl ColdRoom {
         let twin: Value = serde_json::from_slice(payload).ok()?;
         self.setpoint = twin["desired"]["setpoint"]
             .as_f64()
-            .unwrap_or(DEFAULT_SETPOINT);
+            .unwrap_or(default_setpoint(self.number));
         let version = ["desired", "reported"]
             .into_iter()
             .find_map(|section| twin[section]["fw"]["version"].as_str())
@@ -141,6 +179,16 @@ impl ColdRoom {
             json!({"setpoint": self.setpoint, "fw": {"version": version, "state": "running"}});
         Some((REPORT.to_owned(), report.to_string()))
     }
+}
+
+/// Returns the target temperature of a room without a desired one, from 1 to 4 degrees Celsius.
+fn default_setpoint(number: u64) -> f64 {
+    4.0 - 0.5 * (number % 7) as f64
+}
+
+/// Adds noise to a value, and rounds it to one decimal place.
+fn measured(value: f64, noise: f64) -> f64 {
+    ((value + noise * (rand::random::<f64>() - 0.5)) * 10.0).round() / 10.0
 }
 
 #[cfg(test)]

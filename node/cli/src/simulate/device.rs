@@ -237,7 +237,7 @@ impl SimulatedDevice {
     async fn send(&mut self, client: &Client, due: Instant) -> Result<(), ClientError> {
         let body = match &self.room {
             Some(room) => room
-                .reading(clock::after(Duration::ZERO))
+                .message(self.next_number, clock::after(Duration::ZERO))
                 .to_string()
                 .into_bytes(),
             None => message::body(

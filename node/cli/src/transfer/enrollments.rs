@@ -13,7 +13,7 @@ use roost::output::{JsonLines, one_line};
 use roost_admin::provisioning::Enrollment;
 
 use super::source::{Item, Piece, Source};
-use crate::service::ServiceClient;
+use crate::service::{EnrollmentDocument, ServiceClient};
 use batch::{BATCH_BYTES, BATCH_ITEMS, Batch, id_of};
 use merge::Given;
 
@@ -45,9 +45,9 @@ pub(crate) async fn export_enrollments(client: &ServiceClient, file: &Path) -> a
     let mut out = BufWriter::new(out);
     let mut count = 0;
     for is_group in [true, false] {
-        let write = |mut enrollment: Enrollment| {
-            enrollment.registration_state = None;
-            writeln!(out, "{}", serde_json::to_string(&enrollment)?).map_err(write_error)?;
+        let write = |mut document: EnrollmentDocument| {
+            document.enrollment.registration_state = None;
+            writeln!(out, "{}", serde_json::to_string(&document)?).map_err(write_error)?;
             count += 1;
             Ok(())
         };
@@ -127,7 +127,7 @@ pub(crate) async fn import_enrollments(
 fn read(item: &Item) -> anyhow::Result<(Given, usize)> {
     let text = item.document.as_ref().map_err(Clone::clone)?;
     let enrollment = roost_http::read_enrollment(text).map_err(anyhow::Error::msg)?;
-    Ok((Given::new(enrollment, text), text.len()))
+    Ok((Given::new(enrollment, text)?, text.len()))
 }
 
 fn lacks_keys(enrollment: &Enrollment) -> bool {

@@ -50,9 +50,17 @@ pub fn check_name_is_no_address(hub: &HubRecord, options: &RestoreOptions) -> an
 }
 
 /// Returns the names of the CAs whose private keys are in the record.
-pub fn issuing_authorities(hub: &HubRecord) -> Vec<&str> {
+fn issuing_authorities(hub: &HubRecord) -> Vec<&str> {
     let documents = hub.documents.of_kind(DocumentKind::Issuance);
     documents.map(|(name, _)| name).collect()
+}
+
+/// Returns the warning for an unencrypted backup of `hub`, if that has issuing CAs.
+pub fn unencrypted_key_warning(hub: &HubRecord) -> Option<String> {
+    let names = issuing_authorities(hub).join(", ");
+    (!names.is_empty()).then(|| {
+        format!("the backup has the private keys of issuing CAs ({names}), so whoever reads it can sign device certificates; use --encrypt-to")
+    })
 }
 
 /// Returns a warning if `options` make a copy of a hub that has issuing CAs. Call it before [`adjust`].

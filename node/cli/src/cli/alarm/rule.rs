@@ -1,13 +1,14 @@
 //! `roost alarm rule …`
 
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use clap::{ArgGroup, Args, Subcommand};
 use roost::output::{Paint, out, outln, pretty_json};
 use roost_admin::alarm::{AlarmRule, AlarmRuleRequest, AlarmSeverity};
 use roost_model::ErrorCode;
 use roost_model::query::{QueryText, Source};
 
-use super::tables;
+use super::options::{RuleOptions, remove_omitted};
+use super::{coverage, tables};
 use crate::cli::confirm::Confirm;
 use crate::cli::input;
 use crate::cli::job::print_fields;
@@ -18,7 +19,7 @@ use crate::style;
 pub(super) enum RuleCommand {
     /// Raise an alarm for each device whose messages meet a condition, or that sends none for some time
     Create(CreateArgs),
-    /// Change some fields of a rule, and keep the others; '' removes --for, --clear-when or --where
+    /// Change some fields of a rule, and keep the others; '' removes an optional one
     Update(UpdateArgs),
     /// List the rules, with their numbers of devices and open alarms
     List {
@@ -63,7 +64,8 @@ pub(super) struct CreateArgs {
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("changes").required(true).multiple(true)
-    .args(["when", "hold_for", "clear_when", "silent_for", "condition", "severity", "dry_run"])))]
+    .args(["when", "hold_for", "clear_when", "silent_for", "condition", "severity", "dry_run"])
+    .args(["field", "per", "time_from", "every_item", "clear_after", "keep_for", "raise_existing"])))]
 pub(super) struct UpdateArgs {
     #[command(flatten)]
     rule: RuleArgs,
@@ -94,6 +96,11 @@ struct RuleArgs {
     /// How urgent the alarms are; a new rule has warning by default
     #[arg(long, value_parser = ["warning", "critical"])]
     severity: Option<String>,
+    #[command(flatten)]
+    options: RuleOptions,
+    /// Also raise alarms for the devices whose last message already meets --when
+    #[arg(long, conflicts_with_all = ["dry_run", "silent_for"])]
+    raise_existing: bool,
     /// Save nothing; show the alarms that the last day's events would have raised
     #[arg(long)]
     dry_run: bool,
@@ -153,6 +160,9 @@ impl CreateArgs {
         } else {
             None
         };
+        if let Some(Ok((before, _))) = &before {
+            remove_omitted(&mut request, before);
+        }
         // The hub keeps an omitted severity, and hubs of earlier releases refuse the field.
         if let Some(Ok((before, _))) = &before
             && before.severity != AlarmSeverity::Warning
@@ -171,7 +181,8 @@ impl CreateArgs {
             _ => {}
         }
         let verb = if self.replace { "saved" } else { "created" };
-        self.rule.report(verb, &rule)
+        self.rule.report(verb, &rule)?;
+        self.rule.handle_existing(&client, &rule).await
     }
 }
 
@@ -182,13 +193,21 @@ impl UpdateArgs {
         let rule = client
             .update_alarm_rule(&self.rule.name, &changes, self.rule.dry_run)
             .await?;
-        self.rule.report("updated", &rule)
+        self.rule.report("updated", &rule)?;
+        self.rule.handle_existing(&client, &rule).await
     }
 }
 
 impl RuleArgs {
     fn request(&self) -> anyhow::Result<AlarmRuleRequest> {
-        for (option, condition) in [("--when", &self.when), ("--clear-when", &self.clear_when)] {
+        let mut request = self.options.request();
+        for (option, condition) in [
+            ("--when", &self.when),
+            ("--clear-when", &self.clear_when),
+            ("--field", &request.field),
+            ("--per", &request.per),
+            ("--time-from", &request.time_from),
+        ] {
             if let Some(path) = condition.as_deref().and_then(path_without_root) {
                 bail!(
                     "{option} has {path} without $body or $twin before it. The shell removes those inside double \
@@ -196,7 +215,6 @@ impl RuleArgs {
                 );
             }
         }
-        let mut request = AlarmRuleRequest::default();
         request.raise_when.clone_from(&self.when);
         request.hold_for.clone_from(&self.hold_for);
         request.clear_when.clone_from(&self.clear_when);
@@ -226,6 +244,24 @@ impl RuleArgs {
         Ok(())
     }
 
+    /// Raises alarms for the devices that already meet the saved rule, or says how to do so.
+    async fn handle_existing(
+        &self,
+        client: &ServiceClient,
+        rule: &AlarmRule,
+    ) -> anyhow::Result<()> {
+        if self.raise_existing {
+            let raised = coverage::raise_existing(client, rule).await;
+            let raised = raised.context("the rule is saved, but --raise-existing has failed")?;
+            if !self.json {
+                coverage::print_raised(&raised);
+            }
+        } else if !self.dry_run {
+            coverage::suggest_raising(rule);
+        }
+        Ok(())
+    }
+
     /// Names the fields of the replaced rule that the new one lacks.
     fn report_removals(&self, before: &AlarmRule, after: &AlarmRule) {
         let verb = if self.dry_run {
@@ -249,10 +285,18 @@ impl RuleArgs {
         for (option, old, new) in [
             ("--for", &before.hold_for, &after.hold_for),
             ("--clear-when", &before.clear_when, &after.clear_when),
+            ("--field", &before.field, &after.field),
+            ("--per", &before.per, &after.per),
+            ("--time-from", &before.time_from, &after.time_from),
+            ("--clear-after", &before.clear_after, &after.clear_after),
+            ("--keep-for", &before.keep_for, &after.keep_for),
         ] {
             if let (Some(old), None) = (old, new) {
                 report(format!("{option} {old}"));
             }
+        }
+        if before.every_item == Some(true) && after.every_item != Some(true) {
+            report("--every-item".to_owned());
         }
         if self.severity.is_none() && before.severity != after.severity {
             report(format!("--severity {}", before.severity.name()));

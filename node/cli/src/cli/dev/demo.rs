@@ -1,5 +1,7 @@
 //! The fleet of `roost dev --demo`. Each start creates missing resources, and preserves the user's changes.
 
+mod alarms;
+
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -7,26 +9,27 @@ use reqwest::Method;
 use roost::clock;
 use roost::output::{note, reasons};
 use roost_admin::Route;
-use roost_model::{DeviceId, ErrorCode};
+use roost_model::DeviceId;
 use serde_json::{Value, json};
 
 use super::owner;
 use crate::cli::input;
 use crate::dev::{DevError, Manifest};
 use crate::service::{ServiceClient, endpoint_named, route_position};
-use crate::simulate::{ColdRoom, Fleet, SimulationError};
+use crate::simulate::{ColdRoom, Fleet, Probe, SimulationError};
 
 /// The number of simulated cold rooms. The last one runs on a battery, and soon falls silent.
 const ROOMS: u64 = 24;
 /// The room whose compressor keeps failing.
 const WARM_ROOM: u64 = 7;
+const STOPPING_PROBE_ROOM: u64 = 12;
+const BROKEN_PROBE_ROOM: u64 = 18;
+const GATEWAY: &str = "freezer-gateway";
 const SITES: [&str; 3] = ["hamburg", "lyon", "porto"];
 const MESSAGES_PER_SECOND: f64 = 0.5;
 const ENDPOINT: &str = "door-log";
 const ROUTE: &str = "open-doors";
 const ROLLOUT: &str = "cold-room-fw-1.1";
-const SILENCE_RULE: &str = "silent-cold-rooms";
-const TEMPERATURE_RULE: &str = "too-warm";
 
 /// Populates the hub, and returns the running fleet.
 ///
@@ -37,8 +40,8 @@ pub(super) async fn start(manifest: &Manifest) -> Result<Fleet, DevError> {
         .await
         .map_err(|error| DevError::Demo(reasons(&error)))?;
     note!(
-        "Demo: cold-room-01 to cold-room-{ROOMS} are sending. See the route {ROUTE} and the rollout {ROLLOUT}.\n\
-         Within a minute, room {WARM_ROOM} raises the alarm {TEMPERATURE_RULE}, and the last room {SILENCE_RULE}.\n\n"
+        "Demo: cold-room-01 to cold-room-{ROOMS} and {GATEWAY} are sending. See the route {ROUTE} and the rollout {ROLLOUT}.\n\
+         `roost fleet` shows their values. Within a minute, `roost alarm list` shows that room {WARM_ROOM} is too warm.\n\n"
     );
     Ok(fleet)
 }
@@ -49,33 +52,52 @@ async fn populate(manifest: &Manifest) -> anyhow::Result<Fleet> {
     create_route(&client)
         .await
         .context("cannot create the route")?;
+    let new_rules = alarms::create_rules(&client)
+        .await
+        .context("cannot create the alarm rules")?;
     let mut fleet = Fleet::new(&target, MESSAGES_PER_SECOND)?;
-    for (number, site) in (1..=ROOMS).zip(SITES.into_iter().cycle()) {
-        let id = DeviceId::parse(&format!("cold-room-{number:02}"))?;
-        let is_on_battery = number == ROOMS;
-        let mut room = ColdRoom::new(number, is_on_battery);
-        if number == WARM_ROOM {
-            room = room.with_faulty_compressor(clock::after(Duration::ZERO));
-        }
-        match fleet.add(&client, id.clone(), room).await {
+    for (id, room, tags) in devices() {
+        match fleet.add(&client, DeviceId::parse(&id)?, room).await {
             Err(error @ SimulationError::NoKey(_)) => input::warn(&error.to_string()),
             added => added?,
         }
         let path = ["twins", id.as_str()];
         let twin: Value = client.get(&path, &[]).await?.json().await?;
         if twin["tags"]["kind"].is_null() {
-            let power = if is_on_battery { "battery" } else { "mains" };
-            let patch = json!({"tags": {"kind": "cold-room", "site": site, "power": power}});
+            let patch = json!({"tags": tags});
             client.send_json(Method::PATCH, &path, &patch).await?;
         }
     }
     create_rollout(&client)
         .await
         .context("cannot create the rollout")?;
-    create_alarm_rules(&client)
-        .await
-        .context("cannot create the alarm rules")?;
+    if new_rules.contains(&alarms::FREEZER_RULE)
+        && let Err(error) = alarms::add_mute_and_note(&client).await
+    {
+        input::warn(&format!("the demo lacks its note or mute: {error:#}"));
+    }
     Ok(fleet)
+}
+
+/// Returns the id, the behaviour and the tags of each device.
+fn devices() -> Vec<(String, ColdRoom, Value)> {
+    let gateway = ColdRoom::new(0, false).with_probe(Probe::Freezers);
+    let tags = json!({"kind": "gateway", "site": SITES[0], "power": "mains"});
+    let mut devices = vec![(GATEWAY.to_owned(), gateway, tags)];
+    for (number, site) in (1..=ROOMS).zip(SITES.into_iter().cycle()) {
+        let is_on_battery = number == ROOMS;
+        let room = ColdRoom::new(number, is_on_battery);
+        let room = match number {
+            WARM_ROOM => room.with_faulty_compressor(clock::after(Duration::ZERO)),
+            STOPPING_PROBE_ROOM => room.with_probe(Probe::Stopping),
+            BROKEN_PROBE_ROOM => room.with_probe(Probe::Broken),
+            _ => room,
+        };
+        let power = if is_on_battery { "battery" } else { "mains" };
+        let tags = json!({"kind": "cold-room", "site": site, "power": power});
+        devices.push((format!("cold-room-{number:02}"), room, tags));
+    }
+    devices
 }
 
 async fn create_route(client: &ServiceClient) -> anyhow::Result<()> {
@@ -127,33 +149,5 @@ async fn create_rollout(client: &ServiceClient) -> anyhow::Result<()> {
     client
         .send_json(Method::PUT, &["jobs", "v2", ROLLOUT], &job)
         .await?;
-    Ok(())
-}
-
-async fn create_alarm_rules(client: &ServiceClient) -> anyhow::Result<()> {
-    let rooms = "tags.kind = 'cold-room'";
-    let silence = json!({"silentFor": "15s", "targetCondition": rooms});
-    // An open door warms a room above the threshold too, but for less than 30 s.
-    let temperature = json!({
-        "raiseWhen": "$body.temperature > 8",
-        "for": "30s",
-        "clearWhen": "$body.temperature < 7",
-        "targetCondition": rooms,
-        "severity": "critical",
-    });
-    for (name, rule) in [(SILENCE_RULE, silence), (TEMPERATURE_RULE, temperature)] {
-        let path = ["alarms", "rules", name];
-        let stored = match client.get(&path, &[]).await {
-            Err(error) if error.is_not_found() => client.send_json(Method::PUT, &path, &rule).await,
-            found => found,
-        };
-        match stored {
-            // The folder of an earlier release has no rules on values until its upgrade is finished.
-            Err(error) if error.is(ErrorCode::GenericConflict) => {
-                input::warn(&format!("the demo has no rule {name}: {error}"));
-            }
-            stored => drop(stored?),
-        }
-    }
     Ok(())
 }

@@ -9,6 +9,7 @@ use clap::{Args, ValueEnum};
 use reqwest::Method;
 use roost::files;
 use roost::output::{one_line, outln};
+use roost_admin::issuance::EnrollmentIssuer;
 use roost_admin::provisioning as api;
 use roost_model::CertificateFacts;
 use roost_model::exact::check_integers;
@@ -19,7 +20,7 @@ use serde_json::{Map, Value};
 
 use crate::cli::input;
 use crate::cli::provisioning::CommonArgs;
-use crate::service::enrollments_path;
+use crate::service::{EnrollmentDocument, bulk_operation, enrollments_path};
 
 /// Enroll a device or a group; keys are generated unless keys or certificates are given
 #[derive(Debug, Args)]
@@ -36,6 +37,9 @@ pub(super) struct CreateArgs {
     /// For a group: the name of a CA of the hub (`roost ca list`). A file path is treated as --ca-file
     #[arg(long = "ca", value_name = "NAME")]
     authority: Vec<String>,
+    /// The CA that signs the certificate requests of the devices (`roost ca create`)
+    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    issuing_ca: Option<String>,
     /// A key in base64, or a file with it
     #[arg(long, value_name = "KEY")]
     primary_key: Option<String>,
@@ -107,12 +111,16 @@ impl CreateArgs {
         }
         let id = tidy(&self.id);
         let path = enrollments_path(self.group);
-        let documents = Some(vec![self.document(id)?]);
-        let operation = api::BulkEnrollmentOperation {
-            mode: Some("create".to_owned()),
-            enrollments: documents.clone().filter(|_| !self.group),
-            enrollment_groups: documents.filter(|_| self.group),
+        let issuer = EnrollmentIssuer {
+            certificate_authority_name: self.issuing_ca.clone(),
+            ..EnrollmentIssuer::default()
         };
+        let enrollment = self.document(id)?;
+        let operation = bulk_operation(
+            "create",
+            self.group,
+            &[&EnrollmentDocument { enrollment, issuer }],
+        );
         let client = self.common.connect()?;
         let result: api::BulkEnrollmentResult = client
             .send_json(Method::POST, &[path], &operation)
@@ -122,13 +130,17 @@ impl CreateArgs {
         if let Some(error) = result.errors.first() {
             bail!("{}", one_line(&error.error_status));
         }
-        let mut created: api::Enrollment = client.get(&[path, id], &[]).await?.json().await?;
+        let mut created: EnrollmentDocument = client.get(&[path, id], &[]).await?.json().await?;
+        ensure!(
+            self.issuing_ca.is_none() || created.issuer.certificate_authority_name.is_some(),
+            "{id} was created without --issuing-ca, which needs release 0.6; delete it, and upgrade the cluster"
+        );
         let attestation = super::attestation(&client, path, id).await?;
         let key = attestation
             .symmetric_key
             .as_ref()
             .and_then(|keys| keys.primary_key.clone());
-        created.attestation = Some(attestation);
+        created.enrollment.attestation = Some(attestation);
         self.common.report("created", id, &created)?;
         if !self.common.json {
             let status = client.provisioning().await?.status;

@@ -32,7 +32,7 @@ const FIELD_OVERHEAD_BYTES: usize = 100;
 
 /// Prints rows to standard output.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct CsvWriter {
+pub(in crate::cli) struct CsvWriter {
     is_for_spreadsheet: bool,
     is_terminal: bool,
 }
@@ -51,14 +51,14 @@ pub(super) struct MessageTable {
 }
 
 impl CsvWriter {
-    pub(super) fn new(is_for_spreadsheet: bool) -> Self {
+    pub(in crate::cli) fn new(is_for_spreadsheet: bool) -> Self {
         Self {
             is_for_spreadsheet,
             is_terminal: std::io::stdout().is_terminal(),
         }
     }
 
-    pub(super) fn header<'a>(self, names: impl IntoIterator<Item = &'a str>) {
+    pub(in crate::cli) fn header<'a>(self, names: impl IntoIterator<Item = &'a str>) {
         if self.is_for_spreadsheet && !self.is_terminal {
             // Without a byte order mark, Excel does not read the file as UTF-8.
             out!("\u{feff}");
@@ -66,7 +66,7 @@ impl CsvWriter {
         self.row(&Vec::from_iter(names.into_iter().map(Value::from)));
     }
 
-    pub(super) fn row(self, values: &[Value]) {
+    pub(in crate::cli) fn row(self, values: &[Value]) {
         self.print_line(&self.cells(values));
     }
 

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use reqwest::Method;
-use roost_admin::provisioning::{
-    BulkEnrollmentError, BulkEnrollmentOperation, BulkEnrollmentResult, Enrollment,
-};
+use roost_admin::provisioning::{BulkEnrollmentError, BulkEnrollmentResult, Enrollment};
 use roost_model::ErrorCode;
 
 use super::merge::Given;
-use crate::service::{ServiceClient, ServiceError, enrollments_path};
+use crate::service::{
+    EnrollmentDocument, ServiceClient, ServiceError, bulk_operation, enrollments_path,
+};
 
 /// The limits of one request; a node accepts 1 MiB by default.
 pub(super) const BATCH_ITEMS: usize = 1000;
@@ -39,7 +39,7 @@ type Failure = (usize, BulkEnrollmentError);
 impl Batch {
     /// Imports the batch. Returns the line and the reason of each enrollment that failed.
     pub(super) async fn send(&self, client: &ServiceClient) -> anyhow::Result<Vec<(u64, String)>> {
-        let documents = self.items.iter().map(|(_, given)| given.enrollment.clone());
+        let documents = self.items.iter().map(|(_, given)| given.to_document());
         let created = self.write(client, "create", documents.enumerate().collect());
         let (mut conflicts, mut failures): (Vec<_>, Vec<_>) = created
             .await?
@@ -102,13 +102,19 @@ impl Batch {
         &self,
         client: &ServiceClient,
         failure: Failure,
-    ) -> Result<(Failure, Option<Enrollment>), ServiceError> {
+    ) -> Result<(Failure, Option<EnrollmentDocument>), ServiceError> {
         let (_, given) = &self.items[failure.0];
         let id = id_of(&given.enrollment).unwrap_or_default();
         let path = [enrollments_path(self.is_group), id];
         let mut attempts = 1;
         loop {
-            let read = async { client.get(&path, &[]).await?.json::<Enrollment>().await };
+            let read = async {
+                client
+                    .get(&path, &[])
+                    .await?
+                    .json::<EnrollmentDocument>()
+                    .await
+            };
             match read.await {
                 Ok(stored) => return Ok((failure, Some(given.merged_with(stored)))),
                 Err(error) if error.is(ErrorCode::EnrollmentNotFound) => {
@@ -128,26 +134,13 @@ impl Batch {
         &self,
         client: &ServiceClient,
         mode: &str,
-        documents: Vec<(usize, Enrollment)>,
+        documents: Vec<(usize, EnrollmentDocument)>,
     ) -> anyhow::Result<Vec<Failure>> {
         if documents.is_empty() {
             return Ok(Vec::new());
         }
-        let list = Some(
-            documents
-                .iter()
-                .map(|(_, document)| document.clone())
-                .collect(),
-        );
-        let mut operation = BulkEnrollmentOperation {
-            mode: Some(mode.to_owned()),
-            ..BulkEnrollmentOperation::default()
-        };
-        if self.is_group {
-            operation.enrollment_groups = list;
-        } else {
-            operation.enrollments = list;
-        }
+        let list = Vec::from_iter(documents.iter().map(|(_, document)| document));
+        let operation = bulk_operation(mode, self.is_group, &list);
         let path = [enrollments_path(self.is_group)];
         let mut attempts = 1;
         let result = loop {
@@ -182,9 +175,11 @@ fn is((_, error): &Failure, code: ErrorCode) -> bool {
 }
 
 /// Returns the position of the enrollment that an error is about. `documents` is not empty.
-fn position_of(error: &BulkEnrollmentError, documents: &[(usize, Enrollment)]) -> usize {
+fn position_of(error: &BulkEnrollmentError, documents: &[(usize, EnrollmentDocument)]) -> usize {
     let id = id_of_error(error);
-    let mut same = documents.iter().filter(|(_, item)| id_of(item) == Some(id));
+    let mut same = documents
+        .iter()
+        .filter(|(_, item)| id_of(&item.enrollment) == Some(id));
     // If two lines have the same id, the hub refuses the later one as a duplicate, and runs the first.
     let found = if error.error_code == ErrorCode::DeviceDefinedMultipleTimes.number() {
         same.next_back()
@@ -192,8 +187,9 @@ fn position_of(error: &BulkEnrollmentError, documents: &[(usize, Enrollment)]) -
         same.next()
     };
     // The hub truncates an id that is too long.
-    let begins_with_id =
-        |(_, item): &&(usize, Enrollment)| id_of(item).is_some_and(|full| full.starts_with(id));
+    let begins_with_id = |(_, item): &&(usize, EnrollmentDocument)| {
+        id_of(&item.enrollment).is_some_and(|full| full.starts_with(id))
+    };
     let found = found.or_else(|| documents.iter().rfind(begins_with_id));
     found.unwrap_or(&documents[0]).0
 }

@@ -1,28 +1,96 @@
 //! Completes an enrollment of a file with the stored values of the fields that it omits.
 
+use anyhow::bail;
+use roost_admin::issuance::EnrollmentIssuer;
 use roost_admin::provisioning::{
     Attestation, CertificatePair, CustomAllocation, Enrollment, InitialProperties, InitialTwin,
 };
 use serde_json::Value;
 
+use crate::service::EnrollmentDocument;
+
 /// An enrollment as a file gives it.
 #[derive(Debug, Clone)]
 pub(super) struct Given {
     pub(super) enrollment: Enrollment,
+    issuer: EnrollmentIssuer,
     /// The same as JSON, in which null differs from an absent field.
     document: Value,
 }
 
 impl Given {
-    pub(super) fn new(enrollment: Enrollment, text: &str) -> Self {
-        Self {
+    pub(super) fn new(enrollment: Enrollment, text: &str) -> anyhow::Result<Self> {
+        let document: Value = serde_json::from_str(text).unwrap_or_default();
+        let string = |name: &str| -> anyhow::Result<Option<String>> {
+            match field(&document, name) {
+                None | Some(Value::Null) => Ok(None),
+                Some(Value::String(text)) => Ok(Some(text.clone())),
+                Some(_) => bail!("{name} must be a string"),
+            }
+        };
+        let issuer = EnrollmentIssuer {
+            certificate_authority_name: string("certificateAuthorityName")?,
+            credential_policy_name: string("credentialPolicyName")?,
+            namespace_name: string("namespaceName")?,
+            certificate_policy_name: string("certificatePolicyName")?,
+        };
+        Ok(Self {
             enrollment,
-            document: serde_json::from_str(text).unwrap_or_default(),
+            issuer,
+            document,
+        })
+    }
+
+    /// Returns the document that creates the enrollment.
+    pub(super) fn to_document(&self) -> EnrollmentDocument {
+        EnrollmentDocument {
+            enrollment: self.enrollment.clone(),
+            issuer: self.issuer.clone(),
         }
     }
 
-    /// Returns the enrollment that replaces `stored`, with its entity tag. The hub itself keeps omitted keys.
-    pub(super) fn merged_with(&self, stored: Enrollment) -> Enrollment {
+    /// Returns the document that replaces `stored`, with its entity tag. The hub itself keeps omitted keys.
+    pub(super) fn merged_with(&self, stored: EnrollmentDocument) -> EnrollmentDocument {
+        EnrollmentDocument {
+            enrollment: self.merge_enrollment(stored.enrollment),
+            issuer: self.merge_issuer(stored.issuer),
+        }
+    }
+
+    fn merge_issuer(&self, stored: EnrollmentIssuer) -> EnrollmentIssuer {
+        // Only an empty string removes a field.
+        let merge = |name: &str, given: Option<String>, stored: Option<String>| {
+            let removal = stored.is_some().then(String::new);
+            self.keep(&[name], given, stored).or(removal)
+        };
+        let mut issuer = self.issuer.clone();
+        // Either of two fields names the CA.
+        if issuer.credential_policy_name.is_none() {
+            let name = if self.is_null(&["credentialPolicyName"]) {
+                "credentialPolicyName"
+            } else {
+                "certificateAuthorityName"
+            };
+            issuer.certificate_authority_name = merge(
+                name,
+                issuer.certificate_authority_name,
+                stored.certificate_authority_name,
+            );
+        }
+        issuer.namespace_name = merge(
+            "namespaceName",
+            issuer.namespace_name,
+            stored.namespace_name,
+        );
+        issuer.certificate_policy_name = merge(
+            "certificatePolicyName",
+            issuer.certificate_policy_name,
+            stored.certificate_policy_name,
+        );
+        issuer
+    }
+
+    fn merge_enrollment(&self, stored: Enrollment) -> Enrollment {
         let given = self.enrollment.clone();
         let had_webhook = stored.custom_allocation_definition.is_some();
         let webhook = self.webhook(stored.custom_allocation_definition);
@@ -161,15 +229,20 @@ impl Given {
     fn is_null(&self, path: &[&str]) -> bool {
         let mut value = &self.document;
         for name in path {
-            let mut fields = value.as_object().into_iter().flatten();
-            match fields.find(|(field, _)| field.eq_ignore_ascii_case(name)) {
-                Some((_, Value::Null)) => return true,
-                Some((_, inner)) => value = inner,
+            match field(value, name) {
+                Some(Value::Null) => return true,
+                Some(inner) => value = inner,
                 None => break,
             }
         }
         false
     }
+}
+
+/// Looks a field up in any letter case.
+fn field<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {
+    let mut fields = object.as_object()?.iter();
+    fields.find_map(|(key, value)| key.eq_ignore_ascii_case(name).then_some(value))
 }
 
 #[cfg(test)]
@@ -188,14 +261,14 @@ mod tests {
             "capabilities": {"iotEdge": true}, "allocationPolicy": "custom", "iotHubs": ["hub"],
             "customAllocationDefinition": {"webhookUrl": "https://example.com/?****", "apiVersion": "1"},
             "reprovisionPolicy": {"updateHubAssignment": false, "migrateDeviceData": false},
-            "optionalDeviceInformation": {"o": 1},
+            "optionalDeviceInformation": {"o": 1}, "certificateAuthorityName": "fleet",
         })
     }
 
     fn merge(mut line: Value) -> Value {
         line["registrationId"] = "a".into();
         let text = line.to_string();
-        let given = Given::new(roost_http::read_enrollment(&text).unwrap(), &text);
+        let given = Given::new(roost_http::read_enrollment(&text).unwrap(), &text).unwrap();
         json!(given.merged_with(serde_json::from_value(stored()).unwrap()))
     }
 
@@ -217,6 +290,16 @@ mod tests {
         let pair = &merged["attestation"]["x509"]["clientCertificates"];
         assert_eq!(pair["primary"]["info"]["sha256Thumbprint"], "A");
         assert_eq!(pair["secondary"]["info"]["sha256Thumbprint"], "C");
+    }
+
+    #[test]
+    fn the_issuing_ca_is_replaced_or_removed_under_either_name() {
+        for name in ["certificateAuthorityName", "credentialPolicyName"] {
+            let replaced = merge(json!({name: "next"}));
+            assert_eq!(replaced[name], "next");
+            assert_ne!(replaced["certificateAuthorityName"], "fleet");
+            assert_eq!(merge(json!({name: null}))["certificateAuthorityName"], "");
+        }
     }
 
     #[test]

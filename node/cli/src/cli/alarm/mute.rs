@@ -1,0 +1,115 @@
+//! `roost alarm mute`, `mutes` and `unmute`
+
+use clap::{ArgGroup, Args, Subcommand};
+use reqwest::Method;
+use roost::output::{Paint, out, outln, pretty_json};
+use roost_admin::alarm::{AlarmMute, AlarmMuteRequest};
+use roost_model::{DeviceId, Timestamp};
+
+use super::tables;
+use crate::cli::input;
+use crate::service::{Received, ServiceClient, TargetArgs};
+use crate::style;
+use crate::time::future_time;
+
+const PATH: &[&str] = &["alarms", "mutes"];
+
+#[derive(Debug, Subcommand)]
+pub(super) enum MuteCommand {
+    /// Suppress the notifications of devices or a rule for some time; alarms that are still open then are notified
+    Mute(MuteArgs),
+    /// List the mutes that have not ended
+    Mutes {
+        /// Print them as JSON
+        #[arg(long)]
+        json: bool,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+    /// End a mute now
+    Unmute {
+        /// The mute's id, from `roost alarm mutes`
+        id: u64,
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+}
+
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("end").args(["duration", "until"]).required(true)))]
+pub(super) struct MuteArgs {
+    /// The devices; without any, all devices of --rule
+    #[arg(value_name = "DEVICE", value_parser = input::device_id, required_unless_present = "rule")]
+    devices: Vec<DeviceId>,
+    /// Only the alarms of this rule
+    #[arg(long, value_name = "NAME")]
+    rule: Option<String>,
+    /// Only the alarms of this sensor, in a rule with --per
+    #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    sensor: Option<String>,
+    /// How long the mute lasts, such as 1h; at most 30d
+    #[arg(long = "for", value_name = "DURATION")]
+    duration: Option<String>,
+    /// When the mute ends; a time without a zone is UTC
+    #[arg(long, value_name = "TIME", value_parser = future_time)]
+    until: Option<Timestamp>,
+    /// The reason; at most 500 bytes
+    #[arg(long, value_name = "TEXT")]
+    note: Option<String>,
+    /// Print the mute as JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    target: TargetArgs,
+}
+
+impl MuteCommand {
+    pub(super) async fn execute(self) -> anyhow::Result<()> {
+        match self {
+            Self::Mute(args) => args.execute().await?,
+            Self::Mutes { json, target } => {
+                let client = ServiceClient::new(&target.resolve()?)?;
+                let mutes: Received<Vec<AlarmMute>> = client.get(PATH, &[]).await?.json().await?;
+                if json {
+                    outln!("{}", pretty_json(&mutes)?);
+                } else {
+                    out!("{}", tables::mutes(&mutes));
+                }
+            }
+            Self::Unmute { id, target } => {
+                let client = ServiceClient::new(&target.resolve()?)?;
+                client.delete(&["alarms", "mutes", &id.to_string()]).await?;
+                outln!("{} mute {id}", Paint::stdout().good("ended"));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl MuteArgs {
+    async fn execute(self) -> anyhow::Result<()> {
+        let client = ServiceClient::new(&self.target.resolve()?)?;
+        let devices = Vec::from_iter(self.devices.iter().map(ToString::to_string));
+        let request = AlarmMuteRequest {
+            device_ids: (!devices.is_empty()).then_some(devices),
+            rule: self.rule,
+            sensor: self.sensor,
+            until: self.until.map(Timestamp::to_iso),
+            duration: self.duration,
+            note: self.note,
+        };
+        let response = client.send_json(Method::POST, PATH, &request).await?;
+        let mute: Received<AlarmMute> = response.json().await?;
+        if self.json {
+            outln!("{}", pretty_json(&mute)?);
+        } else {
+            outln!(
+                "{} until {}; `roost alarm unmute {}` ends it earlier",
+                Paint::stdout().good("muted"),
+                style::time(&mute.until),
+                mute.id
+            );
+        }
+        Ok(())
+    }
+}

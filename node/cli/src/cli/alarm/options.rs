@@ -1,0 +1,58 @@
+//! The options of a rule that the hub keeps if a request omits them. Releases before 0.6 refuse them.
+
+use clap::Args;
+use roost_admin::alarm::{AlarmRule, AlarmRuleRequest};
+
+#[derive(Debug, Args)]
+pub(super) struct RuleOptions {
+    /// With --silent-for: the field that must not stop, such as '$body.temperature'
+    #[arg(long)]
+    field: Option<String>,
+    /// Give each sensor its own alarm, by this part of a message, such as '$body.id' or mqtt-topic
+    #[arg(long, value_name = "EXPRESSION")]
+    per: Option<String>,
+    /// The sensor's own time, by which --for is measured, such as '$body.time'
+    #[arg(long, value_name = "EXPRESSION")]
+    time_from: Option<String>,
+    /// Test each item that field() selects, instead of the last; --every-item=false turns it off
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    every_item: Option<bool>,
+    /// Clear an alarm once no message has met --when for this long
+    #[arg(long, value_name = "DURATION")]
+    clear_after: Option<String>,
+    /// Keep an alarm open for at least this long
+    #[arg(long, value_name = "DURATION")]
+    keep_for: Option<String>,
+}
+
+impl RuleOptions {
+    /// Returns a request that has only these options.
+    pub(super) fn request(&self) -> AlarmRuleRequest {
+        let mut request = AlarmRuleRequest::default();
+        request.field.clone_from(&self.field);
+        request.per.clone_from(&self.per);
+        request.time_from.clone_from(&self.time_from);
+        request.every_item = self.every_item;
+        request.clear_after.clone_from(&self.clear_after);
+        request.keep_for.clone_from(&self.keep_for);
+        request
+    }
+}
+
+/// Makes `request` remove the options of `stored` that it omits.
+pub(super) fn remove_omitted(request: &mut AlarmRuleRequest, stored: &AlarmRule) {
+    for (new, old) in [
+        (&mut request.field, &stored.field),
+        (&mut request.per, &stored.per),
+        (&mut request.time_from, &stored.time_from),
+        (&mut request.clear_after, &stored.clear_after),
+        (&mut request.keep_for, &stored.keep_for),
+    ] {
+        if old.is_some() {
+            new.get_or_insert_default();
+        }
+    }
+    if stored.every_item == Some(true) {
+        request.every_item.get_or_insert(false);
+    }
+}
