@@ -553,3 +553,60 @@ tests:
           - exp_labels: { severity: warning, hub: h, rule: warm }
             exp_annotations:
               summary: "the rule warm of h has 2 open alarms; `roost alarm list` shows the values"
+  - name: muted alarms count only after their mute, also beside a node that reports no mutes
+    interval: 1m
+    input_series:
+      - { series: 'roost_alarms_open{instance="n1",hub="h",rule="warm",partition="0",kind="value"}', values: 3x6 }
+      - { series: 'roost_alarms_muted{instance="n1",hub="h",rule="warm",partition="0",kind="value"}', values: 2x6 }
+      - { series: 'roost_alarms_open{instance="n2",hub="h",rule="warm",partition="1",kind="value"}', values: 4x6 }
+      - { series: 'roost_alarms_open{instance="n1",hub="h",rule="quiet",partition="0",kind="silence"}', values: 1x6 }
+      - { series: 'roost_alarms_muted{instance="n1",hub="h",rule="quiet",partition="0",kind="silence"}', values: 1 1 0x4 }
+    alert_rule_test:
+      - { alertname: RoostDevicesSilent, eval_time: 1m }
+      - alertname: RoostDevicesSilent
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: h, rule: quiet }
+            exp_annotations:
+              summary: "the rule quiet of h has 1 open alarms; `roost alarm list` names the devices"
+      - alertname: RoostValueAlarmsOpen
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: h, rule: warm }
+            exp_annotations:
+              summary: "the rule warm of h has 5 open alarms; `roost alarm list` shows the values"
+  - name: only devices with a lasting fault are reported as unjudged
+    interval: 1m
+    input_series:
+      - { series: 'roost_alarm_devices{instance="n1",hub="h",rule="r",partition="0",state="faulty"}', values: 2x20 }
+      - { series: 'roost_alarm_devices{instance="n1",hub="h",rule="r",partition="0",state="missing"}', values: 9x20 }
+    alert_rule_test:
+      - { alertname: RoostAlarmDevicesFaulty, eval_time: 10m }
+      - alertname: RoostAlarmDevicesFaulty
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: h, rule: r }
+            exp_annotations:
+              summary: "the rule r of h cannot judge 2 devices; `roost alarm unjudged` shows why"
+  - name: an expiring CA is reported once, and expiring device certificates are added up
+    interval: 1m
+    input_series:
+      - { series: 'roost_issuing_cas_expiring{instance="n1",hub="h"}', values: 0 1x20 }
+      - { series: 'roost_issuing_cas_expiring{instance="n2",hub="h"}', values: 0 1x20 }
+      - { series: 'roost_device_certificates_expiring{instance="n1",hub="h"}', values: 1x20 }
+      - { series: 'roost_device_certificates_expiring{instance="n2",hub="h"}', values: 2x20 }
+    alert_rule_test:
+      - { alertname: RoostIssuingCaEnds, eval_time: 0m }
+      - { alertname: RoostDeviceCertificatesEnd, eval_time: 10m }
+      - alertname: RoostIssuingCaEnds
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: h }
+            exp_annotations:
+              summary: "an issuing CA of h expires within two certificate lifetimes; see `roost ca list`"
+      - alertname: RoostDeviceCertificatesEnd
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: h }
+            exp_annotations:
+              summary: "3 devices of h have not renewed their expiring certificates; see `roost ca issued`"

@@ -123,6 +123,17 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "the node certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+      - alert: RoostIssuingCaEnds
+        expr: max by (job, hub) (roost_issuing_cas_expiring) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "an issuing CA of {{ $labels.hub }} expires within two certificate lifetimes; see `roost ca list`"
+      - alert: RoostDeviceCertificatesEnd
+        expr: sum by (job, hub) (roost_device_certificates_expiring) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} devices of {{ $labels.hub }} have not renewed their expiring certificates; see `roost ca issued`"
       - alert: RoostIdentitiesNearLimit
         expr: >-
           sum(roost_identities) > 0.9 * max(roost_identities_allowed{hub=""})
@@ -284,13 +295,27 @@ groups:
         annotations:
           summary: "this site neither serves nor follows {{ $labels.hub }}; `roost cluster status` says what to do"
       - alert: RoostDevicesSilent
-        # The range bridges the time in which a new leader counts its alarms.
-        expr: sum by (job, hub, rule) (max by (job, hub, rule, partition) (max_over_time(roost_alarms_open{kind!="value"}[2m]))) > 0
+        # The range bridges the time in which a new leader counts its alarms. Nodes before 0.6 report no muted ones.
+        expr: >-
+          sum by (job, hub, rule) (max by (job, hub, rule, partition) (
+            max_over_time(roost_alarms_open{kind!="value"}[2m])
+            - (max_over_time(roost_alarms_muted[2m]) or 0 * max_over_time(roost_alarms_open[2m]))
+          )) > 0
         labels: { severity: warning }
         annotations:
           summary: "the rule {{ $labels.rule }} of {{ $labels.hub }} has {{ $value }} open alarms; `roost alarm list` names the devices"
       - alert: RoostValueAlarmsOpen
-        expr: sum by (job, hub, rule) (max by (job, hub, rule, partition) (max_over_time(roost_alarms_open{kind="value"}[2m]))) > 0
+        expr: >-
+          sum by (job, hub, rule) (max by (job, hub, rule, partition) (
+            max_over_time(roost_alarms_open{kind="value"}[2m])
+            - (max_over_time(roost_alarms_muted[2m]) or 0 * max_over_time(roost_alarms_open[2m]))
+          )) > 0
         labels: { severity: warning }
         annotations:
           summary: "the rule {{ $labels.rule }} of {{ $labels.hub }} has {{ $value }} open alarms; `roost alarm list` shows the values"
+      - alert: RoostAlarmDevicesFaulty
+        expr: sum by (job, hub, rule) (max by (job, hub, rule, partition) (max_over_time(roost_alarm_devices{state="faulty"}[2m]))) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "the rule {{ $labels.rule }} of {{ $labels.hub }} cannot judge {{ $value }} devices; `roost alarm unjudged` shows why"
