@@ -9,6 +9,8 @@ import { Configurations } from "./pages/configurations";
 import { Devices } from "./pages/devices";
 import { Enrollments } from "./pages/enrollments";
 import { Files } from "./pages/files";
+import { Fleet } from "./pages/fleet";
+import { mayReadFleet } from "./pages/fleet/query";
 import { Hubs } from "./pages/hubs";
 import { Jobs } from "./pages/jobs";
 import { Live } from "./pages/live";
@@ -36,6 +38,7 @@ const reads = (): boolean => may("read-devices");
 export const PAGES: Entry[] = [
   ["", "overview", "Overview", Overview, reads],
   ["Fleet", "devices", "Devices", Devices, () => reads() || may("read-twins")],
+  ["Fleet", "fleet", "Fleet values", Fleet, mayReadFleet],
   ["Fleet", "alarms", "Alarms", Alarms, () => may("read-twins")],
   ["Fleet", "queries", "Queries", Queries, () => may("read-twins")],
   ["Fleet", "jobs", "Jobs and rollouts", Jobs, () => may("read-jobs")],

@@ -64,11 +64,30 @@ export async function api<T>(path: string, options?: Options): Promise<T> {
 export const apiExact = async <T>(path: string, options?: Options): Promise<T> =>
   parseExact<T>(await (await send(`/api${path}`, options)).text());
 
+const MOST_THROTTLED_RETRIES = 10;
+const THROTTLED_PAUSE_MS = 1000;
+
+/** Retries a throttled request, because reading many pages can exceed the hub's rate of queries. */
+export const retryThrottled = <T>(request: () => Promise<T>, retries = MOST_THROTTLED_RETRIES): Promise<T> =>
+  request().catch(async (error: Failure) => {
+    if (error.status !== 429 || !retries) throw error;
+    await new Promise((resolve) => setTimeout(resolve, THROTTLED_PAUSE_MS));
+    return retryThrottled(request, retries - 1);
+  });
+
+/** Runs `fallback` if `request` is refused as it would be by an earlier release, or at an earlier format level. */
+export const orEarlier = <T>(request: Promise<T>, fallback: () => Promise<T>): Promise<T> =>
+  request.catch((error: Failure) => ([400, 404, 409].includes(error.status) ? fallback() : Promise.reject(error)));
+
 export interface Page<T> {
   rows: T[];
   next?: string | null;
   /** How a query's rows were found. */
   plan?: string | null;
+  /** The length of the whole list, if the route tells it. */
+  total?: number | null;
+  /** False while the rows may lack values. */
+  complete?: boolean;
 }
 
 export const PAGE_SIZE = 50;

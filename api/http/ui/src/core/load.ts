@@ -65,8 +65,7 @@ export function useLoad<T>(
 export const useApi = <T>(path: string | false, interval?: number): Loaded<T> =>
   useLoad(path, () => api<T>(path as string), interval);
 
-export interface Paged<T> extends Loaded<T[]> {
-  plan?: string | null;
+export interface Paged<T> extends Loaded<T[]>, Pick<Page<T>, "plan" | "total" | "complete"> {
   number: number;
   /** Absent on the first page. */
   back?: () => void;
@@ -89,6 +88,8 @@ export function usePages<T>(
     data: data?.rows,
     error,
     plan: data?.plan,
+    total: data?.total,
+    complete: data?.complete,
     number: cursors.length + 1,
     back: cursor ? () => setTrail({ key, cursors: cursors.slice(0, -1) }) : undefined,
     forward: next ? () => setTrail({ key, cursors: [...cursors, next] }) : undefined,

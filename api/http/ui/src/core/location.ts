@@ -7,7 +7,7 @@ export interface Place {
   params: Record<string, string | undefined>;
 }
 
-export type Params = Record<string, string | number | undefined | null>;
+export type Params = Record<string, string | string[] | number | undefined | null>;
 
 export const encode = encodeURIComponent;
 
@@ -31,9 +31,14 @@ export const place = createStore(read());
 export const readPlace = (): void => place.set(read());
 addEventListener("hashchange", readPlace);
 
-/** A path with those parameters that are not empty. The hub reads a plus as a plus, so spaces are `%20`. */
+/**
+ * A path with those parameters that are not empty. An array repeats its parameter.
+ * The hub reads a plus as a plus, so spaces are `%20`.
+ */
 export function withParams(path: string, params: Params): string {
-  const pairs = Object.entries(params).flatMap(([name, value]) => (value ? `${name}=${encode(value)}` : []));
+  const pairs = Object.entries(params).flatMap(([name, values]) =>
+    [values].flat().flatMap((value) => (value ? `${name}=${encode(value)}` : [])),
+  );
   return pairs.length ? `${path}?${pairs.join("&")}` : path;
 }
 

@@ -9,6 +9,7 @@ import { Table } from "../parts/table";
 import { soft } from "../parts/values";
 import type { MqttProfile, Policy } from "../schemas";
 import { Certificates } from "./access/certificates";
+import { IssuingAuthorities } from "./access/issuing";
 import { Users } from "./access/users";
 
 const REFRESH_MS = 15_000;
@@ -44,6 +45,7 @@ export const Access = (): VNode => (
     </Card>
     <Users />
     <Certificates />
+    <IssuingAuthorities />
     <Card title="MQTT profiles" note="The topics that plain MQTT devices may use">
       <Table
         label="MQTT profiles"

@@ -14,11 +14,17 @@ import { copyButton, remove } from "../parts/overlay";
 import { Table } from "../parts/table";
 import { code, soft, wholeWords } from "../parts/values";
 import type { AlarmRule } from "../schemas";
+import { coverageCell, ruleRoute } from "./alarms/coverage";
 import { OpenAlarms, PastAlarms, severityBadge } from "./alarms/list";
-import { ruleEditor, ruleRoute } from "./alarms/rule";
+import { Mutes, muteEditor } from "./alarms/mutes";
+import { ruleEditor } from "./alarms/rule";
+
+const SEVERITIES = { "": "Any severity", critical: "Critical", warning: "Warning" };
+const STATES = { "": "Any state", false: "Unacknowledged", true: "Acknowledged" };
 
 const buttons = (rule: AlarmRule): Content => [
   editorButton("Edit", `Edit ${rule.name}`, async () => ruleEditor(await api<AlarmRule>(ruleRoute(rule.name)))),
+  may("write-twins") && editorButton("Mute", `Mute ${rule.name}`, () => muteEditor([{ rule: rule.name }])),
   confirmButton(
     "Delete",
     rule.name,
@@ -31,16 +37,14 @@ const buttons = (rule: AlarmRule): Content => [
   ),
 ];
 
-const trigger = (rule: AlarmRule): Content =>
-  rule.raiseWhen ? (
-    <>
-      {code(wholeWords(rule.raiseWhen))}
-      {rule.for && ` for ${rule.for}`}
-      {rule.clearWhen && <div class="soft">until {code(wholeWords(rule.clearWhen))}</div>}
-    </>
-  ) : (
-    `silent for ${rule.silentFor}`
-  );
+const trigger = (rule: AlarmRule): Content => (
+  <>
+    {code(wholeWords(rule.raiseWhen ?? rule.field ?? ""))}
+    {rule.raiseWhen ? rule.for && ` for ${rule.for}` : ` silent for ${rule.silentFor}`}
+    {rule.per && <div class="soft">per {code(wholeWords(rule.per))}</div>}
+    {rule.clearWhen && <div class="soft">until {code(wholeWords(rule.clearWhen))}</div>}
+  </>
+);
 
 const watched = ({ targetCondition }: AlarmRule): Content =>
   targetCondition ? code(wholeWords(targetCondition)) : soft("all devices");
@@ -63,6 +67,7 @@ const Rules = ({ rules }: { rules: Loaded<AlarmRule[]> }): VNode => (
         ["Watches", watched, "wrap"],
         ["Severity", severityBadge],
         ["Devices", (rule) => count(rule.matchedDevices), "number"],
+        ["Judged", coverageCell],
         ["Open", (rule) => <b class={rule.openAlarms ? "bad" : ""}>{count(rule.openAlarms)}</b>, "number"],
         may("write-configurations") && ["Actions", buttons, "actions"],
       ]}
@@ -70,16 +75,22 @@ const Rules = ({ rules }: { rules: Loaded<AlarmRule[]> }): VNode => (
   </Card>
 );
 
-export function Alarms({ params: { tab, rule, device } }: Place): VNode {
+export function Alarms({ params: { tab, rule, device, severity, acknowledged } }: Place): VNode {
   const rules = useApi<AlarmRule[]>("/alarms/rules");
   const filter = { rule, device };
-  const isFiltered = Boolean(rule || device);
+  const isFiltered = Boolean(rule || device || severity || acknowledged);
   // The history also has the alarms of deleted rules.
   const names = [...(rules.data?.map(({ name }) => name) ?? []), ...(rule ? [rule] : [])];
   const filters = (
     <div class="bar filters">
       <Search name="device" label="Device id" />
       <Select name="rule" label="Rule" choices={{ "": "All rules", ...choicesOf(names) }} />
+      {tab !== "history" && (
+        <>
+          <Select name="severity" label="Severity of alarms" choices={SEVERITIES} />
+          <Select name="acknowledged" label="Acknowledgement" choices={STATES} />
+        </>
+      )}
     </div>
   );
   return (
@@ -113,11 +124,12 @@ export function Alarms({ params: { tab, rule, device } }: Place): VNode {
           <Card title="Open alarms" note="An acknowledged alarm stays open until its cause is gone">
             {filters}
             <OpenAlarms
-              filter={filter}
+              filter={{ ...filter, severity, acknowledged }}
               hasDevice
               empty={<Empty title={isFiltered ? "No open alarm matches" : "No open alarms"} />}
             />
           </Card>
+          <Mutes />
           <Rules rules={rules} />
         </>
       )}

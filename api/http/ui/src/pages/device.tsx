@@ -6,6 +6,7 @@ import { deviceLink, encode, type Place, withParams } from "../core/location";
 import { type Action, may } from "../core/session";
 import { roost } from "../core/shell";
 import { Affected } from "../parts/affected";
+import { ActionMenu } from "../parts/controls";
 import { confirmButton, editorButton } from "../parts/editor";
 import { operationColumns, useFeed } from "../parts/feed";
 import { ShowKeys } from "../parts/keys";
@@ -108,7 +109,7 @@ function Actions({ identity, ...subject }: Subject & { identity: Identity }): Co
   const { id, module, path } = subject;
   const hasKeys = identity.authentication.type === "sas";
   return (
-    <>
+    <ActionMenu>
       {hasKeys && (
         <ShowKeys<Identity>
           owner={module ?? id}
@@ -119,7 +120,7 @@ function Actions({ identity, ...subject }: Subject & { identity: Identity }): Co
       )}
       {hasKeys && editorButton("Replace keys", `Replace keys of ${module ?? id}`, () => keysEditor(subject))}
       {module ? moduleActions(subject) : deviceActions(identity)}
-    </>
+    </ActionMenu>
   );
 }
 

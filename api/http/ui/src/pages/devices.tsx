@@ -2,7 +2,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { cell, count, plural } from "../core/format";
 import { type Paged, useLoad, usePages } from "../core/load";
-import { deviceLink, linkWith, type Place } from "../core/location";
+import { deviceLink, linkWith, type Place, withParams } from "../core/location";
 import { may } from "../core/session";
 import { createPreference } from "../core/store";
 import { vitals } from "../core/vitals";
@@ -11,8 +11,10 @@ import { type Content, Empty, Heading, Tabs } from "../parts/layout";
 import { editorButton } from "../parts/editor";
 import { ask, notifyFailure } from "../parts/overlay";
 import { isCondition } from "../parts/search";
+import { rowCheckbox } from "../parts/selection";
 import { type Column, type Order, Table } from "../parts/table";
 import { ago, badge, device, soft } from "../parts/values";
+import type { FleetDevice } from "../schemas";
 import { Device } from "./device";
 import { newDeviceEditor } from "./device/identity";
 import { exportDevices } from "./devices/export";
@@ -20,6 +22,8 @@ import { importEditor } from "./devices/import";
 import { NumericTextHint } from "./devices/numeric-text";
 import { checkPaths, countMatches, isOrdered, loadPage, type Row, sortKey } from "./devices/query";
 import { SelectionBar } from "./devices/selection";
+import { alarmCount } from "./fleet/columns";
+import { mayReadFleet, readFleet } from "./fleet/query";
 
 /** A count or a sorted page may read every twin. */
 const SCAN_REFRESH_MS = 30_000;
@@ -93,16 +97,17 @@ function useMatchCount({ q, filter, anywhere }: Place["params"], rows: Paged<Row
   return isKnown ? (vitals.value.data?.devices ?? undefined) : counted;
 }
 
-const columns = (paths: string[]): Column<Row>[] => [
+const columns = (paths: string[], alarmed: FleetDevice[] = []): (Column<Row> | false)[] => [
   ["Device", (row) => <span title={row.deviceId}>{device(row.deviceId)}</span>, "id", "deviceId"],
+  alarmed.length > 0 && ["Alarms", (row) => alarmCount(alarmed.find(({ deviceId }) => deviceId === row.deviceId))],
   ["State", (row) => badge(row.status === "disabled" ? row.status : row.connectionState), "", "connectionState"],
   ["Since", (row) => ago(row.connectionStateUpdatedTime), "minor", "connectionStateUpdatedTime"],
   ["Last activity", (row) => ago(row.lastActivityTime), "minor", "lastActivityTime"],
-  ["Last message", (row) => ago(row.lastMessageTime), "minor", "lastMessageTime"],
+  ["Last message", (row) => ago(row.lastMessageTime), "", "lastMessageTime"],
   ...paths.map(
     (path, index): Column<Row> => [path.replace(/^properties\./, ""), (row) => cell(row[`c${index}`]), "capped", path],
   ),
-  ["Waiting", (row) => row.cloudToDeviceMessageCount || soft(0), "number", "cloudToDeviceMessageCount"],
+  ["Waiting", (row) => row.cloudToDeviceMessageCount || soft(0), "number minor", "cloudToDeviceMessageCount"],
 ];
 
 const listActions = (params: Place["params"], paths: string[], hasRows: boolean): Content => [
@@ -119,6 +124,13 @@ const listActions = (params: Place["params"], paths: string[], hasRows: boolean)
     editorButton("Add device", "Add a device", newDeviceEditor, "primary"),
   ],
 ];
+
+const FleetLinks = ({ q }: { q?: string }): VNode => (
+  <>
+    <a href={withParams("#/fleet", { q, alarms: "true" })}>With alarms</a>
+    <a href={withParams("#/fleet", { q })}>Latest values</a>
+  </>
+);
 
 function List(place: Place): VNode {
   const canQuery = may("read-twins");
@@ -141,16 +153,8 @@ function List(place: Place): VNode {
   const [selected, setSelected] = useState<string[]>([]);
   const shown = rows.data?.map((row) => row.deviceId) ?? [];
   const canSelect = (may("write-devices") || may("write-twins")) && shown.length + selected.length > 0;
-  const checkbox = ({ deviceId }: Row): VNode => (
-    <input
-      type="checkbox"
-      aria-label={`Select ${deviceId}`}
-      checked={selected.includes(deviceId)}
-      onChange={({ currentTarget }) =>
-        setSelected(currentTarget.checked ? [...selected, deviceId] : selected.filter((id) => id !== deviceId))
-      }
-    />
-  );
+  const selection = { ids: selected, shown, onChange: setSelected };
+  const fleet = useLoad(mayReadFleet() && shown.join(" "), () => readFleet({ device: shown, alarms: "true" })).data;
   const all = canQuery && matches !== undefined && matches > shown.length ? { params, count: matches } : undefined;
   return (
     <>
@@ -161,9 +165,10 @@ function List(place: Place): VNode {
             <Search name="q" label="Start of an id, or a condition such as tags.site = 'north'" />
             {isFiltered && Boolean(matches) && soft(`${plural(matches ?? 0, "device")} found`)}
             <Tabs look="chips" choices={FILTERS} current={params.filter} link={(filter) => linkWith({ filter })} />
+            {mayReadFleet() && <FleetLinks q={params.q} />}
           </div>
         )}
-        {canSelect && <SelectionBar ids={selected} shown={shown} matches={all} onChange={setSelected} />}
+        {canSelect && <SelectionBar {...selection} matches={all} />}
         {!isWholeOrdered && (rows.forward || rows.back) && (
           <div class="bar">
             {soft("This list is unordered: a device may be on any page.")}
@@ -176,7 +181,10 @@ function List(place: Place): VNode {
           rowKey={(row) => row.deviceId}
           empty={nothingFound(params)}
           order={canQuery ? order : undefined}
-          columns={[canSelect && ["Selected", checkbox, "pick"], ...columns(paths)]}
+          columns={[
+            canSelect && ["Selected", (row) => rowCheckbox(selection, row.deviceId), "pick"],
+            ...columns(paths, fleet?.devices),
+          ]}
         />
       </div>
     </>

@@ -96,6 +96,7 @@ const List = ({ collection }: { collection: string }): VNode => (
       ["Attestation", (row) => (row.attestation?.type === "x509" ? "X.509" : "Symmetric key"), "minor"],
       collection === "enrollments" && ["Registration", (row) => badge(row.registrationState?.status ?? "none yet")],
       collection === "enrollments" && ["Device", (row) => assignment(row.registrationState), "minor"],
+      ["Issuing CA", (row) => row.certificateAuthorityName, "minor"],
       ["Changed", (row) => ago(row.lastUpdatedDateTimeUtc), "minor"],
       may("write-enrollments") && ["Actions", (row) => buttons(collection, row), "actions"],
     ]}

@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { cell, count, pretty, secondsSince } from "../core/format";
 import { api, page, queryPage, quote } from "../core/http";
-import { useApi, useLoad, usePages } from "../core/load";
+import { type Paged, useApi, useLoad, usePages } from "../core/load";
 import { encode, linkWith, type Place } from "../core/location";
 import { may } from "../core/session";
 import { roost } from "../core/shell";
@@ -13,7 +13,7 @@ import { Table } from "../parts/table";
 import { ago, badge, code, device, meter, soft, toneOf } from "../parts/values";
 import { newJob } from "./jobs/create";
 import type { Job } from "./jobs/job";
-import { findRetries, retryJob } from "./jobs/retry";
+import { jobsSince, retryJob, succeededOnRetry } from "./jobs/retry";
 import { exactDuration, Rules } from "./jobs/rules";
 import { uploadFirmware } from "./jobs/upload";
 
@@ -34,10 +34,17 @@ const NAMED_FAILURE = /(\S+): ((?:"(?:\\.|[^"\\])*"|.)*?)(?:\. (?=\S+: )|$)/gsy;
 
 const isActive = (job: Job): boolean => ["scheduled", "queued", "running"].includes(job.status);
 
-function state(job: Job): VNode {
-  if (job.status === "completed" && job.deviceJobStatistics.failedCount)
-    return badge("completed with failures", "warn");
-  return badge(job.status === "running" ? job.rolloutStatus.state : job.status);
+const hasFailuresLeft = (job: Job, jobs: Job[]): boolean =>
+  job.deviceJobStatistics.failedCount > succeededOnRetry(job, jobs);
+
+function state(job: Job, jobs: Job[] = []): Content {
+  const recovered = succeededOnRetry(job, jobs);
+  return [
+    job.status === "completed" && hasFailuresLeft(job, jobs)
+      ? badge("completed with failures", "warn")
+      : badge(job.status === "running" ? job.rolloutStatus.state : job.status),
+    recovered > 0 && soft(` ${count(recovered)} succeeded on retry`),
+  ];
 }
 
 const progress = ({ deviceJobStatistics: counts }: Job): VNode =>
@@ -163,12 +170,13 @@ function Detail({ id, status }: { id: string; status?: string }): Content {
   // An import or export job has no counts.
   const job = data?.deviceJobStatistics && data;
   const hasFailures = Boolean(job?.deviceJobStatistics.failedCount);
-  const retries = useLoad(hasFailures && id, () => findRetries(id), RETRIES_REFRESH_MS).data ?? [];
+  const jobs = useLoad(hasFailures && id, () => jobsSince(id), RETRIES_REFRESH_MS).data ?? [];
+  const retries = jobs.flatMap((other) => (other.retryOf === id ? other.jobId : [])).reverse();
   const cancel = (): Promise<unknown> => api(`${route}/cancel`, { method: "POST" });
   const isWritable = job && may("write-jobs");
   const retry =
     isWritable &&
-    hasFailures &&
+    hasFailuresLeft(job, jobs) &&
     editorButton("Retry", "Retry the failed devices", () => retryJob(job, retries), "primary");
   const controls = isWritable &&
     isActive(job) && [
@@ -194,7 +202,7 @@ function Detail({ id, status }: { id: string; status?: string }): Content {
         <a href="#/jobs">Jobs and rollouts</a> /
       </div>
       <Heading title={id} actions={[retry, controls]}>
-        {job && state(job)}
+        {job && state(job, jobs)}
       </Heading>
       <ErrorNotice error={error} />
       {reason && (
@@ -214,7 +222,7 @@ function Detail({ id, status }: { id: string; status?: string }): Content {
   );
 }
 
-const List = (): VNode => (
+const List = ({ rows }: { rows: Paged<Job> }): VNode => (
   <>
     <Heading
       title="Jobs and rollouts"
@@ -230,7 +238,7 @@ const List = (): VNode => (
       <Table
         label="Jobs"
         stacked
-        rows={usePages("jobs", (cursor) => page<Job>("/jobs/v2/query", cursor), 2 * REFRESH_MS)}
+        rows={rows}
         rowKey={(job) => job.jobId}
         empty={
           <Empty
@@ -240,7 +248,7 @@ const List = (): VNode => (
         }
         columns={[
           ["Job", (job) => jobLink(job.jobId), "capped"],
-          ["Status", state],
+          ["Status", (job) => state(job, rows.data)],
           ["Progress", progress, "wide minor"],
           [
             "Succeeded",
@@ -256,5 +264,7 @@ const List = (): VNode => (
   </>
 );
 
-export const Jobs = ({ segments: [, id], params }: Place): VNode =>
-  id ? <Detail id={id} status={params.status} /> : <List />;
+export function Jobs({ segments: [, id], params }: Place): VNode {
+  const rows = usePages(!id && "jobs", (cursor) => page<Job>("/jobs/v2/query", cursor), 2 * REFRESH_MS);
+  return id ? <Detail id={id} status={params.status} /> : <List rows={rows} />;
+}

@@ -9,10 +9,15 @@ export interface Point {
   value: number;
   /** Present if `value` is the mean of several values. */
   spread?: { count: number; min: number; max: number };
+  /** Its line, in a chart that has several. */
+  line?: string;
 }
 
 interface Props {
   title: string;
+  subtitle?: string;
+  /** The names of the lines, if there are several. */
+  lines?: string[];
   /** The oldest first. */
   points: Point[];
   range: Range;
@@ -35,7 +40,10 @@ interface Props {
 const SHORTEST_DRAG = 2;
 /** Each point is marked in a series of at most this length. */
 const MOST_DOTS = 40;
+/** Further lines repeat these colours, and are dotted. */
+const HUES = [270, 50, 155, 345, 215, 100];
 
+const colorOf = (index: number): string => `oklch(0.62 0.17 ${HUES[index % HUES.length]})`;
 const lowOf = (point: Point): number => point.spread?.min ?? point.value;
 const highOf = (point: Point): number => point.spread?.max ?? point.value;
 const tickLabel = (value: number): string => (Number(value.toPrecision(3)) === value ? short(value) : exact(value));
@@ -56,8 +64,10 @@ function percentAt({ clientX, currentTarget }: PointerEvent): number {
   return Math.min(100, Math.max(0, (100 * (clientX - left)) / width));
 }
 
-const describe = ({ time, spread }: Point): string =>
-  clock(time) + (spread ? ` · mean of ${count(spread.count)}, ${exact(spread.min)} to ${exact(spread.max)}` : "");
+const describe = ({ time, spread, line }: Point): string =>
+  (line ? `${line} · ` : "") +
+  clock(time) +
+  (spread ? ` · mean of ${count(spread.count)}, ${exact(spread.min)} to ${exact(spread.max)}` : "");
 
 /** The value axis, and the positions of times and values in percent of the plot. */
 interface Scales {
@@ -85,14 +95,24 @@ function scalesOf({ points, range, isFromZero, thresholds = [] }: Props): Scales
   };
 }
 
-function lines({ title, points, longestGap, isFromZero, thresholds, format = exact }: Props, scales: Scales): VNode {
-  const { low, high, ticks, x, y } = scales;
-  const runs = splitAtGaps(points, longestGap);
+function plot(props: Props, { low, high, ticks, x, y }: Scales): VNode {
+  const { title, points, lines, longestGap, isFromZero, thresholds, format = exact } = props;
   const trace = (run: Point[], pick = (point: Point): number => point.value): string =>
     run.map((point) => `${x(point.time).toFixed(2)} ${y(pick(point)).toFixed(1)}`).join(" ");
   const area = (run: Point[]): string =>
     `M${trace(run, highOf)} ${trace(run.toReversed(), isFromZero ? () => 0 : lowOf)}Z`;
-  const dots = runs.filter((run) => run.length === 1 || points.length <= MOST_DOTS).flat();
+  const draw = (name: string | undefined, index: number): VNode => {
+    const own = points.filter((point) => point.line === name);
+    const runs = splitAtGaps(own, longestGap);
+    const dots = runs.filter((run) => run.length === 1 || own.length <= MOST_DOTS).flat();
+    return (
+      <g key={name} style={{ color: lines && colorOf(index) }}>
+        <path class="area" d={runs.map(area).join("")} />
+        <path class="line" d={runs.map((run) => `M${trace(run)}`).join("")} />
+        <path class="line dots" d={dots.map((point) => `M${trace([point])}h.001`).join("")} />
+      </g>
+    );
+  };
   const summary = points.length ? `from ${format(low)} to ${format(high)}` : "no values";
   return (
     <svg viewBox="0 0 100 100" preserveAspectRatio="none" role="img" aria-label={`${title}: ${summary}`}>
@@ -100,11 +120,21 @@ function lines({ title, points, longestGap, isFromZero, thresholds, format = exa
       {thresholds?.map((value, index) => (
         <path key={index} class="threshold bad" d={`M0 ${y(value)}H100`} />
       ))}
-      <path class="area" d={runs.map(area).join("")} />
-      <path class="line" d={runs.map((run) => `M${trace(run)}`).join("")} />
-      <path class="line dots" d={dots.map((point) => `M${trace([point])}h.001`).join("")} />
+      {(lines ?? [undefined]).map(draw)}
     </svg>
   );
+}
+
+/** Names each line, with its value at the picked point's time, or else its last one. */
+function legend({ lines, points, longestGap }: Props, picked?: Point): Content {
+  const recent = points.filter(({ time }) => !picked || (time <= picked.time && picked.time - time <= longestGap));
+  const entries = lines?.map((name, index) => (
+    <span key={name}>
+      <i style={{ color: colorOf(index) }} />
+      {name} <strong>{count(recent.findLast((point) => point.line === name)?.value)}</strong>
+    </span>
+  ));
+  return entries && <div class="row legend">{entries}</div>;
 }
 
 /** A series over time. The pointer or the arrow keys pick a point, and dragging zooms. */
@@ -135,7 +165,7 @@ export function Chart(props: Props): VNode {
     });
   };
   return (
-    <Stat title={title} value={shown} actions={props.actions}>
+    <Stat title={title} subtitle={props.subtitle} value={shown} actions={props.actions}>
       <div class="soft readout">{picked ? describe(picked) : note}</div>
       <div class="chart">
         <div class="value-axis" aria-hidden="true">
@@ -151,7 +181,7 @@ export function Chart(props: Props): VNode {
           onPointerMove={(event) => setPointer(percentAt(event))}
           onPointerLeave={(event) => event.pointerType === "touch" || setPointer(undefined)}
         >
-          {lines(props, scales)}
+          {plot(props, scales)}
           {picked && <i style={{ left: `${x(picked.time)}%`, top: `${y(picked.value)}%` }} />}
           {dragStart !== undefined && pointer !== undefined && (
             <div style={{ left: `${Math.min(dragStart, pointer)}%`, width: `${Math.abs(pointer - dragStart)}%` }} />
@@ -163,7 +193,8 @@ export function Chart(props: Props): VNode {
             max={points.length}
             value={picked ? index : points.length}
             onInput={({ currentTarget }) => {
-              const point = points[currentTarget.valueAsNumber];
+              // Several lines have points at the same time, which count as one step.
+              const point = points.slice(currentTarget.valueAsNumber).find(({ time }) => time !== picked?.time);
               setPointer(point && x(point.time));
             }}
             onBlur={() => setPointer(undefined)}
@@ -177,6 +208,7 @@ export function Chart(props: Props): VNode {
           ))}
         </div>
       </div>
+      {legend(props, picked)}
       {props.children}
     </Stat>
   );

@@ -39,6 +39,19 @@ export function Button({ onClick, look = "", label, children }: ButtonProps): VN
   );
 }
 
+/** Buttons that a phone shows only on request. */
+export function ActionMenu({ children }: { children: Content }): VNode {
+  const [isOpen, setOpen] = useState(false);
+  return (
+    <>
+      <button type="button" class="button phone-only" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
+        Actions
+      </button>
+      {children}
+    </>
+  );
+}
+
 export type Fields = Record<string, string>;
 
 interface FormProps {

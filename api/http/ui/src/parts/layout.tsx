@@ -37,10 +37,20 @@ export const Card = ({ title, note, actions, children }: Titled): VNode => (
   </div>
 );
 
-export const Stat = ({ title, value, note, actions, children }: Titled & { value: Content }): VNode => (
+interface StatProps extends Titled {
+  subtitle?: string;
+  value: Content;
+}
+
+export const Stat = ({ title, subtitle, value, note, actions, children }: StatProps): VNode => (
   <div class="card stat">
     {actions && <div class="corner">{actions}</div>}
     <div class="soft">{title}</div>
+    {subtitle && (
+      <div class="soft" title={subtitle}>
+        <small>{subtitle}</small>
+      </div>
+    )}
     <div>
       <b>{value}</b> <span class="soft">{note}</span>
     </div>

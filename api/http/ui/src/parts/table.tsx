@@ -15,6 +15,8 @@ export type Column<T> = [title: string, content: (row: T) => Content, classes?: 
 export interface Order {
   key?: string;
   isDescending: boolean;
+  /** Returns whether the first click on a column sorts it in descending order. */
+  startsDescending?: (key: string) => boolean;
   /** Returns the address of the list in another order. */
   link: (key: string, isDescending: boolean) => string;
 }
@@ -37,15 +39,35 @@ function header<T>([title, , classes, sortKey]: Column<T>, order?: Order): VNode
   const isSorted = sortKey !== undefined && sortKey === order?.key;
   const direction = order?.isDescending ? "descending" : "ascending";
   return (
-    <th key={title} class={classes} aria-sort={isSorted ? direction : undefined}>
+    <th key={sortKey ?? title} class={classes} aria-sort={isSorted ? direction : undefined}>
       {order && sortKey ? (
-        <a href={order.link(sortKey, isSorted && !order.isDescending)}>{title}</a>
+        <a href={order.link(sortKey, isSorted ? !order.isDescending : Boolean(order.startsDescending?.(sortKey)))}>
+          {title}
+        </a>
       ) : (
         <span>{title}</span>
       )}
     </th>
   );
 }
+
+/** Chooses the order on a phone, where a stacked table has no headers. */
+export const OrderSelect = <T,>({ order, columns }: { order: Order; columns: Column<T>[] }): VNode => (
+  <select
+    class="phone-only"
+    aria-label="Order"
+    value={order.link(order.key ?? "", order.isDescending)}
+    onChange={(event) => location.assign(event.currentTarget.value)}
+  >
+    {columns.flatMap(([title, , , key = ""]) =>
+      [true, false].map((isDescending) => (
+        <option key={`${key} ${isDescending}`} value={order.link(key, isDescending)}>
+          {`Sort by ${title}, ${isDescending ? "descending" : "ascending"}`}
+        </option>
+      )),
+    )}
+  </select>
+);
 
 /** A table with its states: loading, failed, empty, and one page of many. */
 export function Table<T>({ label, rows, columns, empty, rowKey, detail, stacked, order }: Props<T>): VNode {
@@ -68,8 +90,8 @@ export function Table<T>({ label, rows, columns, empty, rowKey, detail, stacked,
               />
             </td>
           )}
-          {shown.map(([title, content, classes]) => (
-            <td key={title} class={classes} data-title={title}>
+          {shown.map(([title, content, classes, sortKey]) => (
+            <td key={sortKey ?? title} class={classes} data-title={title}>
               {content(row)}
             </td>
           ))}

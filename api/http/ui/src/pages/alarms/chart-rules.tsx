@@ -8,7 +8,7 @@ import { badge, soft } from "../../parts/values";
 import type { Alarm, AlarmRule } from "../../schemas";
 import type { Subject } from "../device/subject";
 import { severityTone, useAlarms } from "./list";
-import { type ChartField, moduleTerm, operand } from "./threshold";
+import { type ChartField, moduleTerm, operands } from "./threshold";
 
 const RULES_REFRESH_MS = 60_000;
 /** A condition that ends in a comparison with a number or a boolean. */
@@ -45,7 +45,7 @@ export function useChartRules(subject: Subject): (field: ChartField) => ChartRul
   const rules = useLoad(mayRead && subject.id, () => loadRules(subject.id), RULES_REFRESH_MS).data ?? [];
   const alarms = useAlarms(mayRead && "/alarms", { device: subject.id }).data ?? [];
   return (field) => {
-    const spellings = [operand(field), `field(${quote(field.name)})`];
+    const spellings = operands(field, subject.id);
     const thresholds = rules.flatMap(({ name, raiseWhen }): ChartRule[] => {
       const [, left = "", operator = "", number, truth] = COMPARISON.exec(raiseWhen ?? "") ?? [];
       if (!spellings.includes(left.replace(moduleTerm(subject), ""))) return [];

@@ -1,19 +1,24 @@
 // Open and past alarms as tables.
 import type { VNode } from "preact";
-import { cell, clock, duration } from "../../core/format";
-import { apiExact, PAGE_SIZE } from "../../core/http";
+import { useState } from "preact/hooks";
+import { splitName } from "../../core/field-name";
+import { cell, clock, duration, plural } from "../../core/format";
+import { apiExact, orEarlier, PAGE_SIZE } from "../../core/http";
 import { type Paged, usePages } from "../../core/load";
-import { encode, type Params, withParams } from "../../core/location";
+import { type Params, withParams } from "../../core/location";
 import { may } from "../../core/session";
 import { type Content, Empty } from "../../parts/layout";
-import { action } from "../../parts/overlay";
-import { Table } from "../../parts/table";
+import { rowCheckbox, SelectionActions } from "../../parts/selection";
+import { type Column, Table } from "../../parts/table";
 import { ago, at, badge, code, device, soft, wholeWords } from "../../parts/values";
 import type { Alarm, AlarmPage } from "../../schemas";
+import { acknowledgeButton, alarmButtons } from "./actions";
 
 const REASONS = new Map([
   ["messageReceived", "A message arrived"],
   ["conditionCleared", "The value is normal again"],
+  ["clearedManually", "Cleared"],
+  ["expired", "No further message met the condition"],
   ["deviceDisabled", "The device was disabled"],
   ["deviceDeleted", "The device was deleted"],
   ["noLongerMatched", "The rule no longer watches the device"],
@@ -25,28 +30,66 @@ export const severityTone = (severity?: string): "bad" | "warn" => (severity ===
 export const severityBadge = ({ severity }: { severity?: string }): VNode =>
   badge(severity ?? "warning", severityTone(severity));
 
-/** The values that raised an alarm, or the start of its device's silence. */
-export function cause({ raiseWhen, values, lastMessageTime }: Alarm): Content {
+/** A device, and its sensor if the rule tells them apart. */
+export const source = ({ deviceId, sensor }: Pick<Alarm, "deviceId" | "sensor">): Content => (
+  <>
+    {device(deviceId)}
+    {sensor && <div title={sensor}>Sensor {sensor}</div>}
+  </>
+);
+
+const fieldLabel = (operand: string): string =>
+  operand.replace(/^\$body\./, "").replace(/^field\('(.*)'\)$/, (_, name) => splitName(name)[0]);
+
+const pairs = (values: Alarm["values"] = {}): string =>
+  Object.entries(values)
+    .map(([name, value]) => `${fieldLabel(name)} = ${cell(value)}`)
+    .join(", ");
+
+/** The values that raised an alarm, or the start of the silence. */
+export function cause({ raiseWhen, values, field, lastMessageTime, sensorTime }: Alarm): Content {
+  if (field) return `No ${fieldLabel(field)} ${lastMessageTime ? `since ${clock(lastMessageTime)}` : "yet"}`;
   if (!raiseWhen) return lastMessageTime ? `Silent since ${clock(lastMessageTime)}` : "No message yet";
-  const pairs = Object.entries(values ?? {}).map(
-    ([name, value]) => `${name.replace(/^\$body\./, "")} = ${cell(value)}`,
+  return (
+    <span title={raiseWhen}>
+      {code(wholeWords(pairs(values) || raiseWhen))}
+      {sensorTime && soft(` measured at ${clock(sensorTime)}`)}
+    </span>
   );
-  return <span title={raiseWhen}>{code(wholeWords(pairs.join(", ") || raiseWhen))}</span>;
+}
+
+/** A single value needs no name, because the cause beside it has one. */
+function latest({ latestValues, latestTime }: Alarm): Content {
+  const values = Object.values(latestValues ?? {});
+  const text = values.length === 1 ? cell(values[0]) : pairs(latestValues);
+  return text && [code(wholeWords(text)), " ", soft(ago(latestTime))];
 }
 
 /** Says who has acknowledged an alarm. An open one that nobody has gets a button. */
 export function acknowledgement(alarm: Alarm): Content {
-  const { deviceId, rule, since, acknowledgedBy, acknowledgedTime, clearedTime } = alarm;
-  if (acknowledgedTime) return soft(["by ", acknowledgedBy, ", ", ago(acknowledgedTime)]);
-  if (clearedTime || !may("write-twins")) return soft("no");
-  const route = `/alarms/rules/${encode(rule)}/devices/${encode(deviceId)}/acknowledge`;
-  return action("Acknowledge", "The alarm is acknowledged", withParams(route, { since }));
+  const { acknowledgedBy, acknowledgedTime, clearedTime } = alarm;
+  if (acknowledgedTime) return soft(["Acknowledged by ", acknowledgedBy, ", ", ago(acknowledgedTime)]);
+  return clearedTime || !may("write-twins") ? soft("Not acknowledged") : acknowledgeButton([alarm]);
 }
 
-export const useAlarms = (route: string | false, filter: Params): Paged<Alarm> =>
+const handling = (alarm: Alarm): Content => (
+  <>
+    {acknowledgement(alarm)} {alarm.mutedUntil && badge(`muted until ${clock(alarm.mutedUntil)}`)}
+    {alarm.notes?.map(({ text, by, time }, index) => (
+      <div key={index}>
+        “{text}” {soft([by, ", ", ago(time)])}
+      </div>
+    ))}
+  </>
+);
+
+/** Lists alarms. The parameters in `optional` are left out for a hub that does not have them yet. */
+export const useAlarms = (route: string | false, filter: Params, optional?: Params): Paged<Alarm> =>
   usePages(route && withParams(route, filter), async (cursor) => {
-    const page = await apiExact<AlarmPage>(withParams(route as string, { ...filter, max: PAGE_SIZE, cursor }));
-    return { rows: page.alarms, next: page.cursor };
+    const read = (more?: Params): Promise<AlarmPage> =>
+      apiExact(withParams(route as string, { ...filter, ...more, max: PAGE_SIZE, cursor }));
+    const page = await (optional ? orEarlier(read(optional), read) : read());
+    return { rows: page.alarms, next: page.cursor, total: page.total };
   });
 
 interface Props {
@@ -55,26 +98,55 @@ interface Props {
   empty: Content;
 }
 
-const keyOf = ({ deviceId, rule, since }: Alarm): string => `${deviceId} ${rule} ${since}`;
+const keyOf = ({ deviceId, rule, since, sensor }: Alarm): string => `${deviceId} ${rule} ${since} ${sensor}`;
+const nameOf = ({ deviceId, rule, sensor }: Alarm): string => `${rule} of ${deviceId} ${sensor ?? ""}`.trim();
 const ruleLink = ({ rule }: Alarm): VNode => <a href={withParams("#/alarms", { rule })}>{wholeWords(rule)}</a>;
 
-export const OpenAlarms = ({ filter, hasDevice = false, empty }: Props): VNode => (
-  <Table
-    label="Open alarms"
-    stacked
-    rows={useAlarms("/alarms", filter)}
-    rowKey={keyOf}
-    empty={empty}
-    columns={[
-      hasDevice && ["Device", (alarm) => device(alarm.deviceId), "capped narrow"],
-      ["Rule", ruleLink, "wrap"],
-      ["Severity", severityBadge],
-      ["Raised", (alarm) => ago(alarm.since)],
-      ["Cause", cause, "wrap"],
-      ["Acknowledged", acknowledgement, "wrap"],
-    ]}
-  />
-);
+const sourceColumn = (hasDevice: boolean, alarms: Alarm[] = []): Column<Alarm> | false =>
+  hasDevice
+    ? ["Device", source, "capped narrow"]
+    : alarms.some((alarm) => alarm.sensor) && ["Sensor", (alarm) => alarm.sensor, "wrap"];
+
+export function OpenAlarms({ filter, hasDevice = false, empty }: Props): VNode {
+  const rows = useAlarms("/alarms", filter, { order: "urgency", latest: "true" });
+  const alarms = rows.data ?? [];
+  const [keys, onChange] = useState<string[]>([]);
+  const selected = alarms.filter((alarm) => keys.includes(keyOf(alarm)));
+  const selection = { ids: selected.map(keyOf), shown: alarms.map(keyOf), onChange };
+  const canSelect = may("write-twins") && alarms.length > 0;
+  const total = rows.total ? `${plural(rows.total, "alarm")}. ` : "";
+  return (
+    <>
+      {canSelect && (
+        <SelectionActions {...selection} noun="alarm" hint={`${total}Select to acknowledge, mute or clear`}>
+          {selected.length > 0 && alarmButtons(selected, () => onChange([]))}
+        </SelectionActions>
+      )}
+      <Table
+        label="Open alarms"
+        stacked
+        rows={rows}
+        rowKey={keyOf}
+        empty={empty}
+        columns={[
+          canSelect && ["Selected", (alarm) => rowCheckbox(selection, keyOf(alarm), nameOf(alarm)), "pick"],
+          sourceColumn(hasDevice, alarms),
+          ["Rule", ruleLink, "wrap"],
+          ["Severity", severityBadge],
+          ["Raised", (alarm) => ago(alarm.since)],
+          ["Cause", cause, "wrap"],
+          alarms.some((alarm) => alarm.latestValues) && ["Latest", latest, "wrap"],
+          ["Handling", handling, "wrap untitled"],
+        ]}
+      />
+    </>
+  );
+}
+
+const end = ({ reason, clearedBy }: Alarm): Content => [
+  REASONS.get(reason ?? "") ?? reason,
+  clearedBy && ` by ${clearedBy}`,
+];
 
 const lasted = ({ since, clearedTime }: Alarm): string =>
   duration((Date.parse(clearedTime ?? since) - Date.parse(since)) / 1000);
@@ -88,14 +160,14 @@ export function PastAlarms({ filter, hasDevice = false, empty }: Props): VNode {
       rows={rows}
       empty={rows.forward ? <Empty title="No alarms found so far">The next page searches further back.</Empty> : empty}
       columns={[
-        hasDevice && ["Device", (alarm) => device(alarm.deviceId), "capped narrow"],
+        sourceColumn(hasDevice, rows.data),
         ["Rule", (alarm) => wholeWords(alarm.rule), "wrap"],
         ["Severity", severityBadge],
         ["Raised", (alarm) => at(alarm.since)],
         ["Lasted", lasted, "number"],
         ["Cause", cause, "wrap"],
-        ["End", ({ reason }) => REASONS.get(reason ?? "") ?? reason, "wrap"],
-        ["Acknowledged", acknowledgement, "wrap"],
+        ["End", end, "wrap"],
+        ["Handling", handling, "wrap untitled"],
       ]}
     />
   );

@@ -1,7 +1,6 @@
 // The forms of alarm rules.
-import { clock, count, plural } from "../../core/format";
+import { clock, count, plural, words } from "../../core/format";
 import { api } from "../../core/http";
-import { encode } from "../../core/location";
 import { roost } from "../../core/shell";
 import type { Fields } from "../../parts/controls";
 import type { EditorProps } from "../../parts/editor";
@@ -11,12 +10,11 @@ import { Table } from "../../parts/table";
 import { at, soft } from "../../parts/values";
 import { Warnings } from "../../parts/warnings";
 import type { AlarmRule } from "../../schemas";
+import { offerToRaise, ruleRoute } from "./coverage";
 import { cause } from "./list";
 
 /** The alarms of a dry run that are listed. */
 const MOST_EXAMPLES = 10;
-
-export const ruleRoute = (name = ""): string => `/alarms/rules/${encode(name)}`;
 
 export const NAME: Input = { name: "name", label: "Name", required: true, half: true, refusal: /exists/ };
 export const SEVERITY: Input = {
@@ -40,7 +38,31 @@ export const DEVICES: Input = {
   hint: "A query condition. Leave it empty for all devices.",
 };
 
-function dryRunReport({ dryRun, warnings }: AlarmRule): Content {
+const option = (name: string, label: string, placeholder: string, hint: string): Input => ({
+  name,
+  label,
+  placeholder,
+  hint,
+  half: true,
+  advanced: true,
+  refusal: new RegExp(`\\b${name}:`, "i"),
+});
+
+export const PER = option("per", "One alarm per", "$body.id", "Tells the sensors of a gateway apart.");
+const VALUE_OPTIONS: Input[] = [
+  option("timeFrom", "Time of a reading", "$body.time", "For readings that arrive late."),
+  option("clearAfter", "Clear after", "1h", "If no message meets the condition for this long."),
+  option("keepFor", "Keep open for", "5m", "The minimum duration of an alarm."),
+  { name: "everyItem", label: "Test every item that field() selects", type: "checkbox", advanced: true },
+];
+/** The hub keeps these unless a request has them. */
+const TEXT_OPTIONS = ["field", "per", "timeFrom", "clearAfter", "keepFor"] as const;
+
+/** Returns the options that are set, and an empty text for each that is removed. */
+const textOptions = (rule: Partial<Fields>, stored?: AlarmRule): [string, string][] =>
+  TEXT_OPTIONS.filter((name) => rule[name]?.trim() || stored?.[name]).map((name) => [name, rule[name]?.trim() ?? ""]);
+
+function dryRunReport({ dryRun, warnings, coverage }: AlarmRule): Content {
   const examples = dryRun?.alarms.slice(0, MOST_EXAMPLES) ?? [];
   return (
     <>
@@ -52,6 +74,7 @@ function dryRunReport({ dryRun, warnings }: AlarmRule): Content {
           It was tried on {plural(dryRun.events, "message")} since {clock(dryRun.from)}
           {dryRun.complete ? "." : ". There was no time for the whole day, so earlier alarms may be missing."}
           {examples.length < dryRun.raised && ` The list shows ${count(examples.length)} of the alarms.`}
+          {coverage?.unjudgedDevices ? ` It could not judge ${plural(coverage.unjudgedDevices, "device")}.` : ""}
         </Notice>
       )}
       {!dryRun && <Notice tone="info" title="The rule is valid. Nothing is saved yet." />}
@@ -63,7 +86,7 @@ function dryRunReport({ dryRun, warnings }: AlarmRule): Content {
             stacked
             rows={{ data: examples }}
             columns={[
-              ["Device", (alarm) => alarm.deviceId, "capped narrow"],
+              ["Device", ({ deviceId, sensor }) => [deviceId, sensor && `, sensor ${sensor}`], "capped narrow"],
               ["Cause", cause, "wrap"],
               ["Raised", (alarm) => at(alarm.since)],
               ["Cleared", (alarm) => (alarm.clearedTime ? at(alarm.clearedTime) : soft("not yet"))],
@@ -76,14 +99,20 @@ function dryRunReport({ dryRun, warnings }: AlarmRule): Content {
 }
 
 /** Returns what all forms of rules share. `toRule` turns a form's values into the fields of a rule. */
-export function ruleActions(toRule: (values: Fields) => Partial<Fields>, isStored = false): EditorProps {
+export function ruleActions(toRule: (values: Fields) => Partial<Fields>, stored?: AlarmRule): EditorProps {
+  const isStored = Boolean(stored);
   const put = (values: Fields, query = ""): Promise<AlarmRule> => {
-    const { name, silentFor, raiseWhen, holdFor, clearWhen, targetCondition, severity } = toRule(values);
+    const rule = toRule(values);
+    const { name, silentFor, raiseWhen, holdFor, clearWhen, targetCondition, severity } = rule;
     const fields = Object.entries({ silentFor, raiseWhen, for: holdFor, clearWhen, targetCondition, severity });
     return api(ruleRoute(name?.trim()) + query, {
       method: "PUT",
       headers: isStored ? { "if-match": "*" } : { "if-none-match": "*" },
-      body: Object.fromEntries(fields.map(([field, text]) => [field, text?.trim() || undefined])),
+      body: {
+        ...Object.fromEntries(fields.map(([field, text]) => [field, text?.trim() || undefined])),
+        ...Object.fromEntries(textOptions(rule, stored)),
+        ...((rule.everyItem || stored?.everyItem) && { everyItem: Boolean(rule.everyItem) }),
+      },
     });
   };
   return {
@@ -98,18 +127,24 @@ export function ruleActions(toRule: (values: Fields) => Partial<Fields>, isStore
         "clear-when": rule.clearWhen?.trim(),
         where: rule.targetCondition?.trim(),
         severity: (isStored || rule.severity !== "warning") && rule.severity,
+        ...Object.fromEntries(textOptions(rule, stored).map(([name, text]) => [words(name).replace(" ", "-"), [text]])),
+        "every-item": Boolean(rule.everyItem),
         replace: isStored,
       });
     },
     isDryRunOptional: true,
     dryRun: async (values) => dryRunReport(await put(values, "?dryRun=true")),
-    run: (values) => put(values),
+    async run(values) {
+      const saved = await put(values);
+      offerToRaise(saved);
+      return saved;
+    },
   };
 }
 
 /** Describes the form for `stored`, or for a new rule. */
 export const ruleEditor = (stored?: AlarmRule): EditorProps => ({
-  ...ruleActions((values) => values, Boolean(stored)),
+  ...ruleActions((values) => values, stored),
   initial: {
     name: stored?.name,
     kind: stored && !stored.raiseWhen ? "silence" : "values",
@@ -119,6 +154,8 @@ export const ruleEditor = (stored?: AlarmRule): EditorProps => ({
     clearWhen: stored?.clearWhen ?? undefined,
     targetCondition: stored?.targetCondition,
     severity: stored?.severity,
+    ...Object.fromEntries(TEXT_OPTIONS.map((name) => [name, stored?.[name] ?? undefined])),
+    everyItem: stored?.everyItem ? "on" : "",
   },
   inputs: ({ kind }) => [
     { ...NAME, disabled: Boolean(stored) },
@@ -136,13 +173,17 @@ export const ruleEditor = (stored?: AlarmRule): EditorProps => ({
       half: true,
       hint: "Such as 90s, 15m or 2h.",
     },
+    kind === "silence" && {
+      ...option("field", "Only this field", "$body.temperature", "Leave it empty to count any message."),
+      advanced: false,
+    },
     kind === "values" && {
       name: "raiseWhen",
       label: "Raise when",
       required: true,
       placeholder: "$body.temperature > 8",
       hint: stored
-        ? "A change clears the rule's open alarms."
+        ? "A change clears the open alarms that no longer meet it."
         : "A limit may come from the twin, as in $twin.tags.limit.",
     },
     kind === "values" && {
@@ -154,5 +195,7 @@ export const ruleEditor = (stored?: AlarmRule): EditorProps => ({
     kind === "values" && HOLD_FOR,
     SEVERITY,
     DEVICES,
+    PER,
+    ...(kind === "values" ? VALUE_OPTIONS : []),
   ],
 });

@@ -12,13 +12,14 @@ export function AlarmNotices({ id, module }: Subject): Content {
   const { data } = useAlarms(!module && may("read-twins") && "/alarms", { device: id });
   return data?.map((alarm) => (
     <Notice
-      key={alarm.rule}
+      key={`${alarm.rule} ${alarm.sensor}`}
       tone={severityTone(alarm.severity)}
-      title={`${alarm.severity === "critical" ? "Critical alarm" : "Alarm"} ${alarm.rule}${alarm.raiseWhen ? "" : ": this device is silent"}`}
+      title={`${alarm.severity === "critical" ? "Critical alarm" : "Alarm"} ${alarm.rule}${alarm.raiseWhen || alarm.field ? "" : ": this device is silent"}`}
       actions={!alarm.acknowledgedTime && may("write-twins") && acknowledgement(alarm)}
     >
+      {alarm.sensor && `Sensor ${alarm.sensor} · `}
       {cause(alarm)} · Raised {ago(alarm.since)}
-      {alarm.acknowledgedTime && [" · Acknowledged ", acknowledgement(alarm)]}
+      {alarm.acknowledgedTime && [" · ", acknowledgement(alarm)]}
     </Notice>
   ));
 }

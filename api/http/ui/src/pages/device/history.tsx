@@ -20,15 +20,15 @@ import { Charts, iso, LatestValues, type Period, rangeOf, useLatest } from "./re
 import type { Subject } from "./subject";
 
 const SPANS = new Map(Object.entries({ "15m": 15 * MINUTE, "1h": HOUR, "24h": DAY, "7d": 7 * DAY, "30d": 30 * DAY }));
-const SPAN_LABELS = { "": "Latest", "15m": "15 min", "1h": "1 h", "24h": "24 h", "7d": "7 days", "30d": "30 days" };
+export const SPAN_LABELS = { "15m": "15 min", "1h": "1 h", "24h": "24 h", "7d": "7 days", "30d": "30 days" };
 
-function periodIn({ since = "", from = "", to = "" }: Place["params"]): Period {
+export function periodIn({ since = "", from = "", to = "" }: Place["params"]): Period {
   const range = { from: Date.parse(from), to: Date.parse(to) };
   return range.from < range.to ? range : SPANS.get(since);
 }
 
 const bounds = (range?: Range): Fields => (range ? { from: iso(range.from), to: iso(range.to) } : {});
-const showRange = (range: Range): void => location.assign(linkWith({ since: "", ...bounds(range) }));
+export const showRange = (range: Range): void => location.assign(linkWith({ since: "", ...bounds(range) }));
 const command = ({ id, module }: Subject, flags: Flags): string => roost("telemetry", [id], { module, ...flags });
 
 function rangeEditor(subject: Subject, { from, to }: Range = { from: now() - DAY, to: now() }): EditorProps {
@@ -50,7 +50,7 @@ function rangeEditor(subject: Subject, { from, to }: Range = { from: now() - DAY
   };
 }
 
-function RangeSteps({ from, to }: Range): VNode {
+export function RangeSteps({ from, to }: Range): VNode {
   const length = to - from;
   return (
     <div class="row">
@@ -119,7 +119,7 @@ export function History(subject: Subject): VNode {
       <div class="row">
         <Tabs
           look="chips"
-          choices={SPAN_LABELS}
+          choices={{ "": "Latest", ...SPAN_LABELS }}
           current={isFixed ? "fixed" : params.since}
           link={(since) => linkWith({ since, from: "", to: "" })}
         />

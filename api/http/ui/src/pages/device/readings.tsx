@@ -1,9 +1,10 @@
 // The latest value of each of a device's fields, and charts of the numeric ones.
 import type { VNode } from "preact";
+import { splitName } from "../../core/field-name";
 import { cell, clock, NONE, sum } from "../../core/format";
-import { api, apiExact, type Failure } from "../../core/http";
+import { api, apiExact, type Failure, retryThrottled } from "../../core/http";
 import { type Loaded, type Preview, part, useLoad } from "../../core/load";
-import { deviceLink, encode, linkWith, withParams } from "../../core/location";
+import { deviceLink, linkWith, withParams } from "../../core/location";
 import { MINUTE, type Range, SECOND, timeStep } from "../../core/scale";
 import { may, now } from "../../core/session";
 import { Chart, type Point } from "../../parts/chart";
@@ -21,7 +22,6 @@ const MOST_CHARTS = 12;
 const MOST_POINTS = 360;
 /** A pause of this many usual intervals interrupts a line. */
 const GAP_FACTOR = 5;
-const MOST_THROTTLED_RETRIES = 10;
 
 /** A fixed range, the milliseconds before now, or undefined for the time of the last 100 messages. */
 export type Period = Range | number | undefined;
@@ -69,15 +69,14 @@ const messagesOf = (events: Event[]): Series["messages"] =>
     batch.map((event, index) => ({ time: time + index / batch.length, fields: fieldsOf(event) })),
   );
 
-/** Retries a throttled request, because the pages of a long range can exceed the hub's rate of queries. */
-const readPage = <T,>(path: string, retries = MOST_THROTTLED_RETRIES): Promise<T> =>
-  api<T>(path).catch(async (error: Failure) => {
-    if (error.status !== 429 || !retries) throw error;
-    await new Promise((resolve) => setTimeout(resolve, SECOND));
-    return readPage<T>(path, retries - 1);
-  });
+const readPage = <T,>(path: string): Promise<T> => retryThrottled(() => api<T>(path));
 
-async function loadSeries(path: string, period: Period, names: string[], preview: Preview<Series>): Promise<Series> {
+export async function loadSeries(
+  path: string,
+  period: Period,
+  names: string[],
+  preview: Preview<Series>,
+): Promise<Series> {
   const route = `/devices/${path}/telemetry`;
   const chosen = rangeOf(period);
   const times = chosen && { from: iso(chosen.from), to: iso(chosen.to) };
@@ -92,7 +91,8 @@ async function loadSeries(path: string, period: Period, names: string[], preview
     to: iso(range.to),
     step: `${seriesStep(range) / SECOND}s`,
     aggregate: "avg,min,max,count",
-  }).concat(...names.map((name) => `&field=${encode(name)}`));
+    field: names,
+  });
   const newest = await readPage<TelemetrySeries>(`${query}&paged=true`).catch((error: Failure) => {
     // Behind a load balancer, the request may reach a node before release 0.6, which has no pages.
     if (error.status !== 400) throw error;
@@ -107,7 +107,7 @@ async function loadSeries(path: string, period: Period, names: string[], preview
 }
 
 /** Returns a point for each value if the messages hold all of them, and otherwise one for each step. */
-function pointsOf({ points, messages }: Series, name: string): Point[] {
+export function pointsOf({ points, messages }: Series, name: string): Point[] {
   const values = messages.flatMap(({ time, fields }) => {
     const value = numberIn(fields.get(name));
     return value === undefined ? [] : [{ time, value }];
@@ -126,6 +126,15 @@ function medianInterval(points: Point[]): number {
   return intervals.sort((a, b) => a - b)[intervals.length >> 1] ?? 0;
 }
 
+export const longestGap = (range: Range, points: Point[]): number =>
+  GAP_FACTOR * Math.max(seriesStep(range), medianInterval(points));
+
+/** A series costs in proportion to its range, so it is read again only when it can have another point. */
+export function seriesRefresh(period: Period): number | undefined {
+  const range = rangeOf(period);
+  return range && (range.to < now() ? 0 : Math.min(5 * MINUTE, seriesStep(range) + SECOND));
+}
+
 interface ChartsProps extends Subject {
   latest?: Reading[];
   period?: Period;
@@ -141,9 +150,7 @@ export function Charts({ id, module, path, latest = [], period, field }: ChartsP
     .sort((a, b) => rank(a) - rank(b))
     .map((reading) => reading.name);
   const names = field ? [field] : numeric.slice(0, MOST_CHARTS);
-  // A series costs in proportion to its range, so it is read again only when it can have another point.
-  const range = rangeOf(period);
-  const refresh = range && (range.to < now() ? 0 : Math.min(5 * MINUTE, seriesStep(range) + SECOND));
+  const refresh = seriesRefresh(period);
   const key = names.length > 0 && JSON.stringify([path, period, names]);
   const { data, error } = useLoad<Series>(key, (preview) => loadSeries(path, period, names, preview), refresh);
   const incomplete = data?.cursor && (error ? "Earlier values are missing" : "Loading earlier values…");
@@ -161,12 +168,14 @@ export function Charts({ id, module, path, latest = [], period, field }: ChartsP
             const points = pointsOf(data, name);
             const reading = latest.find((one) => one.name === name);
             const charted = { name, events: data.events, latest: reading?.value };
+            const [title, topic] = splitName(name);
             const rules = rulesOf(charted);
             const label = rules.some((rule) => rule.limit) ? "Add threshold" : "Set threshold";
             return (
               <Chart
                 key={name}
-                title={name}
+                title={title}
+                subtitle={topic}
                 points={points}
                 range={data.range}
                 value={reading ? cell(reading.value) : NONE}
@@ -176,7 +185,7 @@ export function Charts({ id, module, path, latest = [], period, field }: ChartsP
                 ]
                   .filter(Boolean)
                   .join(" · ")}
-                longestGap={GAP_FACTOR * Math.max(seriesStep(data.range), medianInterval(points))}
+                longestGap={longestGap(data.range, points)}
                 thresholds={rules.flatMap((rule) => rule.threshold ?? [])}
                 onZoom={zoom}
                 actions={

@@ -19,6 +19,7 @@ import type {
 } from "../../schemas";
 import { AlarmNotices } from "./alarms";
 import { CaWarning } from "./ca-warning";
+import { IssuedCertificates } from "./certificates";
 import { CREDENTIALS, parentOf } from "./identity";
 import { Charts, useLatest } from "./readings";
 import type { Subject } from "./subject";
@@ -122,7 +123,7 @@ export function Summary({ connection, identity, ...subject }: SummaryProps): VNo
       )}
       {data?.trouble.map(troubleNotice)}
       {data && (
-        <div class="card">
+        <div class="card after-values">
           <Facts
             facts={{
               [data.connectionStateUpdatedTime.startsWith("0001") ? "Last connected" : data.connectionState]: ago(
@@ -142,6 +143,7 @@ export function Summary({ connection, identity, ...subject }: SummaryProps): VNo
         </div>
       )}
       {may("read-events") && <Readings {...subject} />}
+      {!module && identity?.authentication.type === "certificateAuthority" && <IssuedCertificates {...subject} />}
       {scope && may("read-twins") && <Children scope={scope} />}
       <Card title="Connection history" note="The last 20">
         <Table

@@ -13,6 +13,7 @@ import { Button } from "../../parts/controls";
 import { confirmButton, type EditorProps, editorButton } from "../../parts/editor";
 import type { Content } from "../../parts/layout";
 import { dialog, notifyFailure, remove } from "../../parts/overlay";
+import { type Selection, SelectionActions } from "../../parts/selection";
 import type { Device } from "../../schemas";
 import { REASON, updateDevice } from "../device/identity";
 import { readMatches } from "./query";
@@ -155,35 +156,21 @@ async function matchingIds({ params, count: expected }: Matches): Promise<string
   throw new Failure(`At most ${count(MOST_SELECTED)} devices can be selected. Narrow the filter, or create a job`);
 }
 
-interface Props {
-  /** The selected devices, on any page of the list. */
-  ids: string[];
-  /** The devices on this page. */
-  shown: string[];
+interface Props extends Selection {
   /** Present if the list has further pages. */
   matches?: Matches;
-  onChange: (ids: string[]) => void;
 }
 
-export function SelectionBar({ ids, shown, matches, onChange }: Props): VNode {
-  const others = ids.filter((id) => !shown.includes(id));
-  const hasAll = shown.length > 0 && ids.length - others.length === shown.length;
+export function SelectionBar({ matches, ...selection }: Props): VNode {
+  const { ids, onChange } = selection;
   const clear = (): void => onChange([]);
+  const selectAll = matches && (
+    <Button onClick={() => matchingIds(matches).then(onChange, notifyFailure)}>
+      Select all {count(matches.count)} matches
+    </Button>
+  );
   return (
-    <div class="bar selection">
-      <label class="row">
-        <input type="checkbox" checked={hasAll} onChange={() => onChange(hasAll ? others : [...others, ...shown])} />
-        Select this page
-      </label>
-      {matches && (
-        <Button onClick={() => matchingIds(matches).then(onChange, notifyFailure)}>
-          Select all {count(matches.count)} matches
-        </Button>
-      )}
-      <span class="soft grow" role="status">
-        {ids.length > 0 &&
-          `${plural(ids.length, "device")} selected${others.length ? `, ${others.length} not on this page` : ""}`}
-      </span>
+    <SelectionActions {...selection} noun="device" selectAll={selectAll}>
       {ids.length > 0 && (
         <>
           <Button onClick={clear}>Clear</Button>
@@ -195,6 +182,6 @@ export function SelectionBar({ ids, shown, matches, onChange }: Props): VNode {
           ]}
         </>
       )}
-    </div>
+    </SelectionActions>
   );
 }

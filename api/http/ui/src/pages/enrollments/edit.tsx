@@ -42,6 +42,12 @@ function inputs({ credential }: Fields, isGroup: boolean, isNew: boolean): Input
       type: "json",
       placeholder: '{"tags": {"line": 1}, "properties": {"desired": {}}}',
     },
+    {
+      name: "issuingCa",
+      label: "Issuing CA",
+      hint: "The CA of this hub that signs the certificate requests of devices, if any.",
+      refusal: /certificateAuthorityName|credentialPolicyName/i,
+    },
     { name: "edge", label: "IoT Edge gateway", type: "checkbox" },
     !isGroup && { name: "deviceId", label: "Device id", advanced: true, placeholder: "The registration id" },
     { name: "iotHubs", label: "Hubs", advanced: true, half: true, placeholder: "This hub and all linked ones" },
@@ -76,11 +82,13 @@ function parseTwin(text: string): Enrollment["initialTwin"] {
 function apply(stored: Enrollment, edits: Partial<Fields>): Enrollment {
   const { attestation: present, registrationState, createdDateTimeUtc, lastUpdatedDateTimeUtc, etag, ...kept } = stored;
   const { credential, initialTwin, edge, deviceId, iotHubs, reprovision, webhookUrl } = edits;
+  const issuingCa = edits.issuingCa?.trim();
   return {
     ...kept,
     ...(credential && { attestation: attestation(edits, Boolean(stored.enrollmentGroupId), present) }),
     ...(initialTwin !== undefined && { initialTwin: parseTwin(initialTwin) }),
     ...(edge !== undefined && { capabilities: { ...stored.capabilities, iotEdge: Boolean(edge) } }),
+    ...(issuingCa !== undefined && { certificateAuthorityName: issuingCa, credentialPolicyName: issuingCa }),
     ...(deviceId !== undefined && { deviceId }),
     ...(iotHubs !== undefined && { iotHubs: toList(iotHubs) }),
     ...(reprovision && {
@@ -105,6 +113,7 @@ export const newEnrollment = (isGroup: boolean): EditorProps => ({
       group: isGroup,
       certificate: values.certificate && "-",
       ca: values.ca,
+      "issuing-ca": values.issuingCa?.trim(),
       "primary-key": values.primaryKey,
       "secondary-key": values.secondaryKey,
       "device-id": values.deviceId,
@@ -136,6 +145,7 @@ export async function editEnrollment(route: string): Promise<EditorProps> {
   const initial = {
     initialTwin: stored.initialTwin ? pretty(stored.initialTwin) : "",
     edge: stored.capabilities?.iotEdge ? "on" : "",
+    issuingCa: stored.certificateAuthorityName ?? "",
     deviceId: stored.deviceId ?? "",
     iotHubs: stored.iotHubs?.join(", "),
     reprovision: updateHubAssignment === false ? "never" : migrateDeviceData === false ? "reset" : "migrate",

@@ -10,8 +10,8 @@ const MAX_ID_LENGTH = 128;
 const JOBS_PER_PAGE = 100;
 const MOST_SEARCHED_PAGES = 5;
 
-/** Returns the ids of a job's retries, the oldest first. They precede it in the list of jobs. */
-export async function findRetries(id: string): Promise<string[]> {
+/** Returns the newest jobs, as far back as `id`. Its retries are among them. */
+export async function jobsSince(id: string): Promise<Job[]> {
   const newer: Job[] = [];
   let cursor = "";
   for (let pages = 0; pages < MOST_SEARCHED_PAGES; pages++) {
@@ -20,7 +20,14 @@ export async function findRetries(id: string): Promise<string[]> {
     if (!next || rows.some((job) => job.jobId === id)) break;
     cursor = next;
   }
-  return newer.flatMap((job) => (job.retryOf === id ? job.jobId : [])).reverse();
+  return newer;
+}
+
+/** Returns how many of a job's failed devices have succeeded since. Its retries overlap, so the best one counts. */
+export function succeededOnRetry({ jobId }: Job, jobs: Job[]): number {
+  const others = jobs.filter((job) => job.jobId !== jobId);
+  const retries = others.filter((job) => job.retryOf === jobId);
+  return Math.max(0, ...retries.map((job) => job.deviceJobStatistics.succeededCount + succeededOnRetry(job, others)));
 }
 
 /** `fw-retry` for `fw`, and `fw-retry-2` for `fw-retry`. */
