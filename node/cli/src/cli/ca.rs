@@ -164,6 +164,7 @@ impl ListArgs {
             outln!("{}", pretty_json(&authorities)?);
             return Ok(());
         }
+        issuance::warn_of_pending(&client).await;
         if authorities.is_empty() {
             outln!("there are no certificate authorities; `roost ca add` registers one");
             return Ok(());

@@ -265,6 +265,20 @@ impl AuthorityArgs {
     }
 }
 
+/// Names the CAs that have no certificate yet. Ignores a failure, because earlier releases lack the route.
+pub(super) async fn warn_of_pending(client: &ServiceClient) {
+    let Ok(response) = client.get(&["admin", "issuances"], &[]).await else {
+        return;
+    };
+    for Issuance { name, state, .. } in response.json::<Vec<Issuance>>().await.unwrap_or_default() {
+        if state == IssuanceState::Pending {
+            input::warn(&format!(
+                "{name} is not listed until `roost ca activate` installs its certificate"
+            ));
+        }
+    }
+}
+
 /// Warns of the devices and enrollments that depend on a CA, if it is an issuing one.
 pub(super) async fn warn_of_dependents(client: &ServiceClient, name: &str) -> anyhow::Result<()> {
     match read(client, name).await {
