@@ -1,5 +1,6 @@
 //! The `roost` commands against the shared cluster: output, effects and errors.
 
+mod alarm_handling;
 mod alarms;
 mod bulk_audit;
 mod c2d;

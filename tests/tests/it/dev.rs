@@ -223,11 +223,19 @@ async fn the_demo_runs_again_after_a_restart_and_keeps_changes() {
         rules.contains("silent-cold-rooms") && rules.contains("too-warm"),
         "{rules}"
     );
+    assert!(rules.contains("probe-stopped"), "{rules}");
+    dev.until_shown("alarm list", "New door seal ordered").await;
+    dev.until_shown("alarm unjudged too-warm", "wrongType")
+        .await;
+    dev.until_shown("fleet --alarms", "freezer-gateway").await;
+    let mutes = dev.run("alarm mutes").await;
+    assert!(mutes.contains("freezer-2"), "{mutes}");
     dev.run("device disable cold-room-01").await;
     dev.run("device update cold-room-02 --x509-ca").await;
     stop(cluster).await;
 
     let cluster = dev.start("--demo").await.unwrap();
+    assert_eq!(dev.run("alarm mutes").await, mutes);
     assert!(
         dev.run("device show cold-room-01 --json")
             .await

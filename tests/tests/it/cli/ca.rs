@@ -45,3 +45,28 @@ async fn a_ca_is_added_verified_given_a_crl_and_deleted() {
     let gone = ["ca", "verify", "cli-factory"];
     assert_refused(&gone, "CertificateNotFound (404)").await;
 }
+
+#[tokio::test]
+async fn an_issuing_ca_is_created_once_and_stays_named_in_its_enrollment() {
+    let _guard = AUTHORITIES.lock().await;
+    let name = "cli-issuer";
+    roost(&["ca", "create", name]).await;
+    let chain = roost(&["ca", "show", name, "--pem"]).await;
+    assert!(chain.starts_with("-----BEGIN CERTIFICATE-----"), "{chain}");
+    assert_refused(&["ca", "create", name], "already exists").await;
+    assert_refused(&["ca", "show", name, "--csr"], "--external").await;
+    let updated = roost(&["ca", "update", name, "--lifetime=2h", "--json"]).await;
+    assert!(updated.contains(r#""lifetime": "2h""#), "{updated}");
+    assert_eq!(roost(&["ca", "issued", name, "--json"]).await, "[]\n");
+
+    roost(&["enrollment", "create", name, "--issuing-ca", name]).await;
+    roost(&["enrollment", "disable", name]).await;
+    let shown = roost(&["enrollment", "show", name]).await;
+    assert!(
+        shown.contains(r#""certificateAuthorityName": "cli-issuer""#),
+        "{shown}"
+    );
+    roost(&["enrollment", "delete", name]).await;
+    roost(&["ca", "delete", name]).await;
+    assert_refused(&["ca", "update", name, "--lifetime=2h"], "(404)").await;
+}
