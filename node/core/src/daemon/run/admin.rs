@@ -21,6 +21,7 @@ use roost_cluster::{
 use roost_http::{
     Admin, AdminError, RestoreOptions, RestoredHub, StandbyOptions, hub_reports, status_document,
 };
+use roost_model::document::{DocumentKind, Issuance};
 use roost_model::x509::certificates_from;
 use roost_model::{NodeId, PartitionId};
 use serde::Serialize;
@@ -151,6 +152,8 @@ impl NodeAdmin {
             node.release
                 .get_or_insert_with(|| env!("CARGO_PKG_VERSION").to_owned());
         }
+        // These are not findings, because the problems of each hub already include its own CAs.
+        status.notes.extend(expiring_authority_notes(cluster));
         let links = MissingLinks {
             withdrawn: cluster.has_withdrawn(),
             other_cluster_nodes: cluster
@@ -173,6 +176,29 @@ impl NodeAdmin {
         json["hubs"] = to_json(hubs)?;
         Ok(json)
     }
+}
+
+/// Describes each issuing CA, of any hub, that has less than two lifetimes left.
+fn expiring_authority_notes(cluster: &Cluster) -> Vec<String> {
+    let meta = cluster.meta_state();
+    let now = cluster.clock().now();
+    let mut notes = Vec::new();
+    for (id, documents) in &meta.documents {
+        for (name, stored) in documents.of_kind(DocumentKind::Issuance) {
+            if let Ok(issuance) = stored.read::<Issuance>()
+                && issuance.is_expiring(now)
+                && let Some(expiry) = issuance.expiry()
+                && let Some(hub) = meta.units.get(id)
+            {
+                notes.push(format!(
+                    "the issuing CA {name} of {} is valid only until {expiry}: run `roost ca create NEW --renews {name}`, \
+                     and name the new CA in the enrollments",
+                    hub.settings.configuration.name
+                ));
+            }
+        }
+    }
+    notes
 }
 
 impl Admin for NodeAdmin {
