@@ -100,7 +100,7 @@ function useMatchCount({ q, filter, anywhere }: Place["params"], rows: Paged<Row
 const columns = (paths: string[], alarmed: FleetDevice[] = []): (Column<Row> | false)[] => [
   ["Device", (row) => <span title={row.deviceId}>{device(row.deviceId)}</span>, "id", "deviceId"],
   alarmed.length > 0 && ["Alarms", (row) => alarmCount(alarmed.find(({ deviceId }) => deviceId === row.deviceId))],
-  ["State", (row) => badge(row.status === "disabled" ? row.status : row.connectionState), "", "connectionState"],
+  ["State", (row) => badge(row.status === "disabled" ? row.status : row.connectionState), "untitled", "connectionState"],
   ["Since", (row) => ago(row.connectionStateUpdatedTime), "minor", "connectionStateUpdatedTime"],
   ["Last activity", (row) => ago(row.lastActivityTime), "minor", "lastActivityTime"],
   ["Last message", (row) => ago(row.lastMessageTime), "", "lastMessageTime"],
@@ -177,6 +177,7 @@ function List(place: Place): VNode {
         )}
         <Table
           label="Devices"
+          stacked
           rows={rows}
           rowKey={(row) => row.deviceId}
           empty={nothingFound(params)}

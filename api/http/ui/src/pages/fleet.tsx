@@ -13,7 +13,7 @@ import { type Content, Empty, Heading, Notice, Tabs } from "../parts/layout";
 import { notifyFailure } from "../parts/overlay";
 import { isCondition } from "../parts/search";
 import { rowCheckbox, type Selection, SelectionActions } from "../parts/selection";
-import { type Order, OrderSelect, Table } from "../parts/table";
+import { type Order, Table } from "../parts/table";
 import type { FleetDevice, FleetField } from "../schemas";
 import { muteEditor } from "./alarms/mutes";
 import { fleetThresholdEditor } from "./alarms/threshold";
@@ -113,7 +113,6 @@ export function Fleet({ params }: Place): VNode {
             current={filter.alarms}
             link={(alarms) => linkWith({ alarms })}
           />
-          <OrderSelect order={order} columns={columns} />
         </div>
         <SelectionActions {...selection} noun="device" hint="Select devices to compare or mute them">
           <Actions ids={ids} where={where} choices={choices} field={field} rows={rows.data} />

@@ -13,9 +13,9 @@ import { operationColumns, useFeed } from "../parts/feed";
 import { Icon } from "../parts/icon";
 import { Card, type Content, Empty, ErrorNotice, Heading, Notice, Tabs } from "../parts/layout";
 import { Table } from "../parts/table";
-import { ago, badge, device, soft } from "../parts/values";
+import { ago, badge, soft } from "../parts/values";
 import type { AlarmPage, Overview as Document, OverviewHistory, Slot } from "../schemas";
-import { cause, severityBadge } from "./alarms/list";
+import { cause, severityBadge, source } from "./alarms/list";
 
 const SPANS: Record<string, number | undefined> = { "10m": 10 * MINUTE, "1h": HOUR };
 const SHOWN_ALARMS = 5;
@@ -115,7 +115,7 @@ function OpenAlarms(): Content {
           stacked
           rows={{ data: data.alarms }}
           columns={[
-            ["Device", (alarm) => device(alarm.deviceId), "capped narrow"],
+            ["Device", source, "capped narrow"],
             ["Rule", (alarm) => alarm.rule, "wrap"],
             ["Severity", severityBadge],
             ["Cause", cause, "wrap"],

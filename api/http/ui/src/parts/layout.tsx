@@ -103,14 +103,16 @@ export const Facts = ({ facts }: { facts: Record<string, Content> }): VNode => (
 interface TabsProps {
   /** `tabs` for the parts of a page, `chips` for a filter. */
   look: "tabs" | "chips";
+  /** Tells two filters of a page apart. */
+  name?: string;
   /** Labels by value. */
   choices: Record<string, string | false>;
   current?: string;
   link: (value: string) => string;
 }
 
-export const Tabs = ({ look, choices, current = "", link }: TabsProps): VNode => (
-  <nav class={look} aria-label={look === "tabs" ? "Sections" : "Filter"}>
+export const Tabs = ({ look, name = "Filter", choices, current = "", link }: TabsProps): VNode => (
+  <nav class={look} aria-label={look === "tabs" ? "Sections" : name}>
     {Object.entries(choices).map(
       ([value, label]) =>
         label && (

@@ -52,22 +52,25 @@ function header<T>([title, , classes, sortKey]: Column<T>, order?: Order): VNode
 }
 
 /** Chooses the order on a phone, where a stacked table has no headers. */
-export const OrderSelect = <T,>({ order, columns }: { order: Order; columns: Column<T>[] }): VNode => (
-  <select
-    class="phone-only"
-    aria-label="Order"
-    value={order.link(order.key ?? "", order.isDescending)}
-    onChange={(event) => location.assign(event.currentTarget.value)}
-  >
-    {columns.flatMap(([title, , , key = ""]) =>
-      [true, false].map((isDescending) => (
-        <option key={`${key} ${isDescending}`} value={order.link(key, isDescending)}>
-          {`Sort by ${title}, ${isDescending ? "descending" : "ascending"}`}
-        </option>
-      )),
-    )}
-  </select>
-);
+function orderSelect<T>(columns: Column<T>[], order: Order): VNode {
+  const options = ([title, , , key]: Column<T>): Content =>
+    key &&
+    ["ascending", "descending"].map((direction, index) => (
+      <option key={direction} value={order.link(key, index > 0)}>{`Sort by ${title}, ${direction}`}</option>
+    ));
+  return (
+    <div class="bar phone-only">
+      <select
+        aria-label="Order"
+        value={order.key ? order.link(order.key, order.isDescending) : ""}
+        onChange={(event) => location.assign(event.currentTarget.value)}
+      >
+        {!order.key && <option value="">Sort by…</option>}
+        {columns.map(options)}
+      </select>
+    </div>
+  );
+}
 
 /** A table with its states: loading, failed, empty, and one page of many. */
 export function Table<T>({ label, rows, columns, empty, rowKey, detail, stacked, order }: Props<T>): VNode {
@@ -106,6 +109,7 @@ export function Table<T>({ label, rows, columns, empty, rowKey, detail, stacked,
   };
   return (
     <>
+      {stacked && order && orderSelect(shown, order)}
       <ErrorNotice error={error} />
       {data?.length ? (
         // biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll a wide table

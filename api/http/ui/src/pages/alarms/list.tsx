@@ -62,7 +62,7 @@ export function cause({ raiseWhen, values, field, lastMessageTime, sensorTime }:
 function latest({ latestValues, latestTime }: Alarm): Content {
   const values = Object.values(latestValues ?? {});
   const text = values.length === 1 ? cell(values[0]) : pairs(latestValues);
-  return text && [code(wholeWords(text)), " ", soft(ago(latestTime))];
+  return text && [code(wholeWords(text)), soft([" · ", ago(latestTime)])];
 }
 
 /** Says who has acknowledged an alarm. An open one that nobody has gets a button. */

@@ -13,10 +13,10 @@ import { ago, badge, device, soft } from "../../parts/values";
 import type { FleetDevice, FleetField } from "../../schemas";
 import { withoutPositions } from "../device/fields";
 
-const DEFAULT_COLUMNS = 5;
+const DEFAULT_COLUMNS = 6;
 const MOST_COLUMNS = 16;
 /** Fields that identify or count messages, and measure nothing. */
-const METADATA = /(^|[./_])((message|device|sensor)?id|seq(uence)?|time(stamp)?|ts|sent(at)?|fcnt)$/i;
+const METADATA = /(^|[./_])((message|device|sensor)?id|seq(uence)?|time(stamp)?|ts|sent(at)?|fcnt|fport|uptime)$/i;
 
 /** Returns the most common fields, measurements first. */
 export function defaultFields(known: FleetField[]): string[] {
@@ -64,7 +64,7 @@ function valueCell({ values }: FleetDevice, name: string): Content {
   if (!latest?.time) return <span class="soft absent">{NONE}</span>;
   return (
     <>
-      <b>{cell(latest.value)}</b> <small>{soft(ago(latest.time))}</small>
+      <b>{cell(latest.value)}</b> <small>{soft(["· ", ago(latest.time)])}</small>
     </>
   );
 }

@@ -50,6 +50,7 @@ export function Comparison({ ids, field, choices }: { ids: string[]; field: stri
         <Select name="compare" label="Compared field" choices={{ [field]: title, ...choices }} />
         <Tabs
           look="chips"
+          name="Period"
           choices={SPAN_LABELS}
           current={isFixed ? "fixed" : (params.since ?? "24h")}
           link={(since) => linkWith({ since, from: "", to: "" })}
