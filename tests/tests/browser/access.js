@@ -2,10 +2,21 @@
 "use strict";
 
 const assert = require("node:assert/strict");
+const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
 const { audit } = require("./browser");
 const { fill, submit } = require("./dialog");
+const { KEY } = require("./hub");
+
+/** Registers an enrolled device over EST. */
+async function requestCertificate(hub, id) {
+  const words = `req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -outform DER -subj /CN=${id}`.split(" ");
+  const csr = execFileSync("openssl", [...words, "-keyout", path.join(hub.folder, `${id}.key`)], { stdio: "pipe" });
+  const headers = { authorization: `Basic ${btoa(`${id}:${KEY}`)}`, "content-type": "application/pkcs10" };
+  const { status, text } = await hub.request("POST", "/.well-known/est/simpleenroll", csr.toString("base64"), headers);
+  assert.equal(status, 200, text);
+}
 
 const STORIES = {
   async "a CA is added, verified and deleted"({ hub, tab }) {
@@ -69,6 +80,32 @@ const STORIES = {
     }
     await audit(tab, "manual");
     await tab.push("Close");
+  },
+
+  async "an enrollment keeps its issuing CA, and a device's certificates are revoked"({ hub, tab }) {
+    const [id, route] = ["signed-1", "/enrollments/signed-1"];
+    const edit = async (values) => {
+      await tab.go("enrollments?tab=individual");
+      await tab.push("Edit", tab.row(id));
+      await submit(tab, "Save", values);
+      return (await hub.call("GET", route)).certificateAuthorityName;
+    };
+    await hub.call("PUT", "/admin/certificates/signer/issuance", {});
+    const attestation = { type: "symmetricKey", symmetricKey: { primaryKey: KEY, secondaryKey: KEY } };
+    await hub.call("PUT", route, { registrationId: id, attestation });
+    assert.equal(await edit({ "Issuing CA": "signer" }), "signer");
+    assert.equal(await edit({ "Initial twin": '{"tags": {"line": 1}}' }), "signer");
+    await requestCertificate(hub, id);
+    assert.ok(!(await edit({ "Issuing CA": "" })));
+
+    await tab.go("access");
+    await tab.locator(".card", { hasText: "Issuing CA signer" }).getByText("Active").waitFor();
+    await tab.sees("No device's certificate is about to expire");
+    await tab.go(`devices/${id}`);
+    await tab.row("signer").getByText("Valid").waitFor();
+    await tab.push("Revoke");
+    await submit(tab, "Revoke");
+    await tab.row("signer").getByText("Revoked").waitFor();
   },
 };
 

@@ -13,6 +13,14 @@ const table = (tab, name) => tab.getByRole("region", { name, exact: true });
 
 const lineCount = (text) => text.evaluate((element) => element.getClientRects().length);
 
+/** Creates a rule that the last message already meets, and declines to raise its alarm. */
+async function createWithoutRaising(tab, values) {
+  await fill(tab, values);
+  await tab.push("Create");
+  await tab.sees("Raise alarms now?");
+  await submit(tab, "Back");
+}
+
 let room;
 
 const STORIES = {
@@ -69,9 +77,9 @@ const STORIES = {
     await hub.call("PUT", "/alarms/rules/other", { raiseWhen: "$body.temperature > 1", targetCondition: "tags.a = 1" });
     await tab.go(`devices/${ROOM}/telemetry`);
     await tab.push("Set threshold");
-    await submit(tab, "Create", { Threshold: "2" });
+    await createWithoutRaising(tab, { Threshold: "2" });
     await tab.push("Add threshold");
-    await submit(tab, "Create", { "Raise an alarm when it is": "below", Threshold: "20" });
+    await createWithoutRaising(tab, { "Raise an alarm when it is": "below", Threshold: "20" });
     await tab.sees("below 20");
     assert.equal(await tab.locator(".plot .threshold").count(), 2);
     await room.send({ temperature: 6 });

@@ -316,7 +316,7 @@ story("the longest id leaves room for the other columns", async () => {
   await tab.row(ODD_ID).waitFor();
   for (const width of [390, 1440]) {
     await tab.setViewportSize({ width, height: 900 });
-    const box = await tab.getByRole("columnheader", { name: "Waiting" }).boundingBox();
+    const box = await tab.row(ODD_ID).getByRole("cell").last().boundingBox();
     assert.ok(box.x + box.width <= width, `the last column ends at ${box.x + box.width} of ${width} px`);
     await audit(tab, `devices at ${width} px`);
   }

@@ -51,6 +51,8 @@ async function retryFailedRollout({ hub, tab }) {
   assert.equal(await tab.getByRole("button", { name: "Retry" }).count(), 0);
   await tab.getByRole("link", { name: "fw-3.0", exact: true }).click();
   await tab.sees("Retried as");
+  await tab.sees("1 succeeded on retry");
+  assert.equal(await tab.getByRole("button", { name: "Retry" }).count(), 0);
   await tab.getByRole("link", { name: "fw-3.0-retry", exact: true }).waitFor();
   const [original, retry] = await Promise.all(
     ["fw-3.0", "fw-3.0-retry"].map((id) => hub.call("POST", `/jobs/v2/${id}/cancel`)),

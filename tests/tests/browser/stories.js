@@ -17,6 +17,7 @@ const formStories = require("./forms");
 const { Hub, KEY, token, until } = require("./hub");
 const inputStories = require("./input");
 const rolloutStories = require("./rollouts");
+const valueStories = require("./values");
 
 const [binary, folder] = process.argv.slice(2);
 const HOST = "127.0.84.1";
@@ -331,9 +332,8 @@ story("a policy is offered what it may do, until its key is replaced", () =>
   }),
 );
 
-for (const register of [deviceStories, formStories, rolloutStories, alarmStories, inputStories, accessStories]) {
-  register(story, () => ({ hub, tab }));
-}
+const groups = [deviceStories, formStories, rolloutStories, alarmStories, valueStories, inputStories, accessStories];
+for (const register of groups) register(story, () => ({ hub, tab }));
 
 story("every page is accessible, in the light on a desk and in the dark on a phone", async () => {
   const names = "connect telemetry alarms twin messages methods modules mqtt operations".split(" ");
