@@ -1,5 +1,6 @@
 //! The service-side API of a hub. It works on any node: each call is routed to the partition's leader.
 
+mod alarm_handling;
 mod alarm_records;
 mod alarm_targets;
 mod alarms;
@@ -16,6 +17,7 @@ mod events;
 mod export;
 mod feed;
 mod files;
+mod fleet;
 mod gateway;
 mod groups;
 mod history;
@@ -201,6 +203,17 @@ impl HubClient {
             request,
             REQUEST_TIMEOUT,
         ))
+    }
+
+    /// Sends a request to the leaders of all partitions.
+    async fn ask_all<R: Request<Address = PartitionId>>(
+        &self,
+        request: R,
+    ) -> Result<Vec<R::Answer>, HubError> {
+        let requests = self
+            .all_partitions()
+            .map(|partition| self.ask(partition, request.clone()));
+        futures::future::try_join_all(requests).await
     }
 
     fn all_partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {

@@ -23,6 +23,7 @@ mod ending;
 mod entries;
 mod events;
 mod files;
+mod fleet;
 mod gateway;
 mod identity_quota;
 mod intermediates;
@@ -93,6 +94,8 @@ struct TermState {
     alarm_counts: alarms::RuleCounts,
     /// Held from the check that the alarm rules are current until their evaluation is applied.
     alarm_evaluation: tokio::sync::Mutex<()>,
+    alarm_survey: parking_lot::Mutex<Option<roost_partition::RuleSurvey>>,
+    fleet: fleet::FleetCache,
     /// Held during a dry run of an alarm rule.
     alarm_dry_run: tokio::sync::Mutex<()>,
     /// For each issuer, the time of the last key set fetch that did not contain the requested key.
@@ -128,6 +131,8 @@ impl Leadership {
             jobs: Default::default(),
             alarm_counts: Default::default(),
             alarm_evaluation: Default::default(),
+            alarm_survey: Default::default(),
+            fleet: Default::default(),
             alarm_dry_run: Default::default(),
             key_misses: Default::default(),
             revalidation: Default::default(),

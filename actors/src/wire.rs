@@ -21,6 +21,7 @@ pub(crate) mod events;
 pub(crate) mod export;
 pub(crate) mod feed;
 pub(crate) mod files;
+pub(crate) mod fleet;
 pub(crate) mod gateway;
 pub(crate) mod history;
 pub(crate) mod jobs;
@@ -45,7 +46,10 @@ pub(crate) mod twin;
 
 use std::collections::BTreeSet;
 
-use roost_model::alarm::{AlarmCounts, DryRun, HistoryPosition, PastAlarm};
+use roost_model::alarm::{
+    AlarmCounts, AlarmRecord, AlarmRefusal, CoverageCounts, DryRun, DryRunFindings,
+    HistoryPosition, PastAlarm, UnjudgedDevice, ValueCause,
+};
 use roost_model::device_stream::StreamSummary;
 use roost_model::document::{AppliedConfiguration, ConfigurationCounts};
 use roost_model::feed::FeedPage;
@@ -53,8 +57,10 @@ use roost_model::file::{FileName, FileOverhead, StagedUploads, StoredFile, Uploa
 use roost_model::history::Connection;
 use roost_model::job::{Job, JobFile, JobId, LinkToken, ShareReport, TransferJob};
 use roost_model::kv::Entry;
+use roost_model::page::SortedPage;
 use roost_model::plain::RetainedPage;
 use roost_model::routing::SetAside;
+use roost_model::telemetry::FleetPage;
 use roost_model::{ETag, FeedbackBatch, Grant, LockToken, SymmetricKeys, Timestamp};
 use roost_partition::{
     DeadLetterView, EpochBlock, FileOutcome, SessionBucket, WaitingMessage, operation,
@@ -225,6 +231,7 @@ request::requests! {
     operation {
         RecordCloseCause [30, 3, 5] -> [0, 0] (), AtLeader, IfNotStarted, 7;
         AcknowledgeAlarm [30, 3, 11] -> [0, 0] (), AtLeader, IfNotStarted, 8;
+        HandleAlarms [30, 28] -> [0] Vec<Option<AlarmRefusal>>, AtLeader, IfNotStarted, 9;
         RecordRelays [30, 3, 12] -> [0, 0] (), AtLeader, IfNotStarted, 8;
         RecordCertificate [47] -> [0] (), AtLeader, IfNotStarted, 9;
         RevokeCertificates [48] -> [0] (), AtLeader, IfNotStarted, 9;
@@ -234,6 +241,14 @@ request::requests! {
         ReadLastMessages [30, 21] -> [0] Vec<Timestamp>, AtLeader, Always, 7;
         ReadPastAlarms [30, 22] -> [0] Vec<(HistoryPosition, PastAlarm)>, AtLeader, Always, 8;
         DryRunAlarmRule [30, 23] -> [0] DryRun, AtLeader, Always, 8;
+        InspectAlarmRule [30, 24] -> [0] (DryRun, DryRunFindings), AtLeader, Always, 9;
+        ReadCoverage [30, 25] -> [0] Vec<(ETag, CoverageCounts)>, AtLeader, Always, 9;
+        ListUnjudged [30, 26] -> [0] SortedPage<UnjudgedDevice>, AtLeader, Always, 9;
+        ListUrgentAlarms [30, 27]
+            -> [0] SortedPage<(AlarmRecord, Option<ValueCause>)>, AtLeader, Always, 9;
+    }
+    fleet {
+        ReadFleet [30, 29] -> [0] FleetPage, AtLeader, Always, 9;
     }
     gateway {
         ReadGateway [31, 0] -> [0] Option<gateway::GatewayView>, AtLeader, Always, 6;

@@ -5,20 +5,24 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use roost_model::alarm::{Acknowledgement, AlarmRecord, DryRun, HistoryPosition, PastAlarm};
-use roost_model::document::AlarmRuleSpec;
+use roost_model::alarm::{
+    Acknowledgement, AlarmAction, AlarmRecord, AlarmRefusal, DryRun, DryRunFindings,
+    HistoryPosition, PastAlarm,
+};
+use roost_model::document::{AlarmRuleSpec, RuleOptions};
 use roost_model::{DeviceId, ErrorCode, Level, Timestamp};
 use roost_partition::AcknowledgeAlarm;
 
 use super::HubClient;
-use crate::wire::alarms::{DryRunAlarmRule, ReadPastAlarms};
+use crate::wire::alarms::{DryRunAlarmRule, InspectAlarmRule, ReadPastAlarms};
 use crate::wire::error::HubError;
 
 const DRY_RUN_PERIOD: Duration = Duration::from_secs(24 * 3600);
 const MAX_HISTORY_PAGE: usize = 1000;
 
 impl HubClient {
-    /// Records that `by` has acknowledged an open alarm, unless somebody has, and returns the alarm.
+    /// Records that `by` has acknowledged an open alarm, unless somebody has, and returns the alarm. Under a rule
+    /// with `per`, acknowledges those of all of the device's sensors, and returns the first.
     ///
     /// # Errors
     /// 404000 if it is not open, 404001 for an unknown device. 412001 if `since` is given and the alarm was raised at
@@ -31,35 +35,49 @@ impl HubClient {
         by: &str,
         since: Option<Timestamp>,
     ) -> Result<AlarmRecord, HubError> {
-        self.require_alarms_on_values("acknowledgements of alarms")?;
+        self.require_level(Level::V0_5, "acknowledgements of alarms")?;
         let not_open = || {
             let reason = format!("device {device} has no open alarm of the rule {rule:.64}");
             HubError::new(ErrorCode::GenericNotFound, reason)
         };
-        let mut alarm = self.open_alarm(device, rule).await?.ok_or_else(not_open)?;
-        if since.is_some_and(|since| since != alarm.since) {
-            let reason = "that alarm was cleared, and another has been raised since";
+        let mut alarms = self.alarms_of(device, rule).await?;
+        alarms.first().ok_or_else(not_open)?;
+        alarms.retain(|alarm| since.is_none_or(|since| since == alarm.since));
+        let Some(mut alarm) = alarms.first().cloned() else {
+            let reason = AlarmRefusal::RaisedAgain.to_string();
             return Err(HubError::new(ErrorCode::PreconditionFailed, reason));
-        }
-        if alarm.acknowledgement.is_some() {
+        };
+        if alarms.iter().all(|alarm| alarm.acknowledgement.is_some()) {
             return Ok(alarm);
         }
         let own = Acknowledgement::new(by, self.context.cluster.clock().now());
-        let request = AcknowledgeAlarm {
-            device: device.clone(),
-            rule: rule.to_owned(),
-            since: alarm.since,
-            by: own.by.clone(),
-        };
-        let partition = self.partition_of_name(device.as_str());
-        let written = self.ask(partition, request).await;
-        written.map_err(|error| match error.code() {
-            ErrorCode::PreconditionFailed => not_open(),
-            _ => error,
-        })?;
+        if alarms.iter().any(|alarm| !alarm.details.sensor.is_empty()) {
+            let ids = alarms
+                .iter()
+                .map(|alarm| (alarm.id(), Some(alarm.since)))
+                .collect();
+            self.handle_alarms(ids, AlarmAction::Acknowledge, by, "")
+                .await?;
+        } else {
+            let request = AcknowledgeAlarm {
+                device: device.clone(),
+                rule: rule.to_owned(),
+                since: alarm.since,
+                by: own.by.clone(),
+            };
+            let written = self
+                .ask(self.partition_of_name(device.as_str()), request)
+                .await;
+            written.map_err(|error| match error.code() {
+                ErrorCode::PreconditionFailed => not_open(),
+                _ => error,
+            })?;
+        }
         // Somebody else may have been first, and the alarm may have been cleared by now.
-        let stored = self.open_alarm(device, rule).await.unwrap_or_default();
-        let stored = stored.filter(|stored| stored.since == alarm.since);
+        let stored = self.alarms_of(device, rule).await.unwrap_or_default();
+        let stored = stored
+            .into_iter()
+            .find(|stored| stored.since == alarm.since);
         alarm.acknowledgement = stored.and_then(|it| it.acknowledgement).or(Some(own));
         Ok(alarm)
     }
@@ -104,7 +122,8 @@ impl HubClient {
     }
 
     /// Returns the alarms that a rule on values would have raised in the last day, given the current devices and twins.
-    /// Leaves out the oldest events if time runs out, and those beyond a partition's share of `max_events`.
+    /// Leaves out the oldest events if time runs out, and those beyond a partition's share of `max_events`. The findings
+    /// need level 9.
     ///
     /// # Errors
     /// 400004 for an invalid rule or one on silence, 409000 before the cluster's upgrade is finished, 503001 when a
@@ -115,7 +134,7 @@ impl HubClient {
         name: &str,
         spec: &AlarmRuleSpec,
         max_events: Option<u64>,
-    ) -> Result<DryRun, HubError> {
+    ) -> Result<(DryRun, Option<DryRunFindings>), HubError> {
         let rule = self.preview_alarm_rule(name, spec)?;
         if rule.value.is_none() {
             let reason = "only a rule with raiseWhen can be tried on past events";
@@ -129,22 +148,25 @@ impl HubClient {
             from: now.saturating_sub(DRY_RUN_PERIOD),
             max_events: max_events.map_or(u64::MAX, |all| all.div_ceil(partitions)),
         };
-        let requests = self
-            .all_partitions()
-            .map(|partition| self.ask(partition, request.clone()));
         let mut result = DryRun::default();
-        for part in try_join_all(requests).await? {
-            result.merge(part);
+        if self.level() < Level::V0_6 {
+            self.ask_all(request)
+                .await?
+                .into_iter()
+                .for_each(|part| result.merge(part));
+            return Ok((result, None));
         }
-        Ok(result)
+        let mut findings = DryRunFindings::default();
+        for (part, found) in self.ask_all(InspectAlarmRule(request)).await? {
+            result.merge(part);
+            findings.coverage.merge(found.coverage);
+            findings.warnings.extend(found.warnings);
+        }
+        Ok((result, Some(findings)))
     }
 
-    async fn open_alarm(
-        &self,
-        device: &DeviceId,
-        rule: &str,
-    ) -> Result<Option<AlarmRecord>, HubError> {
-        let (mut alarms, _) = self.open_alarms(Some(rule), Some(device), None, 1).await?;
-        Ok(alarms.pop())
+    async fn alarms_of(&self, device: &DeviceId, rule: &str) -> Result<Vec<AlarmRecord>, HubError> {
+        let read = self.open_alarms(Some(rule), Some(device), None, RuleOptions::MAX_SENSORS);
+        Ok(read.await?.0)
     }
 }

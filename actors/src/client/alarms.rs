@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use roost_model::alarm::{Alarm, AlarmCounts, AlarmRecord, Severity};
-use roost_model::document::{AlarmRule, AlarmRuleSpec, AlarmRules, AlarmSettings, AlarmTrigger};
+use roost_model::alarm::{Alarm, AlarmCounts, AlarmId, AlarmRecord, Severity};
+use roost_model::document::{
+    AlarmRule, AlarmRuleSpec, AlarmRules, AlarmSettings, AlarmTrigger, RuleOptions,
+};
 use roost_model::kv::{Key, Keyspace};
 use roost_model::query::{QueryText, Source};
 use roost_model::{DeviceId, ErrorCode, Identity, Level, PartitionId, Precondition, Timestamp};
@@ -56,6 +58,7 @@ impl HubClient {
             trigger: AlarmTrigger::Silence(silent_for),
             target_condition: target_condition.to_owned(),
             severity: Severity::default(),
+            options: RuleOptions::default(),
         };
         self.save_alarm_rule(name, &spec, may_replace, Precondition::None)
             .await
@@ -135,13 +138,21 @@ impl HubClient {
         rules
             .save(name, &spec, self.context.cluster.clock().now())
             .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;
-        if rules.by_name.get(name).map(AlarmRule::level) > Some(Level::V0_4) {
-            self.require_alarms_on_values("alarms on values and the severity critical")?;
-        }
-        Ok(())
+        let level = rules
+            .by_name
+            .get(name)
+            .map(AlarmRule::level)
+            .unwrap_or_default();
+        let features = match level {
+            Level::V0_6 => {
+                "per, field, timeFrom, everyItem, clearAfter, keepFor, keys in quotes and {deviceId}"
+            }
+            _ => "alarms on values and the severity critical",
+        };
+        self.require_level(level, features)
     }
 
-    /// Deletes an alarm rule. The leaders then clear its alarms.
+    /// Deletes an alarm rule and its mutes. The leaders then clear its alarms.
     ///
     /// # Errors
     /// 404000 if it does not exist.
@@ -154,9 +165,8 @@ impl HubClient {
                 .ok_or_else(|| rule_not_found(name))?;
             Ok(Some(rules))
         };
-        self.update_document("", Precondition::None, change)
-            .await
-            .map(drop)
+        self.update_document("", Precondition::None, change).await?;
+        self.unmute_rule(name).await
     }
 
     /// Returns the counts of each alarm rule, keyed by the rule's creation time. A partition contributes once its
@@ -169,10 +179,7 @@ impl HubClient {
         if self.alarm_rules()?.is_empty() {
             return Ok(sums);
         }
-        let requests = self
-            .all_partitions()
-            .map(|partition| self.ask(partition, CountAlarms));
-        for (rule, counts) in try_join_all(requests).await?.into_iter().flatten() {
+        for (rule, counts) in self.ask_all(CountAlarms).await?.into_iter().flatten() {
             let sum = sums.entry(rule).or_default();
             sum.matched += counts.matched;
             sum.open += counts.open;
@@ -192,6 +199,12 @@ impl HubClient {
         after: Option<(DeviceId, String)>,
         limit: usize,
     ) -> Result<(Vec<Alarm>, Option<Alarm>), HubError> {
+        // This cursor names no sensor, so it is past all of them.
+        let after = after.map(|(device, rule)| AlarmId {
+            device,
+            rule,
+            sensor: char::MAX.to_string(),
+        });
         let (records, last) = self.open_alarms(rule, device, after, limit).await?;
         let alarms = records.iter().map(AlarmRecord::to_alarm).collect();
         Ok((alarms, last.as_ref().map(AlarmRecord::to_alarm)))
@@ -206,7 +219,7 @@ impl HubClient {
         &self,
         rule: Option<&str>,
         device: Option<&DeviceId>,
-        after: Option<(DeviceId, String)>,
+        after: Option<AlarmId>,
         limit: usize,
     ) -> Result<(Vec<AlarmRecord>, Option<AlarmRecord>), HubError> {
         if let Some(rule) = rule {
@@ -224,10 +237,10 @@ impl HubClient {
             return Ok((alarms, None));
         }
         let mut last_key = None;
-        if let Some((device, rule)) = after {
-            let first = self.partition_of_name(device.as_str());
+        if let Some(after) = after {
+            let first = self.partition_of_name(after.device.as_str());
             partitions.retain(|partition| *partition >= first);
-            last_key = Some(Key::of_device(Keyspace::Alarm, &device, rule.as_bytes()).bytes);
+            last_key = Some(after.key(Keyspace::Alarm).bytes);
         }
         let mut scanned = 0;
         for partition in partitions {
@@ -290,9 +303,9 @@ impl HubClient {
         Ok(by_partition.into_values().flatten().zip(times).collect())
     }
 
-    /// Fails with 409000 unless all nodes support the alarm features of level 8, of which `features` names some.
-    pub(super) fn require_alarms_on_values(&self, features: &str) -> Result<(), HubError> {
-        if self.level() < Level::V0_5 {
+    /// Fails with 409000 below `level`. `features` names, in the plural, what needs it.
+    pub(super) fn require_level(&self, level: Level, features: &str) -> Result<(), HubError> {
+        if self.level() < level {
             let reason = format!("{features} need all nodes upgraded: run `roost cluster upgrade`");
             return Err(HubError::new(ErrorCode::GenericConflict, reason));
         }
@@ -301,11 +314,7 @@ impl HubClient {
 
     /// Fails with 409000 unless all nodes support alarms.
     pub(super) fn require_alarms(&self) -> Result<(), HubError> {
-        if self.level() < Level::V0_4 {
-            let reason = "alarms need all nodes upgraded: run `roost cluster upgrade`";
-            return Err(HubError::new(ErrorCode::GenericConflict, reason));
-        }
-        Ok(())
+        self.require_level(Level::V0_4, "alarms")
     }
 }
 

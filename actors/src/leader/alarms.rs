@@ -8,12 +8,12 @@ use roost_model::Timestamp;
 use roost_model::alarm::AlarmCounts;
 use roost_model::document::{AlarmRule, AlarmRules, DocumentKey, StoredDocument};
 use roost_model::kv::{Key, Keyspace};
-use roost_partition::operation::{AcknowledgeAlarm, ChangeAlarms, RecordRelays};
+use roost_partition::operation::{AcknowledgeAlarm, ChangeAlarms, HandleAlarms, RecordRelays};
 use roost_partition::{AlarmChange, AlarmMonitor};
 use tokio::time::{Instant, sleep};
 
 use super::{Leadership, ServeAtLeader};
-use crate::node::alarms::OpenAlarmsGauge;
+use crate::node::alarms::RuleGauge;
 use crate::node::offload;
 use crate::wire::alarms::{CountAlarms, ReadLastMessages, ReadPastAlarms};
 use crate::wire::error::{Refused, storage_error};
@@ -31,7 +31,7 @@ struct AlarmDuty {
     /// The start of the term, or the end of the last outage within it.
     available_since: Timestamp,
     /// By the name and the kind of the rule.
-    gauges: BTreeMap<(String, &'static str), OpenAlarmsGauge>,
+    gauges: BTreeMap<(String, &'static str), [RuleGauge; 2]>,
 }
 
 /// Leader task: monitors devices while the hub has alarm rules, or the partition has open alarms.
@@ -126,9 +126,16 @@ impl AlarmDuty {
             }
             last_step = now;
             let started_at = Instant::now();
+            let (level, mutes) = (
+                leadership.context.meta_state().level,
+                leadership.context.stored(),
+            );
             let changes;
             (changes, monitor) = leadership
-                .read(move |_| Ok((monitor.step(now)?, monitor)))
+                .read(move |_| {
+                    monitor.configure(level, mutes, now);
+                    Ok((monitor.step(now)?, monitor))
+                })
                 .await?;
             let elapsed = started_at.elapsed();
             if !leadership.are_alarm_rules_current(stored) {
@@ -136,7 +143,7 @@ impl AlarmDuty {
                 break;
             }
             if let Some(counts) = monitor.counts() {
-                self.publish(&rules, counts);
+                self.publish(&rules, counts, monitor.withheld());
             }
             for batch in changes.chunks(BATCH_ALARMS) {
                 self.propose(batch).await?;
@@ -165,20 +172,21 @@ impl AlarmDuty {
         Ok(())
     }
 
-    fn publish(&mut self, rules: &AlarmRules, counts: &[AlarmCounts]) {
+    fn publish(&mut self, rules: &AlarmRules, counts: &[AlarmCounts], withheld: &[u64]) {
         let leadership = &self.leadership;
         let mut published = Vec::new();
-        for ((name, rule), counts) in rules.by_name.iter().zip(counts) {
+        for (((name, rule), counts), withheld) in rules.by_name.iter().zip(counts).zip(withheld) {
             let kind = kind_of(rule);
-            let gauge = self.gauges.entry((name.clone(), kind)).or_insert_with(|| {
-                OpenAlarmsGauge::new(
-                    leadership.context.hub.label(),
+            let [open, muted] = self.gauges.entry((name.clone(), kind)).or_insert_with(|| {
+                RuleGauge::of_alarms(
+                    &leadership.context.hub.label(),
                     leadership.partition(),
                     name,
                     kind,
                 )
             });
-            gauge.set(counts.open);
+            open.set(counts.open);
+            muted.set(*withheld);
             published.push((rule.created_at, *counts));
         }
         *leadership.state.alarm_counts.lock() = published;
@@ -206,6 +214,13 @@ impl ServeAtLeader for ReadPastAlarms {
 
 impl ServeAtLeader for AcknowledgeAlarm {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.propose(self).await
+    }
+}
+
+impl ServeAtLeader for HandleAlarms {
+    async fn serve(mut self, leadership: &Leadership) -> Answer<Self> {
+        self.hub = leadership.short_hub_name()?;
         leadership.propose(self).await
     }
 }

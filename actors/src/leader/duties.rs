@@ -3,8 +3,8 @@
 use futures::future::BoxFuture;
 
 use super::{
-    Leadership, alarms, configurations, events, files, gateway, jobs, login, oidc, partition,
-    query, queue, readers, relays, revocation, routing, site, value_alarms,
+    Leadership, alarms, configurations, events, files, fleet, gateway, jobs, login, oidc,
+    partition, query, queue, readers, relays, revocation, routing, site, value_alarms,
 };
 
 /// Creates a duty's future. Called before the term's first request is served, so that it can subscribe to events
@@ -33,6 +33,7 @@ const DUTIES: &[Duty] = &[
     |leader| Box::pin(login::wills::publish_wills(leader)),
     |leader| Box::pin(alarms::monitor_devices(leader)),
     |leader| Box::pin(value_alarms::evaluate_events(leader)),
+    |leader| Box::pin(fleet::expire_cache(leader)),
     |leader| Box::pin(site::coordinator::coordinate_site(leader)),
 ];
 

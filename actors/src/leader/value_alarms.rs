@@ -1,5 +1,6 @@
 //! Evaluates a partition's events by the alarm rules on values, and serves dry runs of such rules.
 
+mod coverage;
 mod dry_run;
 
 use std::time::Duration;
@@ -26,13 +27,16 @@ pub(super) async fn evaluate_events(leadership: Leadership) {
     let mut meta = leadership.context.meta.clone();
     loop {
         let stored = leadership.alarm_rules();
-        if let Err(refused) = run(&leadership, stored.as_ref()).await {
+        let level = leadership.context.meta_state().level;
+        let result = run(&leadership, stored.as_ref(), level).await;
+        *leadership.state.alarm_survey.lock() = None;
+        if let Err(refused) = result {
             leadership
                 .back_off("evaluating alarm rules", &refused)
                 .await;
             continue;
         }
-        while leadership.are_alarm_rules_current(stored.as_ref()) {
+        while is_current(&leadership, stored.as_ref(), level) {
             if meta.changed().await.is_err() {
                 return;
             }
@@ -40,14 +44,21 @@ pub(super) async fn evaluate_events(leadership: Leadership) {
     }
 }
 
+/// Returns whether neither the rules nor the level, which their meaning depends on, have changed.
+fn is_current(leadership: &Leadership, stored: Option<&StoredDocument>, level: Level) -> bool {
+    leadership.are_alarm_rules_current(stored) && leadership.context.meta_state().level == level
+}
+
 /// Applies one version of the rules until it is replaced, or there is nothing left to do.
-///
-/// This is not background work: it must keep up with the devices, like a route.
-async fn run(leadership: &Leadership, stored: Option<&StoredDocument>) -> Result<(), Refused> {
+async fn run(
+    leadership: &Leadership,
+    stored: Option<&StoredDocument>,
+    level: Level,
+) -> Result<(), Refused> {
     let rules = read_rules(stored)?;
     if rules.by_name.values().all(|rule| rule.value.is_none()) {
         let prefix = Key::new(Keyspace::PendingAlarm, "");
-        let has_timers = leadership.context.meta_state().level >= Level::V0_5
+        let has_timers = level >= Level::V0_5
             && stored.is_some()
             && !leadership
                 .reader()
@@ -60,9 +71,37 @@ async fn run(leadership: &Leadership, stored: Option<&StoredDocument>) -> Result
     }
     let started_at = leadership.now();
     leadership.barrier().await?;
-    let mut monitor = leadership
-        .read(move |reader| ValueMonitor::new(reader, &rules, started_at).map(Box::new))
+    let owned_rules = rules.clone();
+    let monitor = leadership
+        .read(move |reader| {
+            ValueMonitor::new(reader, &owned_rules, level, started_at).map(Box::new)
+        })
         .await?;
+    *leadership.state.alarm_survey.lock() = Some(monitor.survey());
+    // A failed survey must not stop the alarms.
+    let survey = monitor.survey();
+    let surveying = async {
+        loop {
+            let Err(refused) = coverage::run_survey(leadership, survey.clone(), &rules).await;
+            leadership
+                .back_off("examining the devices of alarm rules", &refused)
+                .await;
+        }
+    };
+    tokio::select! {
+        biased;
+        result = Box::pin(follow_stream(leadership, monitor, stored, level)) => result,
+        never = Box::pin(surveying) => never,
+    }
+}
+
+/// This is not background work: it must keep up with the devices, like a route.
+async fn follow_stream(
+    leadership: &Leadership,
+    mut monitor: Box<ValueMonitor>,
+    stored: Option<&StoredDocument>,
+    level: Level,
+) -> Result<(), Refused> {
     let (hub, partition) = (leadership.context.hub.label(), leadership.partition());
     let metrics = EvaluationMetrics::new(&hub, partition);
     let mut appended = leadership.handle.appended();
@@ -74,14 +113,15 @@ async fn run(leadership: &Leadership, stored: Option<&StoredDocument>) -> Result
             .read(move |_| Ok((monitor.step(now)?, monitor)))
             .await?;
         let evaluating = leadership.state.alarm_evaluation.lock().await;
-        if !leadership.are_alarm_rules_current(stored) {
+        if !is_current(leadership, stored, level) {
             break;
         }
         metrics.record(&step);
         if step.has_skipped {
             tracing::warn!(%hub, %partition, "events were deleted before the alarm rules had read them");
         }
-        if let Some(evaluation) = step.evaluation {
+        if let Some(mut evaluation) = step.evaluation {
+            evaluation.mute(&leadership.context.stored(), leadership.now());
             let hub = leadership.short_hub_name()?;
             let evaluation = Box::new(evaluation);
             let command = EvaluateAlarms { hub, evaluation };

@@ -5,13 +5,15 @@ use roost_model::PartitionId;
 use roost_partition::ValueStep;
 
 const OPEN: &str = "roost_alarms_open";
+const MUTED: &str = "roost_alarms_muted";
+const DEVICES: &str = "roost_alarm_devices";
 const MESSAGES: &str = "roost_alarm_messages_total";
 const LAG: &str = "roost_alarm_lag_seconds";
 const GAPS: &str = "roost_alarm_gaps_total";
 
-/// The number of a rule's open alarms in one partition. The gauge is reset to zero on drop.
+/// A number of a rule's alarms or devices in one partition. The gauge is reset to zero on drop.
 #[derive(Debug)]
-pub(crate) struct OpenAlarmsGauge(Gauge);
+pub(crate) struct RuleGauge(Gauge);
 
 /// The progress of the rules on values in one partition. The lag is reset to zero on drop.
 #[derive(Debug)]
@@ -23,6 +25,16 @@ pub(crate) struct EvaluationMetrics {
 
 pub(super) fn describe_metrics() {
     describe_gauge!(OPEN, Unit::Count, "open alarms, at the partition's leader");
+    describe_gauge!(
+        MUTED,
+        Unit::Count,
+        "open alarms whose event a mute withholds"
+    );
+    describe_gauge!(
+        DEVICES,
+        Unit::Count,
+        "devices that an alarm rule on values can or cannot judge"
+    );
     describe_counter!(
         MESSAGES,
         Unit::Count,
@@ -40,23 +52,45 @@ pub(super) fn describe_metrics() {
     );
 }
 
-impl OpenAlarmsGauge {
-    pub(crate) fn new(hub: String, partition: PartitionId, rule: &str, kind: &str) -> Self {
-        let labels = [
-            ("hub", hub),
-            ("partition", partition.to_string()),
-            ("rule", rule.to_owned()),
-            ("kind", kind.to_owned()),
-        ];
-        Self(gauge!(OPEN, &labels))
+impl RuleGauge {
+    /// Returns the gauges of the open alarms, and of the muted ones among them.
+    pub(crate) fn of_alarms(
+        hub: &str,
+        partition: PartitionId,
+        rule: &str,
+        kind: &str,
+    ) -> [Self; 2] {
+        [OPEN, MUTED].map(|name| Self::new(name, hub, partition, rule, ("kind", kind)))
     }
 
-    pub(crate) fn set(&self, open: u64) {
-        self.0.set(open as f64);
+    /// Returns the gauges of the devices that are judged, that have a fault, and that do not send the rule's fields.
+    pub(crate) fn of_devices(hub: &str, partition: PartitionId, rule: &str) -> [Self; 3] {
+        ["judged", "faulty", "missing"]
+            .map(|state| Self::new(DEVICES, hub, partition, rule, ("state", state)))
+    }
+
+    fn new(
+        name: &'static str,
+        hub: &str,
+        partition: PartitionId,
+        rule: &str,
+        label: (&'static str, &str),
+    ) -> Self {
+        let labels = [
+            ("hub", hub.to_owned()),
+            ("partition", partition.to_string()),
+            ("rule", rule.to_owned()),
+            (label.0, label.1.to_owned()),
+        ];
+        Self(gauge!(name, &labels))
+    }
+
+    pub(crate) fn set(&self, count: u64) {
+        self.0.set(count as f64);
     }
 }
 
-impl Drop for OpenAlarmsGauge {
+impl Drop for RuleGauge {
     fn drop(&mut self) {
         self.set(0);
     }

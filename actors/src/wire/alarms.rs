@@ -1,9 +1,10 @@
 //! Requests about alarms.
 
 use bincode::{Decode, Encode};
-use roost_model::alarm::HistoryPosition;
+use roost_model::alarm::{AlarmFilter, HistoryPosition};
 use roost_model::document::AlarmRule;
-use roost_model::{DeviceId, Timestamp};
+use roost_model::page::PageRange;
+use roost_model::{DeviceId, ETag, Timestamp};
 
 /// Reads a partition's alarm counts, keyed by the creation time of each alarm rule.
 #[derive(Debug, Clone, Encode, Decode)]
@@ -29,4 +30,30 @@ pub(crate) struct DryRunAlarmRule {
     pub(crate) rule: Box<AlarmRule>,
     pub(crate) from: Timestamp,
     pub(crate) max_events: u64,
+}
+
+/// Like [`DryRunAlarmRule`], and also returns the findings about single devices.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct InspectAlarmRule(pub(crate) DryRunAlarmRule);
+
+/// Reads how many devices the rules on values can judge, keyed by the entity tag of each rule.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReadCoverage {
+    /// Also begins to raise the alarms of the devices that already meet this rule.
+    pub(crate) raise: Option<ETag>,
+}
+
+/// Lists the devices that a rule cannot judge.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ListUnjudged {
+    pub(crate) rule: ETag,
+    pub(crate) range: PageRange,
+}
+
+/// Lists open alarms, the most urgent first.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ListUrgentAlarms {
+    pub(crate) filter: AlarmFilter,
+    pub(crate) range: PageRange,
+    pub(crate) with_latest_values: bool,
 }

@@ -337,11 +337,12 @@ async fn alarm_problems(hub: &HubClient) -> Result<Vec<Problem>, HubError> {
     let counts = hub.alarm_counts().await?;
     let problems = hub.alarm_rules()?.into_iter().filter_map(|(name, rule)| {
         let open = counts.get(&rule.created_at)?.open;
-        let condition = rule.value.map(|value| value.trigger.raise_when);
-        let noun = if condition.is_some() {
-            "device"
-        } else {
-            "silent device"
+        let condition = rule.trigger().map(|trigger| trigger.raise_when.clone());
+        let noun = match (condition.is_some(), rule.value.is_some()) {
+            (true, _) if rule.options.per.is_empty() => "device",
+            (true, _) => "sensor",
+            (false, true) => "silent sensor",
+            (false, false) => "silent device",
         };
         let title = format!("Alarm {name}: {}", plural(open, noun));
         let problem = match rule.severity {
@@ -350,7 +351,17 @@ async fn alarm_problems(hub: &HubClient) -> Result<Vec<Problem>, HubError> {
         };
         (open > 0).then(|| problem.with_subject(name).with_detail(condition))
     });
-    Ok(problems.collect())
+    let mut problems = Vec::from_iter(problems);
+    for (name, counts) in hub.alarm_coverage(Duration::ZERO).await? {
+        if counts.faulty > 0 {
+            let title = format!(
+                "Alarm {name} cannot judge {}",
+                plural(counts.faulty, "device")
+            );
+            problems.push(Problem::warning(ProblemKind::Alarm, title).with_subject(name));
+        }
+    }
+    Ok(problems)
 }
 
 fn plural(count: u64, noun: &str) -> String {

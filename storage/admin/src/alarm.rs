@@ -1,12 +1,23 @@
 //! The documents of `/alarms`.
 
+mod handling;
+
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
+#[doc(hidden)]
+pub use self::handling::{
+    AlarmActionRequest, AlarmActionResult, AlarmCoverage, AlarmMute, AlarmMuteRequest, AlarmNote,
+    AlarmReference, RaisedAlarms, SkippedAlarm, UnjudgedDevice, UnjudgedPage,
+};
+
 /// A new or replaced alarm rule. It needs either `silentFor` or `raiseWhen`. An empty string counts as absent.
+///
+/// A replaced rule keeps `field`, `per`, `timeFrom`, `everyItem`, `clearAfter` and `keepFor` unless the request has them.
+/// An empty string removes one.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -27,6 +38,30 @@ pub struct AlarmRuleRequest {
     /// `warning` or `critical`. If it is absent, a replaced rule keeps its severity, and a new one gets `warning`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub severity: Option<String>,
+    /// With `silentFor`: the field that must not stop. For example `$body.temperature`.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub field: Option<String>,
+    /// Gives each value of this expression its own alarm. For example `$body.id` or `mqtt-topic`.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub per: Option<String>,
+    /// The sensor's own time, by which `for` is measured. For example `$body.time`.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_from: Option<String>,
+    /// Tests each item that `field()` selects, instead of the last.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub every_item: Option<bool>,
+    /// Clears an alarm once no message has met `raiseWhen` for this long.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub clear_after: Option<String>,
+    /// Keeps an alarm open for at least this long.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keep_for: Option<String>,
 }
 
 /// How urgent an alarm is.
@@ -73,6 +108,34 @@ pub struct AlarmRule {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub dry_run: Option<AlarmDryRun>,
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub field: Option<String>,
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub per: Option<String>,
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub time_from: Option<String>,
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub every_item: Option<bool>,
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub clear_after: Option<String>,
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub keep_for: Option<String>,
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub coverage: Option<AlarmCoverage>,
 }
 
 /// The alarms that a rule would have raised for the stored events of the last day.
@@ -127,6 +190,43 @@ pub struct Alarm {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub reason: Option<String>,
+    /// The value of the rule's `per`.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub sensor: Option<String>,
+    /// The value of the rule's `timeFrom` in the reading that made the condition true.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub sensor_time: Option<String>,
+    /// The field that has stopped.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub field: Option<String>,
+    /// The policy or user that cleared the alarm.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub cleared_by: Option<String>,
+    /// Present while a mute covers an open alarm.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub muted_until: Option<String>,
+    /// The time of the message with `latestValues`.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub latest_time: Option<String>,
+    /// Like `values`, from the sensor's newest message. Present only on request.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub latest_values: BTreeMap<String, Value>,
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<AlarmNote>,
 }
 
 /// A page of alarms. It may be short or empty before the end.
@@ -137,6 +237,11 @@ pub struct AlarmPage {
     pub alarms: Vec<Alarm>,
     /// Continues the list; `null` at its end.
     pub cursor: Option<String>,
+    /// The length of the whole list. Present only in the order of urgency.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub total: Option<u64>,
 }
 
 impl AlarmSeverity {

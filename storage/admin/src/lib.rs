@@ -17,6 +17,8 @@ mod cluster;
 mod connection_info;
 mod endpoint_test;
 mod file;
+#[doc(hidden)]
+pub mod fleet;
 mod hub;
 mod hub_move;
 #[doc(hidden)]

@@ -1,7 +1,11 @@
 //! Alarms for devices that have stopped sending telemetry, or whose messages meet a condition.
 
 mod conditions;
+mod details;
 mod dry_run;
+mod encoding;
+mod fault;
+mod item;
 mod members;
 mod reading;
 mod record;
@@ -12,9 +16,17 @@ use bincode::{Decode, Encode};
 use serde::Serialize;
 
 #[doc(hidden)]
-pub use self::conditions::{AlarmPhase, ValueConditions};
+pub use self::conditions::{ValueConditions, Verdict};
 #[doc(hidden)]
-pub use self::dry_run::{DryRun, DryRunAlarm};
+pub use self::details::{
+    AlarmAction, AlarmDetails, AlarmFilter, AlarmId, AlarmNote, AlarmProgress, AlarmRefusal,
+};
+#[doc(hidden)]
+pub use self::dry_run::{DryRun, DryRunAlarm, DryRunFindings};
+#[doc(hidden)]
+pub use self::fault::{CoverageCounts, Fault, FaultKind, UnjudgedDevice};
+#[doc(hidden)]
+pub use self::item::Item;
 #[doc(hidden)]
 pub use self::reading::{MessageReader, Reading};
 #[doc(hidden)]
@@ -59,6 +71,12 @@ pub enum ClearReason {
     /// A message has cleared an alarm on values. Since level 8.
     #[doc(hidden)]
     ConditionCleared,
+    /// A request has cleared the alarm. Since level 9.
+    #[doc(hidden)]
+    ClearedManually,
+    /// No message has met the condition for the rule's `clearAfter`. Since level 9.
+    #[doc(hidden)]
+    Expired,
 }
 
 /// The numbers of devices that a rule applies to.
@@ -67,7 +85,7 @@ pub enum ClearReason {
 pub struct AlarmCounts {
     /// The enabled devices that meet the condition.
     pub matched: u64,
-    /// The devices with an open alarm.
+    /// The open alarms. A device has at most one, unless the rule has `per`.
     pub open: u64,
 }
 
@@ -83,6 +101,8 @@ impl ClearReason {
             Self::RuleDeleted => "ruleDeleted",
             Self::RuleChanged => "ruleChanged",
             Self::ConditionCleared => "conditionCleared",
+            Self::ClearedManually => "clearedManually",
+            Self::Expired => "expired",
         }
     }
 }

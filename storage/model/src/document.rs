@@ -36,9 +36,12 @@ use bincode::{Decode, Encode};
 use thiserror::Error;
 
 pub use self::access::{AccessSettings, NetworkList, PolicyList};
-pub use self::alarms::{AlarmRule, AlarmRules, AlarmSettings};
 #[doc(hidden)]
-pub use self::alarms::{AlarmRuleSpec, AlarmTrigger, Severity, ValueRule, ValueTrigger};
+pub use self::alarms::{
+    AlarmMute, AlarmMutes, AlarmRuleSpec, AlarmTrigger, RuleOptions, Severity, ValueRule,
+    ValueTrigger,
+};
+pub use self::alarms::{AlarmRule, AlarmRules, AlarmSettings};
 pub use self::backup::BackupSettings;
 pub use self::ceilings::Ceilings;
 #[doc(hidden)]
@@ -143,6 +146,7 @@ impl DocumentKind {
     #[doc(hidden)]
     pub fn level_of(self, stored: &StoredDocument) -> Level {
         match (self, codec::version(&stored.bytes)) {
+            (Self::AlarmRules, Some(3..)) => Level::V0_6,
             (
                 Self::AlarmRules | Self::ProvisioningSettings | Self::Profile | Self::UserDirectory,
                 Some(2..),
@@ -244,4 +248,5 @@ kinds! {
     DeletedHubs "deleted hubs", since Level::V0_6;
     BackupOrigin "origin of the backup" as opaque, since Level::V0_6;
     Issuance "the issuing CA", since Level::V0_6;
+    AlarmMutes "mutes of alarms", since Level::V0_6;
 }

@@ -78,6 +78,8 @@ pub mod memory;
 pub mod nearest;
 pub mod network;
 pub mod oidc;
+#[doc(hidden)]
+pub mod page;
 pub mod partition_hash;
 pub mod permission;
 pub mod plain;

@@ -124,6 +124,7 @@ impl DocumentKind {
             // Deleting a configuration must succeed when the budget is full.
             Self::ConfigurationRemovals => (Some(Job), Quota::Reserved),
             Self::AccessSettings
+            | Self::AlarmMutes
             | Self::AlarmRules
             | Self::AlarmSettings
             | Self::BackupOrigin

@@ -24,7 +24,7 @@ mod state;
 mod worker;
 
 pub use body::{UnreadableBody, escaped_units, replace_lone_surrogates};
-pub(crate) use condition::{AlarmCondition, Input};
+pub(crate) use condition::{AlarmCondition, AlarmOperand, Input};
 pub use condition::{Condition, InvalidCondition, Place, Subject, Truth};
 pub use document::{InvalidRouting, Routing};
 #[doc(hidden)]

@@ -2,6 +2,7 @@
 
 mod csv;
 mod fields;
+mod fleet;
 mod items;
 mod latest;
 mod number;
@@ -13,7 +14,9 @@ pub use csv::csv_cell;
 #[doc(hidden)]
 pub use csv::spreadsheet_cell;
 #[doc(hidden)]
-pub use fields::Fields;
+pub use fields::{DEVICE_PLACEHOLDER, Fields};
+#[doc(hidden)]
+pub use fleet::{FleetField, FleetOrder, FleetPage, FleetQuery, FleetRow, FleetValue, OpenAlarms};
 pub use latest::LatestValues;
 #[doc(hidden)]
 pub use number::number_in;

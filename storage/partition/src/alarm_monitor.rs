@@ -1,5 +1,5 @@
 //! Finds the alarms for silence that a partition's leader has to raise and clear. It also counts the alarms on values,
-//! and clears those whose device or rule has changed.
+//! clears those whose device or rule has changed, and announces those whose mute has ended.
 //!
 //! ```text
 //!  a scan of open alarms, then of devices ─┐
@@ -15,11 +15,12 @@ mod rules;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
-use roost_model::alarm::{AlarmCounts, AlarmRecord};
-use roost_model::document::AlarmRules;
-use roost_model::kv::{Key, Keyspace};
-use roost_model::{DeviceId, Identity, MessageSource, SequenceNumber, Timestamp};
+use roost_model::alarm::AlarmCounts;
+use roost_model::document::{AlarmMutes, AlarmRules};
+use roost_model::kv::Keyspace;
+use roost_model::{DeviceId, Identity, Level, MessageSource, SequenceNumber, Timestamp};
 
+pub(crate) use self::rules::MAX_GRACE;
 use self::rules::{CompiledRules, DeviceState};
 use crate::change_feed::{Change, ChangeFeed};
 use crate::error::PartitionError;
@@ -50,6 +51,7 @@ pub struct AlarmMonitor {
     /// The devices with an open alarm for silence, keyed by the hash that the event index uses for them.
     silent: HashMap<u32, Vec<DeviceId>>,
     counts: Vec<AlarmCounts>,
+    withheld: Vec<u64>,
 }
 
 /// The phase of the scan, with the last key that it has read.
@@ -83,7 +85,34 @@ impl AlarmMonitor {
             deadlines: BTreeSet::new(),
             silent: HashMap::new(),
             counts: vec![AlarmCounts::default(); rules.by_name.len()],
+            withheld: vec![0; rules.by_name.len()],
         })
+    }
+
+    /// Sets the cluster's level and the hub's mutes for the following steps.
+    #[doc(hidden)]
+    pub fn configure(&mut self, level: Level, mutes: AlarmMutes, now: Timestamp) {
+        self.rules.level = level;
+        if self.rules.mutes == mutes {
+            return;
+        }
+        self.rules.mutes = mutes;
+        let muted = self
+            .devices
+            .iter()
+            .filter(|(_, state)| state.alarms.iter().any(|alarm| alarm.1));
+        for (device, mut state) in
+            Vec::from_iter(muted.map(|(id, state)| (id.clone(), state.clone())))
+        {
+            state.schedule(now);
+            self.track(device, state, now);
+        }
+    }
+
+    /// Returns the number of each rule's open alarms that a mute withholds, in the order of [`AlarmMonitor::counts`].
+    #[doc(hidden)]
+    pub fn withheld(&self) -> &[u64] {
+        &self.withheld
     }
 
     /// Returns each rule's device counts, ordered by rule name, or `None` until all devices have been examined.
@@ -122,12 +151,9 @@ impl AlarmMonitor {
         }
 
         let identities = Vec::from_iter(devices.into_iter().map(Identity::device));
-        let open = identities.iter().map(|identity| {
-            self.read_alarms(
-                &Key::of_device(Keyspace::Alarm, &identity.device, &[]),
-                None,
-            )
-        });
+        let open = identities
+            .iter()
+            .map(|identity| self.reader.alarms_of(Keyspace::Alarm, &identity.device));
         let open = open.collect::<Result<Vec<_>, _>>()?;
         let decisions = self.reader.map_twins(&identities, |index, row| {
             let event_at = senders.get(&identities[index].device).copied();
@@ -187,8 +213,9 @@ impl AlarmMonitor {
         let mut devices = Vec::new();
         self.scan = match &self.scan {
             Scan::Alarms(after) => {
-                let alarms =
-                    self.read_alarms(&Key::new(Keyspace::Alarm, ""), Some(after.as_slice()))?;
+                let alarms = self
+                    .reader
+                    .open_alarms(Some(after.as_slice()), STEP_DEVICES)?;
                 devices.extend(alarms.iter().map(|alarm| alarm.device.clone()));
                 match alarms.last() {
                     Some(last) => Scan::Alarms(last.key().bytes),
@@ -213,14 +240,6 @@ impl AlarmMonitor {
         Ok(devices)
     }
 
-    fn read_alarms(
-        &self,
-        prefix: &Key,
-        after: Option<&[u8]>,
-    ) -> Result<Vec<AlarmRecord>, PartitionError> {
-        self.reader.alarms(prefix, after, STEP_DEVICES)
-    }
-
     /// Replaces a device's state, and updates the deadlines and counts.
     fn track(&mut self, device: DeviceId, mut state: DeviceState, now: Timestamp) {
         let before = self.devices.remove(&device).unwrap_or_default();
@@ -240,7 +259,14 @@ impl AlarmMonitor {
         for (index, counts) in self.counts.iter_mut().enumerate() {
             let bit = |set: u128| u64::from(set & (1 << index) != 0);
             counts.matched = counts.matched + bit(state.matched) - bit(before.matched);
-            counts.open = counts.open + bit(state.open) - bit(before.open);
+        }
+        for (index, is_withheld) in &state.alarms {
+            self.counts[*index].open += 1;
+            self.withheld[*index] += u64::from(*is_withheld);
+        }
+        for (index, is_withheld) in &before.alarms {
+            self.counts[*index].open -= 1;
+            self.withheld[*index] -= u64::from(*is_withheld);
         }
         if let Some(due) = before.due {
             self.deadlines.remove(&(due, device.clone()));

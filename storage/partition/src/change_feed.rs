@@ -20,9 +20,9 @@ pub(crate) enum Change {
     Report,
     /// It has connected or subscribed.
     Session,
-    /// A message or a timer has raised or cleared one of its alarms on values.
+    /// A message, a timer or a request has raised or cleared one of its alarms on values.
     AlarmEvaluated,
-    /// A change of the device or the rule has cleared one of its alarms on values.
+    /// A request, or a change of the device or the rule, has cleared one of its alarms on values.
     AlarmCleared,
 }
 

@@ -42,6 +42,7 @@ mod error;
 mod event_copy;
 mod export;
 mod file_rows;
+mod fleet;
 mod flusher;
 mod fork;
 mod history;
@@ -93,6 +94,8 @@ pub use error::{PartitionError, SnapshotError};
 #[doc(hidden)]
 pub use event_copy::{CopySize, HeldEvents};
 pub use export::Export;
+#[doc(hidden)]
+pub use fleet::FleetTable;
 pub use flusher::Flusher;
 #[doc(hidden)]
 pub use fork::{begin_following, raise as raise_counter};
@@ -163,5 +166,5 @@ pub use table::site::{ForkProgress, SiteMode};
 pub use table::slot::{Slot, Slots};
 pub use table::{META_TABLE, tables};
 #[doc(hidden)]
-pub use value_monitor::{AlarmDryRun, ValueMonitor, ValueStep};
+pub use value_monitor::{AlarmDryRun, RuleSurvey, ValueMonitor, ValueStep};
 pub use will::Will;

@@ -5,6 +5,7 @@
 
 mod alarm;
 mod alarm_evaluation;
+mod alarm_handling;
 mod announce_stream;
 mod append_events;
 mod attach;
@@ -45,8 +46,9 @@ mod update_identity;
 mod update_twin;
 
 pub use alarm::{AcknowledgeAlarm, AlarmChange, ChangeAlarms};
-pub(crate) use alarm_evaluation::ValueChange;
 pub use alarm_evaluation::{AlarmEvaluation, EvaluateAlarms};
+pub(crate) use alarm_evaluation::{AlarmUpdate, ValueChange};
+pub use alarm_handling::HandleAlarms;
 pub use announce_stream::AnnounceStream;
 pub use append_events::{AppendEvents, Appended};
 pub use attach::{Attach, Attached};

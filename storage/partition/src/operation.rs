@@ -13,6 +13,7 @@
 mod batch;
 mod macros;
 
+use roost_model::alarm::AlarmRefusal;
 use roost_model::queue::Fate;
 use roost_model::{ETag, FeedbackBatch, Generation, IdentityRecord, Level, LockToken};
 
@@ -91,8 +92,9 @@ macros::operations! {
     SetRetainedLimits [25, 2] -> (), Level::DOCUMENTS;
 
     ChangeAlarms [25, 6] -> (), it.level(), it.size_hint();
-    EvaluateAlarms [25, 10] -> (), Level::V0_5, it.size_hint();
+    EvaluateAlarms [25, 10] -> (), it.level(), it.size_hint();
     AcknowledgeAlarm [25, 11] -> (), Level::V0_5, it.by.len();
+    HandleAlarms [28] -> Vec<Option<AlarmRefusal>>, Level::V0_6, it.size_hint();
     RecordRelays [25, 12] -> (), Level::V0_5, it.size_hint();
 
     ChangeSlot [25, 7] -> Result<(), op::SlotRefusal>, Level::V0_4, it.name.len();

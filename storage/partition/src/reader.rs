@@ -15,6 +15,7 @@ mod identities;
 mod imports;
 mod jobs;
 mod queues;
+mod recent;
 mod registry_view;
 mod retained;
 mod route_workers;

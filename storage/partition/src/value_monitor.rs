@@ -7,28 +7,43 @@
 //!  timers that are due ──────────────────┘
 //! ```
 //!
-//! The [`AlarmMonitor`](crate::AlarmMonitor) clears the alarms whose device or rule has changed.
+//! The [`AlarmMonitor`](crate::AlarmMonitor) clears the alarms whose device has changed, or whose rule is gone.
 
+mod alarms;
+mod coverage;
 mod dry_run;
 mod evaluator;
+mod inspection;
+mod latest;
+mod loading;
 mod phases;
 mod rules;
 mod senders;
+mod survey;
+mod transition;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use roost_model::document::AlarmRules;
 use roost_model::kv::{Key, Keyspace};
-use roost_model::{DeviceId, SequenceNumber, Timestamp};
+use roost_model::query::{Lookup, Program};
+use roost_model::{DeviceId, Level, SequenceNumber, Timestamp};
 
+use self::alarms::MAX_CHANGES;
+use self::coverage::Coverage;
 pub use self::dry_run::AlarmDryRun;
 use self::evaluator::Evaluator;
+use self::rules::Rules;
+pub use self::survey::RuleSurvey;
 use crate::change_feed::{Change, ChangeFeed};
 use crate::error::PartitionError;
-use crate::op::AlarmEvaluation;
+use crate::op::{AlarmEvaluation, ValueChange};
 use crate::reader::Reader;
 use crate::table::alarm::AlarmCursor;
+use crate::table::identity::device_key;
 
 /// The maximum number of stored alarms, or of changed devices, that one step reads.
 const STEP_ROWS: usize = 512;
@@ -40,6 +55,9 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(5);
 pub struct ValueMonitor {
     reader: Reader,
     evaluator: Evaluator,
+    survey: RuleSurvey,
+    /// The devices and rules for which the last step has raised existing alarms.
+    raised: Vec<(DeviceId, usize)>,
     feed: ChangeFeed,
     /// The keyspace whose alarms are being loaded, and the last key that was read. `None` once all are loaded.
     loading: Option<(Keyspace, Option<Vec<u8>>)>,
@@ -50,6 +68,8 @@ pub struct ValueMonitor {
     /// The position of the last evaluation, or at the start, and the time of it.
     saved: (SequenceNumber, Timestamp),
     next: SequenceNumber,
+    /// Where a new leader must resume while only some of the last step's changes are applied.
+    resume_at: SequenceNumber,
 }
 
 /// The result of [`ValueMonitor::step`].
@@ -73,12 +93,13 @@ impl ValueMonitor {
     pub fn new(
         reader: &Reader,
         rules: &AlarmRules,
+        level: Level,
         now: Timestamp,
     ) -> Result<Self, PartitionError> {
         let feed = reader.follow_alarm_changes(Change::AlarmCleared);
-        let evaluator = Evaluator::new(reader, rules, now)?;
+        let rules = Rules::compile(rules, level, now)?;
         let cursor = reader.alarm_cursor()?;
-        let starts_at = evaluator.starts_at().unwrap_or(Timestamp::MAX);
+        let starts_at = rules.starts_at().unwrap_or(Timestamp::MAX);
         let next = match cursor {
             Some(cursor) if cursor.saved_at >= starts_at => cursor.next,
             // The cursor was left behind by rules that no longer exist.
@@ -90,19 +111,31 @@ impl ValueMonitor {
         let next = next.min(reader.bounds().next);
         Ok(Self {
             reader: reader.clone(),
-            evaluator,
+            evaluator: Evaluator::new(reader, &rules),
+            survey: RuleSurvey {
+                reader: reader.clone(),
+                coverage: Arc::new(Mutex::new(Coverage::new(rules.all.len()))),
+                rules,
+            },
+            raised: Vec::new(),
             feed,
             loading: Some((Keyspace::PendingAlarm, None)),
             outdated: BTreeSet::new(),
             cursor,
             saved: (next, now),
             next,
+            resume_at: next,
         })
+    }
+
+    /// Returns the survey of the devices, whose steps the caller runs beside those of the monitor.
+    pub fn survey(&self) -> RuleSurvey {
+        self.survey.clone()
     }
 
     /// Returns whether there is no rule on values, and nothing is left of earlier ones.
     pub fn is_finished(&self) -> bool {
-        self.loading.is_none() && self.evaluator.starts_at().is_none()
+        self.loading.is_none() && self.evaluator.rules.all.is_empty()
     }
 
     /// Does a bounded amount of work. Blocks on the disk.
@@ -110,55 +143,93 @@ impl ValueMonitor {
     /// # Errors
     /// Fails on a database error or a corrupt row. The monitor must then be discarded.
     pub fn step(&mut self, now: Timestamp) -> Result<ValueStep, PartitionError> {
-        // The bounds are read first, so that no event is evaluated with a twin that is older than the event.
-        let bounds = self.reader.bounds();
-        self.take_changes();
-        let mut step = ValueStep::default();
-        if self.loading.is_some() {
-            self.load_page()?;
-            step.has_backlog = true;
-        } else if !self.reload_outdated()? {
-            step.has_backlog = true;
-        } else if !self.is_finished() {
-            step.has_skipped = self.next < bounds.begin;
-            let range = self.next.max(bounds.begin)..bounds.next;
-            let progress = self.evaluator.evaluate(range, None)?;
-            self.next = progress.next;
-            step.messages = progress.messages;
-            if self.next < bounds.next {
-                step.has_backlog = true;
-                step.lag = progress.last_at.map_or(Duration::ZERO, |at| now.since(at));
-            } else {
-                step.has_backlog = !self.evaluator.expire_timers(now)?;
-            }
+        let mut step = ValueStep {
+            has_backlog: true,
+            ..ValueStep::default()
+        };
+        if self.evaluator.alarms.changes.is_empty() {
+            self.resume_at = self.next;
+            self.advance(&mut step, now)?;
         }
         step.evaluation = self.take_evaluation(now);
+        step.has_backlog |= !self.evaluator.alarms.changes.is_empty();
         Ok(step)
     }
 
-    /// Forgets what is cached about changed devices and twins.
-    fn take_changes(&mut self) {
+    fn advance(&mut self, step: &mut ValueStep, now: Timestamp) -> Result<(), PartitionError> {
+        // The bounds are read first, so that no event is evaluated with a twin that is older than the event.
+        let bounds = self.reader.bounds();
+        let coverage = Arc::clone(&self.survey.coverage);
+        let coverage = &mut *coverage.lock();
+        self.take_changes(coverage);
+        if self.loading.is_some() {
+            return self.load_page(now);
+        }
+        if !self.reload_outdated(now)? {
+            return Ok(());
+        }
+        step.has_backlog = false;
+        if self.is_finished() {
+            return Ok(());
+        }
+        step.has_skipped = self.next < bounds.begin;
+        let range = self.next.max(bounds.begin)..bounds.next;
+        let progress = self.evaluator.evaluate(range, coverage, None)?;
+        self.next = progress.next;
+        // Only the last message can have more changes than one command holds.
+        self.resume_at = self
+            .resume_at
+            .max(SequenceNumber(self.next.get().saturating_sub(1)));
+        step.messages = progress.messages;
+        if self.next < bounds.next {
+            step.has_backlog = true;
+            step.lag = progress.last_at.map_or(Duration::ZERO, |at| now.since(at));
+        } else {
+            self.raise_existing(coverage, now)?;
+            step.has_backlog = !self.evaluator.expire_timers(now)? || !self.raised.is_empty();
+        }
+        Ok(())
+    }
+
+    /// Forgets what is known about changed devices and twins.
+    fn take_changes(&mut self, coverage: &mut Coverage) {
+        let rules = &self.survey.rules;
         let changed = self.feed.take_classified(usize::MAX);
         if self.feed.take_overflow() {
-            self.evaluator.forget_all();
+            self.evaluator = Evaluator::new(&self.reader, rules);
+            *coverage = Coverage::new(rules.all.len());
             self.outdated.clear();
             self.loading = Some((Keyspace::PendingAlarm, None));
         }
+        let targets = rules.all.iter().filter_map(|rule| rule.target.as_ref());
+        let with_reports = targets
+            .flat_map(Program::lookups)
+            .any(|it| matches!(it, Lookup::Reported(_)));
         for (identity, is_report) in changed {
-            self.evaluator.forget_sender(&identity);
-            if !is_report && !identity.is_module() && self.evaluator.has_alarms(&identity.device) {
-                self.outdated.insert(identity.device);
+            self.evaluator.senders.forget(&identity);
+            if identity.is_module() || is_report && !with_reports {
+                continue;
             }
+            if !self
+                .evaluator
+                .alarms
+                .phases
+                .of_device(device_key(&identity.device))
+                .is_empty()
+            {
+                self.outdated.insert(identity.device.clone());
+            }
+            coverage.changed.insert(identity.device);
         }
     }
 
-    fn load_page(&mut self) -> Result<(), PartitionError> {
+    fn load_page(&mut self, now: Timestamp) -> Result<(), PartitionError> {
         let Some((keyspace, after)) = self.loading.take() else {
             return Ok(());
         };
         let prefix = Key::new(keyspace, "");
         let records = self.reader.alarms(&prefix, after.as_deref(), STEP_ROWS)?;
-        let has_rules = self.evaluator.starts_at().is_some();
+        let has_rules = !self.evaluator.rules.all.is_empty();
         self.loading = match records.last() {
             Some(last) => Some((keyspace, Some(last.key().bytes))),
             None if keyspace == Keyspace::PendingAlarm && has_rules => {
@@ -166,30 +237,54 @@ impl ValueMonitor {
             }
             None => None,
         };
-        self.evaluator.load(keyspace, records)
+        self.evaluator.load(keyspace, &records, now)
     }
 
     /// Returns whether no outdated device is left.
-    fn reload_outdated(&mut self) -> Result<bool, PartitionError> {
+    fn reload_outdated(&mut self, now: Timestamp) -> Result<bool, PartitionError> {
         for _ in 0..STEP_ROWS {
-            if self.evaluator.is_full() {
-                break;
-            }
-            let Some(device) = self.outdated.pop_first() else {
-                break;
-            };
-            self.evaluator.forget_alarms(&device);
-            for keyspace in [Keyspace::PendingAlarm, Keyspace::Alarm] {
-                let prefix = Key::of_device(keyspace, &device, &[]);
-                let records = self.reader.alarms(&prefix, None, STEP_ROWS)?;
-                self.evaluator.load(keyspace, records)?;
+            if !self.evaluator.alarms.is_full()
+                && let Some(device) = self.outdated.pop_first()
+            {
+                self.evaluator.reload(&device, now)?;
             }
         }
         Ok(self.outdated.is_empty())
     }
 
+    fn raise_existing(
+        &mut self,
+        coverage: &mut Coverage,
+        now: Timestamp,
+    ) -> Result<(), PartitionError> {
+        for (device, rule) in self.raised.drain(..) {
+            coverage.update(device_key(&device), |coverage| {
+                coverage.change(rule, |standing| {
+                    standing.findings.retain(|finding| finding.fault.is_some())
+                });
+            });
+        }
+        while self.raised.len() < MAX_CHANGES
+            && !self.evaluator.alarms.is_full()
+            && let Some((device, rule)) = coverage.to_raise.pop_first()
+        {
+            self.evaluator.raise_existing(&device, rule, now)?;
+            self.raised.push((device, rule));
+        }
+        Ok(())
+    }
+
     fn take_evaluation(&mut self, now: Timestamp) -> Option<AlarmEvaluation> {
-        let changes = self.evaluator.take_changes();
+        let waiting = &mut self.evaluator.alarms.changes;
+        let mut changes = Vec::from_iter(waiting.drain(..waiting.len().min(2 * MAX_CHANGES)));
+        let next = if waiting.is_empty() {
+            self.next
+        } else {
+            self.resume_at
+        };
+        if self.evaluator.rules.level < Level::V0_6 {
+            changes = changes.into_iter().map(ValueChange::into_level_8).collect();
+        }
         let (saved, saved_at) = self.saved;
         // The second term holds if the clock was set back.
         let is_due = now.since(saved_at) >= SAVE_INTERVAL || now < saved_at;
@@ -198,10 +293,10 @@ impl ValueMonitor {
         }
         let to = AlarmCursor {
             step: self.cursor.map_or(0, |cursor| cursor.step + 1),
-            next: self.next,
+            next,
             saved_at: now,
         };
-        self.saved = (self.next, now);
+        self.saved = (next, now);
         let from = self.cursor.replace(to);
         Some(AlarmEvaluation { from, to, changes })
     }

@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_model::alarm::AlarmRecord;
+use roost_model::alarm::{AlarmId, AlarmRecord};
 use roost_model::kv::{Key, Keyspace};
 use roost_model::routing::{
     EndpointType, Failure, Message, RoutedMessage, Selector, Subject as _, twin_for_conditions,
@@ -265,8 +265,15 @@ pub(super) async fn with_open_alarms(
     let found = read(leadership, move |reader| {
         let mut found = Vec::new();
         for message in messages {
-            let rule = body_field(&message, "rule").unwrap_or_default();
-            let key = Key::of_device(Keyspace::Alarm, &message.sender.device, rule.as_bytes());
+            let [rule, sensor] = ["rule", "sensor"]
+                .map(|name| body_field(&message, name).unwrap_or_default().to_owned());
+            let device = message.sender.device.clone();
+            let key = AlarmId {
+                device,
+                rule,
+                sensor,
+            }
+            .key(Keyspace::Alarm);
             found.push((reader.entry(&key)?, key, message));
         }
         Ok(found)
@@ -274,7 +281,9 @@ pub(super) async fn with_open_alarms(
     let mut events = Vec::new();
     for (entry, key, message) in found.await? {
         let open = entry.as_ref().map(AlarmRecord::from_entry).transpose();
-        let open = open.map_err(unreadable)?;
+        let open = open
+            .map_err(unreadable)?
+            .filter(|alarm| !alarm.details.is_withheld);
         events.push(AlarmEvent { message, key, open });
     }
     Ok(events)
@@ -296,6 +305,10 @@ async fn open_alarms(
         let mut bytes = 0;
         let mut last = None;
         for alarm in &alarms {
+            last = Some(alarm);
+            if alarm.details.is_withheld {
+                continue;
+            }
             let message = Arc::new(reader.raised_event(&hub, alarm)?);
             let twin = if reads_twin {
                 twin_for_conditions(reader.twin(&message.sender)?.view())
@@ -305,7 +318,6 @@ async fn open_alarms(
             let selected = selector.select(&message, &twin, |_| ());
             bytes += selected.as_ref().map_or(0, RoutedMessage::size);
             page.extend(selected);
-            last = Some(alarm);
             if bytes >= PAGE_BYTES {
                 break;
             }

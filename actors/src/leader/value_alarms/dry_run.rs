@@ -5,12 +5,12 @@
 
 use std::time::Duration;
 
-use roost_model::alarm::DryRun;
+use roost_model::alarm::{DryRun, DryRunFindings};
 use roost_partition::AlarmDryRun;
 use tokio::time::Instant;
 
 use crate::leader::{Leadership, ServeAtLeader};
-use crate::wire::alarms::DryRunAlarmRule;
+use crate::wire::alarms::{DryRunAlarmRule, InspectAlarmRule};
 use crate::wire::error::Refused;
 use crate::wire::request::Answer;
 
@@ -23,13 +23,20 @@ const GROWTH: u64 = 8;
 
 impl ServeAtLeader for DryRunAlarmRule {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        Ok(InspectAlarmRule(self).serve(leadership).await?.0)
+    }
+}
+
+impl ServeAtLeader for InspectAlarmRule {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let Self(request) = self;
         let deadline = Instant::now() + DRY_RUN_TIMEOUT;
         leadership.barrier().await?;
         let _one_at_a_time = leadership.state.alarm_dry_run.lock().await;
-        let mut count = FIRST_PASS_EVENTS.min(self.max_events);
-        let mut pass = begin_pass(leadership, &self, count).await?;
-        let total = pass.available().min(self.max_events);
-        let mut result = DryRun::default();
+        let mut count = FIRST_PASS_EVENTS.min(request.max_events);
+        let mut pass = begin_pass(leadership, &request, count).await?;
+        let total = pass.available().min(request.max_events);
+        let mut result = Default::default();
         let mut time_limit = None;
         loop {
             let started_at = Instant::now();
@@ -47,9 +54,9 @@ impl ServeAtLeader for DryRunAlarmRule {
             let max_events = if count < total {
                 count
             } else {
-                self.max_events
+                request.max_events
             };
-            pass = begin_pass(leadership, &self, max_events).await?;
+            pass = begin_pass(leadership, &request, max_events).await?;
         }
         Ok(result)
     }
@@ -61,9 +68,12 @@ async fn begin_pass(
     max_events: u64,
 ) -> Result<Box<AlarmDryRun>, Refused> {
     let (name, rule) = (request.name.clone(), request.rule.clone());
+    let level = leadership.context.meta_state().level;
     let times = request.from..leadership.now();
     leadership
-        .read(move |reader| AlarmDryRun::new(reader, &name, *rule, times, max_events).map(Box::new))
+        .read(move |reader| {
+            AlarmDryRun::new(reader, &name, *rule, level, times, max_events).map(Box::new)
+        })
         .await
 }
 
@@ -72,7 +82,7 @@ async fn complete_pass(
     leadership: &Leadership,
     mut pass: Box<AlarmDryRun>,
     deadline: Option<Instant>,
-) -> Result<Option<DryRun>, Refused> {
+) -> Result<Option<(DryRun, DryRunFindings)>, Refused> {
     while deadline.is_none_or(|deadline| Instant::now() < deadline) {
         let started_at = Instant::now();
         let is_complete;

@@ -19,7 +19,14 @@ const CLOCK_MARGIN: Duration = Duration::from_secs(5);
 const MISSED_NAME: &str = "RoostAlarmMissed";
 const TEST_NAME: &str = "RoostEndpointTest";
 /// The fields of an event that become annotations.
-const ANNOTATED_FIELDS: [&str; 3] = ["moduleId", "acknowledgedBy", "reason"];
+const ANNOTATED_FIELDS: [&str; 6] = [
+    "moduleId",
+    "acknowledgedBy",
+    "reason",
+    "sensorTime",
+    "note",
+    "clearedBy",
+];
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -38,7 +45,7 @@ impl Alert {
                 Self::of_alarm(hub, message, body, now)
             }
             _ => Self {
-                labels: labels(hub, message, TEST_NAME, "", "warning"),
+                labels: labels(hub, message, TEST_NAME, "", "warning", None),
                 annotations: [("summary", format!("A test of an endpoint of {hub}"))].into(),
                 starts_at: now.to_iso(),
                 ends_at: now.saturating_add(TEST_LIFETIME).to_iso(),
@@ -68,7 +75,7 @@ impl Alert {
         }
         let severity = text("severity").unwrap_or("warning");
         Self {
-            labels: labels(hub, message, name, rule, severity),
+            labels: labels(hub, message, name, rule, severity, text("sensor")),
             annotations,
             starts_at: since.to_iso(),
             ends_at: ends_at.max(since).to_iso(),
@@ -83,6 +90,7 @@ fn labels(
     name: &str,
     rule: &str,
     severity: &str,
+    sensor: Option<&str>,
 ) -> BTreeMap<String, String> {
     let own = [
         ("alertname", name),
@@ -93,6 +101,7 @@ fn labels(
     ];
     let own = own.map(|(name, value)| (name.to_owned(), value.to_owned()));
     let mut labels = BTreeMap::from(own);
+    labels.extend(sensor.map(|sensor| ("sensor".to_owned(), sensor.to_owned())));
     for (key, value) in &message.enrichments {
         let mut name = label_name(key);
         while labels.contains_key(&name) {
@@ -118,10 +127,15 @@ fn label_name(key: &str) -> String {
 
 /// Returns an alarm's summary and description.
 fn describe(device: &str, body: &Value) -> (String, String) {
+    let device = match body["sensor"].as_str() {
+        Some(sensor) => format!("{device} ({sensor})"),
+        None => device.to_owned(),
+    };
     if let Some(silent_for) = body["silentFor"].as_str() {
+        let missing = body["field"].as_str().unwrap_or("telemetry");
         let last = body["lastMessageTime"].as_str().unwrap_or("never");
         return (
-            format!("{device} has sent no telemetry for {silent_for}"),
+            format!("{device} has sent no {missing} for {silent_for}"),
             format!("Last message: {last}"),
         );
     }

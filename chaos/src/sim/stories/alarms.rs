@@ -97,6 +97,7 @@ fn each_value_raises_or_clears_exactly_once_while_leaders_crash() {
     let client = hub.clone();
     command(&mut world, edge.0, |_| async move {
         let spec = AlarmRuleSpec {
+            options: Default::default(),
             trigger: AlarmTrigger::Value(ValueTrigger {
                 raise_when: "$body > 99".to_owned(),
                 ..ValueTrigger::default()

@@ -1,61 +1,99 @@
-//! Decides what one message does to one alarm on values.
-//!
-//! ```text
-//!          raiseWhen is true          `for` has passed
-//!  Normal ───────────────────► Pending ────────────────► Raised
-//!    ▲ ▲     raiseWhen is false    │                        │
-//!    │ └───────────────────────────┘                        │
-//!    └──────────────────────────────────────────────────────┘
-//!       clearWhen is true and raiseWhen is not; without clearWhen, raiseWhen is false
-//! ```
+//! Decides what one message says about one rule on values.
+
+use std::time::Duration;
 
 use serde_json::Value as Json;
 
 use super::dry_run::DryRun;
+use super::fault::{self, Fault, FaultKind};
+use super::item::{self, Item};
 use super::reading::{MessageReader, Reading};
 use super::record::{AlarmValues, MAX_TEXT_BYTES, ValueCause, truncated};
-use crate::document::{InvalidDocument, ValueRule};
-use crate::id::ModuleId;
-use crate::routing::{AlarmCondition, Input, Truth};
+use crate::document::{InvalidDocument, RuleOptions, ValueRule};
+use crate::level::Level;
+use crate::routing::{AlarmCondition, AlarmOperand, Input};
 use crate::time::Timestamp;
 
 /// The number of a dry run's undefined messages whose fields are noted, to suggest a name for a mistyped one.
 const SAMPLED_MESSAGES: u64 = 256;
+/// A sensor whose time is before 2001 has not set its clock.
+const MIN_SENSOR_TIME: Timestamp = Timestamp::from_secs(978_307_200);
+/// How far a sensor's time may be ahead. Local time without a zone is up to 14 hours ahead.
+const MAX_SENSOR_LEAD: Duration = Duration::from_secs(15 * 3600);
 
-/// The state of one rule for one device.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AlarmPhase {
-    Normal,
-    /// The condition is true, but has not held long enough.
-    Pending,
-    Raised,
-}
-
-/// The compiled conditions of a rule on values.
+/// The compiled conditions of a rule on values. For a rule on a silent field, `raiseWhen` is that the field has a value.
 #[derive(Debug)]
 pub struct ValueConditions {
     raise: AlarmCondition,
     clear: Option<AlarmCondition>,
+    /// Whether `clearWhen` only tests the fields of `raiseWhen` again, unlike a reset message. Since level 9.
+    is_hysteresis: bool,
+    per: Option<AlarmOperand>,
+    time: Option<AlarmOperand>,
+    tests_every_item: bool,
     raise_when: String,
     revision: Timestamp,
 }
 
+/// What an [`Item`] says about a rule.
+#[derive(Debug, Clone, Default)]
+pub struct Verdict {
+    /// The value of `per`. Empty without one.
+    pub sensor: String,
+    /// The bit set of the alternatives of `raiseWhen` that are true.
+    pub true_branches: u64,
+    /// Those that are false, or all if `clearWhen` resets the alarm.
+    pub false_branches: u64,
+    /// Whether `clearWhen` is true and `raiseWhen` is not.
+    pub clears: bool,
+    /// The sensor's own time.
+    pub time: Option<Timestamp>,
+    pub fault: Option<Fault>,
+}
+
+impl Verdict {
+    /// Returns whether the item can start or end an alarm.
+    pub fn is_decisive(&self) -> bool {
+        self.true_branches != 0 || self.false_branches != 0
+    }
+}
+
 impl ValueConditions {
+    /// Compiles a rule with the meaning that it has in a cluster of this level.
+    ///
     /// # Errors
     /// Fails if a condition is invalid.
-    pub fn new(rule: &ValueRule) -> Result<Self, InvalidDocument> {
-        let (raise, clear) = rule.trigger.compile()?;
+    pub fn new(
+        rule: &ValueRule,
+        options: &RuleOptions,
+        level: Level,
+    ) -> Result<Self, InvalidDocument> {
+        let presence = options.presence_trigger()?;
+        let (raise, clear) = presence.as_ref().unwrap_or(&rule.trigger).compile(level)?;
+        let [per, time] = options.compile()?;
+        let is_shared = |input: &Input| raise.inputs.iter().any(|it| it.name == input.name);
+        let mut fields = clear
+            .iter()
+            .flat_map(|it| &it.inputs)
+            .filter(|it| it.is_in_body())
+            .peekable();
+        let is_hysteresis =
+            level >= Level::V0_6 && fields.peek().is_some() && fields.all(is_shared);
         Ok(Self {
             raise,
             clear,
+            is_hysteresis,
+            per,
+            time,
+            tests_every_item: options.tests_every_item,
             raise_when: truncated(&rule.trigger.raise_when, MAX_TEXT_BYTES),
             revision: rule.revision,
         })
     }
 
     /// Returns a reader of messages for these rules, and no others.
-    pub fn message_reader<'c>(all: impl Iterator<Item = &'c Self>) -> MessageReader {
-        MessageReader::of_inputs(all.flat_map(Self::inputs))
+    pub fn message_reader<'c>(all: impl Iterator<Item = &'c Self>, level: Level) -> MessageReader {
+        MessageReader::of_inputs(all.flat_map(Self::inputs), level)
     }
 
     /// Returns the part of a [twin](crate::routing::twin_for_conditions) that these rules read.
@@ -65,59 +103,169 @@ impl ValueConditions {
 
     /// Returns whether the other methods need the sender's twin for this message. If not, pass null.
     pub fn needs_twin(&self, reading: &Reading<'_>) -> bool {
-        let needs_twin = |condition: &AlarmCondition| condition.needs_twin(reading);
+        let needs_twin = |condition: &AlarmCondition| condition.needs_twin(&Item::whole(reading));
         needs_twin(&self.raise) || self.clear.as_ref().is_some_and(needs_twin)
     }
 
-    /// Returns whether the message ends `phase`: it starts an alarm if that is normal, and otherwise stops it.
-    pub fn ends(&self, phase: AlarmPhase, reading: &Reading<'_>, twin: &Json) -> bool {
-        match (phase, &self.clear) {
-            (AlarmPhase::Normal, _) => self.raise.is_true(reading, twin),
-            (AlarmPhase::Raised, Some(clear)) => {
-                clear.is_true(reading, twin) && !self.raise.is_true(reading, twin)
-            }
-            (AlarmPhase::Pending, Some(clear)) => match self.raise.evaluate(reading, twin) {
-                Truth::True => false,
-                Truth::False => true,
-                Truth::Undefined => clear.is_true(reading, twin),
-            },
-            (_, None) => self.raise.evaluate(reading, twin) == Truth::False,
-        }
+    pub fn has_clear_condition(&self) -> bool {
+        self.clear.is_some()
     }
 
-    /// Records the message that has started an alarm.
-    pub fn cause(
+    /// Returns the bit set of all alternatives of `raiseWhen`.
+    pub fn all_branches(&self) -> u64 {
+        self.raise.all_branches()
+    }
+
+    /// Returns the names of what `raiseWhen` reads of a message's body, or else of all that it reads.
+    pub fn field_names(&self) -> String {
+        let reads_body = self.raise.inputs.iter().any(Input::is_in_body);
+        let inputs = self
+            .raise
+            .inputs
+            .iter()
+            .filter(|input| input.is_in_body() == reads_body);
+        let names = Vec::from_iter(inputs.map(|input| input.name.as_str())).join(", ");
+        let series = if self.raise.selects_series() {
+            " from the selected topic, component or module"
+        } else {
+            ""
+        };
+        format!("{names:.256}{series}")
+    }
+
+    /// Visits the message, or each of its items, unless it is about something else.
+    pub fn judge(
         &self,
         reading: &Reading<'_>,
         twin: &Json,
-        module: Option<ModuleId>,
-    ) -> ValueCause {
+        visit: &mut dyn FnMut(&Item<'_>, Verdict),
+    ) {
+        let mut judge = |item: &Item<'_>| {
+            if let Some(verdict) = self.verdict(item, twin) {
+                visit(item, verdict);
+            }
+        };
+        if self.tests_every_item {
+            Item::for_each(reading, self.tested_inputs(), self.inputs(), &mut judge);
+        } else {
+            judge(&Item::whole(reading));
+        }
+    }
+
+    fn verdict(&self, item: &Item<'_>, twin: &Json) -> Option<Verdict> {
+        let reads = |condition: &AlarmCondition| condition.reads_notices || !item.reading.is_notice;
+        let mut verdict = Verdict::default();
+        if reads(&self.raise) {
+            (verdict.true_branches, verdict.false_branches) = self.raise.evaluate(item, twin);
+        }
+        if let Some(clear) = self
+            .clear
+            .as_ref()
+            .filter(|it| verdict.true_branches == 0 && reads(it))
+        {
+            verdict.clears = clear.evaluate(item, twin).0 != 0
+                && (!self.is_hysteresis || clear.selects_series() || self.raise.applies_to(item));
+            if verdict.clears && !(self.is_hysteresis && verdict.false_branches != 0) {
+                verdict.false_branches = self.all_branches();
+            }
+        }
+        verdict.fault = if verdict.is_decisive() {
+            let mut both = std::iter::once(&self.raise).chain(&self.clear);
+            let mismatch = both.find_map(|condition| condition.type_mismatch(item, twin));
+            mismatch.map(|text| FaultKind::WrongType.with_text(text))
+        } else if reads(&self.raise) {
+            Some(fault::of_undefined(&self.raise, item, twin)?)
+        } else {
+            return None;
+        };
+        if let Some(per) = &self.per {
+            match per.text(item) {
+                Some(sensor) if sensor.len() <= MAX_TEXT_BYTES => verdict.sensor = sensor,
+                // A device's own messages have neither a module nor a component.
+                None if per.is_series() => {}
+                _ => {
+                    let text = format!(
+                        "the value of per is missing or longer than {MAX_TEXT_BYTES} bytes"
+                    );
+                    verdict
+                        .fault
+                        .get_or_insert(FaultKind::BadSensor.with_text(text));
+                }
+            }
+        }
+        if let Some(time) = &self.time {
+            let text = time.text(item).unwrap_or_else(|| "missing".to_owned());
+            let plausible =
+                MIN_SENSOR_TIME..=item.reading.enqueued_at.saturating_add(MAX_SENSOR_LEAD);
+            verdict.time = parse_time(&text).filter(|time| plausible.contains(time));
+            if verdict.time.is_none() {
+                let text =
+                    format!("the value of timeFrom is {text:.64}, so the time of arrival is used");
+                verdict
+                    .fault
+                    .get_or_insert(FaultKind::BadTime.with_text(text));
+            }
+        }
+        Some(verdict)
+    }
+
+    /// Records the values that `raiseWhen` reads.
+    pub fn cause(&self, item: &Item<'_>, twin: &Json) -> ValueCause {
         let mut values = AlarmValues::default();
         for input in &self.raise.inputs {
-            if let Some(value) = input.value(reading, twin) {
+            if let Some(value) = input.value(item, twin) {
                 values.push(&input.name, &value);
             }
         }
         ValueCause {
             revision: self.revision,
             raise_when: self.raise_when.clone(),
-            message_at: reading.enqueued_at,
-            module,
+            message_at: item.reading.enqueued_at,
+            module: item
+                .reading
+                .message()
+                .and_then(|it| it.sender.module.clone()),
             values,
         }
     }
 
+    /// Describes the series of a message, unless the rule tells series apart.
+    pub fn unselected_series(&self, reading: &Reading<'_>) -> Option<String> {
+        (self.per.is_none() && !self.raise.selects_series() && !self.raise.reads_notices)
+            .then(|| reading.series())
+    }
+
+    /// Finds a selector that matches several items, of which the rule reads only the last. `[*]` has its own warning.
+    pub fn skipped_items(&self, reading: &Reading<'_>) -> Option<Fault> {
+        let is_skipped =
+            |name: &str| !name.contains("[*]") && item::matches(reading, name).len() > 1;
+        let mut inputs = self.tested_inputs().filter(|_| !self.tests_every_item);
+        let name = &inputs
+            .find(|input| input.field().is_some_and(is_skipped))?
+            .name;
+        Some(FaultKind::SeveralItems.with_text(format!(
+            "a message has several items for {name:.128}, and the rule reads only the last item: set everyItem"
+        )))
+    }
+
     /// Adds a message to the counts of a dry run.
     pub fn count(&self, reading: &Reading<'_>, twin: &Json, run: &mut DryRun) {
+        let (mut is_evaluated, mut is_matched, mut overlaps) = (false, false, false);
+        self.judge(reading, twin, &mut |item, verdict| {
+            let is_true = verdict.true_branches != 0;
+            is_evaluated |= is_true || verdict.false_branches != 0;
+            is_matched |= is_true;
+            overlaps |= is_true
+                && self
+                    .clear
+                    .as_ref()
+                    .is_some_and(|it| it.evaluate(item, twin).0 != 0);
+        });
         run.messages += 1;
-        let truth = self.raise.evaluate(reading, twin);
-        run.evaluated += u64::from(truth != Truth::Undefined);
-        if truth == Truth::True {
-            let clears = |clear: &AlarmCondition| clear.is_true(reading, twin);
-            run.matched += 1;
-            run.overlapping += u64::from(self.clear.as_ref().is_some_and(clears));
-        }
-        if truth == Truth::Undefined && run.messages - run.evaluated <= SAMPLED_MESSAGES {
+        run.evaluated += u64::from(is_evaluated);
+        run.matched += u64::from(is_matched);
+        run.overlapping += u64::from(overlaps);
+        if !is_evaluated && run.messages - run.evaluated <= SAMPLED_MESSAGES {
             run.add_fields(reading.field_names());
         }
         for (index, input) in self.inputs().enumerate() {
@@ -134,8 +282,24 @@ impl ValueConditions {
         }
     }
 
-    fn inputs(&self) -> impl Iterator<Item = &Input> {
+    fn tested_inputs(&self) -> impl Iterator<Item = &Input> {
         let of_clear = self.clear.iter().flat_map(|clear| &clear.inputs);
         self.raise.inputs.iter().chain(of_clear)
     }
+
+    fn inputs(&self) -> impl Iterator<Item = &Input> {
+        let operands = self.per.iter().chain(&self.time);
+        self.tested_inputs()
+            .chain(operands.flat_map(|operand| &operand.inputs))
+    }
+}
+
+/// Parses ISO 8601, or Unix time in seconds, milliseconds, microseconds or nanoseconds.
+fn parse_time(text: &str) -> Option<Timestamp> {
+    let Ok(number) = text.trim().parse::<f64>() else {
+        return Timestamp::parse_iso(text.trim()).ok();
+    };
+    let in_each_unit = [number * 1e3, number, number / 1e3, number / 1e6];
+    let millis = in_each_unit.into_iter().find(|millis| *millis < 1e14)?;
+    Some(Timestamp(millis as u64))
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bincode::{Decode, Encode};
 
+use super::fault::{CoverageCounts, FaultKind};
 use super::record::AlarmRecord;
 use crate::nearest::{Reach, nearest};
 use crate::time::Timestamp;
@@ -43,6 +44,15 @@ pub struct DryRunAlarm {
     pub alarm: AlarmRecord,
     /// `None` if it would still be open.
     pub cleared_at: Option<Timestamp>,
+}
+
+/// What a dry run has found about single devices. Since level 9.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct DryRunFindings {
+    /// Counts the devices that have sent a message. Those that `meeting` counts have an alarm or a timer at the end.
+    pub coverage: CoverageCounts,
+    /// The first fault of each kind, as a warning that names its device.
+    pub warnings: BTreeMap<FaultKind, String>,
 }
 
 impl DryRun {

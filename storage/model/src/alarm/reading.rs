@@ -7,18 +7,26 @@ use std::collections::BTreeSet;
 use serde_json::Value as Json;
 
 use super::members::MemberParser;
-use crate::event::{Event, Record, raw};
+use crate::event::{Record, SystemProperty, raw};
 use crate::id::PartitionId;
+use crate::level::Level;
+use crate::plain::is_notice_delivery;
 use crate::routing::{Input, Message, Subject};
 use crate::sequence::SequenceNumber;
 use crate::telemetry::Fields;
 use crate::time::Timestamp;
+
+/// The maximum number of `$body` paths in [`Reading::field_names`].
+const MAX_PATHS: usize = 100;
+/// Longer paths are left out.
+const MAX_PATH_BYTES: usize = 512;
 
 /// Reads each message once for all rules, and no more of it than they need.
 #[derive(Debug)]
 pub struct MessageReader {
     /// `None` unless the rules read the body, and only through members of an object.
     parser: Option<MemberParser>,
+    level: Level,
 }
 
 /// One message. Its properties and its whole body are decoded on first use.
@@ -26,6 +34,9 @@ pub struct MessageReader {
 pub struct Reading<'a> {
     record: &'a Record,
     pub(super) enqueued_at: Timestamp,
+    /// Whether it is a gateway's notice.
+    pub(super) is_notice: bool,
+    level: Level,
     /// The members of the body that the rules read, if they were parsed in advance.
     members: Option<&'a Json>,
     message: OnceCell<Option<Message>>,
@@ -33,7 +44,7 @@ pub struct Reading<'a> {
 }
 
 impl MessageReader {
-    pub(super) fn of_inputs<'i>(inputs: impl Iterator<Item = &'i Input>) -> Self {
+    pub(super) fn of_inputs<'i>(inputs: impl Iterator<Item = &'i Input>, level: Level) -> Self {
         let names: Option<BTreeSet<String>> = inputs
             .filter(|input| input.is_in_body())
             .map(|input| input.body_member().map(str::to_owned))
@@ -41,6 +52,7 @@ impl MessageReader {
         let names = names.filter(|names| !names.is_empty());
         Self {
             parser: names.map(|names| MemberParser::new(Vec::from_iter(names))),
+            level,
         }
     }
 
@@ -56,8 +68,12 @@ impl MessageReader {
                 _ => Some(&Json::Null),
             }
         });
+        let delivery = record.first_system_property(SystemProperty::MqttDelivery);
+        let delivery = delivery.and_then(|bytes| std::str::from_utf8(bytes).ok());
         Reading {
             record,
+            is_notice: delivery.is_some_and(is_notice_delivery),
+            level: self.level,
             enqueued_at,
             members,
             message: OnceCell::new(),
@@ -69,32 +85,61 @@ impl MessageReader {
 impl Reading<'_> {
     /// Returns the message's first fields, as a condition would write them.
     pub(super) fn field_names(&self) -> Vec<String> {
-        let (Some(message), Some(fields)) = (self.message(), self.fields()) else {
+        let Some(fields) = self.fields() else {
             return Vec::new();
         };
-        let body_only = Event {
-            body: message.event.body.clone(),
-            ..Event::default()
-        };
-        let paths = Fields::of(&body_only).map(|fields| fields.to_map());
-        let mut paths = paths.unwrap_or_default();
-        paths.retain(|path, _| !path.contains('['));
-        let mut names = Vec::from_iter(paths.keys().map(|path| format!("$body.{path}")));
-        let others = fields.to_map().into_keys();
-        let others = others.filter(|name| !paths.contains_key(name));
-        names.extend(others.map(|name| format!("field('{name}')")));
+        let mut names = Vec::new();
+        add_paths("$body".to_owned(), fields.body(), &mut names);
+        names.extend(
+            fields
+                .to_map()
+                .keys()
+                .map(|name| Input::name_of_field(name)),
+        );
         names
     }
 
-    fn message(&self) -> Option<&Message> {
+    /// Returns the name that a field has for the sender.
+    pub(super) fn own_name<'n>(&self, name: &'n str) -> Cow<'n, str> {
+        match self.message().filter(|_| self.level >= Level::V0_6) {
+            Some(message) => Fields::name_for(name, message.sender.device.as_str()),
+            None => Cow::Borrowed(name),
+        }
+    }
+
+    /// Describes the topic, or the module and the component, that the message is from.
+    pub(super) fn series(&self) -> String {
+        if let Some(topic) = self.message().and_then(Message::topic) {
+            return format!("the topic {topic:.128}");
+        }
+        let [module, component] =
+            ["connectionModuleId", "dt-subject"].map(|name| self.system_property(name));
+        let sender = module.map_or("the device itself".to_owned(), |it| {
+            format!("the module {it}")
+        });
+        match component {
+            Some(component) => format!("the component {component:.128} of {sender}"),
+            None => sender,
+        }
+    }
+
+    pub(super) fn message(&self) -> Option<&Message> {
         // Conditions cannot read a message's position.
         let (partition, sequence) = (PartitionId(0), SequenceNumber::FIRST);
         let decode = || Message::decode(partition, sequence, self.enqueued_at, self.record).ok();
         self.message.get_or_init(decode).as_ref()
     }
 
-    fn fields(&self) -> Option<&Fields<'static>> {
-        let parse = || Fields::of(&self.message()?.event).map(Fields::into_owned);
+    pub(super) fn fields(&self) -> Option<&Fields<'static>> {
+        let parse = || {
+            let event = &self.message()?.event;
+            let fields = if self.level < Level::V0_6 {
+                Fields::of(event)
+            } else {
+                Fields::with_non_finite(event)
+            };
+            fields.map(Fields::into_owned)
+        };
         self.fields.get_or_init(parse).as_ref()
     }
 }
@@ -120,10 +165,24 @@ impl Subject for Reading<'_> {
     }
 
     fn field(&self, name: &str) -> Option<&Json> {
-        self.fields()?.last(name)
+        self.fields()?.last(&self.own_name(name))
     }
 
     fn reads_decimal_text(&self) -> bool {
         true
+    }
+}
+
+/// Adds the paths of the scalars in `value` that are not in an array.
+fn add_paths(path: String, value: &Json, paths: &mut Vec<String>) {
+    match value {
+        _ if paths.len() >= MAX_PATHS || path.len() > MAX_PATH_BYTES => {}
+        Json::Array(_) => {}
+        Json::Object(members) => {
+            for (key, member) in members {
+                add_paths(Input::name_of_member(&path, key), member, paths);
+            }
+        }
+        _ => paths.push(path),
     }
 }

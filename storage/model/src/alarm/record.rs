@@ -5,6 +5,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use serde_json::{Map, Value as Json, json};
 
+use super::details::{AlarmDetails, AlarmId};
 use super::{Alarm, ClearReason};
 use crate::codec::{self, CodecError};
 use crate::document::Severity;
@@ -18,14 +19,16 @@ use crate::time::Timestamp;
 const SILENCE_LAYOUT: u8 = 1;
 /// The layout of a row that holds an [`AlarmRecord`]. Since level 8.
 const RECORD_LAYOUT: u8 = 2;
+/// The same with [`AlarmDetails`]. Since level 9.
+const DETAILS_LAYOUT: u8 = 3;
 const MAX_VALUES: usize = 8;
 /// The maximum length of a recorded value, and of its name.
 const MAX_VALUE_BYTES: usize = 128;
 /// The maximum length of a recorded condition, and of a user's name.
 pub(super) const MAX_TEXT_BYTES: usize = 256;
 
-/// An alarm of one rule for one device.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+/// An alarm of one rule for one device or sensor.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AlarmRecord {
     pub device: DeviceId,
     pub generation: Generation,
@@ -37,6 +40,7 @@ pub struct AlarmRecord {
     pub since: Timestamp,
     pub cause: AlarmCause,
     pub acknowledgement: Option<Acknowledgement>,
+    pub details: AlarmDetails,
 }
 
 /// What raised an alarm. Variants are encoded by position: append only.
@@ -47,6 +51,12 @@ pub enum AlarmCause {
         last_message_at: Timestamp,
     },
     Value(ValueCause),
+    /// The time of the field's last value is in the alarm's details. Since level 9.
+    SilentField {
+        revision: Timestamp,
+        field: String,
+        silent_for: Duration,
+    },
 }
 
 /// The message that made a rule's condition true.
@@ -92,7 +102,7 @@ pub struct HistoryPosition {
 }
 
 impl AlarmRecord {
-    /// An upper bound on the encoded size.
+    /// An upper bound on the encoded size, without notes.
     pub const MAX_BYTES: usize = 4096;
 
     /// Decodes an entry of [`Keyspace::Alarm`] or [`Keyspace::PendingAlarm`].
@@ -104,15 +114,24 @@ impl AlarmRecord {
             let decoded = codec::decode::<Alarm>(SILENCE_LAYOUT, &entry.value);
             return decoded.map(|(_, alarm)| alarm.into());
         }
-        codec::decode(RECORD_LAYOUT, &entry.value).map(|(_, record)| record)
+        codec::decode(DETAILS_LAYOUT, &entry.value).map(|(_, record)| record)
     }
 
     /// Returns the lowest level at which every node can decode an alarm's entry.
     pub fn level_of(entry: &Entry) -> Level {
-        if codec::version(&entry.value) == Some(SILENCE_LAYOUT) {
-            Level::V0_4
-        } else {
+        match codec::version(&entry.value) {
+            Some(SILENCE_LAYOUT) => Level::V0_4,
+            Some(RECORD_LAYOUT) => Level::V0_5,
+            _ => Level::V0_6,
+        }
+    }
+
+    /// Returns the lowest level at which every node can decode the record.
+    pub fn level(&self) -> Level {
+        if self.details == AlarmDetails::default() {
             Level::V0_5
+        } else {
+            Level::V0_6
         }
     }
 
@@ -121,13 +140,38 @@ impl AlarmRecord {
         let alarm = self.to_alarm();
         if Self::from(alarm.clone()) == *self {
             codec::encode(SILENCE_LAYOUT, &alarm)
-        } else {
+        } else if self.level() < Level::V0_6 {
             codec::encode(RECORD_LAYOUT, self)
+        } else {
+            codec::encode(DETAILS_LAYOUT, self)
         }
     }
 
     pub fn key(&self) -> Key {
-        Key::of_device(Keyspace::Alarm, &self.device, self.rule.as_bytes())
+        self.id().key(Keyspace::Alarm)
+    }
+
+    pub fn id(&self) -> AlarmId {
+        AlarmId {
+            device: self.device.clone(),
+            rule: self.rule.clone(),
+            sensor: self.details.sensor.clone(),
+        }
+    }
+
+    /// Returns a sort key that puts unacknowledged alarms first, then critical ones, and then the newest.
+    pub fn urgency(&self) -> Vec<u8> {
+        let classes = [
+            self.acknowledgement.is_some(),
+            self.severity != Severity::Critical,
+        ]
+        .map(u8::from);
+        [
+            &classes[..],
+            &(!self.since.0).to_be_bytes(),
+            &self.key().bytes,
+        ]
+        .concat()
     }
 
     /// Returns the revision of the rule's condition, or `None` for an alarm for silence.
@@ -135,6 +179,7 @@ impl AlarmRecord {
         match &self.cause {
             AlarmCause::Silence { .. } => None,
             AlarmCause::Value(cause) => Some(cause.revision),
+            AlarmCause::SilentField { revision, .. } => Some(*revision),
         }
     }
 
@@ -145,6 +190,7 @@ impl AlarmRecord {
                 last_message_at, ..
             } => *last_message_at,
             AlarmCause::Value(cause) => cause.message_at,
+            AlarmCause::SilentField { .. } => self.details.progress.seen_at,
         }
     }
 
@@ -156,7 +202,8 @@ impl AlarmRecord {
             rule: self.rule.clone(),
             rule_created_at: self.rule_created_at,
             silent_for: match self.cause {
-                AlarmCause::Silence { silent_for, .. } => silent_for,
+                AlarmCause::Silence { silent_for, .. }
+                | AlarmCause::SilentField { silent_for, .. } => silent_for,
                 AlarmCause::Value(_) => Duration::ZERO,
             },
             since: self.since,
@@ -174,7 +221,7 @@ impl AlarmRecord {
         });
         let message_at = self.message_at();
         match &self.cause {
-            AlarmCause::Silence { silent_for, .. } => {
+            AlarmCause::Silence { silent_for, .. } | AlarmCause::SilentField { silent_for, .. } => {
                 let time = (!message_at.is_never()).then(|| message_at.to_iso());
                 body["silentFor"] = json!(duration::to_text(*silent_for));
                 body["lastMessageTime"] = json!(time);
@@ -186,6 +233,23 @@ impl AlarmRecord {
                 if let Some(module) = &cause.module {
                     body["moduleId"] = json!(module.as_str());
                 }
+            }
+        }
+        if let AlarmCause::SilentField { field, .. } = &self.cause {
+            body["field"] = json!(field);
+        }
+        let details = &self.details;
+        for (name, text) in [
+            (
+                "sensor",
+                Some(details.sensor.clone()).filter(|it| !it.is_empty()),
+            ),
+            ("sensorTime", details.sensor_time.map(Timestamp::to_iso)),
+            ("note", details.notes.last().map(|note| note.text.clone())),
+            ("clearedBy", details.cleared_by.clone()),
+        ] {
+            if let Some(text) = text {
+                body[name] = json!(text);
             }
         }
         if let Some(acknowledgement) = &self.acknowledgement {
@@ -214,6 +278,7 @@ impl From<Alarm> for AlarmRecord {
                 last_message_at: alarm.last_message_at,
             },
             acknowledgement: None,
+            details: AlarmDetails::default(),
         }
     }
 }

@@ -22,6 +22,7 @@ fn spec(raise_when: &str, clear_when: &str) -> AlarmRuleSpec {
         }),
         target_condition: String::new(),
         severity: Severity::Warning,
+        options: Default::default(),
     }
 }
 
@@ -33,7 +34,12 @@ fn rule(raise_when: &str, clear_when: &str) -> AlarmRule {
 }
 
 fn conditions(raise_when: &str, clear_when: &str) -> ValueConditions {
-    ValueConditions::new(&rule(raise_when, clear_when).value.unwrap()).unwrap()
+    conditions_at(Level::NEWEST, raise_when, clear_when)
+}
+
+fn conditions_at(level: Level, raise_when: &str, clear_when: &str) -> ValueConditions {
+    let rule = rule(raise_when, clear_when);
+    ValueConditions::new(&rule.value.unwrap(), &rule.options, level).unwrap()
 }
 
 fn record_of(event: &Event) -> Record {
@@ -61,19 +67,119 @@ fn record(body: &str) -> Record {
 
 /// Returns whether a message raises an alarm, clears one, or does neither.
 fn effect(conditions: &ValueConditions, record: &Record) -> &'static str {
+    effect_at(Level::NEWEST, conditions, record)
+}
+
+fn effect_at(level: Level, conditions: &ValueConditions, record: &Record) -> &'static str {
     let twin = json!({"tags": {"Max": 8, "text": "8", "other": 1}});
     let twin = ValueConditions::prune_twin([conditions].into_iter(), &twin);
-    let mut reader = ValueConditions::message_reader([conditions].into_iter());
+    let mut reader = ValueConditions::message_reader([conditions].into_iter(), level);
     // The reader must not remember an earlier message.
     let earlier = self::record(r#"{"t": 100, "error": 1}"#);
     reader.read(&earlier, Timestamp(1));
     let reading = reader.read(record, Timestamp(2));
-    let ends = |phase| conditions.ends(phase, &reading, &twin);
-    match (ends(AlarmPhase::Normal), ends(AlarmPhase::Raised)) {
-        (true, false) => "raises",
-        (false, true) => "clears",
-        (false, false) => "neither",
-        (true, true) => "both",
+    let mut effect = "neither";
+    conditions.judge(&reading, &twin, &mut |_, verdict| {
+        if verdict.true_branches != 0 {
+            effect = "raises";
+        } else if verdict.clears || verdict.false_branches != 0 && !conditions.has_clear_condition()
+        {
+            effect = "clears";
+        }
+    });
+    effect
+}
+
+#[test]
+fn from_level_9_null_is_missing_and_a_bare_nan_is_null() {
+    const NULL: &str = r#"{"t":null}"#;
+    for (raise_when, body, expected) in [
+        ("$body.t = true", NULL, "clears neither"),
+        ("$body.t", NULL, "clears neither"),
+        ("$body.t != 'ok'", NULL, "raises neither"),
+        ("is_number($body.t) AND $body.t > 8", NULL, "clears neither"),
+        ("is_null($body.t)", NULL, "raises raises"),
+        ("$body.t = null", NULL, "raises raises"),
+        ("null != $body.t", NULL, "clears clears"),
+        ("is_defined($body.t)", NULL, "raises raises"),
+        ("($body.t ?? 1) = 1", NULL, "clears clears"),
+        (
+            "$body.t > 8",
+            r#"{"t":9,"h":[-nan,+INF,Infinity]}"#,
+            "neither raises",
+        ),
+        ("$body.t > 8", r#"{"t":inf}"#, "neither neither"),
+        (
+            "$body.t = '\"nan'",
+            r#"{"t":"\"nan","h":NaN}"#,
+            "neither raises",
+        ),
+        (
+            "$body.t > 8 OR is_defined($body.e)",
+            "{}",
+            "neither neither",
+        ),
+        ("$body = 'info'", "info", "raises raises"),
+        (
+            "$dt-subject = 'a' AND $body > 1 OR $dt-subject = 'b' AND $body > 8",
+            "0",
+            "clears neither",
+        ),
+    ] {
+        let effects = [Level::V0_5, Level::V0_6]
+            .map(|level| effect_at(level, &conditions_at(level, raise_when, ""), &record(body)));
+        assert_eq!(effects.join(" "), expected, "{raise_when} for {body}");
+    }
+}
+
+#[test]
+fn a_topic_with_the_id_of_another_device_is_a_fault() {
+    let publish = Publish {
+        topic: "tele/d/SENSOR".to_owned(),
+        payload: r#"{"t":30}"#.into(),
+        ..Publish::default()
+    };
+    let record = record_of(&publish.into_event());
+    for (raise_when, expected) in [
+        (
+            "mqtt-topic = 'tele/a-1/SENSOR' AND $body.t > 8",
+            "otherTopic",
+        ),
+        (
+            "starts_with(mqtt-topic, 'tele/a/') AND $body.t > 8",
+            "otherTopic",
+        ),
+        ("field('tele/a/SENSOR.t') > 8", "otherTopic"),
+        ("field('tele/a/SENSOR.h') > 8", "ignored"),
+        ("mqtt-topic = 'tele/d/STATE' AND $body.t > 8", "ignored"),
+        (
+            "mqtt-topic = $connectionDeviceId || '/x' AND $body.t > 8",
+            "ignored",
+        ),
+        ("field('tele/{deviceId}/SENSOR.t') > 8", "judged"),
+    ] {
+        let conditions = conditions(raise_when, "");
+        let mut reader = ValueConditions::message_reader([&conditions].into_iter(), Level::NEWEST);
+        let mut found = "ignored";
+        conditions.judge(
+            &reader.read(&record, Timestamp(2)),
+            &Json::Null,
+            &mut |_, verdict| {
+                found = verdict.fault.map_or("judged", |fault| fault.kind.name());
+            },
+        );
+        assert_eq!(found, expected, "{raise_when}");
+    }
+}
+
+#[test]
+fn a_key_in_quotes_and_the_placeholder_need_level_9() {
+    for (raise_when, level) in [
+        ("$body['a:0'] > 8", 9),
+        ("field('{deviceId}.t') > 8", 9),
+        ("$body.a-b[2] > 8", 8),
+    ] {
+        assert_eq!(rule(raise_when, "").level(), Level(level));
     }
 }
 
@@ -197,8 +303,9 @@ fn recorded_values_are_bounded() {
     let conditions = conditions(&Vec::from_iter(terms).join(" AND "), "");
     let members = (0..20).map(|index| (format!("v{index}"), json!("é\"".repeat(1000))));
     let record = record(&Json::Object(members.collect()).to_string());
-    let mut reader = ValueConditions::message_reader([&conditions].into_iter());
-    let cause = conditions.cause(&reader.read(&record, Timestamp(2)), &Json::Null, None);
+    let mut reader = ValueConditions::message_reader([&conditions].into_iter(), Level::NEWEST);
+    let reading = reader.read(&record, Timestamp(2));
+    let cause = conditions.cause(&Item::whole(&reading), &Json::Null);
     assert_eq!(cause.values.to_json().len(), 8);
     assert!(codec::encode(1, &cause).len() < AlarmRecord::MAX_BYTES / 2);
 }
@@ -246,10 +353,14 @@ fn a_dry_run_suggests_the_field_that_was_meant() {
         ("$body.temprature > 8", "did you mean $body.temperature?"),
         ("temperature = '9'", "did you mean $body.temperature?"),
         ("$body.temperature > true", "check the types"),
+        (
+            "$body['switch:0'].powr > 8",
+            "did you mean $body['switch:0'].power?",
+        ),
     ] {
         let conditions = conditions(raise_when, "");
-        let record = record(r#"{"temperature":9}"#);
-        let mut reader = ValueConditions::message_reader([&conditions].into_iter());
+        let record = record(r#"{"temperature":9,"switch:0":{"power":1}}"#);
+        let mut reader = ValueConditions::message_reader([&conditions].into_iter(), Level::NEWEST);
         let mut run = DryRun::default();
         conditions.count(&reader.read(&record, Timestamp(2)), &Json::Null, &mut run);
         let warnings = run.warnings().concat();
@@ -289,4 +400,8 @@ fn an_alarm_keeps_the_layout_of_level_7_until_it_is_acknowledged() {
     record.acknowledgement = Some(Acknowledgement::new("u", Timestamp(9)));
     let expected = b"\x02\x01d\x03\x01s\x05\0\0\0\x0a\0\x04\x01\x01u\x09";
     assert_eq!(record.to_entry_value(), expected);
+    record.details.sensor = "7".to_owned();
+    let expected = b"\x03\x01d\x03\x01s\x05\0\0\0\x0a\0\x04\x02\x01\x01u\x09\x017\0\0\0\0\0\0\0";
+    assert_eq!(record.to_entry_value(), expected);
+    assert_eq!(codec::decode(3, expected), Ok((3, record)));
 }

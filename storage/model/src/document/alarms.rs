@@ -1,5 +1,7 @@
 //! A hub's alarm rules, and the limit on their number.
 
+mod mutes;
+mod options;
 mod trigger;
 
 use std::collections::BTreeMap;
@@ -8,6 +10,8 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
+pub use self::mutes::{AlarmMute, AlarmMutes};
+pub use self::options::RuleOptions;
 pub use self::trigger::{AlarmRuleSpec, AlarmTrigger, Severity, ValueRule, ValueTrigger};
 use super::section::check_ranges;
 use super::{DeviceConfiguration, Document, DocumentKind, InvalidDocument, SettingsSection};
@@ -16,6 +20,7 @@ use crate::configuration::InvalidConfiguration;
 use crate::etag::ETag;
 use crate::level::Level;
 use crate::query::{Program, Source};
+use crate::routing::AlarmCondition;
 use crate::time::Timestamp;
 
 /// The maximum number of rules per hub. Must not exceed 128, because a leader keeps each device's rules in a `u128`.
@@ -45,7 +50,7 @@ pub struct AlarmRules {
 
 /// Raises an alarm for each enabled device that meets a condition and sends no telemetry for some time, or
 /// certain values.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct AlarmRule {
     /// Zero for a rule on values.
@@ -56,9 +61,11 @@ pub struct AlarmRule {
     pub created_at: Timestamp,
     #[doc(hidden)]
     pub severity: Severity,
-    /// `None` for a rule on silence.
+    /// `None` for a rule on the silence of a whole device.
     #[doc(hidden)]
     pub value: Option<ValueRule>,
+    #[doc(hidden)]
+    pub options: RuleOptions,
 }
 
 impl AlarmRule {
@@ -91,11 +98,19 @@ impl AlarmRule {
     /// Returns the lowest level of a cluster whose nodes all understand the rule.
     #[doc(hidden)]
     pub fn level(&self) -> Level {
-        if self.value.is_none() && self.severity == Severity::default() {
-            Level::V0_4
-        } else {
-            Level::V0_5
+        match &self.value {
+            _ if self.options != RuleOptions::default() => Level::V0_6,
+            Some(value) => value.trigger.level(),
+            None if self.severity == Severity::default() => Level::V0_4,
+            None => Level::V0_5,
         }
+    }
+
+    /// Returns the conditions, or `None` for a rule on the silence of a device or a field.
+    #[doc(hidden)]
+    pub fn trigger(&self) -> Option<&ValueTrigger> {
+        let value = self.value.as_ref().filter(|_| self.silent_for.is_zero())?;
+        Some(&value.trigger)
     }
 
     /// Returns the revision of a rule on values.
@@ -107,8 +122,8 @@ impl AlarmRule {
     /// Describes what is probably a mistake in the conditions of a rule on values.
     #[doc(hidden)]
     pub fn warnings(&self) -> Vec<String> {
-        let value = self.value.as_ref();
-        value.map_or_else(Vec::new, |value| value.trigger.warnings())
+        self.trigger()
+            .map_or_else(Vec::new, |trigger| trigger.warnings(&self.options))
     }
 
     fn check(&self, name: &str) -> Result<(), InvalidDocument> {
@@ -118,8 +133,8 @@ impl AlarmRule {
                 "the name of an alarm rule must be 1 to {MAX_NAME_CHARS} characters of A-Z, a-z, 0-9 and -._"
             ));
         }
-        if let Some(value) = &self.value {
-            value.trigger.check()?;
+        if let Some(trigger) = self.trigger() {
+            trigger.check()?;
         } else if self.silent_for < Self::MIN_SILENT_FOR {
             return invalid(format!(
                 "silentFor must be at least {:?}, not {:?}",
@@ -127,6 +142,7 @@ impl AlarmRule {
                 self.silent_for
             ));
         }
+        self.options.check(self.trigger())?;
         self.condition().map(drop)
     }
 }
@@ -147,11 +163,13 @@ impl AlarmRules {
             trigger: AlarmTrigger::Silence(silent_for),
             target_condition: target_condition.to_owned(),
             severity: Severity::default(),
+            options: RuleOptions::default(),
         };
         self.save(name, &spec, now)
     }
 
-    /// Like [`AlarmRules::put`], for both kinds. A rule on values keeps its revision unless `raise_when` changes.
+    /// Like [`AlarmRules::put`], for both kinds. A rule on values keeps its revision unless `raise_when`,
+    /// `per` or `field` changes.
     ///
     /// # Errors
     /// Fails if the name, a duration or a condition is invalid.
@@ -173,21 +191,32 @@ impl AlarmRules {
             created_at: replaced.map_or(unused, |rule| rule.created_at),
             severity: spec.severity,
             value: None,
+            options: spec.options.clone(),
         };
-        match &spec.trigger {
-            AlarmTrigger::Silence(silent_for) => rule.silent_for = *silent_for,
+        let trigger = match &spec.trigger {
+            AlarmTrigger::Silence(silent_for) => {
+                rule.silent_for = *silent_for;
+                (!spec.options.field.is_empty() && !silent_for.is_zero())
+                    .then(ValueTrigger::default)
+            }
             AlarmTrigger::Value(trigger) => {
                 trigger.check_intent()?;
-                let same = replaced
-                    .and_then(|rule| rule.value.as_ref())
-                    .filter(|value| value.trigger.raise_when.trim() == trigger.raise_when.trim());
-                rule.value = Some(ValueRule {
-                    trigger: trigger.clone(),
-                    revision: same.map_or(unused, |value| value.revision),
-                    starts_at: same.map_or(now, |value| value.starts_at),
-                });
+                Some(trigger.clone())
             }
-        }
+        };
+        rule.value = trigger.map(|trigger| {
+            let same = replaced
+                .filter(|rule| rule.options.select_alike(&spec.options))
+                .and_then(|rule| rule.value.as_ref())
+                .filter(|value| {
+                    AlarmCondition::is_same(&value.trigger.raise_when, &trigger.raise_when)
+                });
+            ValueRule {
+                trigger,
+                revision: same.map_or(unused, |value| value.revision),
+                starts_at: same.map_or(now, |value| value.starts_at),
+            }
+        });
         rule.check(name)?;
         let newest = rule.revision().unwrap_or(rule.created_at);
         self.last_created_at = self.last_created_at.max(newest);
@@ -198,12 +227,14 @@ impl AlarmRules {
 
 impl Document for AlarmRules {
     const KIND: DocumentKind = DocumentKind::AlarmRules;
-    const VERSION: u8 = 2;
+    const VERSION: u8 = 3;
 
-    /// Uses layout 1 unless a rule needs level 8. Such a rule is refused below that level.
+    /// Uses the oldest layout that can hold the rules. A rule is refused below the level that it needs.
     fn encode_at(&self, _level: Level) -> Vec<u8> {
-        if self.by_name.values().any(|rule| rule.level() > Level::V0_4) {
-            return codec::encode(Self::VERSION, self);
+        match self.by_name.values().map(AlarmRule::level).max() {
+            Some(Level::V0_6) => return codec::encode(3, self),
+            Some(Level::V0_5) => return codec::encode(2, self),
+            _ => {}
         }
         let rules = self.by_name.iter().map(|(name, rule)| {
             let condition = rule.target_condition.clone();
@@ -225,6 +256,7 @@ impl Document for AlarmRules {
                 created_at,
                 severity: Severity::default(),
                 value: None,
+                options: RuleOptions::default(),
             };
             by_name.insert(name, rule);
         }

@@ -3,12 +3,14 @@
 //! Source: IoT Hub developer guide, "IoT Hub message routing query syntax". See `docs/reference/conditions.md`.
 
 mod alarm;
+mod branch;
 mod evaluate;
 mod expression;
 mod function;
 mod inputs;
 mod lexer;
 mod parser;
+mod types;
 mod value;
 
 use std::borrow::Cow;
@@ -19,7 +21,7 @@ use serde::Serialize;
 use serde_json::Value as Json;
 
 use crate::limits::{MAX_CONDITION_BYTES, MAX_CONDITION_WORK_BYTES};
-pub(crate) use alarm::AlarmCondition;
+pub(crate) use alarm::{AlarmCondition, AlarmOperand};
 use expression::Expression;
 pub(crate) use inputs::Input;
 use value::{Type, Value};

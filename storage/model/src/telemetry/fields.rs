@@ -7,9 +7,12 @@ use std::fmt::Write as _;
 use serde_json::Value;
 
 use super::items::{Selector, items_of};
+use super::number::replace_non_finite;
 use crate::event::{Event, SystemProperty};
 use crate::plain::TOPIC_PROPERTY;
 
+/// Stands for the sender's id in the name of a field, in alarm rules and in the fleet's table.
+pub const DEVICE_PLACEHOLDER: &str = "{deviceId}";
 /// A body with more values is ignored.
 const MAX_VALUES: usize = 8192;
 /// A body with deeper nesting is ignored.
@@ -54,6 +57,43 @@ impl<'a> Fields<'a> {
         })
     }
 
+    /// Like [`Fields::of`], but reads a bare `nan`, `inf` or `Infinity` as null.
+    pub fn with_non_finite(event: &'a Event) -> Option<Self> {
+        let mut fields = Self::of(event)?;
+        if fields.body.is_string()
+            && let Some(body) = parse(&replace_non_finite(&event.body))
+            && !body.is_string()
+        {
+            fields.body = body;
+        }
+        Some(fields)
+    }
+
+    /// Returns the name that a field has for one device.
+    pub fn name_for<'n>(name: &'n str, device: &str) -> Cow<'n, str> {
+        if name.contains('{') {
+            Cow::Owned(name.replace(DEVICE_PLACEHOLDER, device))
+        } else {
+            Cow::Borrowed(name)
+        }
+    }
+
+    /// Puts [`DEVICE_PLACEHOLDER`] in the topic wherever the sender's id is not part of a longer word.
+    #[must_use]
+    pub fn with_placeholder(mut self, device: &str) -> Self {
+        let mut topic = self.prefix.to_string();
+        for (start, _) in self.prefix.rmatch_indices(device) {
+            let end = start + device.len();
+            if !self.prefix[..start].ends_with(char::is_alphanumeric)
+                && !self.prefix[end..].starts_with(char::is_alphanumeric)
+            {
+                topic.replace_range(start..end, DEVICE_PLACEHOLDER);
+            }
+        }
+        self.prefix = Cow::Owned(topic);
+        self
+    }
+
     pub fn body(&self) -> &Value {
         &self.body
     }
@@ -69,15 +109,32 @@ impl<'a> Fields<'a> {
     /// `[n=temp]` the items whose member `n` is `temp`, and `[*]` all items.
     pub fn select(&self, name: &str) -> Vec<&Value> {
         let mut found = Vec::new();
-        if let Some(path) = name.strip_prefix(&*self.prefix) {
-            select(&self.body, path, self.prefix.is_empty(), &mut found);
-        }
+        self.select_items(name, &mut |_, value| found.push(value));
         found
+    }
+
+    /// Passes each value of [`Fields::select`] to `found`, with its index in each array on its path.
+    pub(crate) fn select_items<'v>(
+        &'v self,
+        name: &str,
+        found: &mut dyn FnMut(&[usize], &'v Value),
+    ) {
+        if let Some(path) = name.strip_prefix(&*self.prefix) {
+            select(
+                &self.body,
+                path,
+                self.prefix.is_empty(),
+                &mut Vec::new(),
+                found,
+            );
+        }
     }
 
     /// Returns the last value of [`Fields::select`], which is the newest of buffered readings.
     pub fn last(&self, name: &str) -> Option<&Value> {
-        self.select(name).pop()
+        let mut last = None;
+        self.select_items(name, &mut |_, value| last = Some(value));
+        last
     }
 
     /// Returns the last value of each of the first 100 names. Items are named by a member where possible.
@@ -149,9 +206,15 @@ fn prefix(event: &Event) -> Option<&str> {
     topic.as_deref()
 }
 
-/// Adds the scalars at `path` below `value` to `found`. `is_start` tells that nothing precedes `path` in the name, so
+/// Passes the scalars at `path` below `value` to `found`. `is_start` tells that nothing precedes `path` in the name, so
 /// that a key needs no dot. Keys may contain dots and brackets, so they are compared with the path, which is not split.
-fn select<'v>(value: &'v Value, path: &str, is_start: bool, found: &mut Vec<&'v Value>) {
+fn select<'v>(
+    value: &'v Value,
+    path: &str,
+    is_start: bool,
+    indexes: &mut Vec<usize>,
+    found: &mut dyn FnMut(&[usize], &'v Value),
+) {
     match value {
         Value::Array(array) => {
             let Some(selector) = Selector::parse(path) else {
@@ -159,7 +222,9 @@ fn select<'v>(value: &'v Value, path: &str, is_start: bool, found: &mut Vec<&'v 
             };
             for item in items_of(array) {
                 if let Some(rest) = selector.apply(item) {
-                    select(item.value, rest, false, found);
+                    indexes.push(item.index);
+                    select(item.value, rest, false, indexes, found);
+                    indexes.pop();
                 }
             }
         }
@@ -169,11 +234,11 @@ fn select<'v>(value: &'v Value, path: &str, is_start: bool, found: &mut Vec<&'v 
             };
             for (key, child) in members {
                 if let Some(rest) = path.strip_prefix(key.as_str()) {
-                    select(child, rest, is_start && key.is_empty(), found);
+                    select(child, rest, is_start && key.is_empty(), indexes, found);
                 }
             }
         }
-        _ if path.is_empty() => found.push(value),
+        _ if path.is_empty() => found(indexes, value),
         _ => {}
     }
 }

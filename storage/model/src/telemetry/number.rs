@@ -32,3 +32,27 @@ pub(super) fn large_integer_in(value: &Value) -> Option<i128> {
     let has_64_bits = (i128::from(i64::MIN)..=i128::from(u64::MAX)).contains(&integer);
     (has_64_bits && integer.unsigned_abs() >= MIN_INEXACT).then_some(integer)
 }
+
+/// Replaces the words that C, Python and JavaScript print for numbers that JSON lacks by `null`, except in strings.
+pub(super) fn replace_non_finite(mut json: &[u8]) -> Vec<u8> {
+    let mut replaced = Vec::with_capacity(json.len());
+    let mut is_in_string = false;
+    while let [first, rest @ ..] = json {
+        let unsigned = if b"+-".contains(first) { rest } else { json };
+        let after_word = ["nan", "infinity", "inf"].iter().find_map(|word| {
+            let (start, after) = unsigned.split_at_checked(word.len())?;
+            (!is_in_string && start.eq_ignore_ascii_case(word.as_bytes())).then_some(after)
+        });
+        let length = if *first == b'\\' {
+            json.len().min(2)
+        } else {
+            1
+        };
+        let (kept, after) =
+            after_word.map_or(json.split_at(length), |after| (b"null".as_slice(), after));
+        is_in_string ^= *first == b'"';
+        replaced.extend_from_slice(kept);
+        json = after;
+    }
+    replaced
+}

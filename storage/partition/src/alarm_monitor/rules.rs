@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use roost_model::Timestamp;
 use roost_model::alarm::{Alarm, AlarmCause, AlarmRecord, ClearReason};
-use roost_model::document::{AlarmRule, AlarmRules};
+use roost_model::document::{AlarmMutes, AlarmRule, AlarmRules};
 use roost_model::query::{Lookup, Program};
+use roost_model::{Level, Timestamp};
 
 use crate::error::PartitionError;
 use crate::op::AlarmChange;
 use crate::query::TwinRow;
 
 /// The longest time for which a new leader raises no alarm.
-const MAX_GRACE: Duration = Duration::from_secs(600);
+pub(crate) const MAX_GRACE: Duration = Duration::from_secs(600);
 /// How long a new leader waits for a rule that is newer than its copy of the rules. After a restore, the rule may never
 /// arrive.
 const RULES_TIMEOUT: Duration = Duration::from_secs(60);
@@ -26,6 +26,8 @@ pub(super) struct CompiledRules {
     last_created_at: Timestamp,
     /// Since when the partition has been able to receive messages.
     available_since: Timestamp,
+    pub(super) level: Level,
+    pub(super) mutes: AlarmMutes,
 }
 
 #[derive(Debug)]
@@ -36,10 +38,12 @@ struct CompiledRule {
 }
 
 /// The in-memory state of a device. `matched` and `open` are bit sets, in which bit `i` stands for rule `i`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct DeviceState {
     pub(super) matched: u128,
     pub(super) open: u128,
+    /// The rule of each open alarm, and whether a mute withholds it.
+    pub(super) alarms: Box<[(usize, bool)]>,
     /// When to examine the device again.
     pub(super) due: Option<Timestamp>,
 }
@@ -75,6 +79,8 @@ impl CompiledRules {
             on_silence,
             last_created_at: rules.last_created_at,
             available_since,
+            level: Level::V0_5,
+            mutes: AlarmMutes::default(),
         })
     }
 
@@ -110,7 +116,12 @@ impl CompiledRules {
             if written_at > self.last_created_at && now < timeout {
                 state.schedule(timeout);
             } else if let Some(reason) = self.clear_reason(alarm, row, event_at, now) {
-                changes.push(AlarmChange::Clear(alarm.to_alarm(), reason));
+                changes.push(AlarmChange::clear(alarm, reason));
+            } else if alarm.details.is_withheld {
+                match self.mutes.until(&alarm.id(), now) {
+                    Some(until) => state.schedule(until),
+                    None => changes.push(AlarmChange::Announce(alarm.id())),
+                }
             }
         }
         let Some(row) = row.filter(|row| row.is_enabled()) else {
@@ -143,9 +154,23 @@ impl CompiledRules {
                     &compiled.rule,
                     last,
                 );
-                changes.push(AlarmChange::raise(alarm, compiled.rule.severity));
+                let severity = compiled.rule.severity;
+                changes.push(
+                    match self
+                        .mutes
+                        .until(&AlarmRecord::from(alarm.clone()).id(), now)
+                    {
+                        Some(_) => AlarmChange::RaiseMuted(alarm, severity),
+                        None => AlarmChange::raise(alarm, severity),
+                    },
+                );
             }
         }
+        let counted = open.iter().filter_map(|alarm| {
+            let index = self.all.iter().position(|it| it.name == alarm.rule)?;
+            (state.open & (1 << index) != 0).then_some((index, alarm.details.is_withheld))
+        });
+        state.alarms = counted.collect();
         (state, changes)
     }
 
@@ -171,7 +196,10 @@ impl CompiledRules {
         } else if !compiled.matches(row) {
             return Some(ClearReason::NoLongerMatched);
         } else if compiled.rule.revision() != alarm.revision() {
-            return Some(ClearReason::RuleChanged);
+            // From level 9, the monitor of values decides whether an alarm outlasts its condition.
+            let is_earlier =
+                alarm.revision().is_some() && alarm.revision() < compiled.rule.revision();
+            return (self.level < Level::V0_6 || !is_earlier).then_some(ClearReason::RuleChanged);
         }
         let AlarmCause::Silence {
             silent_for,

@@ -224,12 +224,16 @@ impl Context<'_> {
     }
 
     /// Emits the event for an alarm that was raised, or cleared for a reason at a time, whatever the hub's settings are.
+    /// An alarm that a mute withholds has no events.
     pub(crate) fn announce_alarm(
         &mut self,
         hub: &str,
         alarm: &AlarmRecord,
         cleared: Option<(ClearReason, Timestamp)>,
     ) -> Result<(), PartitionError> {
+        if alarm.details.is_withheld {
+            return Ok(());
+        }
         let emission = self.emission(hub);
         encode_alarm(&mut self.announced, emission, self.level, alarm, cleared)?;
         self.count_announcement()

@@ -1,7 +1,10 @@
 //! Raises alarms for silence, and clears and acknowledges alarms of both kinds.
 
 use bincode::{Decode, Encode};
-use roost_model::alarm::{Acknowledgement, Alarm, AlarmCause, AlarmRecord, ClearReason, Severity};
+use roost_model::alarm::{
+    Acknowledgement, Alarm, AlarmCause, AlarmId, AlarmRecord, ClearReason, Severity,
+};
+use roost_model::kv::Keyspace;
 use roost_model::{DeviceId, Level, Timestamp};
 
 use crate::change_feed::Change;
@@ -32,6 +35,15 @@ pub enum AlarmChange {
     /// Like `Raise`, with a severity other than the default. Since level 8.
     #[doc(hidden)]
     RaiseWithSeverity(Alarm, Severity),
+    /// Like `Raise`, without an event. Since level 9.
+    #[doc(hidden)]
+    RaiseMuted(Alarm, Severity),
+    /// Emits the event of an open alarm, if a mute has withheld it. Since level 9.
+    #[doc(hidden)]
+    Announce(AlarmId),
+    /// Like `Clear`, for the alarm of one sensor. Since level 9.
+    #[doc(hidden)]
+    ClearSensor(Alarm, String, ClearReason),
 }
 
 /// Records who has acknowledged an open alarm, unless somebody has. Fails with [`OperationError::AlarmNotOpen`] if the
@@ -64,7 +76,7 @@ impl ChangeAlarms {
 
 impl AlarmChange {
     /// An upper bound on the encoded size.
-    const MAX_BYTES: usize = 256;
+    const MAX_BYTES: usize = 512;
 
     /// Returns the change of the lowest level that raises the alarm.
     pub(crate) fn raise(alarm: Alarm, severity: Severity) -> Self {
@@ -75,18 +87,36 @@ impl AlarmChange {
         }
     }
 
+    /// Returns the change of the lowest level that clears the alarm.
+    pub(crate) fn clear(record: &AlarmRecord, reason: ClearReason) -> Self {
+        match record.details.sensor.as_str() {
+            "" => Self::Clear(record.to_alarm(), reason),
+            sensor => Self::ClearSensor(record.to_alarm(), sensor.to_owned(), reason),
+        }
+    }
+
     pub(crate) fn level(&self) -> Level {
         match self {
             Self::Raise(_) | Self::Clear(..) => Level::V0_4,
             Self::RaiseWithSeverity(..) => Level::V0_5,
+            Self::RaiseMuted(..) | Self::Announce(_) | Self::ClearSensor(..) => Level::V0_6,
         }
     }
 
     fn apply(self, hub: &str, context: &mut Context<'_>) -> Result<(), PartitionError> {
         match self {
-            Self::Raise(alarm) => raise(alarm, Severity::default(), hub, context),
-            Self::RaiseWithSeverity(alarm, severity) => raise(alarm, severity, hub, context),
-            Self::Clear(alarm, reason) => clear(&alarm, reason, hub, context),
+            Self::Raise(alarm) => raise(alarm, Severity::default(), false, hub, context),
+            Self::RaiseWithSeverity(alarm, severity) => raise(alarm, severity, false, hub, context),
+            Self::RaiseMuted(alarm, severity) => raise(alarm, severity, true, hub, context),
+            Self::Clear(alarm, reason) => clear(&alarm, String::new(), reason, hub, context),
+            Self::ClearSensor(alarm, sensor, reason) => clear(&alarm, sensor, reason, hub, context),
+            Self::Announce(id) => match context.alarm(&id.key(Keyspace::Alarm))? {
+                Some(mut record) if record.details.is_withheld => {
+                    record.details.is_withheld = false;
+                    context.open_alarm(hub, &record)
+                }
+                _ => Ok(()),
+            },
         }
     }
 }
@@ -109,14 +139,16 @@ impl AcknowledgeAlarm {
 fn raise(
     alarm: Alarm,
     severity: Severity,
+    is_withheld: bool,
     hub: &str,
     context: &mut Context<'_>,
 ) -> Result<(), PartitionError> {
-    let record = AlarmRecord {
+    let mut record = AlarmRecord {
         severity,
         since: context.at,
         ..AlarmRecord::from(alarm)
     };
+    record.details.is_withheld = is_withheld;
     if !context.may_raise(&record)?
         || context.last_message_at(&record.device)? != record.message_at()
         || context.alarm(&record.key())?.is_some()
@@ -128,11 +160,17 @@ fn raise(
 
 fn clear(
     alarm: &Alarm,
+    sensor: String,
     reason: ClearReason,
     hub: &str,
     context: &mut Context<'_>,
 ) -> Result<(), PartitionError> {
-    let open = context.alarm(&alarm.key())?;
+    let id = AlarmId {
+        device: alarm.device.clone(),
+        rule: alarm.rule.clone(),
+        sensor,
+    };
+    let open = context.alarm(&id.key(Keyspace::Alarm))?;
     let Some(mut record) = open.filter(|record| record.to_alarm() == *alarm) else {
         return Ok(());
     };
@@ -147,7 +185,9 @@ fn clear(
             *last_message_at = last;
         }
         AlarmCause::Silence { .. } => {}
-        AlarmCause::Value(_) => context.record_alarm_change(&alarm.device, Change::AlarmCleared),
+        AlarmCause::Value(_) | AlarmCause::SilentField { .. } => {
+            context.record_alarm_change(&alarm.device, Change::AlarmCleared)
+        }
     }
     let now = context.at;
     context.close_alarm(hub, record, reason, now)

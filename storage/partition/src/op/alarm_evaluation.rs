@@ -1,14 +1,18 @@
 //! Applies what the rules on values have found in a range of the stream, and moves their cursor past it.
 
+use std::time::Duration;
+
 use bincode::{Decode, Encode};
-use roost_model::alarm::{AlarmRecord, ClearReason, Severity};
-use roost_model::{DeviceId, Timestamp};
+use roost_model::alarm::{AlarmCause, AlarmId, AlarmProgress, AlarmRecord, ClearReason, Severity};
+use roost_model::document::AlarmMutes;
+use roost_model::kv::Keyspace;
+use roost_model::{DeviceId, Level, Timestamp};
 
 use crate::change_feed::Change;
 use crate::context::{Context, Stop};
 use crate::error::PartitionError;
 use crate::rejection::OperationError;
-use crate::table::alarm::{AlarmCursor, cursor_key, open_key, pending_key};
+use crate::table::alarm::{AlarmCursor, cursor_key};
 
 /// Applies an evaluation. Fails with [`OperationError::StaleEvaluation`] unless the cursor is where it began, so that no
 /// event takes effect twice.
@@ -52,9 +56,65 @@ pub(crate) enum ValueChange {
         revision: Timestamp,
         at: Timestamp,
     },
+    /// Replaces `CancelTimer`, `ExpireTimer` and `Clear` from level 9.
+    Update(AlarmId, AlarmUpdate),
+}
+
+/// A change to a stored alarm. Variants are encoded by position: append only.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) enum AlarmUpdate {
+    /// Deletes a pending alarm.
+    Cancel,
+    /// Raises a pending alarm, whose rule now has this severity and this duration.
+    Raise {
+        severity: Severity,
+        at: Timestamp,
+        after: Duration,
+        is_withheld: bool,
+    },
+    /// Clears the alarm, if it belongs to this revision of the rule.
+    Clear {
+        revision: Timestamp,
+        at: Timestamp,
+        reason: ClearReason,
+    },
+    Progress(AlarmProgress),
+    /// Assigns the alarm to a new condition.
+    Revise {
+        revision: Timestamp,
+        raise_when: String,
+    },
+}
+
+impl AlarmEvaluation {
+    /// Withholds the events of the new alarms that are muted at `now`.
+    pub fn mute(&mut self, mutes: &AlarmMutes, now: Timestamp) {
+        for change in &mut self.changes {
+            match change {
+                ValueChange::Raise(alarm) => {
+                    alarm.details.is_withheld = mutes.until(&alarm.id(), now).is_some()
+                }
+                ValueChange::Update(id, AlarmUpdate::Raise { is_withheld, .. }) => {
+                    *is_withheld = mutes.until(id, now).is_some()
+                }
+                _ => {}
+            }
+        }
+    }
 }
 
 impl EvaluateAlarms {
+    pub(crate) fn level(&self) -> Level {
+        let levels = self.evaluation.changes.iter().map(|change| match change {
+            ValueChange::StartTimer(alarm) | ValueChange::Raise(alarm) => alarm.level(),
+            ValueChange::CancelTimer { .. }
+            | ValueChange::ExpireTimer { .. }
+            | ValueChange::Clear { .. } => Level::V0_5,
+            ValueChange::Update(..) => Level::V0_6,
+        });
+        levels.fold(Level::V0_5, Level::max)
+    }
+
     pub(crate) fn size_hint(&self) -> usize {
         self.evaluation.changes.len() * AlarmRecord::MAX_BYTES
     }
@@ -72,42 +132,142 @@ impl EvaluateAlarms {
 }
 
 impl ValueChange {
-    fn apply(self, hub: &str, context: &mut Context<'_>) -> Result<(), PartitionError> {
+    /// Converts an update that a rule of level 8 has caused to the variant of that level.
+    pub(crate) fn into_level_8(self) -> Self {
         match self {
-            Self::StartTimer(record) => {
-                if context.may_raise(&record)? {
-                    context.put_alarm(&pending_key(&record.device, &record.rule), &record);
+            Self::Update(AlarmId { device, rule, .. }, AlarmUpdate::Cancel) => {
+                Self::CancelTimer { device, rule }
+            }
+            Self::Update(AlarmId { device, rule, .. }, AlarmUpdate::Raise { severity, at, .. }) => {
+                Self::ExpireTimer {
+                    device,
+                    rule,
+                    severity,
+                    at,
                 }
             }
-            Self::CancelTimer { device, rule } => {
-                context.delete_entry(&pending_key(&device, &rule))
+            Self::Update(AlarmId { device, rule, .. }, AlarmUpdate::Clear { revision, at, .. }) => {
+                Self::Clear {
+                    device,
+                    rule,
+                    revision,
+                    at,
+                }
             }
+            other => other,
+        }
+    }
+
+    fn apply(self, hub: &str, context: &mut Context<'_>) -> Result<(), PartitionError> {
+        let (device, rule, update) = match self {
+            Self::StartTimer(record) => {
+                if context.may_raise(&record)? {
+                    context.put_alarm(&record.id().key(Keyspace::PendingAlarm), &record);
+                }
+                return Ok(());
+            }
+            Self::Raise(record) => return raise(&record, hub, context),
+            Self::Update(id, update) => return update.apply(&id, hub, context),
+            Self::CancelTimer { device, rule } => (device, rule, AlarmUpdate::Cancel),
             Self::ExpireTimer {
                 device,
                 rule,
                 severity,
                 at,
-            } => {
-                let key = pending_key(&device, &rule);
-                if let Some(mut record) = context.alarm(&key)? {
-                    context.delete_entry(&key);
-                    record.severity = severity;
-                    record.since = at;
-                    raise(&record, hub, context)?;
-                }
-            }
-            Self::Raise(record) => raise(&record, hub, context)?,
+            } => (
+                device,
+                rule,
+                AlarmUpdate::Raise {
+                    severity,
+                    at,
+                    after: Duration::ZERO,
+                    is_withheld: false,
+                },
+            ),
             Self::Clear {
                 device,
                 rule,
                 revision,
                 at,
+            } => (
+                device,
+                rule,
+                AlarmUpdate::Clear {
+                    revision,
+                    at,
+                    reason: ClearReason::ConditionCleared,
+                },
+            ),
+        };
+        update.apply(
+            &AlarmId {
+                device,
+                rule,
+                sensor: String::new(),
+            },
+            hub,
+            context,
+        )
+    }
+}
+
+impl AlarmUpdate {
+    fn apply(
+        self,
+        id: &AlarmId,
+        hub: &str,
+        context: &mut Context<'_>,
+    ) -> Result<(), PartitionError> {
+        let [pending, open] =
+            [Keyspace::PendingAlarm, Keyspace::Alarm].map(|keyspace| id.key(keyspace));
+        let key = match self {
+            Self::Cancel | Self::Raise { .. } => pending,
+            Self::Progress(_) | Self::Revise { .. } if context.alarm(&pending)?.is_some() => {
+                pending
+            }
+            _ => open,
+        };
+        let Some(mut record) = context.alarm(&key)? else {
+            return Ok(());
+        };
+        match self {
+            Self::Cancel => context.delete_entry(&key),
+            Self::Raise {
+                severity,
+                at,
+                after,
+                is_withheld,
             } => {
-                let open = context.alarm(&open_key(&device, &rule))?;
-                if let Some(record) = open.filter(|record| record.revision() == Some(revision)) {
-                    context.record_alarm_change(&device, Change::AlarmEvaluated);
-                    context.close_alarm(hub, record, ClearReason::ConditionCleared, at)?;
+                context.delete_entry(&key);
+                (record.severity, record.since, record.details.is_withheld) =
+                    (severity, at, is_withheld);
+                if let AlarmCause::SilentField { silent_for, .. } = &mut record.cause {
+                    *silent_for = after;
                 }
+                raise(&record, hub, context)?;
+            }
+            Self::Clear {
+                revision,
+                at,
+                reason,
+            } => {
+                if record.revision() == Some(revision) {
+                    context.record_alarm_change(&id.device, Change::AlarmEvaluated);
+                    context.close_alarm(hub, record, reason, at)?;
+                }
+            }
+            Self::Progress(progress) => {
+                record.details.progress = progress;
+                context.put_alarm(&key, &record);
+            }
+            Self::Revise {
+                revision,
+                raise_when,
+            } => {
+                if let AlarmCause::Value(cause) = &mut record.cause {
+                    (cause.revision, cause.raise_when) = (revision, raise_when);
+                }
+                context.put_alarm(&key, &record);
             }
         }
         Ok(())

@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
-use roost_model::twin::{ChangeNotice, Patch, TwinLimits, TwinUpdate};
-use roost_model::{IdentityRecord, Precondition, Twin, TwinRef};
+use roost_model::twin::{ChangeNotice, Patch, SectionChange, TwinLimits, TwinUpdate};
+use roost_model::{IdentityRecord, Level, Precondition, Twin, TwinRef};
 
 use super::update_twin::map_update_error;
 use crate::context::{Context, Stop};
@@ -30,6 +30,8 @@ pub(super) struct Prepared<'p> {
     desired: Option<Cow<'p, Patch>>,
     reported: Option<Cow<'p, Patch>>,
     replaced: Option<Patch>,
+    /// Whether the event reports a patch. Replicas below level 9 always report a replacement.
+    is_merge: bool,
 }
 
 impl ImportedTwin {
@@ -63,6 +65,8 @@ impl ImportedTwin {
             desired: updated.desired,
             reported: updated.reported,
             replaced: updated.replaced,
+            is_merge: context.level >= Level::V0_6
+                && matches!(self.update.tags, Some(SectionChange::Merge(_))),
         })
     }
 }
@@ -112,7 +116,7 @@ impl Prepared<'_> {
                 .map(|patch| (patch, reported_version)),
             at: context.at,
         };
-        context.announce_twin_change(record, true, &notice)?;
+        context.announce_twin_change(record, !self.is_merge, &notice)?;
         context.put_twin(&record.identity, &self.twin)?;
         let change = self.desired.map(|patch| DesiredChange {
             version: desired_version,

@@ -3,10 +3,11 @@
 use std::collections::VecDeque;
 
 use bytes::BytesMut;
-use roost_model::alarm::{AlarmRecord, HistoryPosition, PastAlarm};
+use roost_model::alarm::{AlarmFilter, AlarmId, AlarmRecord, HistoryPosition, PastAlarm};
 use roost_model::kv::{Key, Keyspace};
+use roost_model::page::{PageRange, SortedPage};
 use roost_model::routing::Message;
-use roost_model::{DeviceId, Level, Record, SequenceNumber};
+use roost_model::{DeviceId, Level, Record, SequenceNumber, Timestamp};
 
 use super::Reader;
 use crate::announcement::{Emission, encode_alarm};
@@ -93,6 +94,67 @@ impl Reader {
     ) -> Result<Vec<AlarmRecord>, PartitionError> {
         let entries = self.entries(prefix, after, limit)?;
         entries.iter().map(alarm::decode).collect()
+    }
+
+    /// Returns all open or pending alarms of a device.
+    pub(crate) fn alarms_of(
+        &self,
+        keyspace: Keyspace,
+        device: &DeviceId,
+    ) -> Result<Vec<AlarmRecord>, PartitionError> {
+        let mut all = Vec::new();
+        self.for_each_alarm(&Key::of_device(keyspace, device, &[]), &mut |alarm| {
+            all.push(alarm)
+        })?;
+        Ok(all)
+    }
+
+    /// Returns a page of open alarms, by [urgency](AlarmRecord::urgency). Scans all of them, or those of the device.
+    #[doc(hidden)]
+    pub fn urgent_alarms(
+        &self,
+        filter: &AlarmFilter,
+        range: &PageRange,
+    ) -> Result<SortedPage<AlarmRecord>, PartitionError> {
+        let prefix = match &filter.device {
+            Some(device) => Key::of_device(Keyspace::Alarm, device, &[]),
+            None => Key::new(Keyspace::Alarm, ""),
+        };
+        let mut page = SortedPage::new(range);
+        self.for_each_alarm(&prefix, &mut |alarm| {
+            if filter.matches(&alarm) {
+                page.push(alarm.urgency(), alarm);
+            }
+        })?;
+        Ok(page)
+    }
+
+    pub(crate) fn for_each_alarm(
+        &self,
+        prefix: &Key,
+        visit: &mut dyn FnMut(AlarmRecord),
+    ) -> Result<(), PartitionError> {
+        let mut page = self.alarms(prefix, None, usize::MAX)?;
+        while let Some(last) = page.last().map(AlarmRecord::key) {
+            page.into_iter().for_each(&mut *visit);
+            page = self.alarms(prefix, Some(&last.bytes), usize::MAX)?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether an alarm is pending or open, or was cleared at or after a time.
+    pub(crate) fn has_alarm_since(
+        &self,
+        id: &AlarmId,
+        time: Timestamp,
+    ) -> Result<bool, PartitionError> {
+        let past =
+            self.internal_entry::<Vec<alarm::Position>>(&id.key(Keyspace::PastAlarmIndex))?;
+        Ok(
+            past.unwrap_or_default().last() >= Some(&alarm::position(time, 0))
+                || self.entry(&id.key(Keyspace::Alarm))?.is_some()
+                || self.entry(&id.key(Keyspace::PendingAlarm))?.is_some(),
+        )
     }
 
     pub(crate) fn alarm_cursor(&self) -> Result<Option<AlarmCursor>, PartitionError> {

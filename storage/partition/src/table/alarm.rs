@@ -49,10 +49,6 @@ pub(crate) fn open_key(device: &DeviceId, rule: &str) -> Key {
     Key::of_device(Keyspace::Alarm, device, rule.as_bytes())
 }
 
-pub(crate) fn pending_key(device: &DeviceId, rule: &str) -> Key {
-    Key::of_device(Keyspace::PendingAlarm, device, rule.as_bytes())
-}
-
 pub(crate) fn past_key(position: &Position, index: &[u8]) -> Key {
     Key::new(Keyspace::PastAlarm, [position.as_slice(), index].concat())
 }

@@ -22,13 +22,13 @@
 //! | `RetainedUsage` | device | [`RetainedLimits`] |
 //! | `RetainedRefusal` | identity key | [`RefusedRecords`] |
 //! | `LastMessage` | device | [`Timestamp`] |
-//! | `Alarm`, `PendingAlarm` | device, 0, rule | an [alarm](alarm::decode) |
+//! | `Alarm`, `PendingAlarm` | device, 0, rule; then 0, sensor if it has one | an [alarm](alarm::decode) |
 //! | `PastAlarm` | [position](alarm), device, 0, rule | [`PastAlarm`] |
 //! | `PastAlarmIndex` | device, 0, rule | positions, the oldest first |
 //! | `PendingModule` | identity key | the [`ETag`] of the module, or of its device, when it was created or restored |
 
 use bincode::{Decode, Encode};
-use roost_model::alarm::{AlarmRecord, PastAlarm};
+use roost_model::alarm::{AlarmRecord, ClearReason, PastAlarm};
 use roost_model::history::{CloseCauses, Connection};
 use roost_model::issued::DeviceCertificates;
 use roost_model::kv::{Entry, ForkPoint, Key, Keyspace};
@@ -160,10 +160,19 @@ pub(crate) fn needs_level_9(suffix: &[u8], row: &[u8]) -> Result<bool, Partition
         return Ok(false);
     }
     let key = parse_suffix(suffix)?;
-    if matches!(key.keyspace, Keyspace::Enrollment | Keyspace::Registration) {
-        return Ok(codec::version(&decode(key, row)?.value) > Some(1));
-    }
-    Ok(key.keyspace >= Keyspace::Certificate)
+    Ok(match key.keyspace {
+        Keyspace::Enrollment | Keyspace::Registration => {
+            codec::version(&decode(key, row)?.value) > Some(1)
+        }
+        Keyspace::Alarm | Keyspace::PendingAlarm => {
+            AlarmRecord::level_of(&decode(key, row)?) >= Level::V0_6
+        }
+        Keyspace::PastAlarm => {
+            let past = decode_internal::<PastAlarm>(row)?;
+            past.alarm.level() >= Level::V0_6 || past.reason == ClearReason::Expired
+        }
+        other => other >= Keyspace::Certificate,
+    })
 }
 
 /// Checks that a backup row decodes as the type that the state machine expects.

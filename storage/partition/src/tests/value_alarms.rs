@@ -1,7 +1,9 @@
 //! Alarms on values, and the acknowledgement and history of alarms.
 
+mod fleet;
 mod leader;
 mod model;
+mod sensors;
 
 use std::time::Duration;
 
@@ -134,6 +136,7 @@ fn the_first_acknowledgement_of_a_silent_device_stays_and_reaches_the_history() 
         trigger: AlarmTrigger::Silence(Duration::from_secs(10)),
         target_condition: String::new(),
         severity: Severity::Critical,
+        options: Default::default(),
     });
     leader.wait(11);
     let since = leader.open()[0].since;
@@ -166,6 +169,7 @@ fn a_backup_needs_level_8_once_an_alarm_is_acknowledged_or_past() {
         trigger: AlarmTrigger::Silence(Duration::from_secs(10)),
         target_condition: String::new(),
         severity: Severity::Warning,
+        options: Default::default(),
     });
     leader.wait(11);
     assert!(!needs_level_8(&leader));
@@ -236,9 +240,9 @@ fn a_dry_run_finds_the_alarms_that_the_rule_has_raised() {
     leader.wait(20);
     let (reader, rule) = (leader.replica.reader(), leader.rules.by_name["r"].clone());
     let times = start..leader.replica.now;
-    let mut dry_run = AlarmDryRun::new(&reader, "r", rule, times, u64::MAX).unwrap();
+    let mut dry_run = AlarmDryRun::new(&reader, "r", rule, Level::V0_5, times, u64::MAX).unwrap();
     while !dry_run.step().unwrap() {}
-    let result = dry_run.finish();
+    let result = dry_run.finish().0;
     assert_eq!((result.raised, result.messages, result.matched), (2, 7, 4));
     let past = leader.history(None).remove(0);
     assert_eq!(result.alarms[0].alarm, past.alarm);
@@ -260,10 +264,11 @@ fn a_limited_dry_run_reads_the_newest_events_and_says_where_it_began() {
     let run = |max_events| {
         let (reader, rule) = (leader.replica.reader(), leader.rules.by_name["r"].clone());
         let times = start..leader.replica.now;
-        let mut dry_run = AlarmDryRun::new(&reader, "r", rule, times, max_events).unwrap();
+        let mut dry_run =
+            AlarmDryRun::new(&reader, "r", rule, Level::V0_5, times, max_events).unwrap();
         assert_eq!(dry_run.available(), 4);
         while !dry_run.step().unwrap() {}
-        dry_run.finish()
+        dry_run.finish().0
     };
     let limited = run(1);
     assert_eq!((limited.messages, limited.is_truncated), (1, true));

@@ -3,13 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use roost_model::alarm::{AlarmRecord, DryRun, DryRunAlarm};
+use roost_model::alarm::{AlarmId, AlarmRecord, DryRun, DryRunAlarm, DryRunFindings};
 use roost_model::document::{AlarmRule, AlarmRules};
-use roost_model::{DeviceId, SequenceNumber, Timestamp};
+use roost_model::{DeviceId, Level, SequenceNumber, Timestamp};
 
+use super::coverage::Coverage;
 use super::evaluator::Evaluator;
+use super::inspection::Inspection;
+use super::rules::Rules;
 use crate::error::PartitionError;
-use crate::op::ValueChange;
+use crate::op::{AlarmUpdate, ValueChange};
 use crate::reader::Reader;
 
 /// A dry run of one rule over one partition's recent events, with the current devices and twins.
@@ -19,11 +22,12 @@ pub struct AlarmDryRun {
     remaining: Range<SequenceNumber>,
     available: u64,
     end: Timestamp,
-    pending: BTreeMap<DeviceId, AlarmRecord>,
-    /// The position of each device's open alarm in the result, if it is listed.
-    open: BTreeMap<DeviceId, usize>,
+    pending: BTreeMap<AlarmId, AlarmRecord>,
+    /// The position of each open alarm in the result, if it is listed.
+    open: BTreeMap<AlarmId, Option<usize>>,
     devices: BTreeSet<DeviceId>,
-    result: DryRun,
+    coverage: Coverage,
+    inspection: Inspection,
 }
 
 impl AlarmDryRun {
@@ -35,15 +39,15 @@ impl AlarmDryRun {
         reader: &Reader,
         name: &str,
         rule: AlarmRule,
+        level: Level,
         times: Range<Timestamp>,
         max_events: u64,
     ) -> Result<Self, PartitionError> {
         let mut rules = AlarmRules::default();
         rules.by_name.insert(name.to_owned(), rule);
-        let mut result = DryRun {
-            from: times.start,
-            ..DryRun::default()
-        };
+        let mut inspection = Inspection::default();
+        let result = &mut inspection.result;
+        result.from = times.start;
         let mut first = reader.sequence_at_or_after(times.start)?;
         let next = reader.bounds().next;
         let available = next.get().saturating_sub(first.get());
@@ -54,14 +58,15 @@ impl AlarmDryRun {
             result.is_truncated = true;
         }
         Ok(Self {
-            evaluator: Evaluator::new(reader, &rules, times.start)?,
+            evaluator: Evaluator::new(reader, &Rules::compile(&rules, level, times.start)?),
             remaining: first..next,
             available,
             end: times.end,
             pending: BTreeMap::new(),
             open: BTreeMap::new(),
             devices: BTreeSet::new(),
-            result,
+            coverage: Coverage::new(1),
+            inspection,
         })
     }
 
@@ -77,52 +82,68 @@ impl AlarmDryRun {
     /// Fails on a database error or a corrupt row.
     pub fn step(&mut self) -> Result<bool, PartitionError> {
         let range = self.remaining.clone();
-        self.remaining.start = self.evaluator.evaluate(range, Some(&mut self.result))?.next;
+        self.remaining.start = self
+            .evaluator
+            .evaluate(range, &mut self.coverage, Some(&mut self.inspection))?
+            .next;
         let is_complete = self.remaining.is_empty() && self.evaluator.expire_timers(self.end)?;
-        for change in self.evaluator.take_changes() {
+        for change in std::mem::take(&mut self.evaluator.alarms.changes) {
             self.apply(change);
         }
         Ok(is_complete)
     }
 
     /// Returns the result of a complete run.
-    pub fn finish(mut self) -> DryRun {
-        self.result.devices = self.devices.len() as u64;
-        self.result
+    pub fn finish(self) -> (DryRun, DryRunFindings) {
+        let Inspection {
+            mut result,
+            mut findings,
+            ..
+        } = self.inspection;
+        result.devices = self.devices.len() as u64;
+        let pending = self
+            .pending
+            .keys()
+            .filter(|_| !self.evaluator.rules.all[0].is_on_silence());
+        let meeting = BTreeSet::from_iter(self.open.keys().chain(pending).map(|id| &id.device));
+        findings.coverage = self.coverage.counts[0];
+        findings.coverage.meeting = meeting.len() as u64;
+        (result, findings)
     }
 
     fn apply(&mut self, change: ValueChange) {
         match change {
-            ValueChange::StartTimer(alarm) => {
-                self.pending.insert(alarm.device.clone(), *alarm);
-            }
-            ValueChange::CancelTimer { device, .. } => {
-                self.pending.remove(&device);
-            }
-            ValueChange::ExpireTimer { device, .. } => {
-                if let Some(alarm) = self.pending.remove(&device) {
-                    self.raise(alarm);
-                }
-            }
+            ValueChange::StartTimer(alarm) => drop(self.pending.insert(alarm.id(), *alarm)),
             ValueChange::Raise(alarm) => self.raise(*alarm),
-            ValueChange::Clear { device, at, .. } => {
-                if let Some(index) = self.open.remove(&device) {
-                    self.result.alarms[index].cleared_at = Some(at);
+            ValueChange::Update(id, AlarmUpdate::Cancel) => drop(self.pending.remove(&id)),
+            ValueChange::Update(id, AlarmUpdate::Raise { at, .. }) => {
+                if let Some(alarm) = self.pending.remove(&id) {
+                    self.raise(AlarmRecord { since: at, ..alarm });
                 }
             }
+            ValueChange::Update(id, AlarmUpdate::Progress(progress)) => {
+                self.pending
+                    .entry(id)
+                    .and_modify(|alarm| alarm.details.progress = progress);
+            }
+            ValueChange::Update(id, AlarmUpdate::Clear { at, .. }) => {
+                if let Some(index) = self.open.remove(&id).flatten() {
+                    self.inspection.result.alarms[index].cleared_at = Some(at);
+                }
+            }
+            _ => {}
         }
     }
 
     fn raise(&mut self, alarm: AlarmRecord) {
-        self.result.raised += 1;
+        let result = &mut self.inspection.result;
+        result.raised += 1;
         self.devices.insert(alarm.device.clone());
-        let listed = &mut self.result.alarms;
-        if listed.len() < DryRun::MAX_ALARMS {
-            self.open.insert(alarm.device.clone(), listed.len());
-            listed.push(DryRunAlarm {
-                alarm,
-                cleared_at: None,
-            });
-        }
+        let index = Some(result.alarms.len()).filter(|index| *index < DryRun::MAX_ALARMS);
+        self.open.insert(alarm.id(), index);
+        result.alarms.extend(index.map(|_| DryRunAlarm {
+            alarm,
+            cleared_at: None,
+        }));
     }
 }

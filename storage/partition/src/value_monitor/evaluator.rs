@@ -4,40 +4,34 @@
 //! the result does not depend on how far the evaluation lags behind.
 
 use std::ops::Range;
+use std::sync::Arc;
 
-use roost_model::alarm::{
-    AlarmCause, AlarmPhase, AlarmRecord, DryRun, MessageReader, ValueConditions,
-};
-use roost_model::document::AlarmRules;
+use roost_model::alarm::{ClearReason, MessageReader};
 use roost_model::event::EventKind;
-use roost_model::kv::Keyspace;
-use roost_model::{DeviceId, Identity, Record, SequenceNumber, Timestamp};
+use roost_model::{Record, SequenceNumber, Timestamp};
 use serde_json::Value as Json;
 
+use super::alarms::{Alarms, Arrival};
+use super::coverage::Coverage;
+use super::inspection::Inspection;
 use super::phases::Phases;
-use super::rules::Rule;
+use super::rules::Rules;
 use super::senders::Senders;
 use crate::error::PartitionError;
-use crate::op::ValueChange;
 use crate::reader::Reader;
 use crate::table::identity;
 
 /// The size of the events that one call of [`Evaluator::evaluate`] reads.
 const STEP_BYTES: usize = 1 << 20;
-/// The number of changes after which no further event or timer is handled, until the changes are taken.
-const MAX_CHANGES: usize = 256;
 
 /// The state of one partition's alarms under one version of the rules.
 #[derive(Debug)]
 pub(super) struct Evaluator {
-    reader: Reader,
-    rules: Vec<Rule>,
-    /// The newest revision that the hub had when the rules were read.
-    last_revision: Timestamp,
-    messages: MessageReader,
-    senders: Senders,
-    phases: Phases,
-    changes: Vec<ValueChange>,
+    pub(super) reader: Reader,
+    pub(super) rules: Arc<Rules>,
+    pub(super) messages: MessageReader,
+    pub(super) senders: Senders,
+    pub(super) alarms: Alarms,
 }
 
 /// How far [`Evaluator::evaluate`] has come.
@@ -50,85 +44,26 @@ pub(super) struct Progress {
 }
 
 impl Evaluator {
-    /// Creates an evaluator whose rules start no later than `now`.
-    pub(super) fn new(
-        reader: &Reader,
-        rules: &AlarmRules,
-        now: Timestamp,
-    ) -> Result<Self, PartitionError> {
-        let compiled = Rule::compile_all(rules, now)?;
-        Ok(Self {
+    pub(super) fn new(reader: &Reader, rules: &Arc<Rules>) -> Self {
+        Self {
             reader: reader.clone(),
-            messages: ValueConditions::message_reader(compiled.iter().map(|it| &it.conditions)),
-            rules: compiled,
-            last_revision: rules.last_created_at,
-            senders: Senders::new(reader),
-            phases: Phases::default(),
-            changes: Vec::new(),
-        })
-    }
-
-    /// Returns when the oldest rule starts, or `None` without rules.
-    pub(super) fn starts_at(&self) -> Option<Timestamp> {
-        self.rules.iter().map(|rule| rule.starts_at).min()
-    }
-
-    pub(super) fn is_full(&self) -> bool {
-        self.changes.len() >= MAX_CHANGES
-    }
-
-    pub(super) fn take_changes(&mut self) -> Vec<ValueChange> {
-        std::mem::take(&mut self.changes)
-    }
-
-    pub(super) fn has_alarms(&self, device: &DeviceId) -> bool {
-        self.phases.contains(device)
-    }
-
-    pub(super) fn forget_alarms(&mut self, device: &DeviceId) {
-        self.phases.remove(device);
-    }
-
-    pub(super) fn forget_sender(&mut self, identity: &Identity) {
-        self.senders.forget(identity);
-    }
-
-    pub(super) fn forget_all(&mut self) {
-        self.phases = Phases::default();
-        self.senders.clear();
-    }
-
-    /// Takes over the stored alarms of a keyspace. Cancels the pending ones whose rule or device has changed.
-    pub(super) fn load(
-        &mut self,
-        keyspace: Keyspace,
-        records: Vec<AlarmRecord>,
-    ) -> Result<(), PartitionError> {
-        for record in records {
-            match (self.rule_of(&record)?, keyspace == Keyspace::PendingAlarm) {
-                (Some(index), true) => {
-                    let due = record
-                        .message_at()
-                        .saturating_add(self.rules[index].hold_for);
-                    self.phases.set_pending(&record.device, index, due);
-                }
-                (Some(index), false) => self.phases.set_raised(&record.device, index),
-                // A new leader's copy of the rules can be older than the alarm.
-                (None, true) if record.revision() <= Some(self.last_revision) => {
-                    let AlarmRecord { device, rule, .. } = record;
-                    self.changes.push(ValueChange::CancelTimer { device, rule });
-                }
-                (None, _) => {}
-            }
+            rules: Arc::clone(rules),
+            messages: rules.message_reader(),
+            senders: Senders::new(reader, rules),
+            alarms: Alarms {
+                rules: Arc::clone(rules),
+                phases: Phases::default(),
+                changes: Vec::new(),
+            },
         }
-        Ok(())
     }
 
     /// Evaluates the first events of `range`, and counts them in `run` if this is a dry run.
     pub(super) fn evaluate(
         &mut self,
         range: Range<SequenceNumber>,
-        mut run: Option<&mut DryRun>,
+        coverage: &mut Coverage,
+        mut run: Option<&mut Inspection>,
     ) -> Result<Progress, PartitionError> {
         let mut progress = Progress {
             next: range.end.max(range.start),
@@ -146,11 +81,11 @@ impl Evaluator {
                     item.map_err(|error| PartitionError::row("event", error))?;
                 progress.next = sequence.min(range.end);
                 progress.last_at = Some(at);
-                if sequence >= range.end || !self.expire_timers(at)? || self.is_full() {
+                if sequence >= range.end || !self.expire_timers(at)? || self.alarms.is_full() {
                     return Ok(progress);
                 }
                 if record.kind() == EventKind::Telemetry {
-                    self.evaluate_message(&record, at, run.as_deref_mut())?;
+                    self.evaluate_message(&record, at, coverage, run.as_deref_mut())?;
                     progress.messages += 1;
                 }
                 progress.next = sequence.next();
@@ -159,27 +94,24 @@ impl Evaluator {
         Ok(progress)
     }
 
-    /// Raises the pending alarms that are due at `now`. Returns whether none is left.
+    /// Handles the timers that are due at `now`. Returns whether none is left.
     pub(super) fn expire_timers(&mut self, now: Timestamp) -> Result<bool, PartitionError> {
-        while let Some((at, device, index)) = self.phases.first_due(now) {
-            if self.is_full() {
+        while let Some((at, device, slot)) = self.alarms.phases.first_due(now) {
+            if self.alarms.is_full() {
                 return Ok(false);
             }
-            let rule = self.rules[index].name.clone();
-            let key = identity::device_key(&device);
-            if self.senders.device(key, &self.rules)?.is_target_of(index) {
-                self.phases.set_raised(&device, index);
-                let severity = self.rules[index].severity;
-                self.changes.push(ValueChange::ExpireTimer {
-                    device,
-                    rule,
-                    severity,
-                    at,
-                });
-            } else {
-                self.phases.set_normal(&device, index);
-                self.changes.push(ValueChange::CancelTimer { device, rule });
-            }
+            let (key, rule) = (identity::device_key(&device), &self.rules.all[slot.0]);
+            let is_target = self.senders.device(key)?.is_target_of(slot.0);
+            let phase = self.alarms.phases.get(key, slot.0, &slot.1);
+            self.alarms.phases.set(&device, &slot, rule, None);
+            self.alarms.change(&device, &slot, |alarm| {
+                alarm.phase = phase;
+                if !is_target {
+                    alarm.end(ClearReason::NoLongerMatched, at);
+                } else if phase.and_then(|phase| phase.deadline(rule)) == Some(at) {
+                    alarm.expire(at);
+                }
+            });
         }
         Ok(true)
     }
@@ -188,87 +120,51 @@ impl Evaluator {
         &mut self,
         record: &Record,
         at: Timestamp,
-        mut run: Option<&mut DryRun>,
+        coverage: &mut Coverage,
+        mut run: Option<&mut Inspection>,
     ) -> Result<(), PartitionError> {
         let key = identity::device_part(record.identity_key());
-        let phases = self.phases.get(key);
-        let reading = self.messages.read(record, at);
-        let mut sender_twin = None;
-        for (index, rule) in self.rules.iter().enumerate() {
-            if at < rule.starts_at {
-                continue;
-            }
-            let needs_twin = rule.conditions.needs_twin(&reading);
-            if sender_twin.is_none() && (needs_twin || run.is_some()) {
-                sender_twin = Some(self.senders.twin(record.identity_key(), &self.rules)?);
-            }
-            let whole_twin: &Json = sender_twin.as_deref().unwrap_or(&Json::Null);
-            let twin = if needs_twin { whole_twin } else { &Json::Null };
-            let phase = phases.of(index);
-            let has_effect = rule.conditions.ends(phase, &reading, twin);
-            if !has_effect && run.is_none() {
-                continue;
-            }
-            let device = self.senders.device(key, &self.rules)?;
-            if !device.is_target_of(index) || !device.has_sent(record, at) {
-                continue;
-            }
-            if let Some(run) = &mut run {
-                rule.conditions.count(&reading, whole_twin, run);
-            }
-            if !has_effect {
-                continue;
-            }
-            let Identity { device: id, module } = identity::parse_key(record.identity_key())?;
-            if phase != AlarmPhase::Normal {
-                self.phases.set_normal(&id, index);
-                self.changes.push(end_of(phase, id, rule, at));
-                continue;
-            }
-            let alarm = Box::new(AlarmRecord {
-                device: id,
-                generation: device.generation,
-                rule: rule.name.clone(),
-                rule_created_at: rule.created_at,
-                severity: rule.severity,
-                since: at.saturating_add(rule.hold_for),
-                cause: AlarmCause::Value(rule.conditions.cause(&reading, twin, module)),
-                acknowledgement: None,
-            });
-            if rule.hold_for.is_zero() {
-                self.phases.set_raised(&alarm.device, index);
-                self.changes.push(ValueChange::Raise(alarm));
-            } else {
-                self.phases.set_pending(&alarm.device, index, alarm.since);
-                self.changes.push(ValueChange::StartTimer(alarm));
-            }
+        let device = self.senders.device(key)?;
+        if device.rules == 0 || !device.has_sent(record, at) {
+            return Ok(());
         }
-        Ok(())
-    }
-
-    /// Returns the index of a stored alarm's rule, unless the rule or the device has changed.
-    fn rule_of(&mut self, record: &AlarmRecord) -> Result<Option<usize>, PartitionError> {
-        let mut rules = self.rules.iter();
-        let Some(index) = rules.position(|rule| Some(rule.revision) == record.revision()) else {
-            return Ok(None);
+        let arrival = Arrival {
+            device: key,
+            generation: device.generation,
+            at,
         };
-        let key = identity::device_key(&record.device);
-        let device = self.senders.device(key, &self.rules)?;
-        let is_current = device.generation == record.generation && device.is_target_of(index);
-        Ok(is_current.then_some(index))
-    }
-}
-
-/// Returns the change that ends a pending or raised alarm.
-fn end_of(phase: AlarmPhase, device: DeviceId, rule: &Rule, at: Timestamp) -> ValueChange {
-    let name = rule.name.clone();
-    if phase == AlarmPhase::Pending {
-        return ValueChange::CancelTimer { device, rule: name };
-    }
-    ValueChange::Clear {
-        device,
-        rule: name,
-        revision: rule.revision,
-        at,
+        let reading = self.messages.read(record, at);
+        let twin = match run {
+            Some(_) => Some(self.senders.twin(record.identity_key())?),
+            None => self.senders.twin_for(record, &reading, device.rules)?,
+        };
+        let twin = twin.as_deref().unwrap_or(&Json::Null);
+        coverage.update(key, |coverage| {
+            for (index, rule) in self
+                .rules
+                .select(device.rules)
+                .filter(|(_, rule)| at >= rule.starts_at)
+            {
+                let mut applies = false;
+                rule.conditions
+                    .judge(&reading, twin, &mut |item, mut verdict| {
+                        applies = true;
+                        self.alarms.receive(arrival, index, &mut verdict, &|| {
+                            rule.conditions.cause(item, twin)
+                        });
+                        if let (Some(run), Some(fault)) = (&mut run, &verdict.fault) {
+                            run.warn(key, fault);
+                        }
+                        coverage.record_verdict(index, verdict, at);
+                    });
+                if !applies {
+                    coverage.record_gap(index, rule, at);
+                }
+                if let Some(run) = &mut run {
+                    run.add_message(key, rule, &reading, twin, applies);
+                }
+            }
+        });
+        Ok(())
     }
 }

@@ -1,93 +1,142 @@
-//! Which alarms on values are pending or raised. A device without any takes no memory.
+//! Which alarms on values are pending or raised, and their timers. A device without any takes no memory.
 
 use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
 
-use roost_model::alarm::AlarmPhase;
+use roost_model::alarm::{AlarmProgress, AlarmRecord};
 use roost_model::{DeviceId, Timestamp};
 
+use super::rules::Rule;
+use crate::alarm_monitor::MAX_GRACE;
 use crate::table::identity::device_key;
 
-/// The phase of each device's alarms, and the timers of the pending ones. A rule is named by its index.
+/// How often the time of the last true message is stored, for a rule with a [timeout](Rule::timeout).
+pub(super) const SEEN_INTERVAL: Duration = Duration::from_secs(3600);
+
+/// An alarm within its device: the position of its rule, and its sensor.
+pub(super) type Slot = (usize, String);
+
+/// The phase of each alarm. Those of a device are sorted.
 #[derive(Debug, Default)]
 pub(super) struct Phases {
-    devices: HashMap<Box<[u8]>, Device>,
-    timers: BTreeSet<(Timestamp, DeviceId, usize)>,
+    devices: HashMap<Box<[u8]>, Vec<(Slot, Phase)>>,
+    timers: BTreeSet<(Timestamp, DeviceId, Slot)>,
 }
 
-#[derive(Debug, Default)]
-struct Device {
-    phases: DevicePhases,
-    /// The rule and the deadline of each pending alarm.
-    deadlines: Vec<(usize, Timestamp)>,
-}
-
-/// The phases of one device's alarms, as bit sets of rules.
+/// A pending or raised alarm.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct DevicePhases {
-    pending: u128,
-    raised: u128,
+pub(super) struct Phase {
+    pub(super) is_raised: bool,
+    /// When the phase began.
+    pub(super) since: Timestamp,
+    /// As it is stored.
+    pub(super) progress: AlarmProgress,
+    /// The last true message, for a rule with a timeout.
+    pub(super) seen_at: Timestamp,
+    /// The timeout ends no earlier than this.
+    grace_until: Timestamp,
+    /// The sensor's own time at the start.
+    pub(super) first_time: Option<Timestamp>,
+    /// The sensor's own time of the newest true reading.
+    pub(super) last_time: Option<Timestamp>,
+    /// When the timer fires. It is not moved when the deadline is postponed, which every message can do.
+    timer: Option<Timestamp>,
 }
 
-impl DevicePhases {
-    pub(super) fn of(self, rule: usize) -> AlarmPhase {
-        if self.raised & (1 << rule) != 0 {
-            AlarmPhase::Raised
-        } else if self.pending & (1 << rule) != 0 {
-            AlarmPhase::Pending
+impl Phase {
+    pub(super) fn of(record: &AlarmRecord, is_raised: bool) -> Self {
+        let details = &record.details;
+        Self {
+            is_raised,
+            since: if is_raised {
+                record.since
+            } else {
+                record.message_at()
+            },
+            progress: details.progress,
+            seen_at: details.progress.seen_at,
+            first_time: details.sensor_time,
+            last_time: details.sensor_time,
+            ..Self::default()
+        }
+    }
+
+    /// Allows for the messages before `now` whose time was not stored, and for devices that have to reconnect.
+    pub(super) fn with_grace(mut self, rule: &Rule, now: Timestamp) -> Self {
+        let latest = if self.seen_at.is_never() {
+            now
         } else {
-            AlarmPhase::Normal
+            now.min(self.seen_at.saturating_add(SEEN_INTERVAL))
+        };
+        let reconnected = now.saturating_add(rule.timeout().min(MAX_GRACE));
+        self.grace_until = latest.saturating_add(rule.timeout()).max(reconnected);
+        self
+    }
+
+    /// Returns when the phase ends without a further message.
+    pub(super) fn deadline(&self, rule: &Rule) -> Option<Timestamp> {
+        let timed_out = self
+            .seen_at
+            .max(self.since)
+            .saturating_add(rule.timeout())
+            .max(self.grace_until);
+        let kept_until = self.since.saturating_add(rule.options.keep_for);
+        if rule.is_on_silence() {
+            (!self.is_raised).then_some(timed_out)
+        } else if !self.is_raised {
+            Some(self.since.saturating_add(rule.hold_for))
+        } else if self.progress.has_ended {
+            Some(kept_until)
+        } else {
+            (!rule.timeout().is_zero()).then_some(timed_out.max(kept_until))
         }
     }
 }
 
 impl Phases {
-    pub(super) fn get(&self, key: &[u8]) -> DevicePhases {
-        let device = self.devices.get(key);
-        device.map(|device| device.phases).unwrap_or_default()
+    pub(super) fn of_device(&self, key: &[u8]) -> &[(Slot, Phase)] {
+        self.devices.get(key).map_or(&[], Vec::as_slice)
     }
 
-    pub(super) fn contains(&self, id: &DeviceId) -> bool {
-        self.devices.contains_key(device_key(id))
+    pub(super) fn get(&self, key: &[u8], rule: usize, sensor: &str) -> Option<Phase> {
+        let all = self.of_device(key);
+        Some(all[search(all, rule, sensor).ok()?].1)
     }
 
-    pub(super) fn set_pending(&mut self, id: &DeviceId, rule: usize, due: Timestamp) {
-        self.set_normal(id, rule);
-        let device = self.devices.entry(device_key(id).into()).or_default();
-        device.phases.pending |= 1 << rule;
-        device.deadlines.push((rule, due));
-        self.timers.insert((due, id.clone(), rule));
-    }
-
-    pub(super) fn set_raised(&mut self, id: &DeviceId, rule: usize) {
-        self.set_normal(id, rule);
-        let device = self.devices.entry(device_key(id).into()).or_default();
-        device.phases.raised |= 1 << rule;
-    }
-
-    pub(super) fn set_normal(&mut self, id: &DeviceId, rule: usize) {
-        let Some(device) = self.devices.get_mut(device_key(id)) else {
-            return;
-        };
-        device.phases.pending &= !(1 << rule);
-        device.phases.raised &= !(1 << rule);
-        if let Some(at) = device.deadlines.iter().position(|found| found.0 == rule) {
-            let (_, due) = device.deadlines.swap_remove(at);
-            self.timers.remove(&(due, id.clone(), rule));
+    /// Stores a phase, and starts its timer. `None` ends the alarm.
+    pub(super) fn set(&mut self, id: &DeviceId, slot: &Slot, rule: &Rule, phase: Option<Phase>) {
+        let all = self.devices.entry(device_key(id).into()).or_default();
+        let found = search(all, slot.0, &slot.1);
+        let before = found.ok().and_then(|index| all[index].1.timer);
+        let deadline = phase.and_then(|phase| phase.deadline(rule));
+        let timer = deadline.map(|due| before.map_or(due, |before| before.min(due)));
+        match (found, phase.map(|phase| Phase { timer, ..phase })) {
+            (Ok(index), Some(phase)) => all[index].1 = phase,
+            (Ok(index), None) => drop(all.remove(index)),
+            (Err(index), Some(phase)) => {
+                all.reserve_exact(1);
+                all.insert(index, (slot.clone(), phase));
+            }
+            (Err(_), None) => {}
         }
-        if device.phases == DevicePhases::default() {
+        if all.is_empty() {
             self.devices.remove(device_key(id));
         }
-    }
-
-    pub(super) fn remove(&mut self, id: &DeviceId) {
-        let device = self.devices.remove(device_key(id)).unwrap_or_default();
-        for (rule, due) in device.deadlines {
-            self.timers.remove(&(due, id.clone(), rule));
+        if timer != before {
+            let entry = |due| (due, id.clone(), slot.clone());
+            if let Some(due) = before {
+                self.timers.remove(&entry(due));
+            }
+            self.timers.extend(timer.map(entry));
         }
     }
 
-    /// Returns the deadline, device and rule of the earliest timer, if it is due at `now`.
-    pub(super) fn first_due(&self, now: Timestamp) -> Option<(Timestamp, DeviceId, usize)> {
+    /// Returns the earliest timer, if it is due at `now`.
+    pub(super) fn first_due(&self, now: Timestamp) -> Option<(Timestamp, DeviceId, Slot)> {
         self.timers.first().filter(|timer| timer.0 <= now).cloned()
     }
+}
+
+fn search(all: &[(Slot, Phase)], rule: usize, sensor: &str) -> Result<usize, usize> {
+    all.binary_search_by(|(slot, _)| (slot.0, slot.1.as_str()).cmp(&(rule, sensor)))
 }

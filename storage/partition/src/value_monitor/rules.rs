@@ -1,34 +1,49 @@
 //! The compiled rules on values.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use roost_model::Timestamp;
-use roost_model::alarm::{Severity, ValueConditions};
-use roost_model::document::AlarmRules;
+use roost_model::alarm::{MessageReader, Severity, ValueConditions};
+use roost_model::document::{AlarmRules, RuleOptions};
 use roost_model::query::Program;
+use roost_model::{ETag, Level, Timestamp};
 
 use crate::error::PartitionError;
 
-/// A rule on values. Its position in the list is its bit in sets of rules.
+/// One version of a hub's rules on values.
+#[derive(Debug)]
+pub(super) struct Rules {
+    /// A rule's position is its bit in sets of rules.
+    pub(super) all: Vec<Rule>,
+    pub(super) level: Level,
+    /// The newest revision that the hub had when the rules were read.
+    pub(super) last_revision: Timestamp,
+}
+
+/// A rule on values, or on a silent field.
 #[derive(Debug)]
 pub(super) struct Rule {
     pub(super) name: String,
+    pub(super) etag: ETag,
     pub(super) created_at: Timestamp,
     pub(super) revision: Timestamp,
     pub(super) severity: Severity,
+    /// `for`, or `silentFor`.
     pub(super) hold_for: Duration,
+    pub(super) options: RuleOptions,
     /// Earlier messages are not evaluated.
     pub(super) starts_at: Timestamp,
     pub(super) conditions: ValueConditions,
     pub(super) target: Option<Program>,
 }
 
-impl Rule {
+impl Rules {
     /// Compiles a hub's rules on values. None starts later than `now`, even if the clock that saved it was ahead.
-    pub(super) fn compile_all(
+    pub(super) fn compile(
         rules: &AlarmRules,
+        level: Level,
         now: Timestamp,
-    ) -> Result<Vec<Self>, PartitionError> {
+    ) -> Result<Arc<Self>, PartitionError> {
         debug_assert!(rules.by_name.len() <= u128::BITS as usize);
         let invalid = |error| PartitionError::row("alarm rule", error);
         let mut all = Vec::new();
@@ -36,17 +51,65 @@ impl Rule {
             let Some(value) = &rule.value else {
                 continue;
             };
-            all.push(Self {
+            all.push(Rule {
                 name: name.clone(),
+                etag: rule.etag(),
                 created_at: rule.created_at,
                 revision: value.revision,
                 severity: rule.severity,
-                hold_for: value.trigger.hold_for,
+                hold_for: value.trigger.hold_for.max(rule.silent_for),
+                options: rule.options.clone(),
                 starts_at: value.starts_at.min(now),
-                conditions: ValueConditions::new(value).map_err(invalid)?,
+                conditions: ValueConditions::new(value, &rule.options, level).map_err(invalid)?,
                 target: rule.condition().map_err(invalid)?,
             });
         }
-        Ok(all)
+        Ok(Arc::new(Self {
+            all,
+            level,
+            last_revision: rules.last_created_at,
+        }))
+    }
+
+    /// Returns when the oldest rule starts, or `None` without rules.
+    pub(super) fn starts_at(&self) -> Option<Timestamp> {
+        self.all.iter().map(|rule| rule.starts_at).min()
+    }
+
+    /// Returns the rules in a bit set, with their positions.
+    pub(super) fn select(&self, set: u128) -> impl Iterator<Item = (usize, &Rule)> {
+        self.all
+            .iter()
+            .enumerate()
+            .filter(move |(index, _)| set & (1 << index) != 0)
+    }
+
+    pub(super) fn position(&self, created_at: Timestamp) -> Option<usize> {
+        self.all
+            .iter()
+            .position(|rule| rule.created_at == created_at)
+    }
+
+    pub(super) fn message_reader(&self) -> MessageReader {
+        ValueConditions::message_reader(self.all.iter().map(|rule| &rule.conditions), self.level)
+    }
+}
+
+impl Rule {
+    pub(super) fn is_on_silence(&self) -> bool {
+        !self.options.field.is_empty()
+    }
+
+    pub(super) fn has_sensors(&self) -> bool {
+        !self.options.per.is_empty()
+    }
+
+    /// Returns how long after the last true message an alarm changes by itself, or zero.
+    pub(super) fn timeout(&self) -> Duration {
+        if self.is_on_silence() {
+            self.hold_for
+        } else {
+            self.options.clear_after
+        }
     }
 }

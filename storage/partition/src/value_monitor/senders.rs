@@ -3,18 +3,18 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use roost_model::alarm::ValueConditions;
+use roost_model::alarm::{Reading, ValueConditions};
 use roost_model::routing::twin_for_conditions;
-use roost_model::{Generation, Identity, Record, Timestamp, identity_key};
+use roost_model::{Generation, Identity, Level, Record, Timestamp, identity_key};
 use serde_json::Value as Json;
 
-use super::rules::Rule;
+use super::rules::{Rule, Rules};
 use crate::error::PartitionError;
 use crate::query::TwinRow;
 use crate::reader::Reader;
 use crate::table::identity;
 
-/// The approximate size at which the cache is emptied.
+/// The approximate size at which the cache of twins is emptied.
 const MAX_CACHE_BYTES: usize = 32 << 20;
 /// The approximate size of an entry, without its key.
 const ENTRY_BYTES: usize = 96;
@@ -25,6 +25,8 @@ const PARSED_BYTES_PER_BYTE: usize = 32;
 #[derive(Debug)]
 pub(super) struct Senders {
     reader: Reader,
+    rules: Arc<Rules>,
+    /// Has at most one entry for each device, because every message needs its own.
     devices: HashMap<Box<[u8]>, Device>,
     twins: HashMap<Box<[u8]>, Arc<Json>>,
     /// Each distinct twin by its JSON text. Most devices have the same thresholds, so they share one.
@@ -38,7 +40,7 @@ pub(super) struct Device {
     pub(super) generation: Generation,
     created_at: Timestamp,
     /// The bit set of the rules whose target condition it meets.
-    rules: u128,
+    pub(super) rules: u128,
 }
 
 impl Device {
@@ -71,9 +73,10 @@ impl Device {
 }
 
 impl Senders {
-    pub(super) fn new(reader: &Reader) -> Self {
+    pub(super) fn new(reader: &Reader, rules: &Arc<Rules>) -> Self {
         Self {
             reader: reader.clone(),
+            rules: Arc::clone(rules),
             devices: HashMap::new(),
             twins: HashMap::new(),
             distinct_twins: HashMap::new(),
@@ -81,28 +84,56 @@ impl Senders {
         }
     }
 
-    pub(super) fn device(&mut self, key: &[u8], rules: &[Rule]) -> Result<Device, PartitionError> {
+    pub(super) fn device(&mut self, key: &[u8]) -> Result<Device, PartitionError> {
         if let Some(device) = self.devices.get(key) {
             return Ok(*device);
         }
         let identities = [identity::parse_key(key)?];
         let mut found = self.reader.map_twins(&identities, |_, row| {
             let enabled = row.filter(|row| row.is_enabled());
-            enabled.map_or_else(Device::default, |row| Device::of(row, rules))
+            enabled.map(|row| Device::of(row, &self.rules.all))
         })?;
-        let device = found.pop().unwrap_or_default();
-        self.reserve(ENTRY_BYTES + key.len());
+        let Some(device) = found.pop().flatten() else {
+            return Ok(Device::default());
+        };
         self.devices.insert(key.into(), device);
         Ok(device)
     }
 
-    /// Returns the part of a device's or module's twin that the rules read.
-    pub(super) fn twin(&mut self, key: &[u8], rules: &[Rule]) -> Result<Arc<Json>, PartitionError> {
+    /// Returns the twin of a message's sender, if one of the rules in `set` needs it.
+    pub(super) fn twin_for(
+        &mut self,
+        record: &Record,
+        reading: &Reading<'_>,
+        set: u128,
+    ) -> Result<Option<Arc<Json>>, PartitionError> {
+        let is_needed = self
+            .rules
+            .select(set)
+            .any(|(_, rule)| rule.conditions.needs_twin(reading));
+        is_needed
+            .then(|| self.twin(record.identity_key()))
+            .transpose()
+    }
+
+    /// Returns the part of a twin that the rules read. From level 9, a module has its device's tags unless it has its own.
+    pub(super) fn twin(&mut self, key: &[u8]) -> Result<Arc<Json>, PartitionError> {
+        let mut twin = self.own_twin(key)?;
+        if self.rules.level >= Level::V0_6
+            && !identity::is_device(key)
+            && let Some(tags) = self.own_twin(identity::device_part(key))?.get("tags")
+        {
+            inherit(&mut Arc::make_mut(&mut twin)["tags"], tags);
+        }
+        Ok(twin)
+    }
+
+    fn own_twin(&mut self, key: &[u8]) -> Result<Arc<Json>, PartitionError> {
         if let Some(twin) = self.twins.get(key) {
             return Ok(Arc::clone(twin));
         }
         let stored = self.reader.twin(&identity::parse_key(key)?)?;
-        let conditions = rules.iter().map(|rule| &rule.conditions);
+        let conditions = self.rules.all.iter().map(|rule| &rule.conditions);
         let pruned = ValueConditions::prune_twin(conditions, &twin_for_conditions(stored.view()));
         let text = pruned.to_string();
         self.reserve(ENTRY_BYTES + key.len());
@@ -117,21 +148,35 @@ impl Senders {
 
     pub(super) fn forget(&mut self, identity: &Identity) {
         let key = identity_key(identity);
-        let removed = usize::from(self.devices.remove(key.as_slice()).is_some())
-            + usize::from(self.twins.remove(key.as_slice()).is_some());
+        self.devices.remove(key.as_slice());
+        let removed = usize::from(self.twins.remove(key.as_slice()).is_some());
         self.bytes = self
             .bytes
             .saturating_sub(removed * (ENTRY_BYTES + key.len()));
     }
 
-    pub(super) fn clear(&mut self) {
-        *self = Self::new(&self.reader);
-    }
-
     fn reserve(&mut self, bytes: usize) {
         if self.bytes > MAX_CACHE_BYTES {
-            self.clear();
+            self.twins.clear();
+            self.distinct_twins.clear();
+            self.bytes = 0;
         }
         self.bytes += bytes;
+    }
+}
+
+/// Adds the members of `inherited` that `own` lacks. As in conditions, the case of a name does not matter.
+fn inherit(own: &mut Json, inherited: &Json) {
+    let (Json::Object(own), Json::Object(inherited)) = (own, inherited) else {
+        return;
+    };
+    for (name, value) in inherited {
+        match own
+            .iter_mut()
+            .find(|(key, _)| key.eq_ignore_ascii_case(name))
+        {
+            Some((_, member)) => inherit(member, value),
+            None => drop(own.insert(name.clone(), value.clone())),
+        }
     }
 }

@@ -6,8 +6,10 @@ use bincode::{Decode, Encode};
 use serde::Serialize;
 
 use super::invalid;
+use super::options::RuleOptions;
 use crate::document::InvalidDocument;
 use crate::duration;
+use crate::level::Level;
 use crate::routing::{AlarmCondition, describe_mistake};
 use crate::time::Timestamp;
 
@@ -31,6 +33,7 @@ pub struct AlarmRuleSpec {
     /// The condition that selects devices. An empty condition selects all of them.
     pub target_condition: String,
     pub severity: Severity,
+    pub options: RuleOptions,
 }
 
 /// What raises an alarm.
@@ -51,7 +54,7 @@ pub struct ValueTrigger {
     pub clear_when: String,
 }
 
-/// The stored part of a rule on values.
+/// The stored part of a rule that reads messages. That of a rule on a silent field has an empty trigger.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ValueRule {
     pub trigger: ValueTrigger,
@@ -80,12 +83,17 @@ impl ValueTrigger {
     /// Compiles `raise_when` and `clear_when`.
     pub(crate) fn compile(
         &self,
+        level: Level,
     ) -> Result<(AlarmCondition, Option<AlarmCondition>), InvalidDocument> {
-        let raise = compile("raiseWhen", &self.raise_when)?;
+        let raise = compile("raiseWhen", &self.raise_when, level)?;
         if self.clear_when.trim().is_empty() {
             return Ok((raise, None));
         }
-        Ok((raise, Some(compile("clearWhen", &self.clear_when)?)))
+        Ok((raise, Some(compile("clearWhen", &self.clear_when, level)?)))
+    }
+
+    pub(super) fn level(&self) -> Level {
+        AlarmCondition::level_of(&self.raise_when).max(AlarmCondition::level_of(&self.clear_when))
     }
 
     pub(super) fn check(&self) -> Result<(), InvalidDocument> {
@@ -99,7 +107,7 @@ impl ValueTrigger {
                 duration::to_text(self.hold_for)
             ));
         }
-        self.compile().map(drop)
+        self.compile(Level::NEWEST).map(drop)
     }
 
     /// Refuses the mistakes for which a new route is refused. Stored rules are exempt, so that the list can grow.
@@ -112,16 +120,16 @@ impl ValueTrigger {
         Ok(())
     }
 
-    pub(super) fn warnings(&self) -> Vec<String> {
+    pub(super) fn warnings(&self, options: &RuleOptions) -> Vec<String> {
         let mut warnings = Vec::new();
         for (field, compiled) in self.named_conditions() {
-            let found = compiled.warnings().into_iter();
+            let found = compiled.warnings(options.tests_every_item).into_iter();
             warnings.extend(found.map(|warning| format!("{field} {warning}")));
         }
         if self.clear_when.trim() == self.raise_when.trim() {
             warnings
                 .push("clearWhen is the same as raiseWhen, so no message clears an alarm".into());
-        } else if let Ok((raise, Some(clear))) = self.compile()
+        } else if let Ok((raise, Some(clear))) = self.compile(Level::NEWEST)
             && raise.overlaps(&clear)
         {
             warnings.push(
@@ -134,7 +142,7 @@ impl ValueTrigger {
 
     /// Returns nothing if a condition is invalid.
     fn named_conditions(&self) -> Vec<(&'static str, AlarmCondition)> {
-        let Ok((raise, clear)) = self.compile() else {
+        let Ok((raise, clear)) = self.compile(Level::NEWEST) else {
             return Vec::new();
         };
         let mut conditions = vec![("raiseWhen", raise)];
@@ -143,6 +151,6 @@ impl ValueTrigger {
     }
 }
 
-fn compile(field: &str, text: &str) -> Result<AlarmCondition, InvalidDocument> {
-    AlarmCondition::parse(text).or_else(|error| invalid(format!("invalid {field}: {error}")))
+fn compile(field: &str, text: &str, level: Level) -> Result<AlarmCondition, InvalidDocument> {
+    AlarmCondition::parse(text, level).or_else(|error| invalid(format!("invalid {field}: {error}")))
 }

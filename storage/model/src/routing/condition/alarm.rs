@@ -5,94 +5,182 @@ use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
 
+use super::branch::{Branch, SERIES_PROPERTIES, is_property, operands};
 use super::expression::{Expression, Operator};
 use super::inputs::Input;
+use super::lexer::{Token, tokenize};
+use super::types::Expectation;
 use super::value::Value;
 use super::{Condition, InvalidCondition, Subject, Truth};
 use crate::event::SystemProperty;
+use crate::level::Level;
 use crate::limits::MAX_CONDITION_WORK_BYTES;
-use crate::plain::{TOPIC_PROPERTY, is_notice_delivery};
+use crate::plain::TOPIC_PROPERTY;
+use crate::telemetry::DEVICE_PLACEHOLDER;
 
 /// The system property that marks a gateway's notice.
 const DELIVERY_PROPERTY: &str = SystemProperty::MqttDelivery.name();
 
-/// The properties that tell a device's series of values apart.
-const SERIES_PROPERTIES: [&str; 3] = [TOPIC_PROPERTY, "dt-subject", "connectionModuleId"];
-
-/// A condition that can tell a message that contradicts it from one that is about something else.
+/// A condition, split into its [branches](Branch).
 #[derive(Debug, Clone)]
 pub(crate) struct AlarmCondition {
     pub(crate) condition: Condition,
     pub(crate) inputs: Vec<Input>,
-    /// The terms of the top-level `AND` that only select a series, such as `mqtt-topic = 'hall'`.
-    selectors: Vec<Expression>,
+    branches: Vec<Branch>,
+    expectations: Vec<Expectation>,
+    /// The strings in a condition that names a topic.
+    pub(crate) topics: Vec<String>,
     /// Whether the condition asks for a gateway's notices, by naming a topic or their property.
-    reads_notices: bool,
+    pub(crate) reads_notices: bool,
+}
+
+/// An expression whose value is used, rather than its truth.
+#[derive(Debug, Clone)]
+pub(crate) struct AlarmOperand {
+    expression: Expression,
+    pub(crate) inputs: Vec<Input>,
+}
+
+impl AlarmOperand {
+    pub(crate) fn parse(text: &str) -> Result<Self, InvalidCondition> {
+        let expression = Condition::parse_for(text, true)?.expression;
+        let inputs = Input::all_of(&expression);
+        Ok(Self { expression, inputs })
+    }
+
+    /// Returns whether the expression is nothing but a value in the body.
+    pub(crate) fn is_field(&self) -> bool {
+        matches!(self.expression, Expression::Body(_) | Expression::Field(_))
+    }
+
+    /// Returns whether the expression reads only the topic, the component or the module.
+    pub(crate) fn is_series(&self) -> bool {
+        self.inputs
+            .iter()
+            .all(|input| is_property(input, &SERIES_PROPERTIES))
+    }
+
+    /// Returns a string, a number or a boolean as text.
+    pub(crate) fn text(&self, subject: &impl Subject) -> Option<String> {
+        let budget = Cell::new(MAX_CONDITION_WORK_BYTES);
+        match self.expression.evaluate(subject, &Json::Null, &budget) {
+            Value::Text(text) => Some(text.into_owned()),
+            // An `f64` would round a 64-bit id.
+            Value::Number(_) if self.is_field() => Some(
+                self.inputs
+                    .first()?
+                    .value(subject, &Json::Null)?
+                    .to_string(),
+            ),
+            Value::Number(number) => Some(number.to_string()),
+            Value::Bool(truth) => Some(truth.to_string()),
+            _ => None,
+        }
+    }
 }
 
 impl AlarmCondition {
-    pub(crate) fn parse(text: &str) -> Result<Self, InvalidCondition> {
+    /// Parses a condition with the meaning that it has in a cluster of this level.
+    pub(crate) fn parse(text: &str, level: Level) -> Result<Self, InvalidCondition> {
         let condition = Condition::parse_for(text, true)?;
         let inputs = Input::all_of(&condition.expression);
-        let mut selectors = conjuncts(&condition.expression);
-        let reads_body = inputs.iter().any(Input::is_in_body);
-        selectors.retain(|term| reads_body && is_selector(term));
         let reads_notices = inputs.iter().any(|input| {
-            matches!(input.expression, Expression::Field(_))
-                || is_property(input, &[TOPIC_PROPERTY, DELIVERY_PROPERTY])
+            input.field().is_some() || is_property(input, &[TOPIC_PROPERTY, DELIVERY_PROPERTY])
+        });
+        let topics = tokens(text).into_iter().filter_map(|token| match token {
+            Token::Text(text) if reads_notices => Some(text),
+            _ => None,
         });
         Ok(Self {
+            branches: Branch::all_of(&condition, level),
+            expectations: Expectation::all_of(&condition.expression),
+            topics: topics.collect(),
             condition,
             inputs,
-            selectors,
             reads_notices,
         })
     }
 
-    pub(crate) fn is_true(&self, subject: &impl Subject, twin: &Json) -> bool {
-        self.condition.evaluate(subject, twin) == Truth::True && !self.ignores(subject)
-    }
-
-    /// Like [`Condition::evaluate`], but a message that lacks a field or belongs to another series is never false,
-    /// and a notice that the condition does not ask for is undefined.
-    pub(crate) fn evaluate(&self, subject: &impl Subject, twin: &Json) -> Truth {
-        let has_field = |input: &Input| input.value(subject, twin).is_some();
-        let is_selected = |term: &Expression| {
-            let budget = Cell::new(MAX_CONDITION_WORK_BYTES);
-            term.evaluate(subject, twin, &budget) == Value::Bool(true)
+    /// Returns the lowest level of a cluster whose nodes all understand the text of a condition.
+    pub(crate) fn level_of(text: &str) -> Level {
+        let is_new = |pair: &[Token<'_>]| match pair {
+            [Token::Punctuation('['), Token::Text(_)] => true,
+            [Token::Punctuation('('), Token::Text(name)] => name.contains(DEVICE_PLACEHOLDER),
+            _ => false,
         };
-        match self.condition.evaluate(subject, twin) {
-            Truth::False
-                if !(self.fields().all(has_field) && self.selectors.iter().all(is_selected)) =>
-            {
-                Truth::Undefined
-            }
-            Truth::True | Truth::False if self.ignores(subject) => Truth::Undefined,
-            truth => truth,
+        if tokens(text).windows(2).any(is_new) {
+            Level::V0_6
+        } else {
+            Level::V0_5
         }
     }
 
-    /// Decodes the message's properties, which is slow, so callers ask last.
-    fn ignores(&self, subject: &impl Subject) -> bool {
-        !self.reads_notices
-            && subject
-                .system_property(DELIVERY_PROPERTY)
-                .is_some_and(|delivery| is_notice_delivery(&delivery))
+    /// Returns whether two valid conditions differ at most in their spacing and comments.
+    pub(crate) fn is_same(left: &str, right: &str) -> bool {
+        tokens(left) == tokens(right)
+    }
+
+    /// Returns the bit set of all branches.
+    pub(crate) fn all_branches(&self) -> u64 {
+        u64::MAX >> (u64::BITS as usize - self.branches.len())
+    }
+
+    /// Returns the bit sets of the branches that are true, and of those that are false.
+    pub(crate) fn evaluate(&self, subject: &impl Subject, twin: &Json) -> (u64, u64) {
+        let mut sets = (0, 0);
+        for (index, branch) in self.branches.iter().enumerate() {
+            match branch.evaluate(subject, twin) {
+                Truth::True => sets.0 |= 1 << index,
+                Truth::False => sets.1 |= 1 << index,
+                Truth::Undefined => {}
+            }
+        }
+        sets
+    }
+
+    /// Returns whether the message has a field of some branch, whatever its series.
+    pub(crate) fn finds_field(&self, subject: &impl Subject) -> bool {
+        self.branches
+            .iter()
+            .any(|branch| branch.finds_field(subject))
+    }
+
+    /// Returns whether the message has a field of a branch that selects its series.
+    pub(crate) fn applies_to(&self, subject: &impl Subject) -> bool {
+        let mut branches = self.branches.iter();
+        branches.any(|branch| branch.finds_field(subject) && branch.selects(subject))
+    }
+
+    /// Returns whether the condition names a topic, a component or a module.
+    pub(crate) fn selects_series(&self) -> bool {
+        self.inputs
+            .iter()
+            .any(|input| is_property(input, &SERIES_PROPERTIES))
+    }
+
+    /// Describes the first value whose type the condition can never match.
+    pub(crate) fn type_mismatch(&self, subject: &impl Subject, twin: &Json) -> Option<String> {
+        self.expectations.iter().find_map(|expected| {
+            let value = expected.input.value(subject, twin);
+            let value = value.filter(|value| !expected.allows(value))?.to_string();
+            let (name, needed) = (&expected.input.name, expected.types.first()?);
+            Some(format!(
+                "{name:.128} is {value:.64}, but the rule needs {needed}"
+            ))
+        })
     }
 
     /// Returns whether the condition reads the twin, unless the message has none of its fields.
     pub(crate) fn needs_twin(&self, subject: &impl Subject) -> bool {
-        let has_field = |input: &Input| input.value(subject, &Json::Null).is_some();
-        self.condition.reads_twin
-            && (self.fields().next().is_none() || self.fields().any(has_field))
+        self.condition.reads_twin && self.finds_field(subject)
     }
 
     /// Describes what is probably a mistake, as the rest of a sentence that begins with the condition's name.
-    pub(crate) fn warnings(&self) -> Vec<String> {
+    pub(crate) fn warnings(&self, tests_every_item: bool) -> Vec<String> {
         if self.inputs.is_empty() {
             return vec!["is a constant, because it reads nothing of a message".to_owned()];
         }
-        let terms = conjuncts(&self.condition.expression);
+        let terms = operands(&self.condition.expression, Operator::And);
         let comparisons = Vec::from_iter(terms.iter().filter_map(comparison));
         let mut warnings = Vec::new();
         for Input { name, .. } in &self.inputs {
@@ -101,9 +189,9 @@ impl AlarmCondition {
                 Value::Number(number) => Some((*operator, *number)),
                 _ => None,
             }));
-            if name.contains("[*]") {
+            if name.contains("[*]") && !tests_every_item {
                 warnings.push(format!(
-                    "reads only the last item of {name}, and misses a peak in an earlier one"
+                    "reads only the last item of {name}, and misses a peak in an earlier one: set everyItem"
                 ));
             }
             if !is_satisfiable(&bounds) {
@@ -119,7 +207,7 @@ impl AlarmCondition {
     pub(crate) fn overlaps(&self, other: &Self) -> bool {
         let both = [self, other].into_iter();
         let mut bounds = BTreeMap::<String, Vec<(Operator, f64)>>::new();
-        for term in both.flat_map(|one| conjuncts(&one.condition.expression)) {
+        for term in both.flat_map(|one| operands(&one.condition.expression, Operator::And)) {
             let Some((name, operator, Value::Number(number))) = comparison(&term) else {
                 return false;
             };
@@ -128,40 +216,11 @@ impl AlarmCondition {
         // Conditions on different fields, such as an alarm code and a reset flag, need not exclude each other.
         bounds.len() == 1 && bounds.values().all(|bounds| is_satisfiable(bounds))
     }
-
-    /// Returns the values in the body that the condition expects.
-    fn fields(&self) -> impl Iterator<Item = &Input> {
-        let inputs = self.inputs.iter();
-        inputs.filter(|input| input.is_in_body() && !input.is_optional)
-    }
 }
 
-/// Returns the terms of a top-level `AND`, or else the expression itself.
-fn conjuncts(expression: &Expression) -> Vec<Expression> {
-    let Expression::Chain(first, links) = expression else {
-        return vec![expression.clone()];
-    };
-    let is_other = |(operator, _): &(Operator, Expression)| *operator != Operator::And;
-    let head_length = links.iter().rposition(is_other).map_or(0, |last| last + 1);
-    let (head, tail) = links.split_at(head_length);
-    let mut terms = if head.is_empty() {
-        conjuncts(first)
-    } else {
-        vec![Expression::Chain(first.clone(), head.to_vec())]
-    };
-    terms.extend(tail.iter().flat_map(|(_, term)| conjuncts(term)));
-    terms
-}
-
-fn is_selector(term: &Expression) -> bool {
-    let inputs = Input::all_of(term);
-    let names_series = |input: &Input| is_property(input, &SERIES_PROPERTIES);
-    !inputs.is_empty() && inputs.iter().all(names_series)
-}
-
-fn is_property(input: &Input, names: &[&str]) -> bool {
-    let name = input.name.trim_matches(['{', '$', '}']);
-    names.iter().any(|known| known.eq_ignore_ascii_case(name))
+fn tokens(text: &str) -> Vec<Token<'_>> {
+    let spanned = tokenize(text).unwrap_or_default();
+    spanned.into_iter().map(|(token, _)| token).collect()
 }
 
 /// Returns the parts of a term that compares an input with a constant.

@@ -38,6 +38,10 @@ impl Expression {
             }
             Self::Field(name) => subject.field(name).map(Value::of_json),
             Self::Twin(path) => follow(twin, path, true).map(Value::of_json),
+            Self::NonNull(operand) => match operand.evaluate(subject, twin, budget) {
+                Value::Null => None,
+                value => return value,
+            },
             Self::Not(operand) => match operand.evaluate(subject, twin, budget) {
                 Value::Bool(truth) => Some(Value::Bool(!truth)),
                 _ => None,

@@ -16,6 +16,8 @@ pub(super) enum Expression {
     /// `field('name')`
     Field(String),
     Twin(Vec<Step>),
+    /// The operand, or undefined if that is null. It has no syntax.
+    NonNull(Box<Expression>),
     Not(Box<Expression>),
     Negate(Box<Expression>),
     /// Operators of one precedence, applied from the left. A list, so that a long chain does not nest deeply.

@@ -96,6 +96,10 @@ impl Function {
         self.name == "is_defined"
     }
 
+    pub(super) fn tests_null(&self) -> bool {
+        self.name == "is_null"
+    }
+
     pub(super) fn check_count(&self, count: usize) -> Result<(), String> {
         let (counts, expected) = match self.kind {
             Kind::Power | Kind::OfTwoTexts(_) => (2..=2, "two arguments"),

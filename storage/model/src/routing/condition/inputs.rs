@@ -7,6 +7,7 @@ use serde_json::{Map, Value as Json};
 use super::Subject;
 use super::evaluate::follow;
 use super::expression::{Expression, Operator, Step};
+use super::lexer::{Token, tokenize};
 
 /// A property, or a value in the body or the twin.
 #[derive(Debug, Clone)]
@@ -24,6 +25,31 @@ impl Input {
         let mut inputs = Vec::new();
         collect(expression, false, &mut inputs);
         inputs
+    }
+
+    /// Returns how a condition writes the member `key` of `path`.
+    pub(crate) fn name_of_member(path: &str, key: &str) -> String {
+        let step = format!(".{key}");
+        let is_word =
+            matches!(tokenize(&step).as_deref(), Ok([(Token::Word(word), _)]) if *word == step);
+        if is_word && !key.is_empty() && !key.contains('.') {
+            format!("{path}{step}")
+        } else {
+            format!("{path}[{}]", quote(key))
+        }
+    }
+
+    /// Returns how a condition writes a field of a device's history.
+    pub(crate) fn name_of_field(field: &str) -> String {
+        format!("field({})", quote(field))
+    }
+
+    /// Returns the argument of `field`.
+    pub(crate) fn field(&self) -> Option<&str> {
+        match &self.expression {
+            Expression::Field(name) => Some(name),
+            _ => None,
+        }
     }
 
     pub(crate) fn is_in_body(&self) -> bool {
@@ -79,7 +105,7 @@ impl Input {
 fn collect(expression: &Expression, is_optional: bool, inputs: &mut Vec<Input>) {
     let name = match expression {
         Expression::Constant(_) => return,
-        Expression::Not(operand) | Expression::Negate(operand) => {
+        Expression::NonNull(operand) | Expression::Not(operand) | Expression::Negate(operand) => {
             return collect(operand, is_optional, inputs);
         }
         Expression::Chain(first, links) => {
@@ -101,7 +127,7 @@ fn collect(expression: &Expression, is_optional: bool, inputs: &mut Vec<Input>) 
         Expression::System(name) => format!("{{${name}}}"),
         Expression::Body(path) => path_name("$body", path),
         Expression::Twin(path) => path_name("$twin", path),
-        Expression::Field(name) => format!("field('{name}')"),
+        Expression::Field(name) => Input::name_of_field(name),
     };
     match inputs.iter_mut().find(|input| input.name == name) {
         Some(input) => input.is_optional &= is_optional,
@@ -113,9 +139,13 @@ fn collect(expression: &Expression, is_optional: bool, inputs: &mut Vec<Input>) 
     }
 }
 
+fn quote(text: &str) -> String {
+    format!("'{}'", text.replace('\\', r"\\").replace('\'', r"\'"))
+}
+
 fn path_name(root: &str, path: &[Step]) -> String {
     path.iter().fold(root.to_owned(), |name, step| match step {
-        Step::Field(field) => format!("{name}.{field}"),
+        Step::Field(field) => Input::name_of_member(&name, field),
         Step::Index(index) => format!("{name}[{index}]"),
     })
 }

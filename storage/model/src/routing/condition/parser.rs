@@ -279,6 +279,10 @@ impl<'p> Parser<'p> {
                 Some(Token::Number(index)) if index.fract() == 0.0 => {
                     path.push(Step::Index(*index as usize));
                 }
+                Some(Token::Text(key)) if self.is_alarm => path.push(Step::Field(key.clone())),
+                _ if self.is_alarm => {
+                    return Err(self.expected("a whole number or a key in quotes"));
+                }
                 _ => return Err(self.expected("a whole number")),
             }
             self.advance();

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use roost_model::alarm::{AlarmRecord, PastAlarm, Severity};
-use roost_model::document::{AlarmRuleSpec, AlarmRules, AlarmTrigger, ValueTrigger};
+use roost_model::document::{AlarmMutes, AlarmRuleSpec, AlarmRules, AlarmTrigger, ValueTrigger};
 use roost_model::event::EventKind;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::{Level, Precondition};
@@ -17,6 +17,7 @@ use crate::{AlarmMonitor, DeleteIdentity, EntryCommand, ValueMonitor};
 /// Has at most one rule, which is named `r`.
 pub(super) struct Leader {
     pub(super) rules: AlarmRules,
+    pub(super) mutes: AlarmMutes,
     pub(super) silence: AlarmMonitor,
     pub(super) values: ValueMonitor,
     /// The evaluations that were applied.
@@ -35,21 +36,27 @@ pub(super) fn spec(raise_when: &str, hold_for_seconds: u64, clear_when: &str) ->
         }),
         target_condition: String::new(),
         severity: Severity::Warning,
+        options: Default::default(),
     }
 }
 
 impl Leader {
     pub(super) fn new(identities: &[&str]) -> Self {
+        Self::at(Level::V0_5, identities)
+    }
+
+    pub(super) fn at(level: Level, identities: &[&str]) -> Self {
         let mut replica = Replica::new();
-        replica.level = Level::V0_5;
+        replica.level = level;
         for name in identities {
             replica.create(name);
         }
         let (reader, rules) = (replica.reader(), AlarmRules::default());
         Self {
             silence: AlarmMonitor::new(&reader, &rules, replica.now).unwrap(),
-            values: ValueMonitor::new(&reader, &rules, replica.now).unwrap(),
+            values: ValueMonitor::new(&reader, &rules, level, replica.now).unwrap(),
             rules,
+            mutes: AlarmMutes::default(),
             applied: Vec::new(),
             gaps: 0,
             replica,
@@ -59,7 +66,7 @@ impl Leader {
     pub(super) fn begin_term(&mut self) {
         let (reader, now) = (self.replica.reader(), self.replica.now);
         self.silence = AlarmMonitor::new(&reader, &self.rules, now).unwrap();
-        self.values = ValueMonitor::new(&reader, &self.rules, now).unwrap();
+        self.values = ValueMonitor::new(&reader, &self.rules, self.replica.level, now).unwrap();
     }
 
     pub(super) fn save(&mut self, spec: &AlarmRuleSpec) {
@@ -95,11 +102,13 @@ impl Leader {
     pub(super) fn step_values(&mut self) -> bool {
         let step = self.values.step(self.replica.now).unwrap();
         self.gaps += usize::from(step.has_skipped);
-        let Some(evaluation) = step.evaluation.map(Box::new) else {
+        let Some(mut evaluation) = step.evaluation.map(Box::new) else {
             return step.has_backlog;
         };
         let hub = "hub".to_owned();
+        evaluation.mute(&self.mutes, self.replica.now);
         let command = EvaluateAlarms { hub, evaluation };
+        assert!(command.level() <= self.replica.level);
         self.replica.execute(command.clone()).unwrap();
         self.applied.push(command);
         true
@@ -107,6 +116,8 @@ impl Leader {
 
     /// Like [`Leader::step_values`], for the other monitor.
     pub(super) fn step_silence(&mut self) -> bool {
+        self.silence
+            .configure(self.replica.level, self.mutes.clone(), self.replica.now);
         let changes = self.silence.step(self.replica.now).unwrap();
         if changes.is_empty() {
             return self.silence.has_backlog();
@@ -119,7 +130,7 @@ impl Leader {
 
     /// Runs both monitors until neither has anything to do.
     pub(super) fn run(&mut self) {
-        while self.step_values() || self.step_silence() {}
+        while self.step_values() || self.values.survey().step().unwrap() || self.step_silence() {}
     }
 
     pub(super) fn wait(&mut self, seconds: u64) {
@@ -165,10 +176,13 @@ impl Leader {
             .collect()
     }
 
-    /// Returns `DEVICE raised` or `DEVICE REASON` for each event.
+    /// Returns `DEVICE raised` or `DEVICE REASON` for each event. A sensor replaces its device.
     pub(super) fn summary(&self) -> Vec<String> {
         let describe = |body: &Value| {
-            let device = body["deviceId"].as_str().unwrap();
+            let device = body["sensor"]
+                .as_str()
+                .or(body["deviceId"].as_str())
+                .unwrap();
             format!("{device} {}", body["reason"].as_str().unwrap_or("raised"))
         };
         self.events().iter().map(describe).collect()

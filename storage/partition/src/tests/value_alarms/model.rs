@@ -1,6 +1,6 @@
 //! Compares the alarms of seeded histories with those of a model that has no cursor, no lag and no failover.
 
-use roost_model::Timestamp;
+use roost_model::{Level, Timestamp};
 use serde_json::Value;
 
 use super::leader::{Leader, spec};
@@ -29,6 +29,7 @@ enum State {
 struct Model {
     state: State,
     events: Vec<String>,
+    last_value: u64,
 }
 
 impl Model {
@@ -44,6 +45,7 @@ impl Model {
 
     fn receive(&mut self, rule: Rule, value: u64, at: Timestamp) {
         self.advance(rule, at);
+        self.last_value = value;
         match (self.state, value > rule.above) {
             (State::Normal, true) => self.state = State::Pending(at, value),
             (State::Pending(..), false) => self.state = State::Normal,
@@ -126,7 +128,12 @@ impl History {
             _ => self.rule.clear_below = [None, Some(7), Some(10)][self.below(3) as usize],
         }
         if let Some(reason) = reason {
-            self.models.iter_mut().for_each(|model| model.reset(reason));
+            let keeps = reason == "ruleChanged" && self.leader.replica.level >= Level::V0_6;
+            let ended = self
+                .models
+                .iter_mut()
+                .filter(|model| !keeps || model.last_value <= self.rule.above);
+            ended.for_each(|model| model.reset(reason));
         }
         self.save_rule();
         if self.is_orderly {
@@ -186,7 +193,7 @@ fn alarms_follow_the_model_through_flapping_gaps_rule_changes_failovers_and_rest
                 clear_below: None,
             },
             models: Default::default(),
-            leader: Leader::new(&DEVICES),
+            leader: Leader::at([Level::V0_5, Level::V0_6][seed as usize / 2 % 2], &DEVICES),
         };
         history.save_rule();
         (0..500).for_each(|_| history.step());

@@ -1,0 +1,101 @@
+//! Presents each item of a message's arrays as if it were a message of its own.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use serde_json::Value as Json;
+
+use super::reading::Reading;
+use crate::routing::{Input, Subject};
+
+/// The values that a field selects, each with its index in every array on its path.
+type Matches<'a> = Vec<(Vec<usize>, &'a Json)>;
+
+/// A whole message, or one of its items.
+#[derive(Debug)]
+pub struct Item<'a> {
+    pub(super) reading: &'a Reading<'a>,
+    /// The item's value of each field. `None` for a whole message.
+    values: Option<BTreeMap<&'a str, &'a Json>>,
+}
+
+impl<'a> Item<'a> {
+    pub(super) fn whole(reading: &'a Reading<'a>) -> Self {
+        Self {
+            reading,
+            values: None,
+        }
+    }
+
+    /// Visits the items that have a field of `tested`, in order, or else the whole message. `all` includes `tested`.
+    pub(super) fn for_each(
+        reading: &'a Reading<'a>,
+        tested: impl Iterator<Item = &'a Input>,
+        all: impl Iterator<Item = &'a Input>,
+        visit: &mut dyn FnMut(&Item<'_>),
+    ) {
+        let fields = BTreeMap::from_iter(
+            all.filter_map(Input::field)
+                .map(|name| (name, matches(reading, name))),
+        );
+        let mut items = BTreeMap::new();
+        for name in tested
+            .filter_map(Input::field)
+            .filter(|name| fields[name].len() > 1 || name.contains("[*]"))
+        {
+            items.extend(fields[name].iter().map(|(indexes, _)| (indexes, name)));
+        }
+        for (indexes, owner) in &items {
+            let values = fields.iter().filter_map(|(name, found)| {
+                let nearest = found.partition_point(|(other, _)| other <= *indexes);
+                let (other, value) = found.get(nearest.saturating_sub(1))?;
+                // Fields with the same selectors are read from the same item. Any other has its preceding value.
+                let selectors = name.trim_end_matches(|last| last != ']');
+                (!owner.starts_with(selectors) || indexes.starts_with(other))
+                    .then_some((*name, *value))
+            });
+            visit(&Item {
+                reading,
+                values: Some(values.collect()),
+            });
+        }
+        if items.is_empty() {
+            visit(&Item::whole(reading));
+        }
+    }
+}
+
+pub(super) fn matches<'a>(reading: &'a Reading<'_>, field: &str) -> Matches<'a> {
+    let mut found = Vec::new();
+    if let Some(fields) = reading.fields() {
+        fields.select_items(&reading.own_name(field), &mut |indexes, value| {
+            found.push((indexes.to_vec(), value))
+        });
+    }
+    found
+}
+
+impl Subject for Item<'_> {
+    fn application_property(&self, name: &str) -> Option<&str> {
+        self.reading.application_property(name)
+    }
+
+    fn system_property(&self, name: &str) -> Option<Cow<'_, str>> {
+        self.reading.system_property(name)
+    }
+
+    fn json_body(&self) -> Option<&Json> {
+        self.reading.json_body()
+    }
+
+    fn field(&self, name: &str) -> Option<&Json> {
+        match &self.values {
+            Some(values) => values.get(name).copied(),
+            None => self.reading.field(name),
+        }
+    }
+
+    fn reads_decimal_text(&self) -> bool {
+        true
+    }
+}

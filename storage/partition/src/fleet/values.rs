@@ -1,0 +1,242 @@
+//! Caches the latest values of some fields for all devices of a partition.
+//!
+//! Only a query advances the cache. It reads the events since the last query, newest first, and parses a message only if
+//! it could replace a value. Of a long range it reads only the end, and looks up quiet devices in the index.
+
+use std::collections::HashMap;
+use std::ops::{ControlFlow, Range};
+
+use roost_model::event::{EventKind, SystemProperty};
+use roost_model::telemetry::{Fields, FleetQuery};
+use roost_model::{DeviceId, ModuleId, Record, SequenceNumber, Timestamp};
+use serde_json::Value as Json;
+
+use crate::error::PartitionError;
+use crate::reader::Reader;
+use crate::table::identity;
+
+/// The number of fields that all queries together keep in the cache.
+const MAX_COLUMNS: usize = 4 * FleetQuery::MAX_FIELDS;
+const STEP_EVENTS: u64 = 4096;
+const STEP_BYTES: usize = 4 << 20;
+/// Longer strings are shortened, and end in an ellipsis.
+const MAX_TEXT_BYTES: usize = 128;
+
+#[derive(Debug, Default)]
+pub(super) struct LatestCache {
+    columns: Vec<String>,
+    rows: HashMap<Box<[u8]>, Row>,
+    /// The events that have been read, or are in `unread`.
+    covered: Range<SequenceNumber>,
+    /// Oldest first.
+    unread: Vec<Range<SequenceNumber>>,
+    /// The [depth](Reader::recent_depth) at the last query.
+    depth: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Row {
+    cells: Vec<Cell>,
+    /// The number of the device's messages that were read since the start of the covered events was set.
+    messages: u64,
+    pub(super) last_message_at: Timestamp,
+}
+
+#[derive(Debug)]
+pub(super) struct Cell {
+    column: usize,
+    sequence: SequenceNumber,
+    pub(super) at: Timestamp,
+    pub(super) value: Json,
+    pub(super) module: Option<Box<ModuleId>>,
+}
+
+impl LatestCache {
+    /// Adds the fields and the new events to the work. Returns the column of each field.
+    pub(super) fn prepare(&mut self, reader: &Reader, fields: &[String]) -> Vec<usize> {
+        let (bounds, devices) = (reader.bounds(), reader.statistics().total);
+        let added = fields
+            .iter()
+            .filter(|name| !self.columns.contains(name))
+            .count();
+        let has_deleted_devices = self.rows.len() as u64 > 2 * devices + STEP_EVENTS;
+        if self.columns.len() + added > MAX_COLUMNS || has_deleted_devices && self.unread.is_empty()
+        {
+            *self = Self::default();
+        }
+        let known = self.columns.len();
+        let columns = Vec::from_iter(fields.iter().map(|name| {
+            self.columns
+                .iter()
+                .position(|it| it == name)
+                .unwrap_or_else(|| {
+                    self.columns.push(name.clone());
+                    self.columns.len() - 1
+                })
+        }));
+        self.depth = reader.recent_depth();
+        let window = ((self.depth + 1) * devices).max(STEP_EVENTS);
+        let start = SequenceNumber(bounds.next.get().saturating_sub(window)).max(bounds.begin);
+        let mut first = self.covered.end;
+        let unread: u64 = self
+            .unread
+            .iter()
+            .map(|range| range.end.get() - range.start.get())
+            .sum();
+        if self.columns.len() > known || first < start || unread > 2 * window {
+            (self.covered.start, first) = (start, start);
+            self.unread.clear();
+            self.rows.values_mut().for_each(|row| row.messages = 0);
+        }
+        self.unread
+            .extend(Some(first..bounds.next).filter(|range| !range.is_empty()));
+        self.covered.end = bounds.next;
+        columns
+    }
+
+    /// Reads the newest of the unread events. Returns `false` if there were none.
+    pub(super) fn read_events(&mut self, reader: &Reader) -> Result<bool, PartitionError> {
+        let Some(range) = self.unread.pop() else {
+            return Ok(false);
+        };
+        let start = range
+            .start
+            .max(SequenceNumber(range.end.get().saturating_sub(STEP_EVENTS)));
+        let mut events = Vec::new();
+        for batch in reader.events(start, (range.end.get() - start.get()) as usize, STEP_BYTES)? {
+            for item in &batch {
+                let (sequence, record) =
+                    item.map_err(|error| PartitionError::row("event", error))?;
+                events.push((sequence, batch.header.enqueued_at, record));
+            }
+        }
+        let end = events.last().map_or(range.end, |(last, ..)| last.next());
+        self.unread.extend(
+            [range.start..start, end..range.end]
+                .into_iter()
+                .filter(|rest| !rest.is_empty()),
+        );
+        for (sequence, at, record) in events
+            .iter()
+            .rev()
+            .filter(|event| event.2.kind() == EventKind::Telemetry)
+        {
+            let key = identity::device_part(record.identity_key());
+            let row = match self.rows.get_mut(key) {
+                Some(row) => row,
+                None => self.rows.entry(key.into()).or_default(),
+            };
+            row.add(&self.columns, *sequence, *at, record);
+        }
+        Ok(true)
+    }
+
+    /// Returns whether the covered events begin after `begin`, and leave one of the device's `columns` in doubt.
+    pub(super) fn needs_lookup(
+        &self,
+        device: &DeviceId,
+        columns: &[usize],
+        begin: SequenceNumber,
+    ) -> bool {
+        let is_covered = |row: &Row, column: usize| {
+            row.cell(column)
+                .is_some_and(|it| it.sequence >= self.covered.start)
+        };
+        begin < self.covered.start
+            && self.row(device).is_none_or(|row| {
+                row.messages < self.depth && !columns.iter().all(|column| is_covered(row, *column))
+            })
+    }
+
+    /// Reads a device's last messages through the index.
+    pub(super) fn look_up(
+        &mut self,
+        reader: &Reader,
+        device: &DeviceId,
+    ) -> Result<(), PartitionError> {
+        let row = self
+            .rows
+            .entry(identity::device_key(device).into())
+            .or_default();
+        row.messages = u64::MAX;
+        reader.recent_messages(
+            device,
+            Timestamp::MAX,
+            self.depth,
+            &mut |sequence, at, record| {
+                row.add(&self.columns, sequence, at, record);
+                if row.is_filled_from(sequence, &self.columns) {
+                    ControlFlow::Break(())
+                } else {
+                    ControlFlow::Continue(())
+                }
+            },
+        )
+    }
+
+    pub(super) fn row(&self, device: &DeviceId) -> Option<&Row> {
+        self.rows.get(identity::device_key(device))
+    }
+}
+
+impl Row {
+    pub(super) fn cell(&self, column: usize) -> Option<&Cell> {
+        self.cells.iter().find(|cell| cell.column == column)
+    }
+
+    fn is_filled_from(&self, sequence: SequenceNumber, columns: &[String]) -> bool {
+        self.cells.len() == columns.len() && self.cells.iter().all(|cell| cell.sequence >= sequence)
+    }
+
+    fn add(
+        &mut self,
+        columns: &[String],
+        sequence: SequenceNumber,
+        at: Timestamp,
+        record: &Record,
+    ) {
+        self.messages = self.messages.saturating_add(1);
+        if self.is_filled_from(sequence, columns) {
+            return;
+        }
+        let (Ok(sender), Ok(event)) = (record.identity(), record.event()) else {
+            return;
+        };
+        let Some(fields) = Fields::with_non_finite(&event) else {
+            return;
+        };
+        // A plain MQTT client is a temporary module, whose messages are in its device's history.
+        let module = sender.module.filter(|_| {
+            event
+                .system_property(SystemProperty::MqttDelivery)
+                .is_none()
+        });
+        for (column, name) in columns.iter().enumerate() {
+            let index = self.cells.iter().position(|cell| cell.column == column);
+            if index.is_some_and(|index| self.cells[index].sequence >= sequence) {
+                continue;
+            }
+            let value = match fields.last(&Fields::name_for(name, sender.device.as_str())) {
+                Some(Json::String(text)) if text.len() > MAX_TEXT_BYTES => Json::String(format!(
+                    "{}…",
+                    &text[..text.floor_char_boundary(MAX_TEXT_BYTES)]
+                )),
+                Some(value) => value.clone(),
+                None => continue,
+            };
+            self.last_message_at = self.last_message_at.max(at);
+            let cell = Cell {
+                column,
+                sequence,
+                at,
+                value,
+                module: module.clone().map(Box::new),
+            };
+            match index {
+                Some(index) => self.cells[index] = cell,
+                None => self.cells.push(cell),
+            }
+        }
+        self.cells.shrink_to_fit();
+    }
+}

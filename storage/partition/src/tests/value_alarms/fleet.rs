@@ -1,0 +1,80 @@
+//! The table of latest values and open alarms.
+
+use roost_model::Level;
+use roost_model::telemetry::{FleetOrder, FleetQuery};
+
+use super::leader::{Leader, spec};
+use super::{TOO_WARM, id, one_shot};
+use crate::FleetTable;
+
+/// Returns all rows as `DEVICE=VALUE`. Reads pages of two, and allows each query the least work.
+fn rows(table: &mut FleetTable, leader: &Leader, set: impl FnOnce(&mut FleetQuery)) -> String {
+    let mut query = FleetQuery {
+        fields: vec!["t".to_owned()],
+        order: FleetOrder::Field(0),
+        ..FleetQuery::default()
+    };
+    query.range.limit = 2;
+    set(&mut query);
+    let mut rows = Vec::new();
+    loop {
+        let page = table
+            .query(
+                &leader.replica.reader(),
+                &query,
+                leader.replica.now,
+                &|| false,
+            )
+            .unwrap();
+        if !page.is_complete {
+            continue;
+        }
+        for (_, row) in &page.rows.items {
+            rows.push(format!(
+                "{}={}",
+                row.device,
+                row.values[0].as_ref().map_or("", |it| &it.json)
+            ));
+        }
+        match page.rows.cursor() {
+            Some(cursor) => query.range.after = cursor.to_vec(),
+            None => return rows.join(" "),
+        }
+    }
+}
+
+#[test]
+fn the_table_has_the_newest_value_of_each_device_however_many_events_follow_it() {
+    let mut leader = Leader::at(Level::V0_6, &["a", "b", "c", "d", "e"]);
+    leader.save(&spec(TOO_WARM, 0, ""));
+    let chatter = |leader: &mut Leader| {
+        let record = leader.replica.reader().identity(&id("e")).unwrap().unwrap();
+        leader
+            .replica
+            .append(&vec![one_shot(&record, r#"{"t":2}"#); 6000]);
+    };
+    for (name, value) in [("a", "1"), ("a", "-3"), ("b", r#""10""#), ("c", "nan")] {
+        leader.send_body(name, &format!(r#"{{"t":{value}}}"#));
+    }
+    leader.send_body("a", r#"{"h":50}"#);
+    chatter(&mut leader);
+    leader.run();
+    let table = &mut FleetTable::default();
+    assert_eq!(rows(table, &leader, |_| ()), r#"a=-3 e=2 b="10" c=null d="#);
+    assert_eq!(
+        rows(table, &leader, |it| it.only_with_alarms = true),
+        r#"b="10""#
+    );
+    leader.send("a", 5);
+    chatter(&mut leader);
+    leader.recreate("b");
+    assert_eq!(
+        rows(table, &leader, |it| it.is_descending = true),
+        "a=5 e=2 b= c=null d="
+    );
+    let humidity = rows(table, &leader, |query| {
+        query.fields = vec!["h".to_owned()];
+        query.condition = "deviceId = 'a'".to_owned();
+    });
+    assert_eq!(humidity, "a=50");
+}
