@@ -275,7 +275,7 @@ story("a plain MQTT device's profile and trouble, consumer lag and a rate limit 
   await tab.go("devices/plug-1");
   await tab.sees("tasmota");
   await tab.sees("Connection refused");
-  await tab.sees("tele/plug-1/SENSOR.ENERGY.Power");
+  await tab.locator(".stat", { hasText: "tele/plug-1/SENSOR" }).getByText("ENERGY.Power", { exact: true }).waitFor();
   await hub.call("PATCH", "/admin/hub", { throttle: { telemetry_per_second: 1234 } });
   await hub.call("PUT", "/messages/events/consumerGroups/billing");
   await tab.go("load");

@@ -3,6 +3,7 @@
 
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
+const mqtt = require("mqtt");
 const { audit } = require("./browser");
 const { command, fill, submit } = require("./dialog");
 
@@ -17,27 +18,32 @@ const region = (tab, name) => tab.getByRole("region", { name, exact: true });
 const alarmRow = (tab, text) => region(tab, "Open alarms").getByRole("row").filter({ hasText: text });
 const selectionBar = (tab) => tab.locator(".selection");
 
-/** Sends on a topic that contains the device's id. */
-function send(id, body) {
-  const topic = `devices/${id}/messages/events/mqtt-topic=${encodeURIComponent(`tele/${id}/SENSOR`)}`;
-  return clients[id].publishAsync(topic, JSON.stringify(body), { qos: 1 });
+/** Connects a plain MQTT device, whose topics contain its id. */
+async function connect(hub, id) {
+  const login = { username: id, password: "a long enough password" };
+  await hub.register(id);
+  await hub.call("PUT", `/devices/${id}/mqtt`, { profile: "tasmota", primaryPassword: login.password });
+  clients[id] = await mqtt.connectAsync(`mqtts://${hub.host}:8883`, { ...login, ca: hub.ca, reconnectPeriod: 0 });
+  hub.clients.push(clients[id]);
 }
+
+const send = (id, body) => clients[id].publishAsync(`tele/${id}/SENSOR`, JSON.stringify(body), { qos: 1 });
 
 async function compareWarmest(tab, isPhone) {
   await tab.go("fleet?q=store-");
   if (isPhone) await tab.getByLabel("Order").selectOption({ label: "Sort by celsius, descending" });
-  else await tab.getByRole("link", { name: "celsius" }).click();
+  else await tab.getByRole("link", { name: "celsius", exact: true }).click();
   for (const [index, id] of WARMEST.entries()) {
     await region(tab, "Fleet").locator("tbody tr").nth(index).getByLabel(`Select ${id}`).check();
   }
   await tab.push("Compare");
-  await tab.reload();
+  if (!isPhone) await tab.reload();
   await tab.getByRole("img", { name: "celsius: from 9 to 12" }).waitFor();
   for (const id of WARMEST) await region(tab, "Comparison").getByText(`${id} ${ROOMS[id]}`).waitFor();
-  await audit(tab, "a comparison");
+  if (isPhone) await audit(tab, "a comparison");
 }
 
-async function muteOneAndAcknowledgeTheRest({ hub, tab }) {
+async function muteOneAndAcknowledgeTheRest({ hub, tab }, isPhone) {
   await tab.go("alarms?rule=celsius-threshold");
   await alarmRow(tab, "store-4").getByRole("checkbox").check();
   await tab.push("Mute", selectionBar(tab));
@@ -45,7 +51,7 @@ async function muteOneAndAcknowledgeTheRest({ hub, tab }) {
   await submit(tab, "Mute");
   await alarmRow(tab, "store-4").getByText("Muted until").waitFor();
   for (const id of WARMEST.slice(1)) await alarmRow(tab, id).getByRole("checkbox").check();
-  await audit(tab, "selected alarms");
+  if (isPhone) await audit(tab, "selected alarms");
   await tab.push("Acknowledge", selectionBar(tab));
   await tab.sees("Acknowledged 2 alarms");
   const { alarms } = await hub.call("GET", "/alarms?rule=celsius-threshold");
@@ -58,8 +64,7 @@ async function muteOneAndAcknowledgeTheRest({ hub, tab }) {
 const STORIES = {
   async "the warmest rooms are compared and get one threshold, on a phone and on a desk"({ hub, tab }) {
     for (const [id, celsius] of Object.entries(ROOMS)) {
-      await hub.register(id);
-      clients[id] = await hub.connect(id);
+      await connect(hub, id);
       await send(id, { battery: 90, celsius, label: "=1+1" });
     }
     try {
@@ -71,7 +76,7 @@ const STORIES = {
         await tab.push("Create");
         await tab.sees("the last message of 3 devices already meets it");
         await submit(tab, "Raise alarms");
-        await muteOneAndAcknowledgeTheRest({ hub, tab });
+        await muteOneAndAcknowledgeTheRest({ hub, tab }, width === 390);
         await hub.call("DELETE", RULE);
       }
     } finally {

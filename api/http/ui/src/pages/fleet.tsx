@@ -14,7 +14,7 @@ import { notifyFailure } from "../parts/overlay";
 import { isCondition } from "../parts/search";
 import { rowCheckbox, type Selection, SelectionActions } from "../parts/selection";
 import { type Order, Table } from "../parts/table";
-import type { FleetDevice, FleetField } from "../schemas";
+import type { FleetField } from "../schemas";
 import { muteEditor } from "./alarms/mutes";
 import { fleetThresholdEditor } from "./alarms/threshold";
 import { columnsEditor, defaultFields, fleetColumns } from "./fleet/columns";
@@ -32,12 +32,11 @@ interface View {
   choices: Fields;
   /** The one of them that a chart or a threshold starts with. */
   field?: string;
-  rows?: FleetDevice[];
+  isBoolean: (field: string) => boolean;
 }
 
-function Actions({ ids, where, choices, field, rows = [] }: View): Content {
+function Actions({ ids, where, choices, field, isBoolean }: View): Content {
   const hasSelection = ids.length > 0;
-  const isBoolean = (name: string): boolean => rows.some(({ values }) => typeof values[name]?.value === "boolean");
   const scopes = {
     ...(hasSelection && { [`deviceId IN [${ids.map(quote).join(", ")}]`]: plural(ids.length, "selected device") }),
     ...(where && { [where]: "All devices that match the search" }),
@@ -88,7 +87,9 @@ export function Fleet({ params }: Place): VNode {
   const ids = toList(params.selected, " ");
   const shown = rows.data?.map((row) => row.deviceId) ?? [];
   const selection: Selection = { ids, shown, onChange: (chosen) => setParams({ selected: chosen.join(" ") }) };
-  const numeric = fields.filter((name) => known.find((one) => one.name === name)?.numeric !== false);
+  const isBoolean = (name: string): boolean =>
+    Boolean(rows.data?.some(({ values }) => typeof values[name]?.value === "boolean"));
+  const numeric = fields.filter((name) => isBoolean(name) || known.find((one) => one.name === name)?.numeric !== false);
   const choices = Object.fromEntries(numeric.map((name) => [name, shortName(name, fields)]));
   const field = compare ?? numeric.find((name) => `values.${name}` === sort) ?? numeric[0];
   const actions = (
@@ -115,7 +116,7 @@ export function Fleet({ params }: Place): VNode {
           />
         </div>
         <SelectionActions {...selection} noun="device" hint="Select devices to compare or mute them">
-          <Actions ids={ids} where={where} choices={choices} field={field} rows={rows.data} />
+          <Actions ids={ids} where={where} choices={choices} field={field} isBoolean={isBoolean} />
         </SelectionActions>
         {rows.complete === false && <Notice tone="info" title="Reading older messages. Some values are still missing" />}
         <Table

@@ -13,7 +13,7 @@ import { ago, badge, device, soft } from "../../parts/values";
 import type { FleetDevice, FleetField } from "../../schemas";
 import { withoutPositions } from "../device/fields";
 
-const DEFAULT_COLUMNS = 6;
+const DEFAULT_COLUMNS = 5;
 const MOST_COLUMNS = 16;
 /** Fields that identify or count messages, and measure nothing. */
 const METADATA = /(^|[./_])((message|device|sensor)?id|seq(uence)?|time(stamp)?|ts|sent(at)?|fcnt|fport|uptime)$/i;

@@ -33,11 +33,16 @@ export function Comparison({ ids, field, choices }: { ids: string[]; field: stri
   const period = periodIn(params) ?? DAY;
   const isFixed = typeof period === "object";
   const drawn = ids.slice(0, MOST_DEVICES);
-  const { data, error } = useLoad<{ range: Range; lines: Point[][] }>(
+  const { data, error } = useLoad<{ range: Range; lines: Point[][]; isShortened?: boolean }>(
     JSON.stringify([drawn, field, period]),
     async (preview) => {
       const range = rangeOf(period) as Range;
-      return { range, lines: await loadLines(drawn, field, range, () => preview()) };
+      const lines = await loadLines(drawn, field, range, () => preview());
+      // A short history would be a sliver at the edge, so it is read again in finer steps.
+      const first = Math.min(...lines.map((points) => points[0]?.time ?? Infinity));
+      if (isFixed || first === Infinity || first < (range.from + range.to) / 2) return { range, lines };
+      const used = { ...range, from: Math.floor(first) };
+      return { range: used, lines: await loadLines(drawn, field, used, () => preview()), isShortened: true };
     },
     seriesRefresh(period),
   );
@@ -69,7 +74,7 @@ export function Comparison({ ids, field, choices }: { ids: string[]; field: stri
           points={data.lines.flat().sort((a, b) => a.time - b.time)}
           range={data.range}
           value={plural(drawn.length, "device")}
-          note="Drag in the chart to zoom"
+          note={data.isShortened ? "No earlier values in this period" : "Drag in the chart to zoom"}
           longestGap={Math.max(...data.lines.map((points) => longestGap(data.range, points)))}
           onZoom={showRange}
         />
