@@ -139,9 +139,7 @@ impl CaArgs {
             }
             CaCommand::Delete(args) => {
                 let client = ServiceClient::new(&args.target.resolve()?)?;
-                if args.confirm.is_interactive()
-                    && let Err(error) = issuance::warn_of_dependents(&client, &args.name).await
-                {
+                if let Err(error) = issuance::warn_of_dependents(&client, &args.name).await {
                     warn(&format!("cannot tell what depends on the CA: {error:#}"));
                 }
                 args.confirm.ask_to_delete(&client, "CA", &[&args.name])?;

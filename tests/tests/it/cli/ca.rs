@@ -1,4 +1,4 @@
-use super::{assert_refused, folder, path_in, roost};
+use super::{assert_refused, folder, path_in, roost, run};
 use crate::fixture::AUTHORITIES;
 
 /// Returns whether the CA is verified and how many certificates it has revoked.
@@ -66,7 +66,11 @@ async fn an_issuing_ca_is_created_once_and_stays_named_in_its_enrollment() {
         shown.contains(r#""certificateAuthorityName": "cli-issuer""#),
         "{shown}"
     );
+    let deleted = run(&["ca", "delete", name], b"").await;
+    let warnings = String::from_utf8_lossy(&deleted.stderr);
+    for expected in ["locks out 0 devices", "1 enrollment uses it: cli-issuer"] {
+        assert!(warnings.contains(expected), "{warnings}");
+    }
     roost(&["enrollment", "delete", name]).await;
-    roost(&["ca", "delete", name]).await;
     assert_refused(&["ca", "update", name, "--lifetime=2h"], "(404)").await;
 }

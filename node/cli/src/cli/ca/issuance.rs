@@ -18,7 +18,7 @@ use crate::cli::{duration, input};
 use crate::service::{EnrollmentDocument, Received, ServiceClient, ServiceError, TargetArgs};
 use crate::style;
 
-/// The maximum number of enrollments that a warning names.
+/// The maximum number of devices or enrollments that a warning names.
 const MAX_NAMES: usize = 10;
 
 #[derive(Debug, Subcommand)]
@@ -292,8 +292,9 @@ pub(super) async fn warn_of_dependents(client: &ServiceClient, name: &str) -> an
             && Timestamp::parse_iso(&certificate.expiry).is_ok_and(|expiry| expiry > now)
     });
     let devices = style::quantity(valid.len(), "device", "devices");
+    let names = name_list(valid.into_iter().map(|found| found.device_id).collect());
     input::warn(&format!(
-        "deleting {name} destroys its key, and locks out {devices}"
+        "deleting {name} destroys its key, and locks out {devices}{names}"
     ));
     let mut ids: Vec<String> = Vec::new();
     for is_group in [true, false] {
@@ -311,11 +312,18 @@ pub(super) async fn warn_of_dependents(client: &ServiceClient, name: &str) -> an
     }
     if !ids.is_empty() {
         let count = style::quantity(ids.len(), "enrollment uses", "enrollments use");
-        let rest = if ids.len() > MAX_NAMES { ", …" } else { "" };
-        ids.truncate(MAX_NAMES);
-        input::warn(&format!("{count} it: {}{rest}", ids.join(", ")));
+        input::warn(&format!("{count} it{}", name_list(ids)));
     }
     Ok(())
+}
+
+/// Formats the first ids after a colon. Returns an empty string if there are none.
+fn name_list(mut ids: Vec<String>) -> String {
+    let colon = if ids.is_empty() { "" } else { ": " };
+    let rest = if ids.len() > MAX_NAMES { ", …" } else { "" };
+    ids.sort_unstable();
+    ids.truncate(MAX_NAMES);
+    format!("{colon}{}{rest}", ids.join(", "))
 }
 
 fn path(name: &str) -> [&str; 4] {
