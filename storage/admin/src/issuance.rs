@@ -1,6 +1,6 @@
 //! The documents of issuing CAs, and of the certificates that they sign.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
 /// The first version of the provisioning API whose enrollments can name a CA.
@@ -76,6 +76,7 @@ pub struct IssuedCertificatePage {
 pub struct EnrollmentIssuer {
     /// The CA that signs the requests of the enrollment's devices, in the hub that they are assigned to.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "null_as_empty")]
     pub certificate_authority_name: Option<String>,
     /// The same name, for API version `2025-07-01-preview`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -97,9 +98,26 @@ impl EnrollmentIssuer {
     }
 }
 
+/// Reads null as an empty name, which clears the CA even if the request repeats it in the other field.
+fn null_as_empty<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    let name = Option::<String>::deserialize(deserializer)?;
+    Ok(Some(name.unwrap_or_default()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_null_ca_differs_from_an_omitted_one() {
+        for (text, expected) in [
+            (r#"{"certificateAuthorityName": null}"#, Some("")),
+            (r#"{"credentialPolicyName": "a"}"#, None),
+        ] {
+            let fields: EnrollmentIssuer = serde_json::from_str(text).unwrap();
+            assert_eq!(fields.certificate_authority_name.as_deref(), expected);
+        }
+    }
 
     #[test]
     fn only_a_client_that_knows_the_fields_clears_them_by_omission() {
