@@ -14,6 +14,9 @@ use crate::call::Call;
 use crate::error::ApiError;
 use crate::respond::{self, HandlerResult};
 
+/// The maximum number of skipped alarms that an audit record names.
+const MAX_AUDITED_REFUSALS: usize = 10;
+
 /// Records that the caller has seen open alarms. Roost extension.
 #[cfg_attr(test, utoipa::path(post, path = "/alarms/acknowledge",
     operation_id = "acknowledgeAlarms",
@@ -57,11 +60,19 @@ async fn apply(mut call: Call, action: AlarmAction) -> HandlerResult {
         }
     }
     let by = caller_name(&call)?;
+    let mut details = Vec::new();
     if !note.is_empty() {
-        Record::set_details(&call.request, &format!("note={note:?}"));
+        details.push(format!("note={note:?}"));
+        Record::set_details(&call.request, &details[0]);
     }
     audit_alarms(&call, &changed);
     let refusals = call.hub().handle_alarms(alarms, action, &by, &note).await?;
+    if !refusals.is_empty() {
+        let first = refusals.iter().take(MAX_AUDITED_REFUSALS);
+        details
+            .extend(first.map(|(id, refusal)| format!("skipped {}: {refusal}", display_name(id))));
+        Record::set_details(&call.request, &details.join("; "));
+    }
     let mut skipped = Vec::new();
     for (id, refusal) in refusals {
         changed.remove(&id);

@@ -48,16 +48,11 @@ impl ActionArgs {
             &self.sensor,
             &self.note,
         ) {
-            // This route also exists in earlier releases, but does not find the alarms of sensors.
-            ([device], Some(rule), None, None) => {
-                match client.acknowledge_alarm(device, rule).await {
-                    Ok(alarm) => return self.print_acknowledged(alarm),
-                    Err(error) if error.is_not_found() => {
-                        self.select(&client).await.map_err(|_| error)?
-                    }
-                    Err(error) => return Err(error.into()),
-                }
-            }
+            ([device], Some(rule), None, None) => match self.select(&client).await {
+                Ok(alarms) if alarms.iter().any(|alarm| alarm.sensor.is_some()) => alarms,
+                // This route also exists in earlier releases, but returns only one alarm.
+                _ => return self.print_acknowledged(client.acknowledge_alarm(device, rule).await?),
+            },
             _ => self.select(&client).await?,
         };
         self.apply(&client, "acknowledge", "acknowledged", &alarms)
