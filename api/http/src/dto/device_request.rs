@@ -123,7 +123,7 @@ pub(super) fn check_length(name: &str, text: Option<&str>, limit: usize) -> Resu
     }
 }
 
-fn status(text: Option<&str>) -> Result<Status, ApiError> {
+pub(super) fn status(text: Option<&str>) -> Result<Status, ApiError> {
     let Some(text) = text.map(tidy) else {
         return Ok(Status::Enabled);
     };

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::bulk_result::UncheckedIds;
-use super::device_request::{DeviceRequest, managed_by};
+use super::device_request::{DeviceRequest, managed_by, status};
 use super::export_line::LoginLine;
 use super::import_twin::ImportTwin;
 use super::{
@@ -232,6 +232,10 @@ impl ImportRequest {
         if draft.identity.is_module() {
             draft.managed_by = managed_by;
         } else {
+            status(self.status.as_deref()).map_err(|error| {
+                let hint = "if it is a tag, name it tags.Status";
+                ApiError::invalid(format!("{}; {hint}", error.text()))
+            })?;
             let request = DeviceRequest {
                 status: self.status,
                 status_reason: self.status_reason.flatten(),

@@ -86,8 +86,14 @@ impl TagColumn {
             Some((dotted, suffix)) if suffix.eq_ignore_ascii_case(JSON_SUFFIX) => dotted,
             _ => name,
         };
+        // `Inv. No.` is one key. Without a final dot, every dot nests, as in earlier releases.
+        let joined = if dotted.ends_with('.') {
+            dotted.replace(". ", " ")
+        } else {
+            dotted.to_owned()
+        };
         // The keys of a twin cannot contain spaces.
-        let keys = dotted.split('.').map(|key| key.trim().replace(' ', "_"));
+        let keys = joined.split('.').map(|key| key.trim().replace(' ', "_"));
         let mut path = Vec::from_iter(keys);
         // A final dot ends an abbreviation, as in `Serial No.`.
         if let [.., key, last] = path.as_slice()

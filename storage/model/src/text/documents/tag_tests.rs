@@ -114,6 +114,10 @@ fn a_chosen_column_holds_the_ids_and_final_dots_are_dropped() {
         [json!({"id": "a", "tags": tags})]
     );
     assert_eq!(rows(table).unwrap()[0]["id"], "1");
+    assert_eq!(
+        rows("id;Inv. No.;Inv. No\na;1;2\n").unwrap()[0]["tags"],
+        json!({"Inv_No": "1", "Inv": {"No": "2"}})
+    );
     for (chosen, header, cause) in [
         (
             None,
