@@ -116,6 +116,20 @@ async fn the_clients_for_csharp_java_and_iot_edge_get_the_answers_that_they_rely
         .unwrap();
 }
 
+/// The script's trial restore uses the address after the cluster's.
+#[tokio::test]
+async fn the_hub_issues_renews_and_revokes_device_certificates() {
+    let roost = roost_binary().unwrap();
+    let cluster = TestCluster::dev("provisioning-certificates", 1, [127, 0, 43, 31]);
+    let arguments = [
+        format!("--folder={}", cluster.folder().display()),
+        format!("--roost={}", roost.display()),
+    ];
+    python::run_with(&cluster.file().ca, "issued_certificates.py", &arguments)
+        .await
+        .unwrap();
+}
+
 #[tokio::test]
 async fn a_gateway_serves_a_thousand_children_on_one_amqp_connection() {
     let cluster = TestCluster::dev("provisioning-children", 1, [127, 0, 43, 11]);
