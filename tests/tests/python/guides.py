@@ -107,6 +107,10 @@ EXPECTED = {
         "/streams/web": Expect("iothub-streaming-is-accepted: True"),
         "echo-backend.js": Expect("echoed hello"),
     },
+    "device-certificates": {
+        "renew-certificate": Expect("CN ?= ?meter-7"),
+        "ca issued": Expect("meter-7"),
+    },
     "provisioning": {
         "enrollment create": Expect(r"host +(?P<HOST>\S+)\nid scope +(?P<ID_SCOPE>\S+)"),
         "derive-key": Expect(r"(?P<KEY>\S{43}=)"),
