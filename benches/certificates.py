@@ -111,9 +111,9 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binaries", type=Path, help="folder with roost")
     parser.add_argument("--baseline", type=Path, help="folder with an earlier roost, which need not issue certificates")
-    parser.add_argument("--quick", action="store_true", help="200 operations in a round instead of 1,000")
+    parser.add_argument("--count", type=int, default=500, help="operations of each kind in a round")
     arguments = parser.parse_args()
-    count = 200 if arguments.quick else 1_000
+    count = arguments.count
     group = ["enrollment", "create", "line", "--group", "--primary-key", KEY, "--secondary-key", KEY]
     with ExitStack() as stack:
         hub = stack.enter_context(new_hub(arguments.binaries, 1))
