@@ -7,6 +7,7 @@ Each operation has its own TLS connection. The cases alternate, and a figure is 
 import argparse
 import base64
 import hmac
+import shutil
 import socket
 import ssl
 import subprocess
@@ -67,6 +68,7 @@ def connector(hub: DevHub, name: str, *certificate_and_key: Path) -> Operation:
 
 def common_cases(hub: DevHub) -> dict[str, Operation]:
     pki = hub.system.folder / "factory"
+    shutil.rmtree(pki, ignore_errors=True)
     for words in (["device-ca", "--name", "Factory"], ["device-cert", "certified"]):
         subprocess.run([hub.system.binary, "pki", *words, "--pki", pki], check=True, capture_output=True)
     hub.roost("ca", "add", "factory", str(pki / "ca.pem"))
