@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use futures::future::try_join_all;
 use roost_model::alarm::{
-    AlarmAction, AlarmFilter, AlarmId, AlarmNote, AlarmRecord, AlarmRefusal, ValueCause,
+    AlarmAction, AlarmFilter, AlarmId, AlarmMute, AlarmMutes, AlarmNote, AlarmRecord, AlarmRefusal,
+    ValueCause,
 };
-use roost_model::document::{AlarmMute, AlarmMutes};
 use roost_model::page::{PageRange, SortedPage};
 use roost_model::{ErrorCode, Identity, Level, PartitionId, Precondition, Timestamp};
 use roost_partition::operation::HandleAlarms;
@@ -131,8 +131,13 @@ impl HubClient {
     pub async fn mute_alarms(&self, mute: &AlarmMute) -> Result<u64, HubError> {
         self.require_level(Level::V0_6, "mutes of alarms")?;
         self.alarm_mutes().add(mute.clone()).map_err(invalid)?;
-        if let Some(rule) = &mute.rule {
-            self.alarm_rule(rule)?;
+        if let Some(rule) = &mute.rule
+            && self.alarm_rule(rule)?.options.per.is_empty()
+            && mute.sensor.is_some()
+        {
+            return Err(invalid(format!(
+                "the rule {rule} has no per, so its alarms have no sensor"
+            )));
         }
         let identities = Vec::from_iter(mute.devices.iter().cloned().map(Identity::device));
         for some in identities.chunks(CONCURRENT_READS) {

@@ -31,7 +31,7 @@ impl HubClient {
         Ok(preview.await?.devices)
     }
 
-    /// Returns how many devices each rule on values can judge, by the rule's name. Waits up to `patience` for counts that
+    /// Returns how many devices each rule on values can judge, by the rule's name. Waits up to `timeout` for counts that
     /// are not partial. The result is empty before the cluster's upgrade is finished.
     ///
     /// # Errors
@@ -39,9 +39,9 @@ impl HubClient {
     #[doc(hidden)]
     pub async fn alarm_coverage(
         &self,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<BTreeMap<String, CoverageCounts>, HubError> {
-        let deadline = Instant::now() + patience;
+        let deadline = Instant::now() + timeout;
         loop {
             let all = self.read_coverage(None).await?;
             if Instant::now() >= deadline || all.values().all(|counts| !counts.is_partial) {

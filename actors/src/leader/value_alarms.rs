@@ -25,10 +25,11 @@ const IDLE_INTERVAL: Duration = Duration::from_millis(250);
 /// Leader task: follows the stream while the hub has rules on values. Without any, it waits for a change of the rules.
 pub(super) async fn evaluate_events(leadership: Leadership) {
     let mut meta = leadership.context.meta.clone();
+    let mut previous = None;
     loop {
         let stored = leadership.alarm_rules();
         let level = leadership.context.meta_state().level;
-        let result = run(&leadership, stored.as_ref(), level).await;
+        let result = run(&leadership, stored.as_ref(), level, &mut previous).await;
         *leadership.state.alarm_survey.lock() = None;
         if let Err(refused) = result {
             leadership
@@ -49,12 +50,15 @@ fn is_current(leadership: &Leadership, stored: Option<&StoredDocument>, level: L
     leadership.are_alarm_rules_current(stored) && leadership.context.meta_state().level == level
 }
 
-/// Applies one version of the rules until it is replaced, or there is nothing left to do.
+/// Applies one version of the rules until it is replaced, or there is nothing left to do. Leaves its monitor in
+/// `previous`, for the next version.
 async fn run(
     leadership: &Leadership,
     stored: Option<&StoredDocument>,
     level: Level,
+    previous: &mut Option<Box<ValueMonitor>>,
 ) -> Result<(), Refused> {
+    let earlier = previous.take();
     let rules = read_rules(stored)?;
     if rules.by_name.values().all(|rule| rule.value.is_none()) {
         let prefix = Key::new(Keyspace::PendingAlarm, "");
@@ -74,7 +78,11 @@ async fn run(
     let owned_rules = rules.clone();
     let monitor = leadership
         .read(move |reader| {
-            ValueMonitor::new(reader, &owned_rules, level, started_at).map(Box::new)
+            let mut monitor = Box::new(ValueMonitor::new(reader, &owned_rules, level, started_at)?);
+            if let Some(earlier) = earlier {
+                monitor.continue_from(*earlier);
+            }
+            Ok(monitor)
         })
         .await?;
     *leadership.state.alarm_survey.lock() = Some(monitor.survey());
@@ -88,11 +96,13 @@ async fn run(
                 .await;
         }
     };
-    tokio::select! {
+    let monitor = tokio::select! {
         biased;
-        result = Box::pin(follow_stream(leadership, monitor, stored, level)) => result,
+        result = Box::pin(follow_stream(leadership, monitor, stored, level)) => result?,
         never = Box::pin(surveying) => never,
-    }
+    };
+    *previous = Some(monitor);
+    Ok(())
 }
 
 /// This is not background work: it must keep up with the devices, like a route.
@@ -101,7 +111,7 @@ async fn follow_stream(
     mut monitor: Box<ValueMonitor>,
     stored: Option<&StoredDocument>,
     level: Level,
-) -> Result<(), Refused> {
+) -> Result<Box<ValueMonitor>, Refused> {
     let (hub, partition) = (leadership.context.hub.label(), leadership.partition());
     let metrics = EvaluationMetrics::new(&hub, partition);
     let mut appended = leadership.handle.appended();
@@ -133,5 +143,5 @@ async fn follow_stream(
             let _ = timeout(IDLE_INTERVAL, appended.changed()).await;
         }
     }
-    Ok(())
+    Ok(monitor)
 }

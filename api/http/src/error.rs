@@ -247,6 +247,10 @@ impl ResponseError for ApiError {
             BodyFormat::Est => {
                 if self.code.status() == StatusCode::UNAUTHORIZED {
                     response.insert_header((header::WWW_AUTHENTICATE, "Basic realm=\"est\""));
+                    // Bouncy Castle fails on a challenge that has a body.
+                    return response
+                        .insert_header((header::CONTENT_TYPE, "text/plain"))
+                        .finish();
                 }
                 response
                     .insert_header((header::CONTENT_TYPE, "text/plain; charset=utf-8"))

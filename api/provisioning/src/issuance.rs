@@ -115,6 +115,16 @@ pub(crate) async fn issue(
     let mut record = stored.record.clone();
     let (subject, copy, now) = (device.clone(), order.clone(), hub.now());
     let record = run_blocking(move || {
+        // Another device has taken the id of a deleted one.
+        if let (Some(old), Some(new)) = (&record.registrant, &registrant)
+            && old.generation != new.generation
+            && !new
+                .fingerprints
+                .iter()
+                .any(|it| old.fingerprints.contains(it))
+        {
+            record.revoke(Vec::new(), now);
+        }
         if !is_repeated(&record, &signer, &copy, registrant.is_none(), now) {
             add_certificate(&mut record, &signer, &subject, &copy, now)?;
         }

@@ -5,8 +5,10 @@ mod details;
 mod dry_run;
 mod encoding;
 mod fault;
+mod handling;
 mod item;
 mod members;
+mod mutes;
 mod reading;
 mod record;
 
@@ -18,20 +20,22 @@ use serde::Serialize;
 #[doc(hidden)]
 pub use self::conditions::{ValueConditions, Verdict};
 #[doc(hidden)]
-pub use self::details::{
-    AlarmAction, AlarmDetails, AlarmFilter, AlarmId, AlarmNote, AlarmProgress, AlarmRefusal,
-};
+pub use self::details::{Acknowledgement, AlarmDetails, AlarmId, AlarmNote, AlarmProgress};
 #[doc(hidden)]
 pub use self::dry_run::{DryRun, DryRunAlarm, DryRunFindings};
 #[doc(hidden)]
 pub use self::fault::{CoverageCounts, Fault, FaultKind, UnjudgedDevice};
 #[doc(hidden)]
+pub use self::handling::{AlarmAction, AlarmFilter, AlarmRefusal};
+#[doc(hidden)]
 pub use self::item::Item;
+#[doc(hidden)]
+pub use self::mutes::{AlarmMute, AlarmMutes};
 #[doc(hidden)]
 pub use self::reading::{MessageReader, Reading};
 #[doc(hidden)]
 pub use self::record::{
-    Acknowledgement, AlarmCause, AlarmRecord, AlarmValues, HistoryPosition, PastAlarm, ValueCause,
+    AlarmCause, AlarmRecord, AlarmValues, HistoryPosition, PastAlarm, ValueCause,
 };
 use crate::codec::CodecError;
 use crate::document::AlarmRule;

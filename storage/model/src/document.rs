@@ -36,12 +36,11 @@ use bincode::{Decode, Encode};
 use thiserror::Error;
 
 pub use self::access::{AccessSettings, NetworkList, PolicyList};
+pub use self::alarms::{AlarmRule, AlarmRules, AlarmSettings};
 #[doc(hidden)]
 pub use self::alarms::{
-    AlarmMute, AlarmMutes, AlarmRuleSpec, AlarmTrigger, RuleOptions, Severity, ValueRule,
-    ValueTrigger,
+    AlarmRuleSpec, AlarmTrigger, RuleOptions, Severity, ValueRule, ValueTrigger,
 };
-pub use self::alarms::{AlarmRule, AlarmRules, AlarmSettings};
 pub use self::backup::BackupSettings;
 pub use self::ceilings::Ceilings;
 #[doc(hidden)]
@@ -248,5 +247,5 @@ kinds! {
     DeletedHubs "deleted hubs", since Level::V0_6;
     BackupOrigin "origin of the backup" as opaque, since Level::V0_6;
     Issuance "the issuing CA", since Level::V0_6;
-    AlarmMutes "mutes of alarms", since Level::V0_6;
+    AlarmMutes "mutes of alarms" as opaque, since Level::V0_6;
 }

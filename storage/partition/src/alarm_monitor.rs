@@ -15,8 +15,8 @@ mod rules;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
-use roost_model::alarm::AlarmCounts;
-use roost_model::document::{AlarmMutes, AlarmRules};
+use roost_model::alarm::{AlarmCounts, AlarmMutes};
+use roost_model::document::AlarmRules;
 use roost_model::kv::Keyspace;
 use roost_model::{DeviceId, Identity, Level, MessageSource, SequenceNumber, Timestamp};
 

@@ -128,6 +128,14 @@ impl ValueMonitor {
         })
     }
 
+    /// Continues the timeouts of this leader's previous monitor, so that a change of one rule does not delay the others.
+    pub fn continue_from(&mut self, previous: Self) {
+        self.evaluator.previous = previous
+            .evaluator
+            .previous
+            .or(Some(previous.evaluator.alarms));
+    }
+
     /// Returns the survey of the devices, whose steps the caller runs beside those of the monitor.
     pub fn survey(&self) -> RuleSurvey {
         self.survey.clone()
@@ -165,6 +173,7 @@ impl ValueMonitor {
         if self.loading.is_some() {
             return self.load_page(now);
         }
+        self.evaluator.previous = None;
         if !self.reload_outdated(now)? {
             return Ok(());
         }

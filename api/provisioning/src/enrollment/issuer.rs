@@ -42,16 +42,25 @@ impl IssuerNames {
         if names == Self::default() {
             return Ok(None);
         }
+        let hubs = settings
+            .hubs()
+            .into_iter()
+            .filter_map(|hub| settings.open(own_hub, &hub).ok());
+        let known =
+            Vec::from_iter(hubs.flat_map(|hub| hub.client().document_versions::<Issuance>()));
+        // Release 0.5 accepted and ignored the preview's field.
+        if known.is_empty() && stored.is_none() && fields.certificate_authority_name.is_none() {
+            tracing::warn!(
+                "`credentialPolicyName` is not supported until the hub has an issuing CA: run `roost ca create`"
+            );
+            return Ok(None);
+        }
         require_level(own_hub, Level::V0_6, "an enrollment with an issuing CA")?;
         let Some(ca) = names.ca.as_deref().filter(|ca| Some(*ca) != stored_ca) else {
             return Ok(Some(names));
         };
-        for hub in settings.hubs() {
-            if let Ok(hub) = settings.open(own_hub, &hub)
-                && hub.client().document::<Issuance>(ca)?.is_some()
-            {
-                return Ok(Some(names));
-            }
+        if known.iter().any(|(name, _)| name == ca) {
+            return Ok(Some(names));
         }
         let problem = format!(
             "neither this hub nor a linked one has an issuing CA named {:?}",

@@ -103,7 +103,7 @@ impl SigningRequest {
         })
     }
 
-    pub(super) fn has_key_of(&self, certificate: &[u8]) -> bool {
+    pub(crate) fn has_key_of(&self, certificate: &[u8]) -> bool {
         has_key(certificate, &self.key)
     }
 }

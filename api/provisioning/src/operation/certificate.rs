@@ -59,7 +59,7 @@ impl Placement<'_> {
     }
 
     /// A certificate gives access to a device's plain MQTT login, and a key does not. Under `access.least_privilege`, a
-    /// key therefore obtains a certificate for such a device only if it has obtained the previous one.
+    /// key therefore obtains a certificate for such a device only with the public key of the previous one.
     async fn check_login_access(
         &self,
         hub: &Edge,
@@ -71,14 +71,15 @@ impl Placement<'_> {
             return Ok(());
         }
         let device = &record.identity.device;
-        let is_known = stored
-            .registrant_of(record)
-            .is_some_and(|registrant| registrant.fingerprints.contains(&proof.fingerprint()));
+        let is_known = stored.registrant_of(record).is_some()
+            && self
+                .order
+                .is_some_and(|order| order.request.has_key_of(&stored.record.newest));
         if is_known || hub.client().login(device).await?.login.is_none() {
             return Ok(());
         }
         let cause = format!(
-            "{device} has an MQTT login, so access.least_privilege forbids issuing a certificate for this key"
+            "{device} has an MQTT login, so access.least_privilege allows an enrollment's key no certificate for a new private key: renew the certificate instead"
         );
         Err(Error::new(ErrorCode::GenericConflict, cause))
     }

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use serde_json::Value as Json;
 
+use super::details::{MAX_TEXT_BYTES, truncated};
 use super::dry_run::DryRun;
 use super::fault::{self, Fault, FaultKind};
 use super::item::{self, Item};
 use super::reading::{MessageReader, Reading};
-use super::record::{AlarmValues, MAX_TEXT_BYTES, ValueCause, truncated};
+use super::record::{AlarmValues, ValueCause};
 use crate::document::{InvalidDocument, RuleOptions, ValueRule};
 use crate::level::Level;
 use crate::routing::{AlarmCondition, AlarmOperand, Input};
@@ -133,22 +134,29 @@ impl ValueConditions {
         format!("{names:.256}{series}")
     }
 
-    /// Visits the message, or each of its items, unless it is about something else.
+    /// Visits the message, or each of its items by their time, unless it is about something else.
     pub fn judge(
         &self,
         reading: &Reading<'_>,
         twin: &Json,
         visit: &mut dyn FnMut(&Item<'_>, Verdict),
     ) {
-        let mut judge = |item: &Item<'_>| {
-            if let Some(verdict) = self.verdict(item, twin) {
-                visit(item, verdict);
+        if !self.tests_every_item {
+            let item = Item::whole(reading);
+            if let Some(verdict) = self.verdict(&item, twin) {
+                visit(&item, verdict);
             }
-        };
-        if self.tests_every_item {
-            Item::for_each(reading, self.tested_inputs(), self.inputs(), &mut judge);
-        } else {
-            judge(&Item::whole(reading));
+            return;
+        }
+        let items = Item::all_of(reading, self.tested_inputs(), self.inputs());
+        let mut verdicts = Vec::from_iter(
+            items
+                .iter()
+                .filter_map(|item| Some((item, self.verdict(item, twin)?))),
+        );
+        verdicts.sort_by_key(|(_, verdict)| verdict.time.unwrap_or(Timestamp::MAX));
+        for (item, verdict) in verdicts {
+            visit(item, verdict);
         }
     }
 

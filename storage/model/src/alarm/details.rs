@@ -1,12 +1,13 @@
-//! The parts of an alarm that need level 9, and the requests about open alarms.
+//! An alarm's name, and what messages and people have added to it.
 
 use bincode::{Decode, Encode};
 
-use super::record::{Acknowledgement, AlarmRecord};
-use crate::document::Severity;
 use crate::id::DeviceId;
 use crate::kv::{Key, Keyspace};
 use crate::time::Timestamp;
+
+/// The maximum length of a recorded condition, and of a user's name.
+pub(super) const MAX_TEXT_BYTES: usize = 256;
 
 /// Names an open or pending alarm.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -17,7 +18,7 @@ pub struct AlarmId {
     pub sensor: String,
 }
 
-/// The fields of an [`AlarmRecord`] that need level 9.
+/// The fields of an [`AlarmRecord`](super::AlarmRecord) that need level 9.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct AlarmDetails {
     pub sensor: String,
@@ -43,44 +44,18 @@ pub struct AlarmProgress {
     pub has_ended: bool,
 }
 
+/// Who has acknowledged, annotated or muted an alarm, and when.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Acknowledgement {
+    pub by: String,
+    pub at: Timestamp,
+}
+
 /// A person's remark on an alarm.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct AlarmNote {
     pub author: Acknowledgement,
     pub text: String,
-}
-
-/// Selects open alarms. A field that is `None` selects all.
-#[derive(Debug, Clone, Default, Encode, Decode)]
-pub struct AlarmFilter {
-    pub rule: Option<String>,
-    pub device: Option<DeviceId>,
-    pub severity: Option<Severity>,
-    pub is_acknowledged: Option<bool>,
-}
-
-/// What a person does with an open alarm. Variants are encoded by position: append only.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
-pub enum AlarmAction {
-    Acknowledge,
-    Clear,
-    /// Only adds the note.
-    Note,
-}
-
-/// Why an [`AlarmAction`] has left an alarm unchanged. Variants are encoded by position: append only.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, thiserror::Error)]
-pub enum AlarmRefusal {
-    #[error("the alarm is not open")]
-    NotOpen,
-    #[error("that alarm was cleared, and another has been raised since")]
-    RaisedAgain,
-    #[error("an alarm has at most {} notes", AlarmNote::MAX_PER_ALARM)]
-    TooManyNotes,
-    #[error(
-        "the device is still silent, so the alarm would return at once: acknowledge it, or disable the device"
-    )]
-    StillSilent,
 }
 
 impl AlarmId {
@@ -117,18 +92,14 @@ impl AlarmNote {
     }
 }
 
-impl AlarmFilter {
-    pub fn matches(&self, alarm: &AlarmRecord) -> bool {
-        self.rule.as_ref().is_none_or(|rule| *rule == alarm.rule)
-            && self
-                .device
-                .as_ref()
-                .is_none_or(|device| *device == alarm.device)
-            && self
-                .severity
-                .is_none_or(|severity| severity == alarm.severity)
-            && self
-                .is_acknowledged
-                .is_none_or(|wanted| wanted == alarm.acknowledgement.is_some())
+impl Acknowledgement {
+    /// Keeps the first 256 bytes of `by`.
+    pub fn new(by: &str, at: Timestamp) -> Self {
+        let by = truncated(by, MAX_TEXT_BYTES);
+        Self { by, at }
     }
+}
+
+pub(super) fn truncated(text: &str, max_bytes: usize) -> String {
+    text[..text.floor_char_boundary(max_bytes)].to_owned()
 }

@@ -36,6 +36,8 @@ pub enum FaultKind {
     SeveralSeries,
     /// Only dry runs look for this.
     SeveralItems,
+    /// The body begins like JSON, but is invalid or too large.
+    Unreadable,
 }
 
 /// A device that a rule cannot judge.
@@ -86,6 +88,7 @@ impl FaultKind {
             Self::BadTime => "badTime",
             Self::SeveralSeries => "severalSeries",
             Self::SeveralItems => "severalItems",
+            Self::Unreadable => "unreadable",
         }
     }
 
@@ -104,6 +107,10 @@ pub(super) fn of_undefined(
     twin: &Json,
 ) -> Option<Fault> {
     if !condition.applies_to(item) {
+        if item.reading.is_unreadable() && condition.selects(item) {
+            let text = "a message is not valid JSON, or has too many values or levels";
+            return Some(FaultKind::Unreadable.with_text(text));
+        }
         return other_topic(condition, item);
     }
     if let Some(text) = condition.type_mismatch(item, twin) {
@@ -172,6 +179,6 @@ fn other_topic(condition: &AlarmCondition, item: &Item<'_>) -> Option<Fault> {
     })?;
     let series = item.reading.series();
     Some(FaultKind::OtherTopic.with_text(format!(
-        "the field is sent on {series}, but the rule names {named:.128}"
+        "the field is sent on {series}, but the rule names {named:.128}: in field('…'), write {{deviceId}} for the id"
     )))
 }

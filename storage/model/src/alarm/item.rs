@@ -27,13 +27,12 @@ impl<'a> Item<'a> {
         }
     }
 
-    /// Visits the items that have a field of `tested`, in order, or else the whole message. `all` includes `tested`.
-    pub(super) fn for_each(
+    /// Returns the items that have a field of `tested`, in order, or else the whole message. `all` includes `tested`.
+    pub(super) fn all_of(
         reading: &'a Reading<'a>,
         tested: impl Iterator<Item = &'a Input>,
         all: impl Iterator<Item = &'a Input>,
-        visit: &mut dyn FnMut(&Item<'_>),
-    ) {
+    ) -> Vec<Self> {
         let fields = BTreeMap::from_iter(
             all.filter_map(Input::field)
                 .map(|name| (name, matches(reading, name))),
@@ -45,7 +44,10 @@ impl<'a> Item<'a> {
         {
             items.extend(fields[name].iter().map(|(indexes, _)| (indexes, name)));
         }
-        for (indexes, owner) in &items {
+        if items.is_empty() {
+            return vec![Self::whole(reading)];
+        }
+        let items = items.iter().map(|(indexes, owner)| {
             let values = fields.iter().filter_map(|(name, found)| {
                 let nearest = found.partition_point(|(other, _)| other <= *indexes);
                 let (other, value) = found.get(nearest.saturating_sub(1))?;
@@ -54,14 +56,12 @@ impl<'a> Item<'a> {
                 (!owner.starts_with(selectors) || indexes.starts_with(other))
                     .then_some((*name, *value))
             });
-            visit(&Item {
+            Self {
                 reading,
                 values: Some(values.collect()),
-            });
-        }
-        if items.is_empty() {
-            visit(&Item::whole(reading));
-        }
+            }
+        });
+        items.collect()
     }
 }
 

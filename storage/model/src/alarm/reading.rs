@@ -99,6 +99,18 @@ impl Reading<'_> {
         names
     }
 
+    /// Returns whether the body begins like a JSON object or a list of them, but yields no fields.
+    pub(super) fn is_unreadable(&self) -> bool {
+        let body = raw::body(self.record.raw()).unwrap_or_default();
+        let mut start = body
+            .iter()
+            .filter(|byte| !byte.is_ascii_whitespace() && **byte != b'[');
+        self.members.is_none()
+            && start.next() == Some(&b'{')
+            && start.next() != Some(&0)
+            && self.fields().is_none_or(|fields| fields.body().is_string())
+    }
+
     /// Returns the name that a field has for the sender.
     pub(super) fn own_name<'n>(&self, name: &'n str) -> Cow<'n, str> {
         match self.message().filter(|_| self.level >= Level::V0_6) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use serde_json::{Map, Value as Json, json};
 
-use super::details::{AlarmDetails, AlarmId};
+use super::details::{Acknowledgement, AlarmDetails, AlarmId, truncated};
 use super::{Alarm, ClearReason};
 use crate::codec::{self, CodecError};
 use crate::document::Severity;
@@ -24,8 +24,6 @@ const DETAILS_LAYOUT: u8 = 3;
 const MAX_VALUES: usize = 8;
 /// The maximum length of a recorded value, and of its name.
 const MAX_VALUE_BYTES: usize = 128;
-/// The maximum length of a recorded condition, and of a user's name.
-pub(super) const MAX_TEXT_BYTES: usize = 256;
 
 /// An alarm of one rule for one device or sensor.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,13 +74,6 @@ pub struct ValueCause {
 /// The first values that a condition has read, each as its name and its JSON text. Long ones are truncated.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct AlarmValues(Vec<(String, String)>);
-
-/// Who has acknowledged an alarm, and when.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct Acknowledgement {
-    pub by: String,
-    pub at: Timestamp,
-}
 
 /// An alarm that was cleared.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -306,16 +297,4 @@ impl AlarmValues {
             .map(|(name, json)| (name.clone(), parse(json)))
             .collect()
     }
-}
-
-impl Acknowledgement {
-    /// Keeps the first 256 bytes of `by`.
-    pub fn new(by: &str, at: Timestamp) -> Self {
-        let by = truncated(by, MAX_TEXT_BYTES);
-        Self { by, at }
-    }
-}
-
-pub(super) fn truncated(text: &str, max_bytes: usize) -> String {
-    text[..text.floor_char_boundary(max_bytes)].to_owned()
 }

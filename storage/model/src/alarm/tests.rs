@@ -119,6 +119,11 @@ fn from_level_9_null_is_missing_and_a_bare_nan_is_null() {
             "{}",
             "neither neither",
         ),
+        (
+            "NOT ($body.t < 9 AND $body.u < 9)",
+            r#"{"t":1}"#,
+            "neither clears",
+        ),
         ("$body = 'info'", "info", "raises raises"),
         (
             "$dt-subject = 'a' AND $body > 1 OR $dt-subject = 'b' AND $body > 8",

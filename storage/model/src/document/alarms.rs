@@ -1,6 +1,5 @@
 //! A hub's alarm rules, and the limit on their number.
 
-mod mutes;
 mod options;
 mod trigger;
 
@@ -10,9 +9,8 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
-pub use self::mutes::{AlarmMute, AlarmMutes};
 pub use self::options::RuleOptions;
-pub use self::trigger::{AlarmRuleSpec, AlarmTrigger, Severity, ValueRule, ValueTrigger};
+pub use self::trigger::{AlarmTrigger, Severity, ValueRule, ValueTrigger};
 use super::section::check_ranges;
 use super::{DeviceConfiguration, Document, DocumentKind, InvalidDocument, SettingsSection};
 use crate::codec::{self, CodecError};
@@ -65,6 +63,16 @@ pub struct AlarmRule {
     #[doc(hidden)]
     pub value: Option<ValueRule>,
     #[doc(hidden)]
+    pub options: RuleOptions,
+}
+
+/// The writable fields of an alarm rule.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct AlarmRuleSpec {
+    pub trigger: AlarmTrigger,
+    /// The condition that selects devices. An empty condition selects all of them.
+    pub target_condition: String,
+    pub severity: Severity,
     pub options: RuleOptions,
 }
 
@@ -122,8 +130,9 @@ impl AlarmRule {
     /// Describes what is probably a mistake in the conditions of a rule on values.
     #[doc(hidden)]
     pub fn warnings(&self) -> Vec<String> {
-        self.trigger()
-            .map_or_else(Vec::new, |trigger| trigger.warnings(&self.options))
+        self.trigger().map_or_else(Vec::new, |trigger| {
+            trigger.warnings(self.options.tests_every_item)
+        })
     }
 
     fn check(&self, name: &str) -> Result<(), InvalidDocument> {

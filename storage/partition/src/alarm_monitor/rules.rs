@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use roost_model::alarm::{Alarm, AlarmCause, AlarmRecord, ClearReason};
-use roost_model::document::{AlarmMutes, AlarmRule, AlarmRules};
+use roost_model::alarm::{Alarm, AlarmCause, AlarmMutes, AlarmRecord, ClearReason};
+use roost_model::document::{AlarmRule, AlarmRules};
 use roost_model::query::{Lookup, Program};
 use roost_model::{Level, Timestamp};
 

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use roost_model::alarm::{AlarmCause, AlarmId, AlarmProgress, AlarmRecord, ClearReason, Severity};
-use roost_model::document::AlarmMutes;
+use roost_model::alarm::{
+    AlarmCause, AlarmId, AlarmMutes, AlarmProgress, AlarmRecord, ClearReason, Severity,
+};
 use roost_model::kv::Keyspace;
 use roost_model::{DeviceId, Level, Timestamp};
 

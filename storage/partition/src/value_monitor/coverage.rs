@@ -110,12 +110,14 @@ impl Standing {
         self.findings.iter().any(|finding| finding.fault.is_none())
     }
 
-    /// Adds a finding, unless its sensor has one.
+    /// Adds a finding, unless its sensor has one. Only a fault displaces another finding.
     pub(super) fn add(&mut self, finding: Finding) {
-        if self
-            .findings
-            .iter()
-            .all(|other| other.sensor != finding.sensor)
+        let has_room = finding.fault.is_some() || self.findings.len() < MAX_FINDINGS;
+        if has_room
+            && self
+                .findings
+                .iter()
+                .all(|other| other.sensor != finding.sensor)
         {
             self.findings.truncate(MAX_FINDINGS - 1);
             self.findings.insert(0, finding);
@@ -154,7 +156,8 @@ impl DeviceCoverage<'_> {
             standing.longest_gap = standing.longest_gap.max(gap);
             standing.findings.retain(|finding| {
                 let is_outdated = |fault: &Fault| {
-                    fault.kind == FaultKind::FieldStopped || at.since(finding.at) > FAULT_LIFETIME
+                    matches!(fault.kind, FaultKind::FieldStopped | FaultKind::Unreadable)
+                        || at.since(finding.at) > FAULT_LIFETIME
                 };
                 finding.sensor != verdict.sensor && !finding.fault.as_ref().is_some_and(is_outdated)
             });

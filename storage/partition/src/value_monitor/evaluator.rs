@@ -32,6 +32,8 @@ pub(super) struct Evaluator {
     pub(super) messages: MessageReader,
     pub(super) senders: Senders,
     pub(super) alarms: Alarms,
+    /// Those of the previous version of the rules, until the stored ones are loaded.
+    pub(super) previous: Option<Alarms>,
 }
 
 /// How far [`Evaluator::evaluate`] has come.
@@ -50,6 +52,7 @@ impl Evaluator {
             rules: Arc::clone(rules),
             messages: rules.message_reader(),
             senders: Senders::new(reader, rules),
+            previous: None,
             alarms: Alarms {
                 rules: Arc::clone(rules),
                 phases: Phases::default(),

@@ -24,7 +24,7 @@ impl Evaluator {
         for group in
             records.chunk_by(|left, right| left.device == right.device && left.rule == right.rule)
         {
-            let mut latest = None;
+            let (mut latest, mut renamed) = (None, None);
             for record in group {
                 let Some(index) = self.rule_of(record)? else {
                     // A new leader's copy of the rules can be older than the alarm.
@@ -37,7 +37,14 @@ impl Evaluator {
                     (index, record.details.sensor.clone()),
                     &self.rules.all[index],
                 );
-                let mut phase = Some(Phase::of(record, is_raised).with_grace(rule, now));
+                let earlier = self.previous.as_ref().and_then(|previous| {
+                    let index = previous.rules.position(rule.created_at)?;
+                    let phase = previous
+                        .phases
+                        .get(device_key(&record.device), index, &slot.1);
+                    phase.filter(|_| previous.rules.all[index].timeout() == rule.timeout())
+                });
+                let mut phase = Some(Phase::of(record, is_raised).resume(earlier, rule, now));
                 let lacks_branches =
                     record.details.progress.branches == 0 && rule.conditions.all_branches() != 1;
                 if record.revision() != Some(rule.revision) || lacks_branches {
@@ -50,11 +57,17 @@ impl Evaluator {
                             group.len(),
                         )?),
                     };
+                    let is_known = latest.slots.contains_key(&slot);
                     self.reconsider(record, &slot, &mut phase, latest, now)?;
+                    renamed = renamed.or((phase.is_none() && !is_known).then_some(index));
                 }
                 self.alarms
                     .phases
                     .set(&record.device, &slot, &self.rules.all[index], phase);
+            }
+            // With another `per`, what still holds continues under the new names of its sensors.
+            if let Some(index) = renamed {
+                self.raise_existing(&group[0].device, index, now)?;
             }
         }
         Ok(())

@@ -61,8 +61,13 @@ impl Phase {
         }
     }
 
-    /// Allows for the messages before `now` whose time was not stored, and for devices that have to reconnect.
-    pub(super) fn with_grace(mut self, rule: &Rule, now: Timestamp) -> Self {
+    /// Continues the timeout of the same alarm under earlier rules. Without that, allows for the messages before `now`
+    /// whose time was not stored, and for devices that have to reconnect.
+    pub(super) fn resume(mut self, earlier: Option<Self>, rule: &Rule, now: Timestamp) -> Self {
+        if let Some(earlier) = earlier {
+            (self.seen_at, self.grace_until) = (earlier.seen_at, earlier.grace_until);
+            return self;
+        }
         let latest = if self.seen_at.is_never() {
             now
         } else {

@@ -156,7 +156,7 @@ impl RuleSurvey {
             let (finding, fault) = standing.first_fault().unzip();
             let fault = fault.cloned().unwrap_or_else(|| match standing.status {
                 Status::NoMessage => {
-                    FaultKind::NoMessage.with_text("no message of the device is stored")
+                    FaultKind::NoMessage.with_text("no message of the device was found")
                 }
                 _ => FaultKind::NoField.with_text(format!("no recent message has {names}")),
             });

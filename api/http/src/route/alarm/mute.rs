@@ -2,8 +2,7 @@
 
 use roost_admin::alarm::{AlarmMute, AlarmMuteRequest};
 use roost_model::Action;
-use roost_model::alarm::Acknowledgement;
-use roost_model::document::AlarmMute as StoredMute;
+use roost_model::alarm::{Acknowledgement, AlarmMute as StoredMute};
 
 use super::document::non_empty;
 use super::open::caller_name;
@@ -36,6 +35,7 @@ pub(crate) async fn create(mut call: Call) -> HandlerResult {
     audit(&call, &mute);
     authorize(&call, &mute)?;
     let id = Box::pin(call.hub().mute_alarms(&mute)).await?;
+    Record::set_subject(&call.request, &id.to_string());
     respond::document(&to_document(id, mute))
 }
 

@@ -1,8 +1,7 @@
 //! `/alarms`: the open alarms, and their acknowledgement.
 
 use roost_admin::alarm::{Alarm, AlarmPage};
-use roost_model::alarm::{AlarmFilter, AlarmId, AlarmRecord};
-use roost_model::document::AlarmMutes;
+use roost_model::alarm::{AlarmFilter, AlarmId, AlarmMutes, AlarmRecord};
 use roost_model::{DeviceId, Timestamp};
 
 use super::filter::Filter;

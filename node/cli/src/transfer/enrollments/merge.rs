@@ -29,7 +29,9 @@ impl Given {
             }
         };
         let issuer = EnrollmentIssuer {
-            certificate_authority_name: string("certificateAuthorityName")?,
+            // The hub refuses an unknown CA in this field, but may ignore one in the preview's.
+            certificate_authority_name: string("certificateAuthorityName")?
+                .or(string("credentialPolicyName")?),
             credential_policy_name: string("credentialPolicyName")?,
             namespace_name: string("namespaceName")?,
             certificate_policy_name: string("certificatePolicyName")?,

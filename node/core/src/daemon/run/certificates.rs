@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use roost_cluster::{Clock as _, Cluster, MetaState, SystemClock};
 use roost_edge::ServerTls;
+use roost_model::document::DocumentKind;
 use roost_model::x509::{CertificateFacts, certificates_from};
 use roost_model::{NodeId, Timestamp};
 use tokio::signal::unix::{SignalKind, signal};
@@ -186,12 +187,19 @@ fn hub_certificate_expiries(meta: &MetaState) -> BTreeMap<String, Timestamp> {
     expiries.collect()
 }
 
-/// Returns the expiry of every hub's device CAs.
+/// Returns the expiry of every hub's device CAs, except the issuing ones, which have their own warning.
 fn ca_expiries(meta: &MetaState) -> Vec<(Holder, Timestamp)> {
     let mut expiries = Vec::new();
-    for record in meta.units.values() {
+    for (id, record) in &meta.units {
         let hub = &record.settings.configuration.name;
         for (name, authority) in &record.settings.authorities {
+            let is_issuing = meta.documents.get(id).is_some_and(|documents| {
+                let mut issuing = documents.of_kind(DocumentKind::Issuance);
+                issuing.any(|(other, _)| other == name)
+            });
+            if is_issuing {
+                continue;
+            }
             let name = match meta.units.len() {
                 1 => name.clone(),
                 _ => format!("{name} of hub {hub}"),

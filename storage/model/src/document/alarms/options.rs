@@ -104,7 +104,10 @@ fn compile(name: &str, text: &str) -> Result<Option<AlarmOperand>, InvalidDocume
     // A shell leaves `.id` of "$body.id".
     let is_in_message =
         |input: &Input| !input.name.starts_with("$twin") && !input.name.starts_with('.');
-    if operand.inputs.is_empty() || !operand.inputs.iter().all(is_in_message) {
+    if operand.is_condition
+        || operand.inputs.is_empty()
+        || !operand.inputs.iter().all(is_in_message)
+    {
         return invalid(format!(
             "invalid {name}: it must be a part of the message, such as a path that begins with `$body`, not {text:.64}"
         ));

@@ -6,7 +6,6 @@ use bincode::{Decode, Encode};
 use serde::Serialize;
 
 use super::invalid;
-use super::options::RuleOptions;
 use crate::document::InvalidDocument;
 use crate::duration;
 use crate::level::Level;
@@ -24,16 +23,6 @@ pub enum Severity {
     #[default]
     Warning,
     Critical,
-}
-
-/// The writable fields of an alarm rule.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct AlarmRuleSpec {
-    pub trigger: AlarmTrigger,
-    /// The condition that selects devices. An empty condition selects all of them.
-    pub target_condition: String,
-    pub severity: Severity,
-    pub options: RuleOptions,
 }
 
 /// What raises an alarm.
@@ -120,10 +109,10 @@ impl ValueTrigger {
         Ok(())
     }
 
-    pub(super) fn warnings(&self, options: &RuleOptions) -> Vec<String> {
+    pub(super) fn warnings(&self, tests_every_item: bool) -> Vec<String> {
         let mut warnings = Vec::new();
         for (field, compiled) in self.named_conditions() {
-            let found = compiled.warnings(options.tests_every_item).into_iter();
+            let found = compiled.warnings(tests_every_item).into_iter();
             warnings.extend(found.map(|warning| format!("{field} {warning}")));
         }
         if self.clear_when.trim() == self.raise_when.trim() {

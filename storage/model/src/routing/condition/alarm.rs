@@ -10,7 +10,7 @@ use super::expression::{Expression, Operator};
 use super::inputs::Input;
 use super::lexer::{Token, tokenize};
 use super::types::Expectation;
-use super::value::Value;
+use super::value::{Type, Value};
 use super::{Condition, InvalidCondition, Subject, Truth};
 use crate::event::SystemProperty;
 use crate::level::Level;
@@ -38,14 +38,21 @@ pub(crate) struct AlarmCondition {
 #[derive(Debug, Clone)]
 pub(crate) struct AlarmOperand {
     expression: Expression,
+    pub(crate) is_condition: bool,
     pub(crate) inputs: Vec<Input>,
 }
 
 impl AlarmOperand {
     pub(crate) fn parse(text: &str) -> Result<Self, InvalidCondition> {
-        let expression = Condition::parse_for(text, true)?.expression;
+        let Condition {
+            expression, result, ..
+        } = Condition::parse_for(text, true)?;
         let inputs = Input::all_of(&expression);
-        Ok(Self { expression, inputs })
+        Ok(Self {
+            expression,
+            is_condition: result == Type::Bool,
+            inputs,
+        })
     }
 
     /// Returns whether the expression is nothing but a value in the body.
@@ -66,7 +73,7 @@ impl AlarmOperand {
         match self.expression.evaluate(subject, &Json::Null, &budget) {
             Value::Text(text) => Some(text.into_owned()),
             // An `f64` would round a 64-bit id.
-            Value::Number(_) if self.is_field() => Some(
+            Value::Number(number) if number.abs() >= 1e15 && self.is_field() => Some(
                 self.inputs
                     .first()?
                     .value(subject, &Json::Null)?
@@ -151,6 +158,11 @@ impl AlarmCondition {
         branches.any(|branch| branch.finds_field(subject) && branch.selects(subject))
     }
 
+    /// Returns whether some branch selects the message's series.
+    pub(crate) fn selects(&self, subject: &impl Subject) -> bool {
+        self.branches.iter().any(|branch| branch.selects(subject))
+    }
+
     /// Returns whether the condition names a topic, a component or a module.
     pub(crate) fn selects_series(&self) -> bool {
         self.inputs
@@ -183,6 +195,14 @@ impl AlarmCondition {
         let terms = operands(&self.condition.expression, Operator::And);
         let comparisons = Vec::from_iter(terms.iter().filter_map(comparison));
         let mut warnings = Vec::new();
+        let is_field = |text: &str| self.inputs.iter().any(|input| input.field() == Some(text));
+        if self
+            .topics
+            .iter()
+            .any(|text| text.contains(DEVICE_PLACEHOLDER) && !is_field(text))
+        {
+            warnings.push("has {deviceId} outside field(), where it is not replaced: write 'a/' || $connectionDeviceId".to_owned());
+        }
         for Input { name, .. } in &self.inputs {
             let own = comparisons.iter().filter(|found| found.0 == *name);
             let bounds = Vec::from_iter(own.filter_map(|(_, operator, constant)| match constant {

@@ -129,10 +129,16 @@ pub(super) fn is_property(input: &Input, names: &[&str]) -> bool {
     names.iter().any(|known| known.eq_ignore_ascii_case(name))
 }
 
-/// Returns the terms of the disjunctive normal form. A negation is not split.
+/// Returns the terms of the disjunctive normal form. Of a negation, only the outermost `AND` is split.
 fn alternatives(expression: &Expression) -> Vec<Expression> {
     let unsplit = || vec![expression.clone()];
-    let any = operands(expression, Operator::Or);
+    let any = match expression {
+        Expression::Not(inner) => {
+            let terms = operands(inner, Operator::And).into_iter();
+            terms.map(|term| Expression::Not(Box::new(term))).collect()
+        }
+        _ => operands(expression, Operator::Or),
+    };
     if any.len() > 1 {
         let all = Vec::from_iter(any.iter().flat_map(alternatives));
         let fitting = [all, any].into_iter().find(|it| it.len() <= MAX_BRANCHES);

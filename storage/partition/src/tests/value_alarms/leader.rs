@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use roost_model::alarm::{AlarmRecord, PastAlarm, Severity};
-use roost_model::document::{AlarmMutes, AlarmRuleSpec, AlarmRules, AlarmTrigger, ValueTrigger};
+use roost_model::alarm::{AlarmMutes, AlarmRecord, PastAlarm, Severity};
+use roost_model::document::{AlarmRuleSpec, AlarmRules, AlarmTrigger, ValueTrigger};
 use roost_model::event::EventKind;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::{Level, Precondition};
@@ -63,15 +63,18 @@ impl Leader {
         }
     }
 
-    pub(super) fn begin_term(&mut self) {
+    /// Returns the previous monitor of values.
+    pub(super) fn begin_term(&mut self) -> ValueMonitor {
         let (reader, now) = (self.replica.reader(), self.replica.now);
         self.silence = AlarmMonitor::new(&reader, &self.rules, now).unwrap();
-        self.values = ValueMonitor::new(&reader, &self.rules, self.replica.level, now).unwrap();
+        let values = ValueMonitor::new(&reader, &self.rules, self.replica.level, now).unwrap();
+        std::mem::replace(&mut self.values, values)
     }
 
     pub(super) fn save(&mut self, spec: &AlarmRuleSpec) {
         self.rules.save("r", spec, self.replica.now).unwrap();
-        self.begin_term();
+        let previous = self.begin_term();
+        self.values.continue_from(previous);
     }
 
     /// Continues with a restored backup.

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use roost_model::Level;
-use roost_model::alarm::{Acknowledgement, AlarmAction, AlarmRefusal};
-use roost_model::document::{AlarmMute, AlarmRuleSpec, AlarmTrigger, RuleOptions};
+use roost_model::alarm::{Acknowledgement, AlarmAction, AlarmMute, AlarmRefusal};
+use roost_model::document::{AlarmRuleSpec, AlarmTrigger, RuleOptions};
 use roost_model::page::PageRange;
 use serde_json::{Value, json};
 
@@ -127,6 +127,7 @@ fn a_buffered_peak_counts_by_the_sensors_time_and_stays_for_a_while() {
         leader.replica.now.0 += 1_000_000_000_000;
         let first = leader.replica.now.as_secs() - 3600;
         let items = (0..10)
+            .rev()
             .map(|at| json!({"at": first + 60 * at, "t": if at < minutes { 15 } else { 3 }}));
         assert_eq!(send(&mut leader, json!([Vec::from_iter(items)])), open);
         leader.restore();
@@ -191,6 +192,9 @@ fn a_rule_names_the_devices_that_it_cannot_judge() {
     assert_eq!(unjudged(&leader), "b noField");
     send(&mut leader, json!([{}, {}, {}, {}, {}]));
     assert_eq!(unjudged(&leader), "a fieldStopped, b noField");
+    leader.send_body("a", r#"{"t":12,"h":ovf}"#);
+    leader.run();
+    assert_eq!(unjudged(&leader), "a unreadable, b noField");
     send(&mut leader, json!([{"t": null}]));
     leader.wait(10);
     leader.begin_term();
@@ -283,4 +287,24 @@ fn hysteresis_follows_the_alternatives_but_a_reset_message_clears_all() {
         );
         assert_eq!(send(&mut leader, json!([last])), 0);
     }
+}
+
+#[test]
+fn an_alarm_continues_under_a_new_per_and_saving_again_delays_no_timeout() {
+    let mut leader = start(TOO_WARM, 0, |_| ());
+    send(
+        &mut leader,
+        json!([{"id": 1, "t": 3}, {"id": 2.0, "t": 12}]),
+    );
+    let mut changed = spec(TOO_WARM, 0, "");
+    changed.options.per = "$body.id".to_owned();
+    changed.options.clear_after = MINUTE;
+    for _ in 0..5 {
+        leader.save(&changed);
+        leader.wait(20);
+    }
+    assert_eq!(
+        leader.summary(),
+        ["a raised", "a ruleChanged", "2 raised", "2 expired"]
+    );
 }

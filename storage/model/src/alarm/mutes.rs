@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 
-use super::invalid;
-use crate::alarm::{Acknowledgement, AlarmId, AlarmNote};
+use super::details::{Acknowledgement, AlarmId, AlarmNote};
 use crate::document::{Document, DocumentKind, InvalidDocument};
 use crate::duration;
 use crate::id::DeviceId;
@@ -103,4 +102,8 @@ impl Document for AlarmMutes {
         }
         self.by_id.values().try_for_each(AlarmMute::check)
     }
+}
+
+fn invalid(reason: impl Into<String>) -> Result<(), InvalidDocument> {
+    Err(InvalidDocument::Content(reason.into()))
 }
