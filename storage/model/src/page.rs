@@ -33,7 +33,10 @@ impl<T> SortedPage<T> {
     /// Counts an item, and keeps it if it is among the first.
     pub fn push(&mut self, key: Vec<u8>, item: T) {
         self.total += 1;
-        if key > self.range.after {
+        if self.items.len() == self.range.limit && self.items.last().is_none_or(|last| key > last.0)
+        {
+            self.has_more = true;
+        } else if key > self.range.after {
             let index = self.items.partition_point(|(other, _)| *other < key);
             self.items.insert(index, (key, item));
             self.has_more |= self.items.len() > self.range.limit;

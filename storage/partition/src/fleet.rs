@@ -1,34 +1,28 @@
 //! Answers queries for the latest values and the open alarms of a partition's devices. It stores nothing, and does no work
 //! between queries.
 
+mod selection;
 mod values;
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::ControlFlow;
-use std::sync::Arc;
-use std::time::Duration;
 
 use roost_model::alarm::Severity;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::page::SortedPage;
-use roost_model::query::Program;
 use roost_model::telemetry::{
     Fields, FleetField, FleetOrder, FleetPage, FleetQuery, FleetRow, FleetValue, OpenAlarms,
     number_in,
 };
-use roost_model::{DeviceId, Identity, Timestamp};
+use roost_model::{DeviceId, Timestamp};
 use serde_json::Value as Json;
 
+use self::selection::{Member, Selection};
 use self::values::LatestCache;
 use crate::error::PartitionError;
-use crate::query::TwinRow;
 use crate::reader::Reader;
 
-/// A scan of the registry is reused for this long for each 1,000 devices, so its share of a core does not grow with them.
-const SELECTION_LIFETIME: Duration = Duration::from_millis(400);
-const MAX_SELECTION_LIFETIME: Duration = Duration::from_secs(60);
 const MAX_SELECTIONS: usize = 4;
-const SCAN_ROWS: usize = 32_768;
 /// The numbers of devices, and of each one's messages, in which fields are looked for.
 const SAMPLED_DEVICES: usize = 64;
 const SAMPLED_MESSAGES: u64 = 16;
@@ -37,16 +31,8 @@ const SAMPLED_MESSAGES: u64 = 16;
 #[derive(Debug, Default)]
 pub struct FleetTable {
     values: LatestCache,
-    /// Recent conditions, each with the time of its scan and its devices.
-    selections: Vec<(String, Timestamp, Arc<[Member]>)>,
-}
-
-/// A device that a query selects.
-#[derive(Debug)]
-struct Member {
-    id: DeviceId,
-    created_at: Timestamp,
-    last_message_at: Timestamp,
+    /// Those of recent conditions, the newest first.
+    selections: Vec<Selection>,
 }
 
 impl FleetTable {
@@ -62,75 +48,78 @@ impl FleetTable {
         may_continue: &dyn Fn() -> bool,
     ) -> Result<FleetPage, PartitionError> {
         let mut page = FleetPage::new(&query.range);
+        self.selections.retain(|it| !it.has_expired(reader, now));
+        let is_reusable = query.devices.is_empty();
+        let mut selection = match self
+            .selections
+            .iter()
+            .position(|it| is_reusable && it.condition == query.condition)
+        {
+            Some(index) => self.selections.remove(index).refresh(reader)?,
+            None => Selection::new(reader, query, now)?,
+        };
         let mut columns = Vec::new();
         if !query.fields.is_empty() {
             columns = self.values.prepare(reader, &query.fields);
-            while page.is_complete && self.values.read_events(reader)? {
-                page.is_complete = may_continue();
-            }
-        }
-        let members = self.select(reader, query, now)?;
-        let senders = Vec::from_iter(members.iter().filter(|it| !it.last_message_at.is_never()));
-        let begin = reader.bounds().begin;
-        for member in senders.iter().filter(|_| !columns.is_empty()) {
-            if page.is_complete && self.values.needs_lookup(&member.id, &columns, begin) {
-                self.values.look_up(reader, &member.id)?;
-                page.is_complete = may_continue();
-            }
+            page.is_complete = self.read_values(reader, &mut selection, &columns, may_continue)?;
         }
         if query.lists_fields {
-            for member in senders
-                .iter()
-                .step_by(senders.len().div_ceil(SAMPLED_DEVICES).max(1))
-            {
+            let step = selection.senders().count().div_ceil(SAMPLED_DEVICES).max(1);
+            for member in selection.senders().step_by(step) {
                 add_fields(reader, member, &mut page)?;
             }
         }
-        page.rows = self.rows(query, &columns, &members, &count_alarms(reader)?);
+        page.rows = self.rows(query, &columns, &selection, &count_alarms(reader)?);
+        if is_reusable {
+            self.selections.insert(0, selection);
+            self.selections.truncate(MAX_SELECTIONS);
+        }
         Ok(page)
     }
 
-    fn select(
+    /// Returns whether all values were read in time.
+    fn read_values(
         &mut self,
         reader: &Reader,
-        query: &FleetQuery,
-        now: Timestamp,
-    ) -> Result<Arc<[Member]>, PartitionError> {
-        let condition = query
-            .compile()
-            .map_err(|error| PartitionError::row("query", error))?;
-        let member = |row: &TwinRow<'_>| Member::of(row, condition.as_ref());
-        if !query.devices.is_empty() {
-            let identities = Vec::from_iter(query.devices.iter().cloned().map(Identity::device));
-            let found = reader.map_twins(&identities, |_, row| member(row?))?;
-            return Ok(found.into_iter().flatten().collect());
+        selection: &mut Selection,
+        columns: &[usize],
+        may_continue: &dyn Fn() -> bool,
+    ) -> Result<bool, PartitionError> {
+        let (values, begin) = (&mut self.values, reader.bounds().begin);
+        let wanted = Some((values.version, columns.to_vec()));
+        let quiet = loop {
+            while values.read_events(reader)? {
+                if !may_continue() {
+                    return Ok(false);
+                }
+            }
+            if selection.complete_for == wanted {
+                return Ok(true);
+            }
+            let quiet = Vec::from_iter(
+                selection
+                    .senders()
+                    .filter(|it| values.needs_lookup(&it.id, columns, begin)),
+            );
+            if !values.extend(quiet.len() as u64, begin) {
+                break quiet;
+            }
+        };
+        for member in quiet {
+            values.look_up(reader, &member.id)?;
+            if !may_continue() {
+                return Ok(false);
+            }
         }
-        let thousands = (reader.statistics().total / 1000) as u32;
-        let lifetime = MAX_SELECTION_LIFETIME.min(SELECTION_LIFETIME * thousands);
-        self.selections
-            .retain(|(_, at, _)| *at <= now && now.since(*at) < lifetime);
-        if let Some((.., members)) = self.selections.iter().find(|it| it.0 == query.condition) {
-            return Ok(Arc::clone(members));
-        }
-        let mut members = Vec::new();
-        let mut cursor = Some(Vec::new());
-        while let Some(after) = cursor {
-            let found;
-            (found, cursor) = reader.scan_twins(&after, SCAN_ROWS, member)?;
-            members.extend(found);
-        }
-        let members = Arc::<[Member]>::from(members);
-        self.selections
-            .insert(0, (query.condition.clone(), now, Arc::clone(&members)));
-        self.selections.truncate(MAX_SELECTIONS);
-        Ok(members)
+        selection.complete_for = wanted;
+        Ok(true)
     }
 
     fn rows(
         &self,
         query: &FleetQuery,
         columns: &[usize],
-        members: &[Member],
+        selection: &Selection,
         alarms: &HashMap<DeviceId, OpenAlarms>,
     ) -> SortedPage<FleetRow> {
         // An older value is that of a deleted device with the same id.
@@ -149,7 +138,7 @@ impl FleetTable {
             )
         };
         let mut page = SortedPage::new(&query.range);
-        for member in members {
+        for member in selection.members.values() {
             let alarms = alarms.get(&member.id).copied().unwrap_or_default();
             let value = match query.order {
                 _ if query.only_with_alarms && alarms.all == 0 => continue,
@@ -180,17 +169,6 @@ impl FleetTable {
                 alarms,
                 values: values.collect(),
             }
-        })
-    }
-}
-
-impl Member {
-    fn of(row: &TwinRow<'_>, condition: Option<&Program>) -> Option<Self> {
-        let is_selected = !row.identity().is_module() && condition.is_none_or(|it| row.matches(it));
-        is_selected.then(|| Self {
-            id: row.identity().device.clone(),
-            created_at: row.created_at(),
-            last_message_at: row.last_message_at(),
         })
     }
 }

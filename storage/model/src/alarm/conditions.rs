@@ -178,7 +178,10 @@ impl ValueConditions {
             }
         }
         verdict.fault = if verdict.is_decisive() {
-            let mut both = std::iter::once(&self.raise).chain(&self.clear);
+            let mut both = (!self.raise.is_threshold())
+                .then_some(&self.raise)
+                .into_iter()
+                .chain(&self.clear);
             let mismatch = both.find_map(|condition| condition.type_mismatch(item, twin));
             mismatch.map(|text| FaultKind::WrongType.with_text(text))
         } else if reads(&self.raise) {

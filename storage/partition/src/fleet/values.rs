@@ -18,6 +18,8 @@ use crate::table::identity;
 /// The number of fields that all queries together keep in the cache.
 const MAX_COLUMNS: usize = 4 * FleetQuery::MAX_FIELDS;
 const STEP_EVENTS: u64 = 4096;
+/// A lookup in the index costs about as much as reading this many consecutive events.
+const EVENTS_PER_LOOKUP: u64 = 200;
 const STEP_BYTES: usize = 4 << 20;
 /// Longer strings are shortened, and end in an ellipsis.
 const MAX_TEXT_BYTES: usize = 128;
@@ -32,6 +34,10 @@ pub(super) struct LatestCache {
     unread: Vec<Range<SequenceNumber>>,
     /// The [depth](Reader::recent_depth) at the last query.
     depth: u64,
+    /// Where the covered events began before they were extended.
+    first_start: SequenceNumber,
+    /// Changes when rows that were complete may need a lookup.
+    pub(super) version: u64,
 }
 
 #[derive(Debug, Default)]
@@ -62,7 +68,10 @@ impl LatestCache {
         let has_deleted_devices = self.rows.len() as u64 > 2 * devices + STEP_EVENTS;
         if self.columns.len() + added > MAX_COLUMNS || has_deleted_devices && self.unread.is_empty()
         {
-            *self = Self::default();
+            *self = Self {
+                version: self.version,
+                ..Self::default()
+            };
         }
         let known = self.columns.len();
         let columns = Vec::from_iter(fields.iter().map(|name| {
@@ -77,13 +86,17 @@ impl LatestCache {
         self.depth = reader.recent_depth();
         let window = ((self.depth + 1) * devices).max(STEP_EVENTS);
         let start = SequenceNumber(bounds.next.get().saturating_sub(window)).max(bounds.begin);
-        let mut first = self.covered.end;
+        let mut first = self.covered.end.max(bounds.begin);
         let unread: u64 = self
             .unread
             .iter()
+            .filter(|range| range.start >= self.first_start)
             .map(|range| range.end.get() - range.start.get())
             .sum();
-        if self.columns.len() > known || first < start || unread > 2 * window {
+        if self.columns.len() > known
+            || unread + start.get().saturating_sub(first.get()) > 4 * window
+        {
+            (self.first_start, self.version) = (start, self.version + 1);
             (self.covered.start, first) = (start, start);
             self.unread.clear();
             self.rows.values_mut().for_each(|row| row.messages = 0);
@@ -92,6 +105,18 @@ impl LatestCache {
             .extend(Some(first..bounds.next).filter(|range| !range.is_empty()));
         self.covered.end = bounds.next;
         columns
+    }
+
+    /// Covers older events, unless that would cost more than the `lookups` that it may save. Returns whether it did.
+    pub(super) fn extend(&mut self, lookups: u64, begin: SequenceNumber) -> bool {
+        let end = self.covered.start;
+        let added = (self.first_start.get() - end.get()).max(STEP_EVENTS);
+        let is_cheaper = 2 * added <= lookups * EVENTS_PER_LOOKUP;
+        if is_cheaper {
+            self.covered.start = SequenceNumber(end.get().saturating_sub(added)).max(begin);
+            self.unread.push(self.covered.start..end);
+        }
+        is_cheaper
     }
 
     /// Reads the newest of the unread events. Returns `false` if there were none.
@@ -126,7 +151,9 @@ impl LatestCache {
                 Some(row) => row,
                 None => self.rows.entry(key.into()).or_default(),
             };
-            row.add(&self.columns, *sequence, *at, record);
+            if *sequence >= self.first_start || row.messages < self.depth {
+                row.add(&self.columns, *sequence, *at, record);
+            }
         }
         Ok(true)
     }

@@ -149,6 +149,19 @@ impl DeviceCoverage<'_> {
 
     /// Records a message that has the rule's fields.
     pub(super) fn record_verdict(&mut self, rule: usize, verdict: Verdict, at: Timestamp) {
+        let Standing {
+            status,
+            gap,
+            findings,
+            ..
+        } = &self.standings[rule];
+        if *status == Status::HasField
+            && *gap == 0
+            && findings.is_empty()
+            && verdict.fault.is_none()
+        {
+            return;
+        }
         self.change(rule, |standing| {
             standing.status = Status::HasField;
             // A long failure must not hide the next one.

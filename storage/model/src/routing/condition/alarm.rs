@@ -127,6 +127,11 @@ impl AlarmCondition {
         tokens(left) == tokens(right)
     }
 
+    /// Returns whether a value of the wrong type can only make the condition undefined.
+    pub(crate) fn is_threshold(&self) -> bool {
+        matches!(self.branches.as_slice(), [only] if only.is_threshold)
+    }
+
     /// Returns the bit set of all branches.
     pub(crate) fn all_branches(&self) -> u64 {
         u64::MAX >> (u64::BITS as usize - self.branches.len())

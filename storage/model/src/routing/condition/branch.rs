@@ -4,6 +4,7 @@ use serde_json::Value as Json;
 
 use super::expression::{Expression, Operator};
 use super::inputs::Input;
+use super::types::is_threshold;
 use super::value::Value;
 use super::{Condition, Subject, Truth};
 use crate::level::Level;
@@ -19,6 +20,7 @@ const MAX_BRANCHES: usize = u64::BITS as usize;
 #[derive(Debug, Clone)]
 pub(super) struct Branch {
     condition: Condition,
+    pub(super) is_threshold: bool,
     /// The values that it expects in the body, and whether null counts as a value.
     fields: Vec<(Input, bool)>,
     /// If it needs nothing of a message, the fields of the whole condition. A message without any does not contradict it.
@@ -56,6 +58,7 @@ impl Branch {
         if !needs_nothing || !selectors.is_empty() || related.iter().all(|it| it.is_optional) {
             related.clear();
         }
+        let is_threshold = is_threshold(&expression);
         let mut tested = Vec::new();
         if level >= Level::V0_6 {
             exclude_nulls(&mut expression, &mut tested);
@@ -66,6 +69,7 @@ impl Branch {
         });
         Self {
             condition: part(expression),
+            is_threshold,
             fields: fields.collect(),
             related,
             selectors: selectors.into_iter().map(part).collect(),
@@ -80,6 +84,7 @@ impl Branch {
                 .is_some_and(|value| *may_be_null || !value.is_null())
         };
         match self.condition.evaluate(subject, twin) {
+            truth if self.is_threshold => truth,
             Truth::False if !(self.fields.iter().all(has_field) && self.selects(subject)) => {
                 Truth::Undefined
             }

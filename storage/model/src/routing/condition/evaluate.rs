@@ -97,11 +97,23 @@ fn as_number<'a>(subject: &impl Subject, value: Value<'a>) -> Value<'a> {
 pub(super) fn follow<'j>(root: &'j Json, path: &[Step], ignore_case: bool) -> Option<&'j Json> {
     path.iter().try_fold(root, |value, step| match step {
         Step::Index(index) => value.get(index),
-        Step::Field(name) => value.get(name).or_else(|| {
+        Step::Field(name) => member(value, name).or_else(|| {
             let mut fields = value.as_object().filter(|_| ignore_case)?.iter();
             fields.find_map(|(key, value)| key.eq_ignore_ascii_case(name).then_some(value))
         }),
     })
+}
+
+fn member<'j>(value: &'j Json, name: &str) -> Option<&'j Json> {
+    /// Up to this size a scan is faster than a search, because most keys differ in length.
+    const MAX_SCANNED: usize = 8;
+    let members = value.as_object()?;
+    if members.len() > MAX_SCANNED {
+        return members.get(name);
+    }
+    members
+        .iter()
+        .find_map(|(key, value)| (key == name).then_some(value))
 }
 
 impl Operator {

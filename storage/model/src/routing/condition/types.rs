@@ -34,6 +34,16 @@ impl Expectation {
     }
 }
 
+/// Returns whether an expression only orders a field and a number. If it is true or false, it has all its values, with the
+/// right types.
+pub(super) fn is_threshold(expression: &Expression) -> bool {
+    let Expression::Chain(first, links) = expression else {
+        return false;
+    };
+    matches!((&**first, links.as_slice()), (Expression::Body(_) | Expression::Field(_), [(operator, limit)])
+            if operator.orders() && type_of(limit) == Type::Number)
+}
+
 fn collect(expression: &Expression, expected: Type, all: &mut Vec<Expectation>) {
     match expression {
         Expression::Body(_) | Expression::Field(_) | Expression::Twin(_) => {

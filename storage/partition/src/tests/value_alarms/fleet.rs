@@ -78,3 +78,34 @@ fn the_table_has_the_newest_value_of_each_device_however_many_events_follow_it()
     });
     assert_eq!(humidity, "a=50");
 }
+
+#[test]
+fn a_large_table_finds_quiet_devices_and_follows_the_registry() {
+    let names = Vec::from_iter((0..1000).map(|number| format!("d{number}")));
+    let mut leader = Leader::at(
+        Level::V0_6,
+        &Vec::from_iter(names.iter().map(String::as_str)),
+    );
+    names[..100].iter().for_each(|name| leader.send(name, 1));
+    let record = leader
+        .replica
+        .reader()
+        .identity(&id("d0"))
+        .unwrap()
+        .unwrap();
+    for _ in 0..55 {
+        leader
+            .replica
+            .append(&vec![one_shot(&record, r#"{"t":2}"#); 1000]);
+    }
+    let table = &mut FleetTable::default();
+    let count = |table: &mut FleetTable, leader: &Leader| {
+        rows(table, leader, |it| it.range.limit = 1000)
+            .matches("=1")
+            .count()
+    };
+    assert_eq!(count(table, &leader), 99);
+    leader.replica.create("new");
+    leader.send("new", 1);
+    assert_eq!(count(table, &leader), 100);
+}
