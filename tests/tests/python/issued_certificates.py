@@ -193,6 +193,34 @@ class Story:
         owner.check_connects()
         self.member("owned").obtain(Device.register)
 
+    def test_least_privilege_keeps_an_enrollment_key_from_taking_over_a_login(self):
+        member, without_login = self.member("backend"), self.member("no-login")
+        for one in (member, without_login):
+            one.obtain(Device.est)
+        self.roost("device", "set-profile", "backend", "backend")
+        device = member.obtain(Device.est)
+        self.roost("hub", "set", "access.least_privilege=true")
+        for code, protocol in [(409000, member.register), (403, member.est)]:
+            assert "least_privilege" in refused(code, protocol, csr("backend")).text
+            equal(protocol(csr("backend", device.key))[0], device.certificate)
+        equal(len(self.issued("backend")), 2)
+        device.obtain(Device.renew).obtain(Device.est).check_connects()
+        without_login.obtain(Device.est).check_connects()
+        self.roost("hub", "set", "access.least_privilege=false")
+
+    def test_only_another_credential_revokes_the_certificates_of_a_deleted_device(self):
+        def register_again(member):
+            self.hub.call("DELETE", "/devices/reused", If_Match="*")
+            member.obtain(Device.est).check_connects()
+
+        old = self.member("reused").obtain(Device.register)
+        register_again(self.member("reused"))
+        old.check_connects()
+        register_again(self.device("reused", password=self.enroll("/enrollments/reused")))
+        refused(5, old.connect)
+        refused(401, old.est, csr("reused"))
+        equal([row["revoked"] for row in self.issued("reused")], [False, True, True])
+
     def test_only_an_active_ca_signs(self):
         def activate(root, key, fails=True, **options):
             chain = [certify(root, "external", key, **options), root[0]]
