@@ -97,5 +97,6 @@ SECTIONS = [
     Section("limits", "rate limits", 1.5, script("limits.py"), "--quick"),
     Section("plain", "plain MQTT", 5, script("plain.py"), "--quick"),
     Section("provisioning", "provisioning and IoT Edge", 2.5, script("provisioning.py"), "--quick"),
+    Section("certificates", "issued certificates", 2, script("certificates.py"), "--count 20"),
     Section("dashboard", "the dashboard", 3, DASHBOARD, "1000 1"),
 ]
