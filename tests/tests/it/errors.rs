@@ -94,8 +94,8 @@ fn coverage(code: ErrorCode) -> Coverage {
         ErrorCode::GenericUnsupportedMediaType => TestedIn("it/registry/transfer.rs"),
         ErrorCode::ThrottlingException => TestedIn("it/hubs/streams.rs"),
         ErrorCode::DeviceThrottlingLimitExceeded => TestedIn("it/monitor/throttling.rs"),
+        ErrorCode::ThrottleBacklogLimitExceeded => TestedIn("python/issued_certificates.py"),
         ErrorCode::GenericTooManyRequests
-        | ErrorCode::ThrottleBacklogLimitExceeded
         | ErrorCode::ThrottlingBacklogTimeout
         | ErrorCode::ReceiveLinkOpensThrottled => {
             Never("429001 and 429005 stand for every rate limit")
