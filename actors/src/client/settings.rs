@@ -5,8 +5,8 @@ use std::marker::PhantomData;
 use futures::future::BoxFuture;
 use roost_model::document::{
     AccessSettings, AlarmSettings, BackupSettings, DiskSettings, FileStoreSettings,
-    HistorySettings, JobSettings, MqttLimits, MqttSettings, SettingsSection, ThrottleSettings,
-    TunnelSettings,
+    HistorySettings, JobSettings, KafkaSettings, MqttLimits, MqttSettings, SettingsSection,
+    ThrottleSettings, TunnelSettings,
 };
 use roost_model::{ETag, ErrorCode, InvalidConfiguration, Precondition};
 use serde::Serialize;
@@ -29,6 +29,7 @@ const SECTIONS: &[&dyn Section] = &[
     &SectionOf::<AlarmSettings>(PhantomData),
     &SectionOf::<BackupSettings>(PhantomData),
     &SectionOf::<DiskSettings>(PhantomData),
+    &SectionOf::<KafkaSettings>(PhantomData),
 ];
 
 /// A type-erased [`SettingsSection`].

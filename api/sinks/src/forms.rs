@@ -5,13 +5,9 @@ use std::borrow::Cow;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use roost_model::routing::{RoutedMessage, Subject as _, replace_lone_surrogates};
-use roost_model::{HubName, SystemProperty};
 use serde::de::IgnoredAny;
 use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
-
-/// The header or property that contains the [`global_id`].
-pub(crate) const EVENT_ID: &str = "roost-event-id";
 
 /// A line of a JSON file, as IoT Hub writes it.
 #[derive(Serialize)]
@@ -106,48 +102,4 @@ pub(crate) fn authentication(
         ),
     ];
     (names.into_iter()).filter_map(|(name, key)| Some((name, message.system_property(key)?)))
-}
-
-/// Returns the event's globally unique id, `{hub}/{partition}-{sequence}`.
-pub(crate) fn global_id(hub: &HubName, message: &RoutedMessage) -> String {
-    format!("{hub}/{}-{}", message.partition, message.sequence)
-}
-
-/// Returns the system and application properties, named as in the event stream. Omits application properties that could
-/// spoof a system property.
-pub(crate) fn headers<'m>(
-    hub: &HubName,
-    message: &'m RoutedMessage,
-) -> Vec<(&'m str, Cow<'m, str>)> {
-    let mut entries = vec![
-        (EVENT_ID, global_id(hub, message).into()),
-        ("iothub-message-source", message.kind().name().into()),
-        ("iothub-enqueuedtime", message.enqueued_at.to_iso().into()),
-        (
-            "iothub-connection-device-id",
-            message.sender.device.as_str().into(),
-        ),
-    ];
-    let module = message.sender.module.as_ref();
-    entries.extend(module.map(|module| ("iothub-connection-module-id", module.as_str().into())));
-    let system = message.event.system.iter();
-    entries.extend(
-        system.map(|(name, value): &(SystemProperty, _)| (name.name(), value.as_str().into())),
-    );
-    let system_count = entries.len();
-    for (name, value) in message.properties() {
-        let is_taken = entries[..system_count]
-            .iter()
-            .any(|(taken, _)| taken.eq_ignore_ascii_case(name));
-        if !is_taken && !has_prefix(name, "iothub-connection-") {
-            entries.push((name, value.into()));
-        }
-    }
-    entries
-}
-
-/// Returns `true` if `name` starts with `prefix`, ignoring ASCII case.
-pub(crate) fn has_prefix(name: &str, prefix: &str) -> bool {
-    name.get(..prefix.len())
-        .is_some_and(|start| start.eq_ignore_ascii_case(prefix))
 }

@@ -9,6 +9,7 @@ use std::borrow::Cow;
 use bytes::BytesMut;
 use futures::future::BoxFuture;
 use roost_actors::sink::{Destination, Report, Step};
+use roost_model::headers::global_id;
 use roost_model::routing::{Encoding, Endpoint, FailureKind, RoutedMessage, Secret};
 use roost_model::{HubName, Timestamp};
 use roost_mqtt::client::{
@@ -19,7 +20,7 @@ use tokio::io::AsyncWriteExt as _;
 use crate::cause::Cause;
 use crate::dial::{Dialer, Server};
 use crate::failure::{Deadline, SinkError, transient};
-use crate::forms::{JsonRecord, global_id, write_json};
+use crate::forms::{JsonRecord, write_json};
 use crate::invalid::{InvalidSetting, first_url, invalid, parameter};
 use crate::metered::{Meter, Metered};
 use crate::protocol_sink::{ProtocolSink, Verdict};

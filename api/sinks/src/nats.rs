@@ -9,13 +9,13 @@ use std::fmt::Write as _;
 
 use futures::future::BoxFuture;
 use roost_actors::sink::{Destination, Report, Step};
+use roost_model::headers::{global_id, has_prefix, headers};
 use roost_model::routing::{Endpoint, FailureKind, RoutedMessage};
 use roost_model::{HubName, Timestamp};
 
 use crate::batching::{first_of_each_sender, place_verdicts};
 use crate::dial::{Dialer, Server};
 use crate::failure::{Deadline, SinkError};
-use crate::forms::{global_id, has_prefix, headers};
 use crate::invalid::{InvalidSetting, invalid, urls};
 use crate::protocol_sink::{ProtocolSink, Verdict};
 use crate::template::Template;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use roost_model::document::{
     AccessSettings, AlarmSettings, BackupSettings, DiskSettings, FileStoreSettings,
-    HistorySettings, JobSettings, MqttLimits, MqttSettings, SettingsSection, ThrottleSettings,
-    TunnelSettings,
+    HistorySettings, JobSettings, KafkaSettings, MqttLimits, MqttSettings, SettingsSection,
+    ThrottleSettings, TunnelSettings,
 };
 use roost_model::{HubConfiguration, HubName};
 use serde_json::{Value, json};
@@ -45,6 +45,7 @@ pub fn section_defaults() -> Settings {
         AlarmSettings::NAME: AlarmSettings::default(),
         BackupSettings::NAME: BackupSettings::default(),
         DiskSettings::NAME: DiskSettings::default(),
+        KafkaSettings::NAME: KafkaSettings::default(),
     }));
     defaults.extend(each(&json!({MqttLimits::NAME: MqttLimits::default()})));
     defaults

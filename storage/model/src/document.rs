@@ -19,6 +19,7 @@ mod former_partitions;
 mod history;
 mod issuance;
 mod jobs;
+mod kafka;
 mod lineage;
 mod mqtt;
 mod mqtt_limits;
@@ -59,6 +60,8 @@ pub use self::history::HistorySettings;
 #[doc(hidden)]
 pub use self::issuance::Issuance;
 pub use self::jobs::JobSettings;
+#[doc(hidden)]
+pub use self::kafka::KafkaSettings;
 pub use self::mqtt::MqttSettings;
 pub use self::mqtt_limits::MqttLimits;
 pub use self::original_name::OriginalName;
@@ -151,6 +154,10 @@ impl DocumentKind {
                 Some(2..),
             ) => Level::V0_5,
             (Self::EnrollmentGroup, Some(2..)) => Level::V0_6,
+            (Self::Ceilings, _) => match stored.read::<Ceilings>() {
+                Ok(ceilings) if ceilings.unknown_at(Level::V0_5).is_some() => Level::V0_6,
+                _ => self.level(),
+            },
             _ => self.level(),
         }
     }
@@ -248,4 +255,5 @@ kinds! {
     BackupOrigin "origin of the backup" as opaque, since Level::V0_6;
     Issuance "the issuing CA", since Level::V0_6;
     AlarmMutes "mutes of alarms" as opaque, since Level::V0_6;
+    KafkaSettings "settings of Kafka", since Level::V0_6;
 }

@@ -6,7 +6,7 @@ use bincode::{Decode, Encode};
 
 use crate::etag::ETag;
 use crate::id::DeviceId;
-use crate::{ConnectionEpoch, IdentityRecord};
+use crate::{ConnectionEpoch, IdentityRecord, Level};
 
 /// The first byte of a group's key in [`Keyspace::SharedSubscription`].
 pub const SHARED_GROUP_TAG: u8 = b'g';
@@ -97,6 +97,12 @@ pub enum Keyspace {
     /// The certificates that the hub has issued to each device. They outlive their device. Written only from level 9.
     #[doc(hidden)]
     Certificate,
+    /// The members of each Kafka consumer group, by group id. Written only from level 9.
+    #[doc(hidden)]
+    KafkaMembers,
+    /// The committed offsets of each Kafka consumer group, by group id. Written only from level 9.
+    #[doc(hidden)]
+    KafkaCommits,
 }
 
 /// The name of an entry within its partition. Entries are ordered by keyspace and bytes.
@@ -188,7 +194,7 @@ impl Key {
     /// A restore with more partitions moves entries by this name, so it must agree with the code that writes them.
     pub fn partition_name(&self) -> Option<String> {
         let text = String::from_utf8_lossy(&self.bytes);
-        // No id contains either separator.
+        // Only a Kafka group's id can contain either separator.
         let mut parts = text.split(['\0', '/']);
         let name = match self.keyspace {
             Keyspace::Partition
@@ -217,6 +223,7 @@ impl Key {
             | Keyspace::RetainedUsage
             | Keyspace::SessionProgress => parts.next()?,
             Keyspace::Child | Keyspace::GroupRegistration => parts.next_back()?,
+            Keyspace::KafkaCommits | Keyspace::KafkaMembers => &*text,
             Keyspace::Audit => "audit",
             Keyspace::SharedSubscription => match self.bytes[..] {
                 [SHARED_GROUP_TAG, digest, ..] => return Some(format!("{digest:x}")),
@@ -251,6 +258,19 @@ impl Transaction {
     pub fn delete(mut self, key: Key) -> Self {
         self.writes.push((key, None));
         self
+    }
+
+    /// Returns the lowest cluster level at which the transaction may be sent or proposed. For keyspaces other than
+    /// Kafka's, the writer checks the level.
+    #[doc(hidden)]
+    pub fn level(&self) -> Level {
+        let conditions = self.conditions.iter().map(|(key, _)| key);
+        let mut keys = conditions.chain(self.writes.iter().map(|(key, _)| key));
+        if keys.any(|key| key.keyspace >= Keyspace::KafkaMembers) {
+            Level::V0_6
+        } else {
+            Level::DOCUMENTS
+        }
     }
 
     /// Returns the total size of the keys and values, in bytes.

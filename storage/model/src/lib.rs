@@ -22,6 +22,7 @@
 //! | [`sas`], [`connection_string`] | shared access signatures and the strings that carry keys |
 //! | [`query`] | the query language over twins |
 //! | [`routing`] | routes, endpoints and the language of their conditions |
+//! | `headers`, `kafka` | an event's properties as message headers; ids and commits of Kafka consumer groups |
 //! | [`alarm`] | alarms, and the evaluation of messages by rules on values |
 //! | [`device_stream`] | ids, paths and summaries of device streams |
 //! | [`plain`] | logins, publishes and retained messages of plain MQTT devices |
@@ -61,12 +62,16 @@ pub mod exact;
 pub mod feed;
 pub mod file;
 pub mod grant;
+#[doc(hidden)]
+pub mod headers;
 pub mod history;
 pub mod id;
 pub mod identity;
 #[doc(hidden)]
 pub mod issued;
 pub mod job;
+#[doc(hidden)]
+pub mod kafka;
 pub mod key;
 pub mod kv;
 pub mod level;

@@ -3,9 +3,12 @@
 //! The matches are exhaustive, so a new keyspace or kind of document does not compile until it declares its bounds.
 
 use crate::document::DocumentKind;
+use crate::kafka::MAX_COMMIT_METADATA_BYTES;
 use crate::kv::Keyspace;
 pub use crate::kv::SHARED_GROUP_TAG;
-use crate::limits::{MAX_CHAIN_BYTES, MAX_CONFIGURABLE_MESSAGE_BYTES, MAX_DOCUMENT_BYTES};
+use crate::limits::{
+    MAX_CHAIN_BYTES, MAX_CONFIGURABLE_MESSAGE_BYTES, MAX_DOCUMENT_BYTES, MAX_PARTITIONS,
+};
 use crate::throttle::OperationClass::{self, Connect, Job, Registry, Telemetry};
 
 /// The factor of [`Quota::ScaledByIdentities`].
@@ -16,6 +19,10 @@ const SMALL_ROW: usize = 64 << 10;
 const LARGE_ROW: usize = 2 * MAX_CONFIGURABLE_MESSAGE_BYTES;
 /// The size limit for rows that may fill a log entry.
 const LOG_ENTRY: usize = 10 << 20;
+/// The size limit for the members of a Kafka group, with their subscriptions and assignments.
+const KAFKA_MEMBERS_ROW: usize = 1 << 20;
+/// The size limit for the commits of a Kafka group.
+const KAFKA_COMMITS_ROW: usize = SMALL_ROW + MAX_PARTITIONS as usize * MAX_COMMIT_METADATA_BYTES;
 
 /// The bounds of one kind of row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -106,6 +113,8 @@ impl Keyspace {
             Self::Audit => (LOG_ENTRY, None, Quota::Fixed),
             Self::Intermediates => (2 * MAX_CHAIN_BYTES, Some(Connect), identities),
             Self::Certificate => (SMALL_ROW, Some(Connect), Quota::ScaledByIdentities),
+            Self::KafkaMembers => (KAFKA_MEMBERS_ROW, None, Quota::IndexOf(Self::KafkaCommits)),
+            Self::KafkaCommits => (KAFKA_COMMITS_ROW, None, Quota::Setting("kafka.max_groups")),
             Self::PublishRules => (LARGE_ROW, None, Quota::Documents),
             Self::LinkCredentials => (SMALL_ROW, None, identities),
             Self::CloseCauses => (SMALL_ROW, Some(Connect), Quota::IndexOf(Self::History)),
@@ -138,6 +147,7 @@ impl DocumentKind {
             | Self::HistorySettings
             | Self::HubLineage
             | Self::JobSettings
+            | Self::KafkaSettings
             | Self::KnownUsers
             | Self::MqttLimits
             | Self::MqttSettings

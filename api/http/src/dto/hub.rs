@@ -3,7 +3,8 @@
 use roost_model::Limits;
 use roost_model::document::{
     AccessSettings, AlarmSettings, BackupSettings, DiskSettings, FileStoreSettings,
-    HistorySettings, JobSettings, MqttLimits, MqttSettings, ThrottleSettings, TunnelSettings,
+    HistorySettings, JobSettings, KafkaSettings, MqttLimits, MqttSettings, ThrottleSettings,
+    TunnelSettings,
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -49,6 +50,8 @@ pub(crate) struct HubSchema {
     backup: (),
     #[schema(schema_with = section::<DiskSettings>, required = false)]
     disks: (),
+    #[schema(schema_with = section::<KafkaSettings>, required = false)]
+    kafka: (),
 }
 
 /// The two documents of the section `mqtt`.

@@ -4,10 +4,11 @@ use fe2o3_amqp::types::messaging::{
     ApplicationProperties, Data, Header, Message, MessageAnnotations, Properties,
 };
 use fe2o3_amqp::types::primitives::Timestamp;
+use roost_model::headers::{global_id, headers};
 use roost_model::routing::{EndpointType, RoutedMessage};
 use roost_model::{HubName, SystemProperty};
 
-use crate::forms::{authentication, global_id, headers};
+use crate::forms::authentication;
 
 /// Maximum size of a property. Source: Azure documentation, "Service Bus quotas". Checked here, because a rejection by
 /// Service Bus looks like a transient error.

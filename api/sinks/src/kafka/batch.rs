@@ -1,12 +1,12 @@
 //! Record batches in Kafka's format 2, and the partition of a key.
 
 use bytes::BufMut as _;
+use roost_model::headers::headers;
 use roost_model::routing::RoutedMessage;
 use roost_model::{HubName, SequenceNumber, Timestamp};
 
 use super::protocol::ProducerId;
 use super::wire::{put_sized, put_var_bytes, put_varint};
-use crate::forms::headers;
 
 /// The size of a batch without records.
 pub(super) const HEADER_BYTES: usize = 61;

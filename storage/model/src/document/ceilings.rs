@@ -8,7 +8,8 @@ use serde_json::{Map, Value};
 
 use super::{
     AlarmSettings, BackupSettings, Document, DocumentKind, FileStoreSettings, HistorySettings,
-    InvalidDocument, JobSettings, MqttSettings, SettingsSection, ThrottleSettings, TunnelSettings,
+    InvalidDocument, JobSettings, KafkaSettings, MqttSettings, SettingsSection, ThrottleSettings,
+    TunnelSettings,
 };
 use crate::byte_size::ByteSize;
 use crate::configuration::{HubConfiguration, InvalidConfiguration};
@@ -50,6 +51,8 @@ const COUNT_SETTINGS_SINCE_V0_4: [&str; 8] = [
     "jobs.max_downloads",
     "mqtt.max_subscription_bytes",
 ];
+/// Settings that can have a ceiling from level 9.
+const COUNT_SETTINGS_SINCE_V0_6: [&str; 2] = ["kafka.max_group_members", "kafka.max_groups"];
 /// Settings that are bounded by the ceiling of another setting.
 const SHARED_CEILINGS: [(&str, &str); 2] = [
     ("mqtt.max_message_bytes", "limits.max_message_bytes"),
@@ -89,6 +92,13 @@ impl Ceilings {
         let known = values(&sample);
         let mut changed = self.clone();
         let rates = section_values(&ThrottleSettings::default());
+        let others = [
+            &SIZE_SETTINGS[1..],
+            &COUNT_SETTINGS[..],
+            &COUNT_SETTINGS_SINCE_V0_4[..],
+            &COUNT_SETTINGS_SINCE_V0_6[..],
+        ]
+        .concat();
         for (setting, value) in changes {
             let is_rate = rates.contains_key(setting);
             let name = setting.as_str();
@@ -98,19 +108,8 @@ impl Ceilings {
                     format!("shares the ceiling of {other}: set that ceiling instead"),
                 ));
             }
-            if !known.contains_key(setting)
-                && !is_rate
-                && !SIZE_SETTINGS.contains(&name)
-                && !COUNT_SETTINGS.contains(&name)
-                && !COUNT_SETTINGS_SINCE_V0_4.contains(&name)
-            {
-                let others = [
-                    &SIZE_SETTINGS[1..],
-                    &COUNT_SETTINGS[..],
-                    &COUNT_SETTINGS_SINCE_V0_4[..],
-                ]
-                .concat()
-                .join(", ");
+            if !known.contains_key(setting) && !is_rate && !others.contains(&name) {
+                let others = others.join(", ");
                 let problem = format!(
                     "has no ceiling: expected retention.age, retention.partition_size, one of limits.* or throttle.*, or {others}"
                 );
@@ -131,6 +130,7 @@ impl Ceilings {
         changed.lower(FileStoreSettings::default())?;
         changed.lower(HistorySettings::default())?;
         changed.lower(JobSettings::default())?;
+        changed.lower(KafkaSettings::default())?;
         changed.lower(AlarmSettings::default())?;
         changed.lower(BackupSettings::default())?;
         changed.lower(MqttSettings::default())?;
@@ -141,10 +141,15 @@ impl Ceilings {
 
     /// Returns a setting whose ceiling the nodes of a cluster at `level` may not support.
     pub fn unknown_at(&self, level: Level) -> Option<&'static str> {
-        let mut settings = COUNT_SETTINGS_SINCE_V0_4
+        let since_v0_4 = COUNT_SETTINGS_SINCE_V0_4
             .into_iter()
-            .chain([HISTORY_BYTES, LOG_SIZE]);
-        settings.find(|setting| level < Level::V0_4 && self.0.contains_key(*setting))
+            .chain([HISTORY_BYTES, LOG_SIZE])
+            .filter(|_| level < Level::V0_4);
+        COUNT_SETTINGS_SINCE_V0_6
+            .into_iter()
+            .filter(|_| level < Level::V0_6)
+            .chain(since_v0_4)
+            .find(|setting| self.0.contains_key(*setting))
     }
 
     /// Returns the ceiling of a setting, such as `throttle.max_connections`.

@@ -171,14 +171,20 @@ impl Record {
         self.raw.get(HEADER_LEN..self.key_end).unwrap_or_default()
     }
 
+    /// Returns the sender's device id and module id, validated only as UTF-8.
+    pub(crate) fn sender_ids(&self) -> Result<(&str, Option<&str>), RecordError> {
+        let key =
+            std::str::from_utf8(self.identity_key()).map_err(|_| RecordError::InvalidIdentity)?;
+        Ok(match key.split_once(char::from(KEY_SEPARATOR)) {
+            None => (key, None),
+            Some((device, module)) => (device, Some(module)),
+        })
+    }
+
     /// Returns the sender. Fails with [`RecordError::InvalidIdentity`].
     pub fn identity(&self) -> Result<Identity, RecordError> {
         let invalid = RecordError::InvalidIdentity;
-        let key = std::str::from_utf8(self.identity_key()).map_err(|_| invalid)?;
-        let (device, module) = match key.split_once(char::from(KEY_SEPARATOR)) {
-            None => (key, None),
-            Some((device, module)) => (device, Some(module)),
-        };
+        let (device, module) = self.sender_ids()?;
         let device = DeviceId::parse(device).map_err(|_| invalid)?;
         let module = module
             .map(ModuleId::parse)
@@ -262,33 +268,40 @@ impl Record {
 
     /// Returns the event's content. The body shares the record's buffer.
     pub fn event(&self) -> Result<Event, RecordError> {
+        let mut event = Event::default();
+        let body = self.visit_properties(|property| match property {
+            raw::Property::System(name, value) => event.system.push((name, value.to_owned())),
+            raw::Property::Application(name, value) => {
+                let value = value.map(str::to_owned);
+                event.properties.push((name.to_owned(), value));
+            }
+        })?;
+        event.body = self.raw.slice(self.raw.len() - body.len()..);
+        Ok(event)
+    }
+
+    /// Passes the system properties and then the application properties to `visit`, and returns the body.
+    pub(crate) fn visit_properties<'a>(
+        &'a self,
+        mut visit: impl FnMut(raw::Property<'a>),
+    ) -> Result<&'a [u8], RecordError> {
         let mut rest = self.raw.get(self.key_end..).ok_or(RecordError::Truncated)?;
-        let count = take_count(&mut rest)?;
-        let mut system = Vec::with_capacity(count);
-        for _ in 0..count {
+        for _ in 0..take_count(&mut rest)? {
             let [code] = read_array(&mut rest)?;
-            let property =
-                SystemProperty::from_code(code).ok_or(RecordError::UnknownProperty(code))?;
+            let name = SystemProperty::from_code(code).ok_or(RecordError::UnknownProperty(code))?;
             let length = take_varint(&mut rest)?;
-            system.push((property, take_text(&mut rest, length)?));
+            visit(raw::Property::System(name, take_text(&mut rest, length)?));
         }
-        let count = take_count(&mut rest)?;
-        let mut properties = Vec::with_capacity(count);
-        for _ in 0..count {
+        for _ in 0..take_count(&mut rest)? {
             let length = take_varint(&mut rest)?;
             let name = take_text(&mut rest, length)?;
             let value = match take_varint(&mut rest)? {
                 0 => None,
                 length_plus_one => Some(take_text(&mut rest, length_plus_one - 1)?),
             };
-            properties.push((name, value));
+            visit(raw::Property::Application(name, value));
         }
-        let body = self.raw.slice(self.raw.len() - rest.len()..);
-        Ok(Event {
-            system,
-            properties,
-            body,
-        })
+        Ok(rest)
     }
 }
 
@@ -325,14 +338,13 @@ fn take_count(rest: &mut &[u8]) -> Result<usize, RecordError> {
     }
 }
 
-fn take_text(rest: &mut &[u8], length: u64) -> Result<String, RecordError> {
+fn take_text<'a>(rest: &mut &'a [u8], length: u64) -> Result<&'a str, RecordError> {
     let length = usize::try_from(length).map_err(|_| RecordError::InvalidLength)?;
     let (head, tail) = rest
         .split_at_checked(length)
         .ok_or(RecordError::Truncated)?;
     *rest = tail;
-    let text = std::str::from_utf8(head).map_err(|_| RecordError::InvalidText)?;
-    Ok(text.to_owned())
+    std::str::from_utf8(head).map_err(|_| RecordError::InvalidText)
 }
 
 impl std::fmt::Debug for Record {

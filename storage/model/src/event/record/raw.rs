@@ -3,6 +3,12 @@
 use super::{HEADER_LEN, PREFIX_LEN, read_array, take_varint};
 use crate::event::{EventKind, SystemProperty};
 
+/// A property's name and value, borrowed from a record.
+pub(crate) enum Property<'a> {
+    System(SystemProperty, &'a str),
+    Application(&'a str, Option<&'a str>),
+}
+
 /// Returns the kind of a record.
 pub(crate) fn kind(record: &[u8]) -> Option<EventKind> {
     EventKind::from_code(*record.get(PREFIX_LEN + 1)?)
