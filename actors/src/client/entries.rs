@@ -3,10 +3,14 @@
 
 mod quota;
 
+use std::ops::Range;
+
 use roost_model::kv::{Entry, Key, Keyspace, Transaction};
-use roost_model::{DeviceId, ETag, ErrorCode, Level, PartitionId, partition_of};
+use roost_model::{DeviceId, ETag, ErrorCode, Level, PartitionId, SequenceNumber, partition_of};
+use roost_partition::Gaps;
 
 use super::HubClient;
+use super::plain::decode;
 use crate::wire::entries::{
     CountEntries, EntryWrite, ListEntries, ReadEntries, ReadEntryPage, WriteEntries,
 };
@@ -104,6 +108,21 @@ impl HubClient {
         }
     }
 
+    /// Returns whether a restore, rescue or forced failover has skipped all event numbers in `range`. Numbers that were
+    /// skipped below level 9 are not known.
+    #[doc(hidden)]
+    pub async fn is_gap(
+        &self,
+        partition: PartitionId,
+        range: Range<SequenceNumber>,
+    ) -> Result<bool, HubError> {
+        let mut entries = self.read_entries(partition, vec![Gaps::key()]).await?;
+        match entries.pop().flatten() {
+            Some(entry) => Ok(decode::<Gaps>(&entry)?.contains(&range)),
+            None => Ok(false),
+        }
+    }
+
     /// Runs a transaction, and returns the entity tag of the entries that it wrote.
     ///
     /// # Errors
@@ -114,7 +133,10 @@ impl HubClient {
         partition: PartitionId,
         transaction: Transaction,
     ) -> Result<ETag, HubError> {
-        self.context.require_documents("supports this operation")?;
+        if self.level() < transaction.level() {
+            let reason = "the hub supports this operation once all nodes are upgraded: run `roost cluster upgrade`";
+            return Err(HubError::new(ErrorCode::GenericConflict, reason));
+        }
         let _quota_guard = self.check_bounds(&transaction).await?;
         let written = self
             .write_entries(partition, EntryWrite::Commit(transaction))

@@ -239,7 +239,8 @@ impl HubClient {
     }
 }
 
-fn decode<T: Decode<()>>(entry: &Entry) -> Result<T, HubError> {
+/// Decodes an entry that the state machine has written.
+pub(super) fn decode<T: Decode<()>>(entry: &Entry) -> Result<T, HubError> {
     codec::decode(plain::VERSION, &entry.value)
         .map(|(_, value)| value)
         .map_err(unreadable)

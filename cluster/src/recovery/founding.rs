@@ -91,7 +91,15 @@ impl ClusterBuilder {
             let group = partition_group(hub, id);
             roost_partition::save_last_messages(&self.state, group, id, Level::NEWEST)?;
             roost_partition::schedule_wills(&self.state, group, now, Level::NEWEST)?;
-            let position = roost_partition::fork(&self.state, group, id, members.clone(), now)?;
+            let position = roost_partition::fork_at_level(
+                &self.state,
+                group,
+                id,
+                members.clone(),
+                now,
+                0,
+                Level::NEWEST,
+            )?;
             positions.push((group, position));
         }
         let parent = hubs.cluster;

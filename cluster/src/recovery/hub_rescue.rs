@@ -273,13 +273,14 @@ async fn fork(shared: &Shared, request: ForkReplica) -> Result<(), RecoveryError
         drop(partition);
         roost_partition::save_last_messages(&survivor.state, group, id, meta.level)?;
         roost_partition::schedule_wills(&survivor.state, group, now, meta.level)?;
-        let fork = roost_partition::fork_in_term(
+        let fork = roost_partition::fork_at_level(
             &survivor.state,
             group,
             id,
             voters_bytes(voters),
             now,
             term,
+            meta.level,
         )?;
         Ok::<_, RecoveryError>(fork)
     });

@@ -234,6 +234,7 @@ fn fork_all(
 ) -> Result<Vec<Position>, RecoveryError> {
     let state = &shared.storage.state;
     let now = shared.time.now();
+    let level = shared.meta_state().level;
     let mut forks = Vec::new();
     for (id, nodes) in (0..).map(PartitionId).zip(placement) {
         let group = partition_group(hub, id);
@@ -241,16 +242,12 @@ fn fork_all(
         partition
             .ok_or_else(|| RecoveryError::Inconsistent(id, "it is missing".to_owned()))?
             .finish_restore(state, group)?;
-        suspend_jobs(
-            state,
-            group,
-            &(backed_up_at..now),
-            shared.meta_state().level,
-        )?;
-        roost_partition::save_last_messages(state, group, id, shared.meta_state().level)?;
-        roost_partition::schedule_wills(state, group, now, shared.meta_state().level)?;
+        suspend_jobs(state, group, &(backed_up_at..now), level)?;
+        roost_partition::save_last_messages(state, group, id, level)?;
+        roost_partition::schedule_wills(state, group, now, level)?;
         let voters = first_voters(shared, nodes);
-        forks.push(roost_partition::fork(state, group, id, voters, now)?);
+        let fork = roost_partition::fork_at_level(state, group, id, voters, now, 0, level)?;
+        forks.push(fork);
         open_checked(state, hub, id)?;
     }
     state.flush()?;

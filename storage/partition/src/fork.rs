@@ -108,12 +108,28 @@ pub fn fork_in_term(
     at: Timestamp,
     min_term: u64,
 ) -> Result<Position, PartitionError> {
+    fork_at_level(store, group, id, members, at, min_term, Level::FIRST)
+}
+
+/// Like [`fork_in_term`], for a cluster of this level. From level 9 it records which event numbers it skips.
+///
+/// # Errors
+/// Same as [`fork`].
+pub fn fork_at_level(
+    store: &StateStore,
+    group: GroupId,
+    id: PartitionId,
+    members: Bytes,
+    at: Timestamp,
+    min_term: u64,
+    level: Level,
+) -> Result<Position, PartitionError> {
     let rows = Rows::current(store, group)?;
     let mut row = PartitionRow::read(&rows, id)?;
     Staging::read(&rows)?.discard(&rows, &row)?;
     let mut batch = Batch::default();
     let mut progress = ForkProgress::default();
-    while let Some(next) = ForkStep::new(&rows, &mut row, &mut batch, at).run(&progress)? {
+    while let Some(next) = ForkStep::new(&rows, &mut row, &mut batch, at, level).run(&progress)? {
         progress = next;
         store.write(std::mem::take(&mut batch))?;
     }

@@ -98,7 +98,7 @@ pub use export::Export;
 pub use fleet::FleetTable;
 pub use flusher::Flusher;
 #[doc(hidden)]
-pub use fork::{begin_following, raise as raise_counter};
+pub use fork::{begin_following, fork_at_level, raise as raise_counter};
 pub use fork::{
     begin_stream_at, first_event_at, fork, fork_in_term, fork_twin, save_last_messages,
     schedule_wills,
@@ -160,6 +160,8 @@ pub use site::FileWrite;
 pub use table::checkpoint::Checkpoint;
 #[doc(hidden)]
 pub use table::enable_zstd;
+#[doc(hidden)]
+pub use table::gaps::Gaps;
 pub use table::route_worker::StoredLane;
 #[doc(hidden)]
 pub use table::site::{ForkProgress, SiteMode};

@@ -87,7 +87,7 @@ macros::operations! {
     FileCommand [20] -> op::FileOutcome, it.level(), it.size_hint();
     JobCommand [22] -> op::JobOutcome, it.level(), it.size_hint();
 
-    CommitEntries [25, 0] -> ETag, Level::DOCUMENTS, it.0.size();
+    CommitEntries [25, 0] -> ETag, it.0.level(), it.0.size();
     RemoveRetained [25, 1] -> (), Level::DOCUMENTS, it.size_hint();
     SetRetainedLimits [25, 2] -> (), Level::DOCUMENTS;
 

@@ -96,6 +96,7 @@ impl Repartition {
         for (index, target) in targets.iter().enumerate() {
             let mut row = derived::partition_row(target, PartitionId(index as u16), &counters)?;
             derived::rebuild_entries(target, &sources)?;
+            derived::init_kafka_commits(target, &mut row, sources.len() as u16..self.count)?;
             jobs::count_configurations(target)?;
             files::commit(target, sources.get(index), &mut row)?;
             target.put(PARTITION, &partition_row::KEY_SUFFIX, &row.encode())?;

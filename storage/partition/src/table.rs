@@ -42,6 +42,7 @@ pub(crate) mod entry;
 pub(crate) mod event;
 pub(crate) mod feedback;
 pub(crate) mod file;
+pub(crate) mod gaps;
 pub(crate) mod identity;
 pub(crate) mod job;
 pub(crate) mod mark;

@@ -19,6 +19,7 @@ mod hubs;
 mod index_waiters;
 mod indexes;
 mod jobs;
+mod kafka;
 mod keys;
 mod lifecycle;
 mod merges;

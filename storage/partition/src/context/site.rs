@@ -50,7 +50,13 @@ impl Context<'_> {
         progress: &ForkProgress,
     ) -> Result<Option<ForkProgress>, PartitionError> {
         let rows = self.tx.stored();
-        let mut step = ForkStep::new(rows, &mut self.row, self.tx.batch_mut(), self.at);
+        let mut step = ForkStep::new(
+            rows,
+            &mut self.row,
+            self.tx.batch_mut(),
+            self.at,
+            self.level,
+        );
         let next = step.run(progress)?;
         for key in step.into_ended_sessions() {
             let ended = self.sessions.write().remove(&key);

@@ -4,16 +4,18 @@
 
 use roost_engine::{Batch, TableId};
 use roost_model::job::{Job, JobShare, ShareMode, TransferJob, TransferStatus};
+use roost_model::kv::{Key, Keyspace};
 use roost_model::plain::is_plain;
-use roost_model::{DetachReason, SequenceNumber, Timestamp};
+use roost_model::{DetachReason, Level, SequenceNumber, Timestamp};
 
 use super::{fork_twin, raise, raise_generation, stream};
 use crate::error::PartitionError;
+use crate::table::gaps::Gaps;
 use crate::table::job::{self, Kind};
 use crate::table::partition_row::PartitionRow;
 use crate::table::rows::{Row, Rows};
 use crate::table::site::{ForkProgress, ForkStage};
-use crate::table::{self, IDENTITY, INDEX, PARTITION, SESSION, TWIN};
+use crate::table::{self, IDENTITY, INDEX, PARTITION, SESSION, TWIN, entry};
 
 /// A step ends after this many rows, or once it has read and written this many bytes. All replicas must use the same
 /// values.
@@ -27,6 +29,7 @@ pub(crate) struct ForkStep<'a> {
     row: &'a mut PartitionRow,
     batch: &'a mut Batch,
     at: Timestamp,
+    level: Level,
     bytes: usize,
     ended_sessions: Vec<Vec<u8>>,
 }
@@ -37,12 +40,14 @@ impl<'a> ForkStep<'a> {
         row: &'a mut PartitionRow,
         batch: &'a mut Batch,
         at: Timestamp,
+        level: Level,
     ) -> Self {
         Self {
             rows,
             row,
             batch,
             at,
+            level,
             bytes: 0,
             ended_sessions: Vec::new(),
         }
@@ -84,6 +89,13 @@ impl<'a> ForkStep<'a> {
             ),
             ForkStage::Transfers => (
                 self.visit(job_rows(Kind::Transfer), Self::fail_transfer)?,
+                match kafka_rows(rows, &[]).next().transpose()? {
+                    Some(_) => ForkStage::KafkaGroups,
+                    None => ForkStage::Counters,
+                },
+            ),
+            ForkStage::KafkaGroups => (
+                self.visit(kafka_rows(rows, from), Self::restart_kafka_group)?,
                 ForkStage::Counters,
             ),
             ForkStage::Counters => return self.raise_counters().map(|()| None),
@@ -178,10 +190,44 @@ impl<'a> ForkStep<'a> {
         Ok(())
     }
 
+    /// Deletes the members of a Kafka group, and restarts the expiry of its commits.
+    fn restart_kafka_group(&mut self, suffix: &[u8], value: &[u8]) -> Result<(), PartitionError> {
+        if entry::parse_suffix(suffix)?.keyspace == Keyspace::KafkaMembers {
+            self.delete(PARTITION, suffix);
+            return Ok(());
+        }
+        let mut commits = entry::decode_commits(value)?;
+        commits.active_at = commits.active_at.max(self.at);
+        for commit in commits.partitions.values_mut() {
+            // The restore has added the commit's partition, which is empty and forks at the same time as this one.
+            if commit.committed_at.is_never() {
+                commit.offset = raise(SequenceNumber::FIRST.get(), self.at) as i64;
+                commit.committed_at = self.at;
+            }
+        }
+        let value = entry::encode(self.row.next_etag(), &commits.to_bytes());
+        self.put(PARTITION, suffix, &value);
+        Ok(())
+    }
+
+    /// Records that the numbers from the end of the stream to `next` are skipped.
+    fn record_gap(&mut self, next: SequenceNumber) -> Result<(), PartitionError> {
+        let suffix = entry::suffix(&Gaps::key());
+        let stored = self.rows.get(PARTITION, &suffix)?;
+        let stored = stored.map(|row| entry::decode_internal::<Gaps>(&row));
+        let mut gaps = stored.transpose()?.unwrap_or_default();
+        gaps.push(self.row.next..next);
+        self.put(PARTITION, &suffix, &entry::encode_internal(&gaps));
+        Ok(())
+    }
+
     fn raise_counters(&mut self) -> Result<(), PartitionError> {
         // Forget the settings revision, because the hub's settings may be older than this partition's data.
         self.delete(PARTITION, &Kind::Revision.suffix(&[]));
         let next = SequenceNumber(raise(self.row.next.get(), self.at));
+        if self.level >= Level::V0_6 {
+            self.record_gap(next)?;
+        }
         stream::jump_to(self.rows, self.row, next, self.at, self.batch)?;
         for counter in [&mut self.row.last_etag.0, &mut self.row.last_epoch.0] {
             *counter = raise(*counter, self.at);
@@ -198,4 +244,14 @@ impl<'a> ForkStep<'a> {
     fn delete(&mut self, table: TableId, suffix: &[u8]) {
         self.batch.delete(table, &self.rows.prefix.key(suffix));
     }
+}
+
+/// Scans the two adjacent keyspaces of Kafka groups, starting at the key suffix `from`.
+fn kafka_rows<'a>(
+    rows: &'a Rows,
+    from: &[u8],
+) -> impl Iterator<Item = Result<Row, PartitionError>> + use<'a> {
+    let start = entry::suffix(&Key::new(Keyspace::KafkaMembers, ""));
+    let end = entry::end_of_prefix(&Key::new(Keyspace::KafkaCommits, ""));
+    rows.scan(PARTITION, from.max(start.as_slice()), &end)
 }

@@ -2,12 +2,14 @@
 //! are *targets*.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use bincode::Decode;
-use roost_model::PartitionId;
+use roost_model::kafka::Commit;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::plain::{Login, Retained, RetainedLimits};
 use roost_model::routing::LaneRecord;
+use roost_model::{PartitionId, Timestamp};
 
 use crate::error::PartitionError;
 use crate::table::entry::{self, ChildIndex};
@@ -71,6 +73,33 @@ pub(super) fn init_route_workers(sources: &[Rows], added: &[Rows]) -> Result<(),
                     &stored.encode(),
                 )?;
             }
+        }
+    }
+    Ok(())
+}
+
+/// Gives each of a target's Kafka groups that has a position a commit at the first event of each added partition.
+///
+/// These commits have no time. The fork that completes the restore sets it, and raises them with their partitions.
+pub(super) fn init_kafka_commits(
+    target: &Rows,
+    row: &mut PartitionRow,
+    added: Range<u16>,
+) -> Result<(), PartitionError> {
+    let first = Commit {
+        offset: 0,
+        metadata: String::new(),
+        committed_at: Timestamp::NEVER,
+    };
+    for stored in scan(target, Keyspace::KafkaCommits) {
+        let (suffix, value) = stored?;
+        let mut commits = entry::decode_commits(&value)?;
+        if commits.partitions.values().any(|commit| commit.offset >= 0) {
+            for id in added.clone() {
+                commits.partitions.insert(PartitionId(id), first.clone());
+            }
+            let value = entry::encode(row.next_etag(), &commits.to_bytes());
+            target.put(PARTITION, &suffix, &value)?;
         }
     }
     Ok(())

@@ -6,6 +6,7 @@ use roost_model::plain::Retained;
 use roost_model::{DeviceId, Identity, PartitionId, partition_of};
 
 use crate::error::PartitionError;
+use crate::table::gaps::Gaps;
 use crate::table::pending_will::{self, PendingWill};
 use crate::table::{
     BACKUP_TABLES, CHECKPOINT, FEEDBACK, IDENTITY, PARTITION, QUEUE, QUEUE_EXPIRY, SESSION, TWIN,
@@ -94,7 +95,7 @@ fn of_entry(suffix: &[u8], value: &[u8], count: u16) -> Result<Owner, PartitionE
         }
         Keyspace::Partition if key == entry::child_index_key() => Owner::Rebuilt,
         Keyspace::Partition if key == entry::retained_limits_key() => Owner::All,
-        Keyspace::Partition if key == ForkPoint::key() => Owner::Source,
+        Keyspace::Partition if key == ForkPoint::key() || key == Gaps::key() => Owner::Source,
         // Like events, past alarms stay where they were written.
         Keyspace::Partition if key == alarm::cursor_key() || key == alarm::history_head_key() => {
             Owner::Source

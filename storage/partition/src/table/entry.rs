@@ -11,7 +11,7 @@
 //!
 //! | keyspace | key | value |
 //! |---|---|---|
-//! | `Partition` | a name | [`RetainedLimits`], [`ChildIndex`], [wills](pending_will), [`AlarmCursor`], [`HistoryHead`], [`ForkPoint`] |
+//! | `Partition` | a name | [`RetainedLimits`], [`ChildIndex`], [wills](pending_will), [`AlarmCursor`], [`HistoryHead`], [`ForkPoint`], [`Gaps`] |
 //! | `History` | identity key | connections, the oldest first |
 //! | `CloseCauses` | identity key | [`CloseCauses`] |
 //! | `Child` | scope, 0, device | nothing |
@@ -31,6 +31,7 @@ use bincode::{Decode, Encode};
 use roost_model::alarm::{AlarmRecord, ClearReason, PastAlarm};
 use roost_model::history::{CloseCauses, Connection};
 use roost_model::issued::DeviceCertificates;
+use roost_model::kafka::Commits;
 use roost_model::kv::{Entry, ForkPoint, Key, Keyspace};
 use roost_model::plain::{Login, PublishRules, Retained, RetainedLimits};
 use roost_model::{
@@ -38,6 +39,7 @@ use roost_model::{
 };
 
 use super::alarm::{self, AlarmCursor, HistoryHead};
+use super::gaps::Gaps;
 use super::pending_will::{self, PendingWill};
 use crate::error::PartitionError;
 
@@ -137,6 +139,12 @@ pub(crate) fn decode_internal<T: Decode<()>>(row: &[u8]) -> Result<T, PartitionE
     decode_value(&value)
 }
 
+/// Decodes a row of [`Keyspace::KafkaCommits`].
+pub(crate) fn decode_commits(row: &[u8]) -> Result<Commits, PartitionError> {
+    let (_, value): (ETag, Vec<u8>) = decode_value(row)?;
+    Commits::from_bytes(&value).map_err(|error| PartitionError::row("entry", error))
+}
+
 fn decode_value<T: Decode<()>>(bytes: &[u8]) -> Result<T, PartitionError> {
     let decoded = codec::decode(VERSION, bytes).map(|(_, value)| value);
     decoded.map_err(|error| PartitionError::row("entry", error))
@@ -171,6 +179,7 @@ pub(crate) fn needs_level_9(suffix: &[u8], row: &[u8]) -> Result<bool, Partition
             let past = decode_internal::<PastAlarm>(row)?;
             past.alarm.level() >= Level::V0_6 || past.reason == ClearReason::Expired
         }
+        Keyspace::Partition => key == Gaps::key(),
         other => other >= Keyspace::Certificate,
     })
 }
@@ -185,6 +194,7 @@ pub(crate) fn check(suffix: &[u8], row: &[u8]) -> Result<(), PartitionError> {
         Keyspace::Partition if key.bytes == alarm::HISTORY_HEAD => {
             decode_internal::<HistoryHead>(row).map(drop)
         }
+        Keyspace::Partition if key == Gaps::key() => decode_internal::<Gaps>(row).map(drop),
         Keyspace::Partition if key == ForkPoint::key() => {
             decode_internal::<ForkPoint>(row).map(drop)
         }
@@ -211,6 +221,7 @@ pub(crate) fn check(suffix: &[u8], row: &[u8]) -> Result<(), PartitionError> {
         Keyspace::CloseCauses => decode_internal::<CloseCauses>(row).map(drop),
         Keyspace::PendingModule => decode_internal::<ETag>(row).map(drop),
         Keyspace::Certificate => decode_internal::<DeviceCertificates>(row).map(drop),
+        Keyspace::KafkaCommits => decode_commits(row).map(drop),
         Keyspace::Login => decode_internal::<Login>(row).map(drop),
         Keyspace::PublishRules => decode_internal::<PublishRules>(row).map(drop),
         Keyspace::ProfileUse => decode_internal::<u64>(row).map(drop),

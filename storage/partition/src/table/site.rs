@@ -67,6 +67,8 @@ pub(crate) enum ForkStage {
     Shares,
     Transfers,
     Counters,
+    /// Runs before `Counters`, and only if there are such groups, which need level 9.
+    KafkaGroups,
 }
 
 impl SiteMode {

@@ -155,6 +155,8 @@ fn entries_are_partitioned_by_the_name_under_which_they_are_looked_up() {
             "stream-session/dev",
             "stream-sessions",
         ),
+        (Keyspace::KafkaCommits, "a/b\0c", "a/b\0c"),
+        (Keyspace::KafkaMembers, "a/b\0c", "a/b\0c"),
         (Keyspace::Audit, "\x01", "audit"),
     ] {
         assert_eq!(Key::new(keyspace, key).partition_name().unwrap(), name);

@@ -10,6 +10,7 @@ use super::{
     next_replay, pair, promote, seal, slot_names, standby_of, succeeds,
 };
 use crate::tests::history::{entries, extend_history, run_history};
+use crate::tests::kafka;
 use crate::tests::support::{GROUP, Replica, all_hub_events, create};
 use crate::{DetachReason, EntryCommand, Outcome, SiteCommand, SiteMode, SlotChange};
 
@@ -45,6 +46,15 @@ fn fail_over(primary: &mut Replica, standby: &mut Replica, epoch: u64, page_leng
     }
     assert!(succeeds(standby, SiteCommand::FinishPromotion { epoch }));
     assert_eq!(mode(standby), SiteMode::Active { epoch, start });
+}
+
+#[test]
+fn a_planned_failover_keeps_kafka_members_and_commits() {
+    let (mut primary, mut standby) = pair();
+    let group = kafka::create_group(&mut primary, "readers", 1);
+    fail_over(&mut primary, &mut standby, 1, 10);
+    assert!(kafka::has_members(&standby.reader(), &group));
+    assert_eq!(kafka::offsets(&standby.reader(), &group), [1]);
 }
 
 #[test]

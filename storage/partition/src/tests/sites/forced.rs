@@ -17,11 +17,12 @@ use crate::table::rows::Rows;
 use crate::table::{self, entry};
 use crate::tests::history::{entries, extend_history};
 use crate::tests::jobs::spec_starting_at;
+use crate::tests::kafka;
 use crate::tests::plain::connect;
 use crate::tests::support::{GROUP, PARTITION, Replica, attach, create, id};
 use crate::{
-    CatalogCommand, Command, JobCommand, Outcome, SiteCommand, SiteMode, Slots, fork,
-    save_last_messages,
+    CatalogCommand, Command, Gaps, JobCommand, Outcome, SiteCommand, SiteMode, Slots,
+    fork_at_level, save_last_messages,
 };
 
 const EPOCH: u64 = 2;
@@ -33,7 +34,8 @@ const FORKED: SiteMode = SiteMode::Active {
 
 fn fork_offline(replica: &mut Replica, at: Timestamp) {
     save_last_messages(&replica.store, GROUP, PARTITION, Level::NEWEST).unwrap();
-    fork(&replica.store, GROUP, PARTITION, Bytes::new(), at).unwrap();
+    let store = &replica.store;
+    fork_at_level(store, GROUP, PARTITION, Bytes::new(), at, 0, Level::NEWEST).unwrap();
     // Add the one row that only a forced failover writes.
     let rows = Rows::current(&replica.store, GROUP).unwrap();
     let row = PartitionRow::read(&rows, PARTITION).unwrap();
@@ -111,7 +113,18 @@ fn a_fork_of_many_devices_takes_more_steps_and_ends_like_an_offline_one() {
 }
 
 #[test]
-fn a_fork_point_is_stored_only_from_level_9() {
+fn a_forced_failover_takes_one_more_step_to_drop_kafka_members() {
+    let (mut replica, _) = pair();
+    let group = kafka::create_group(&mut replica, "readers", 1);
+    let (_, steps) = fork_both_ways(&mut replica);
+    // Nodes of release 0.5 take 7 steps.
+    assert_eq!((steps, fork_both_ways(&mut pair().0).1), (8, 7));
+    assert!(!kafka::has_members(&replica.reader(), &group));
+    assert_eq!(kafka::offsets(&replica.reader(), &group), [1]);
+}
+
+#[test]
+fn the_fork_point_and_the_gap_are_stored_only_from_level_9() {
     for level in [Level::V0_5, Level::V0_6] {
         let mut replica = Replica::new();
         replica.level = level;
@@ -120,8 +133,10 @@ fn a_fork_point_is_stored_only_from_level_9() {
             replica.propose(vec![STEP.into()]);
         }
         assert_eq!(mode(&replica), FORKED);
-        let stored = replica.reader().entry(&ForkPoint::key()).unwrap();
-        assert_eq!(stored.is_some(), level == Level::V0_6);
+        for key in [ForkPoint::key(), Gaps::key()] {
+            let stored = replica.reader().entry(&key).unwrap();
+            assert_eq!(stored.is_some(), level == Level::V0_6);
+        }
     }
 }
 
