@@ -1,7 +1,6 @@
 //! Edge devices and their descendants. All calls fail with 503001 if a partition has no leader, and with 409000 before
 //! the cluster's upgrade is finished.
 
-use futures::future::try_join_all;
 use roost_model::{DeviceId, ErrorCode, Identity};
 
 use super::HubClient;
@@ -58,11 +57,7 @@ impl HubClient {
             after: after.cloned(),
             limit: limit.try_into().unwrap_or(u32::MAX),
         };
-        let requests = Vec::from_iter(
-            self.all_partitions()
-                .map(|partition| self.ask(partition, request.clone())),
-        );
-        let mut all = try_join_all(requests).await?.concat();
+        let mut all = self.ask_all(request).await?.concat();
         all.sort_unstable_by(|a, b| a.record.identity.cmp(&b.record.identity));
         all.truncate(limit);
         Ok(all)
@@ -78,11 +73,8 @@ impl HubClient {
             .scope_of(gateway)
             .await?
             .ok_or_else(|| not_descendant_error(&child, gateway))?;
-        let requests = Vec::from_iter(
-            self.all_partitions()
-                .map(|partition| self.ask(partition, CountChildren(scope.clone()))),
-        );
-        let count = try_join_all(requests).await?.into_iter().sum::<u64>();
+        let counts = self.ask_all(CountChildren(scope.clone())).await?;
+        let count = counts.into_iter().sum::<u64>();
         let limit = self.mqtt_settings().max_children;
         if count >= limit.into() {
             let reason =

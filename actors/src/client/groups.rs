@@ -1,6 +1,5 @@
 //! Consumer groups. Their names are part of the hub's settings; their checkpoints are stored in the partitions.
 
-use futures::future::try_join_all;
 use roost_cluster::MetaCommand;
 use roost_model::limits;
 
@@ -58,15 +57,8 @@ impl HubClient {
     }
 
     async fn delete_checkpoints(&self, group: &str) -> Result<(), HubError> {
-        let deleted = self.all_partitions().map(|partition| {
-            self.ask(
-                partition,
-                RemoveCheckpoint {
-                    group: group.to_owned(),
-                },
-            )
-        });
-        try_join_all(deleted).await.map(drop)
+        let group = group.to_owned();
+        self.ask_all(RemoveCheckpoint { group }).await.map(drop)
     }
 
     /// Proposes `command` and waits until every reachable node has applied it, since a reader may connect to any.

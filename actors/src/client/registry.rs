@@ -4,7 +4,6 @@ mod bulk;
 pub(super) mod keys;
 mod parents;
 
-use futures::future::try_join_all;
 use roost_model::{DeviceId, Identity, Precondition};
 
 use super::HubClient;
@@ -87,11 +86,8 @@ impl HubClient {
     ) -> Result<Vec<IdentityView>, HubError> {
         self.context.check_not_deleted()?;
         let limit = top as u32;
-        let requests = self.all_partitions().map(|partition| {
-            let after = after.clone();
-            self.ask(partition, ListDevices { after, limit })
-        });
-        let mut all: Vec<_> = try_join_all(requests)
+        let mut all: Vec<_> = self
+            .ask_all(ListDevices { after, limit })
             .await?
             .into_iter()
             .flatten()
@@ -131,11 +127,8 @@ impl HubClient {
     /// 503001 when a partition has no leader.
     pub async fn statistics(&self) -> Result<RegistryStatistics, HubError> {
         self.context.check_not_deleted()?;
-        let requests = self
-            .all_partitions()
-            .map(|partition| self.ask(partition, ReadStatistics));
         let mut sum = RegistryStatistics::default();
-        for part in try_join_all(requests).await? {
+        for part in self.ask_all(ReadStatistics).await? {
             sum.total_devices += part.total_devices;
             sum.enabled_devices += part.enabled_devices;
             sum.disabled_devices += part.disabled_devices;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures::future::{join_all, try_join_all};
+use futures::future::join_all;
 use roost_model::file::{FileName, FileOverhead, FileTotals};
 use roost_model::{Level, NodeId, PartitionId, Timestamp};
 use tokio::time::Instant;
@@ -55,9 +55,7 @@ impl HubClient {
         if self.context.meta_state().level < Level::V0_4 {
             return Ok(Vec::new());
         }
-        let mut names = try_join_all(self.all_partitions().map(|id| self.ask(id, ListLostFiles)))
-            .await?
-            .concat();
+        let mut names = self.ask_all(ListLostFiles).await?.concat();
         names.sort_unstable();
         Ok(names)
     }
@@ -71,8 +69,7 @@ impl HubClient {
         if !context.has_documents() {
             return Ok(FileStatus::default());
         }
-        let usage =
-            try_join_all(self.all_partitions().map(|id| self.ask(id, ReadFileUsage))).await?;
+        let usage = self.ask_all(ReadFileUsage).await?;
         let meta = context.meta_state();
         let in_use = self
             .all_partitions()
