@@ -7,6 +7,7 @@ import json
 import subprocess
 import sys
 from collections import defaultdict
+from collections.abc import Callable
 from datetime import datetime
 from pathlib import Path
 
@@ -42,6 +43,8 @@ class Adapter:
         self.responses: dict[int, asyncio.Future[str | None]] = {}
         # The texts of the events since the last start, by event and name.
         self.events: defaultdict[tuple[str, str], set[str]] = defaultdict(set)
+        # Functions that get each event of a name and its text, in order.
+        self.observers: dict[str, Callable[[str, str], None]] = {}
         # The log of the current situation.
         self.recent: list[str] = []
 
@@ -82,8 +85,10 @@ class Adapter:
     def receive(self, line: dict) -> None:
         if "event" in line:
             self.events[line["event"], line["name"]].add(line["text"])
-            if line["event"] in ("status", "reopened"):
+            if line["event"] in ("status", "reopened", "fault"):
                 self.log(f"{line['name']}: {line['event']} {line['text']}")
+            if observer := self.observers.get(line["name"]):
+                observer(line["event"], line["text"])
         elif response := self.responses.pop(line["id"], None):
             response.set_result(line.get("error"))
 

@@ -9,6 +9,8 @@ from dataclasses import dataclass, field
 from adapters import POLL_SECONDS, Adapter
 from hub import Backend, Failure, Hub
 
+# Enough devices to have one in each of the four partitions.
+MARKER_DEVICES = [f"marker-{number}" for number in range(16)]
 GROUP_SIZE = 200
 # A group's devices that send during a situation. All of them are checked after it.
 GROUP_SENDERS = 3

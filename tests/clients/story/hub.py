@@ -12,6 +12,7 @@ import os
 import signal
 import ssl
 import subprocess
+import tomllib
 from collections import defaultdict
 from collections.abc import AsyncIterator
 from concurrent.futures import ThreadPoolExecutor
@@ -28,7 +29,8 @@ TRUST_STORE_PASSWORD = "changeit"
 METHOD_TIMEOUT = 10
 REQUEST_TIMEOUT = 30
 HUB_NAME = "roost.local"
-CLIENT_PORTS = (443, 5671, 8883)
+KAFKA_PORT = 9093
+CLIENT_PORTS = (443, 5671, 8883, KAFKA_PORT)
 
 
 class Failure(Exception):
@@ -38,8 +40,9 @@ class Failure(Exception):
 class Hub:
     """Three nodes. Nodes count from 0."""
 
-    def __init__(self, binary: str, address: str, folder: Path) -> None:
-        self.cluster = DevCluster(binary, folder, "--nodes", "3", "--first-address", address)
+    def __init__(self, binary: str, address: str, folder: Path, earlier_binary: str | None) -> None:
+        self.binary = binary
+        self.cluster = DevCluster(earlier_binary or binary, folder, "--nodes", "3", "--first-address", address)
         manifest = json.loads((folder / "dev.json").read_text())
         self.host = address
         # The cluster that serves the hub.
@@ -95,6 +98,21 @@ class Hub:
     async def ready(self) -> None:
         for node in (CLIENTS_NODE, *OTHER_NODES):
             await asyncio.to_thread(self.cluster.await_ready, node)
+
+    def config(self, node: int) -> Path:
+        return self.cluster.folder / f"node-{node + 1}.toml"
+
+    def has_kafka_listener(self, node: int) -> bool:
+        return "kafka" in tomllib.loads(self.config(node).read_text())
+
+    async def upgrade(self, node: int) -> None:
+        """Restarts a node with the binary under test, and with a Kafka listener, which release 0.5 lacks."""
+        await self.stop(node, signal.SIGTERM)
+        if not self.has_kafka_listener(node):
+            with self.config(node).open("a") as file:
+                file.write(f'\n[kafka]\nlisten = ["{self.cluster.nodes[node]}:{KAFKA_PORT}"]\n')
+        self.cluster.binary = self.binary
+        await self.start(node)
 
     def send_signal(self, node: int, number: signal.Signals) -> None:
         os.kill(self.cluster.pids[node], number)

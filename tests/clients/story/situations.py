@@ -23,6 +23,7 @@ THROTTLED_SECONDS = 30
 NEIGHBOUR_OPEN_TIMEOUT = 60
 # How long the hub's name still leads to the former primary, as with the lifetime of a DNS record.
 STALE_NAME_SECONDS = 20
+UPGRADE_STEP_SECONDS = 10
 
 
 async def backlog(shared: Shared, _: list[Client]) -> AsyncIterator[None]:
@@ -55,6 +56,14 @@ async def rolling_restart(shared: Shared, _: list[Client]) -> AsyncIterator[None
     for node in (CLIENTS_NODE, *OTHER_NODES):
         await shared.hub.stop(node, signal.SIGTERM)
         await shared.hub.start(node)
+    yield
+
+
+async def rolling_upgrade(shared: Shared, _: list[Client]) -> AsyncIterator[None]:
+    for node in (CLIENTS_NODE, *OTHER_NODES):
+        await shared.hub.upgrade(node)
+        await asyncio.sleep(UPGRADE_STEP_SECONDS)
+    await shared.hub.command("cluster", "upgrade", "--yes")
     yield
 
 
@@ -149,13 +158,15 @@ class Situation:
     steps: Callable[[Shared, list[Client]], AsyncIterator[None]]
     # The lifetime of the devices' tokens, if it is not the SDK's default.
     token_seconds: int | None = None
-    # Whether the situation opens the clients itself. Only the first one can.
+    # Whether the situation opens the clients itself.
     opens_clients: bool = False
 
     def play(self, shared: Shared, clients: list[Client]) -> contextlib.AbstractAsyncContextManager[None]:
         return contextlib.asynccontextmanager(self.steps)(shared, clients)
 
 
+# It needs the binary of an earlier release, so it is optional, and not in the manual's table.
+UPGRADE = Situation("upgrade", "rolling upgrade", rolling_upgrade)
 SITUATIONS = [
     Situation("start", "start in an outage", start_in_outage, opens_clients=True),
     Situation("backlog", "5,000 events", backlog),

@@ -12,14 +12,13 @@ from pathlib import Path
 import table
 from adapters import POLL_SECONDS, UNAVAILABLE, Adapter, install
 from bugs import find_bug
-from clients import Client, Devices, Reader, Row, Service, Shared, unique_text
+from clients import MARKER_DEVICES, Client, Devices, Reader, Row, Service, Shared, unique_text
 from hub import Backend, Failure, Hub
-from situations import BACKLOG_DEVICE, SITUATIONS, Situation
+from kafka_groups import KafkaGroup
+from situations import BACKLOG_DEVICE, SITUATIONS, UPGRADE, Situation
 
 # The SDK of the devices that back ends talk to.
 DEVICE_HOST_SDK = "python-device"
-# Enough devices to have one in each of the four partitions.
-MARKER_DEVICES = [f"marker-{number}" for number in range(16)]
 # How long a client that shows a known bug may still recover, once only such clients are left.
 BUG_TIMEOUT = 20
 
@@ -43,7 +42,7 @@ class Story:
         adapter = self.adapters[row.sdk]
         if row.kind == "service":
             return Service(row, adapter, self.shared, self.device_host)
-        return (Reader if row.kind == "reader" else Devices)(row, adapter, self.shared)
+        return {"reader": Reader, "kafka": KafkaGroup}.get(row.kind, Devices)(row, adapter, self.shared)
 
     def remaining(self, kind: type | tuple[type, ...] = Client) -> list[Client]:
         return [client for client in self.clients if isinstance(client, kind) and client not in self.failures]
@@ -53,7 +52,8 @@ class Story:
         for client in self.remaining((Devices, Service)):
             await self.shared.hub.create_devices(client.devices, client.certificate)
         for reader in self.remaining(Reader):
-            await self.shared.hub.command("consumer-group", "create", reader.name)
+            if reader.row.kind == "reader":
+                await self.shared.hub.command("consumer-group", "create", reader.name)
 
     async def close(self) -> None:
         for adapter in [*self.adapters.values(), self.device_host]:
@@ -67,6 +67,7 @@ class Story:
             adapter.recent.clear()
         traffic = []
         if situation.opens_clients:
+            await self.close()
             await self.start_adapters()
         else:
             await self.open_clients(situation.token_seconds)
@@ -180,13 +181,17 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--address", required=True, help=argparse.SUPPRESS)
     parser.add_argument("--clients", nargs="+", default=["*"], metavar="PATTERN", help="such as 'java2-*-amqp'")
     parser.add_argument("--situations", nargs="+", default=["*"], metavar="PATTERN", help="such as kill")
+    parser.add_argument("--upgrade-from", metavar="FILE", help="begin with `upgrade`, from the binary at this path")
     parser.add_argument("--timeout", type=int, default=150, metavar="SECONDS", help="for a client to open or recover")
     parser.add_argument("--output", type=Path, required=True, metavar="DIR", help="for the logs and the nodes' data")
     parser.add_argument("--results", type=Path, metavar="FILE", help="add the cells to those of earlier runs in FILE")
     parser.add_argument("--update-manual", action="store_true", help="write the table to compatibility.md")
     options = parser.parse_args()
     options.clients = select(parser, table.ROWS, options.clients)
-    options.situations = select(parser, SITUATIONS, options.situations)
+    if options.upgrade_from:
+        options.situations = select(parser, [UPGRADE, *SITUATIONS], [UPGRADE.name, *options.situations])
+    else:
+        options.situations = select(parser, SITUATIONS, options.situations)
     return options
 
 
@@ -198,7 +203,7 @@ async def main(options: argparse.Namespace) -> bool:
     options.output.mkdir(parents=True, exist_ok=True)
     results = json.loads(options.results.read_text()) if options.results and options.results.exists() else {}
     cells, started = [], time.monotonic()
-    hub = Hub(options.binary, options.address, options.output / "hub")
+    hub = Hub(options.binary, options.address, options.output / "hub", options.upgrade_from)
     story = Story(hub, rows, commands, options)
     try:
         await story.prepare()
@@ -212,7 +217,7 @@ async def main(options: argparse.Namespace) -> bool:
         await story.close()
         hub.cluster.close()
     failed = cells.count(table.FAILED)
-    print(f"\n{table.render(results)}\nThe story took {time.monotonic() - started:.0f} s.")
+    print(f"\n{table.render(results, [UPGRADE, *SITUATIONS])}\nThe story took {time.monotonic() - started:.0f} s.")
     print(f"The logs are in {options.output}.\nstory: {len(cells) - failed} passed, {failed} failed")
     for sdk, command in commands.items():
         if not command:

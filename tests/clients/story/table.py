@@ -4,33 +4,35 @@ from pathlib import Path
 
 from bugs import BUGS
 from clients import GROUP_SIZE, Row
-from situations import SITUATIONS
+from situations import SITUATIONS, Situation
 
 PAGE = Path(__file__).resolve().parents[3] / "docs/reference/compatibility.md"
 README = "tests/clients/story/README.md"
 BEGIN, END = "<!-- story:begin -->", "<!-- story:end -->"
 PASSED, REOPENED, FAILED = "yes", "reopen", "FAILED"
 
-# The names of the Java SDK, with those of the command line and the manual.
+# The names of the Java SDK and of Kafka's group protocols, with those of the command line and the manual.
 TRANSPORTS = {
     "MQTT": ("mqtt", "MQTT"),
     "MQTT_WS": ("mqtt-ws", "MQTT, WebSocket"),
     "AMQPS": ("amqp", "AMQP"),
     "AMQPS_WS": ("amqp-ws", "AMQP, WebSocket"),
     "HTTPS": ("https", "HTTPS"),
+    "classic": ("classic", "Kafka, `classic`"),
+    "consumer": ("consumer", "Kafka, `consumer`"),
 }
-MQTT, AMQP = ["MQTT", "MQTT_WS"], ["AMQPS", "AMQPS_WS"]
+MQTT, AMQP, KAFKA = ["MQTT", "MQTT_WS"], ["AMQPS", "AMQPS_WS"], ["classic", "consumer"]
 SDKS = [
     ("csharp-device", "C# device 1.42.3", MQTT + AMQP),
     ("csharp-certificate", "C# device 1.42.3, certificate", MQTT + AMQP),
     # The SDK has one pool for each process, whatever the transport.
     ("csharp-group-amqp", f"C# device 1.42.3, {GROUP_SIZE} pooled", ["AMQPS"]),
     ("csharp-group-amqp-ws", f"C# device 1.42.3, {GROUP_SIZE} pooled", ["AMQPS_WS"]),
-    ("java1-device", "Java device 1.34.3", [*TRANSPORTS]),
+    ("java1-device", "Java device 1.34.3", [*MQTT, *AMQP, "HTTPS"]),
     ("java1-group", f"Java device 1.34.3, {GROUP_SIZE} multiplexed", AMQP),
-    ("java2-device", "Java device 2.5.0", [*TRANSPORTS]),
+    ("java2-device", "Java device 2.5.0", [*MQTT, *AMQP, "HTTPS"]),
     ("java2-group", f"Java device 2.5.0, {GROUP_SIZE} multiplexed", AMQP),
-    ("node-device", "Node.js device 1.18.4", [*TRANSPORTS]),
+    ("node-device", "Node.js device 1.18.4", [*MQTT, *AMQP, "HTTPS"]),
     ("python-device", "Python device 2.14.0", MQTT),
     ("java1-service", "Java service 1.33.1", AMQP),
     ("java2-service", "Java service 2.1.9", AMQP),
@@ -41,6 +43,8 @@ SDKS = [
     ("node-reader", "Node.js Event Hubs 6.0.4", ["AMQPS"]),
     ("python-reader", "Python Event Hubs 5.15.1", ["AMQPS"]),
     ("rust-reader", "Rust Event Hubs 0.16.0", ["AMQPS"]),
+    ("java-kafka", "Java Kafka 4.4.0", KAFKA),
+    ("python-kafka", "confluent-kafka 2.16.2 (librdkafka)", KAFKA),
 ]
 ROWS = [
     Row(f"{sdk}-{TRANSPORTS[transport][0]}" if len(transports) > 1 else sdk, sdk, title, transport)
@@ -53,7 +57,7 @@ All clients dial one node, which returns after each failure; in a site failover,
 
 **{PASSED}**: the client recovered by itself. After the situation, a device sent telemetry and got a method, a patch
 and a message (over HTTPS, only a message). A back end sent these three, and its acknowledged messages arrived. A reader
-read every acknowledged event. Failed calls are repeated.
+read every acknowledged event. A Kafka group also committed them all, and lost no commit. Failed calls are repeated.
 So is a send that takes 30 s: over AMQP, Java can miss the acknowledgement of its first message after a reconnection.
 
 **{REOPENED}**: the same, but the SDK reported the end of its link and left it to the program to open another. Replace
@@ -71,9 +75,9 @@ of devices' tokens where they expire. [The story's page](../../{README}) describ
 Results = dict[str, dict[str, str]]
 
 
-def render(results: Results) -> str:
+def render(results: Results, situations: list[Situation]) -> str:
     """Returns the rows and columns that have results as Markdown, with the bugs that they name."""
-    columns = [column for column in SITUATIONS if any(column.name in cells for cells in results.values())]
+    columns = [column for column in situations if any(column.name in cells for cells in results.values())]
     bugs = [bug for bug in BUGS if any(bug.name in cells.values() for cells in results.values())]
     labels = {bug.name: f"bug {number}" for number, bug in enumerate(bugs, 1)}
     lines = [["client", "transport", *(column.title for column in columns)], ["---"] * (len(columns) + 2)]
@@ -95,4 +99,4 @@ def update_manual(results: Results) -> None:
     _, end, after = rest.partition(END)
     if not end:
         raise SystemExit(f"error: {PAGE} needs the lines {BEGIN} and {END}")
-    PAGE.write_text(f"{before}{BEGIN}\n\n{LEGEND}\n{render(results)}\n{END}{after}")
+    PAGE.write_text(f"{before}{BEGIN}\n\n{LEGEND}\n{render(results, SITUATIONS)}\n{END}{after}")

@@ -13,8 +13,8 @@ abstract class Adapter {
     /** A request of the story. Each operation uses only some of the fields. */
     static final class Request {
         long id;
-        String op, name, transport, connection_string, host, device, text;
-        Map<String, String> devices;
+        String op, name, transport, connection_string, host, device, text, topic;
+        Map<String, String> devices, settings;
         boolean multiplexed;
         Long token_seconds;
     }
