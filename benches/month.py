@@ -11,6 +11,7 @@ import subprocess
 import sys
 import time
 import traceback
+from collections.abc import Callable, Iterable
 from ipaddress import IPv4Address
 from pathlib import Path
 from statistics import median
@@ -91,7 +92,7 @@ PARTS = {
 ONCE = {"slow", "archive-log", "nats", "kafka"}
 
 
-def measure(bench: Bench, part: str) -> bool:
+def measure(bench: Bench, part: str, run: Callable[[Bench], None]) -> bool:
     """Replaces the figures of a part, and returns whether it has succeeded."""
     shutil.rmtree(bench.work, ignore_errors=True)
     bench.work.mkdir(parents=True)
@@ -100,7 +101,7 @@ def measure(bench: Bench, part: str) -> bool:
     os.sync()
     logs = bench.folder / "logs" / part
     try:
-        PARTS[part](bench)
+        run(bench)
     except (Exception, SystemExit):
         print(f"{traceback.format_exc()}{part} has failed; see {logs}", file=sys.stderr, flush=True)
         return False
@@ -112,9 +113,18 @@ def measure(bench: Bench, part: str) -> bool:
     return not any(name.endswith("errors of publishers") for name in bench.figures[part])
 
 
-def table(benches: list[Bench]) -> str:
+def measure_parts(bench: Bench, parts: dict[str, Callable[[Bench], None]]) -> bool:
+    """Returns whether all parts have succeeded. Deletes a hub that they have built, unless it is to be kept."""
+    is_kept = bench.options.keep or (bench.folder / "built").exists()
+    outcomes = [measure(bench, part, run) for part, run in parts.items()]
+    if not is_kept:
+        shutil.rmtree(bench.folder / "built", ignore_errors=True)
+    return all(outcomes)
+
+
+def table(benches: list[Bench], parts: Iterable[str] = PARTS) -> str:
     rows = []
-    for part in ["build", *PARTS]:
+    for part in ["build", *parts]:
         columns = [bench.figures.get(part, {}) for bench in benches]
         names = dict.fromkeys(name for column in columns for name in column)
         rows += [[name, *(column.get(name, "–") for column in columns)] for name in names]
@@ -151,10 +161,8 @@ def main() -> None:
     benches = [Bench(options, readings) for readings in sorted(options.readings)]
     outcomes = []
     for bench in benches if options.binaries else []:
-        is_kept = options.keep or (bench.folder / "built").exists()
-        outcomes += [measure(bench, part) for part in options.part if bench is benches[0] or part not in ONCE]
-        if not is_kept:
-            shutil.rmtree(bench.folder / "built", ignore_errors=True)
+        parts = [part for part in options.part if bench is benches[0] or part not in ONCE]
+        outcomes.append(measure_parts(bench, {part: PARTS[part] for part in parts}))
     benches = [bench for bench in benches if any(bench.figures.values())]
     if not benches:
         raise SystemExit(f"{options.folder} has no figures for these sizes")

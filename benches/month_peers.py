@@ -62,12 +62,17 @@ def nats(bench: Bench) -> None:
         bench.record("NATS with S2: bytes for a reading", sum(block.stat().st_size for block in full) / count)
 
 
+def kafka_java() -> list[str]:
+    """Returns the command that runs a program with Kafka's clients."""
+    jars = subprocess.check_output([ROOT / "scripts/kafka-env.sh"], text=True).strip()
+    return ["java", "-cp", jars, "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"]
+
+
 def kafka(bench: Bench) -> None:
     def size() -> int:
         return sum(segment.stat().st_size for segment in PEER_DATA.glob("kafka/n1/default-*/*.log"))
 
-    jars = subprocess.check_output([ROOT / "scripts/kafka-env.sh"], text=True).strip()
-    java = ["java", "-cp", jars, "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"]
+    java = [*kafka_java(), "-XX:TieredStopAtLevel=1"]
     with running("kafka.sh"):
         for name, batch_bytes, count in [("one record", 0, 1000), ("512 KiB", 512 << 10, READINGS)]:
             before = size()

@@ -69,6 +69,13 @@ SECTIONS = [
     Section("million", "a million devices", 4, script("fleet_scenarios.py", "--part million"), "--quick"),
     Section("scenarios", "a fleet in failures", 7, script("fleet_scenarios.py", "--part scenarios"), "--quick"),
     Section("history", "a device's history", 3, script("history.py"), "--quick"),
+    Section(
+        "kafka-clients",
+        "Kafka clients, against Apache Kafka",
+        25,
+        script("kafka.py", python=TEST_PYTHON),
+        "--readings 200000 --rounds 1 --seconds 3",
+    ),
     Section("alarms", "alarms and the fleet's values", 8, script("alarms.py"), "--quick"),
     Section("tokens", "tokens and the IP filter", 1, script("tokens.py"), "--quick"),
     Section("archive", "continuous backup", 3, script("archive.py"), "--quick"),
