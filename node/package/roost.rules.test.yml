@@ -202,6 +202,18 @@ tests:
           - exp_labels: { severity: warning, hub: a.example, group: billing }
             exp_annotations:
               summary: "consumer group billing of a.example is 25m 0s behind; `roost lag` says where"
+  - name: a Kafka group stops committing, and another is deleted
+    interval: 1m
+    input_series:
+      - { series: 'roost_consumer_lag_seconds{hub="a.example",group="kafka:spark",partition="0",basis="checkpoint"}', values: 0+60x30 }
+      - { series: 'roost_consumer_lag_seconds{hub="a.example",group="kafka:trial",partition="0",basis="checkpoint"}', values: 0+60x23 stale }
+    alert_rule_test:
+      - alertname: RoostConsumerLags
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: a.example, group: "kafka:spark" }
+            exp_annotations:
+              summary: "consumer group kafka:spark of a.example is 25m 0s behind; `roost lag` says where"
   - name: limits that are enforced for long, only counted, or passed for a moment
     interval: 1m
     input_series:

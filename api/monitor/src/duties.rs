@@ -1,16 +1,18 @@
 //! The background work of a node: the gauges of consumer lag, samples for charts, the history of outages and elections,
 //! and the expiry of audited changes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use roost_admin::kafka::LAG_PREFIX;
 use roost_edge::Edge;
-use roost_model::PartitionId;
+use roost_model::{HubId, PartitionId};
 use tokio::time::{Instant, sleep};
 
 use crate::audit::{AuditLog, LogKind};
 use crate::history;
-use crate::lag::{EventTimes, consumer_lag, survey_with_gaps};
+use crate::kafka_gauges::{self, LagValues};
+use crate::lag::{LagCache, consumer_lag};
 use crate::metrics::LagSeries;
 use crate::overview::{self, LAG_TIMEOUT};
 
@@ -32,12 +34,19 @@ pub async fn run(edge: Edge) {
 /// once.
 async fn measure_lag(edge: &Edge) {
     let mut published = BTreeSet::<LagSeries>::new();
+    let mut caches = BTreeMap::<HubId, LagCache>::new();
     loop {
         sleep(LAG_INTERVAL).await;
         let mut current = BTreeSet::new();
+        let mut kafka = LagValues::new();
+        let mut previous = std::mem::take(&mut caches);
         for hub in edge.all_hubs() {
-            publish_lag(&hub, &mut current).await;
+            let id = hub.unit().id();
+            let mut cache = previous.remove(&id).unwrap_or_default();
+            publish_lag(&hub, &mut cache, &mut current, &mut kafka).await;
+            caches.insert(id, cache);
         }
+        kafka_gauges::publish(kafka);
         // The metrics recorder cannot remove a series, so set stale ones to zero.
         for stale in published.difference(&current) {
             stale.set(0, Some(0.0));
@@ -46,16 +55,21 @@ async fn measure_lag(edge: &Edge) {
     }
 }
 
-async fn publish_lag(edge: &Edge, published: &mut BTreeSet<LagSeries>) {
+/// Sets the gauges of a hub's consumer groups, and adds the values of its Kafka groups to `kafka`.
+async fn publish_lag(
+    edge: &Edge,
+    cache: &mut LagCache,
+    published: &mut BTreeSet<LagSeries>,
+    kafka: &mut LagValues,
+) {
     let hub = edge.client();
     if !(0..hub.partition_count()).any(|id| hub.leads(PartitionId(id))) {
         return;
     }
-    let survey = survey_with_gaps(hub, LAG_TIMEOUT).await;
+    let survey = cache.survey(hub, LAG_TIMEOUT).await;
     hub.record_sample(overview::sample(hub, &survey));
-    let mut times = EventTimes::new();
     let deadline = Instant::now() + LAG_TIMEOUT;
-    for group in consumer_lag(hub, &survey, |id| hub.leads(id), &mut times, deadline).await {
+    for group in consumer_lag(hub, &survey, |id| hub.leads(id), &mut cache.times, deadline).await {
         for lag in group.partitions {
             let series = LagSeries {
                 hub: edge.hub_label().to_owned(),
@@ -63,8 +77,12 @@ async fn publish_lag(edge: &Edge, published: &mut BTreeSet<LagSeries>) {
                 partition: lag.partition,
                 basis: lag.basis.name(),
             };
-            series.set(lag.events, lag.age_seconds);
-            published.insert(series);
+            if group.name.starts_with(LAG_PREFIX) {
+                kafka.insert(series, (lag.events, lag.age_seconds));
+            } else {
+                series.set(lag.events, lag.age_seconds);
+                published.insert(series);
+            }
         }
     }
 }

@@ -10,7 +10,7 @@ use roost_actors::{HubClient, ReadFrom};
 use roost_model::{PartitionId, SequenceNumber};
 
 /// The minimum length of a range that is searched for gaps, so that ordinary consumer lag causes no reads.
-const MIN_RANGE: u64 = 100_000;
+pub(crate) const MIN_RANGE: u64 = 100_000;
 
 /// Returns the gaps in a range of a partition, or `None` if a read fails.
 pub(crate) async fn find(
@@ -20,6 +20,33 @@ pub(crate) async fn find(
 ) -> Option<(PartitionId, Vec<Range<u64>>)> {
     let read = move |from: u64| first_event(hub.clone(), partition, from);
     Some((partition, search(range, read).await?))
+}
+
+/// Returns the longest gap that starts at one of the sorted `positions` and ends at `begin`, the oldest kept event.
+/// Reads cannot find such a gap, so the leader is asked.
+pub(crate) async fn find_expired(
+    hub: HubClient,
+    partition: PartitionId,
+    positions: Vec<SequenceNumber>,
+    begin: SequenceNumber,
+) -> Option<(PartitionId, Range<u64>)> {
+    let mut low = 0;
+    let mut high = positions.len();
+    while low < high {
+        let middle = low + (high - low) / 2;
+        if hub
+            .is_gap(partition, positions[middle]..begin)
+            .boxed()
+            .await
+            .ok()?
+        {
+            high = middle;
+        } else {
+            low = middle + 1;
+        }
+    }
+    let gap = positions.get(low)?.get()..begin.get();
+    Some((partition, gap))
 }
 
 /// Returns how many numbers of `range` are in none of the disjoint `gaps`.

@@ -7,17 +7,20 @@
 //! | `merge` | the merging, sharing, pacing and resuming that both use |
 //! | `audit`, `request` | operators' changes and back ends' requests as records |
 //! | `lag`, `overview`, `refusals` | statistics from the reports of all nodes (`survey`) |
+//! | `coordinators`, `kafka_gauges` | the offsets of Kafka groups, and the metrics of their lag |
 //! | `gaps` | the sequence numbers that a restore skipped, which are not lag |
 //! | `problems` | the problems that need an operator's attention |
 //! | `history` | the outages of nodes, and the elections of partitions |
 //! | `duties` | background work: gauges and expiry |
 
 mod audit;
+mod coordinators;
 mod duties;
 mod error;
 mod feed;
 mod gaps;
 mod history;
+mod kafka_gauges;
 mod lag;
 mod merge;
 mod metrics;
@@ -38,6 +41,8 @@ pub use feed::{FeedFilter, FeedReader};
 pub use history::{
     ClusterHistory, Election, Outage, OutageEnd, cluster_history, with_cluster_history,
 };
+#[doc(hidden)]
+pub use kafka_gauges::with_kafka_lag;
 pub use merge::{Batch, Cursor, Start};
 pub use metrics::{count_exported, describe};
 pub use monitor::Monitor;

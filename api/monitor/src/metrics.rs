@@ -2,8 +2,12 @@
 
 use metrics::{Counter, Gauge, Unit, counter, describe_counter, describe_gauge, gauge};
 
-const LAG_EVENTS: &str = "roost_consumer_lag_events";
-const LAG_SECONDS: &str = "roost_consumer_lag_seconds";
+pub(crate) const LAG_EVENTS: &str = "roost_consumer_lag_events";
+pub(crate) const LAG_SECONDS: &str = "roost_consumer_lag_seconds";
+pub(crate) const LAG_EVENTS_HELP: &str =
+    "events that a consumer group has not read, in a partition that this node leads";
+pub(crate) const LAG_SECONDS_HELP: &str =
+    "age of the oldest event that a consumer group has not read";
 const STREAM_READERS: &str = "roost_merged_stream_readers";
 const STREAM_SKIPPED: &str = "roost_merged_stream_skipped_total";
 const CHANGES: &str = "roost_audit_changes_total";
@@ -11,16 +15,8 @@ const EXPORTED: &str = "roost_otlp_records_total";
 
 /// Registers the metric descriptions.
 pub fn describe() {
-    describe_gauge!(
-        LAG_EVENTS,
-        Unit::Count,
-        "events that a consumer group has not read, in a partition that this node leads"
-    );
-    describe_gauge!(
-        LAG_SECONDS,
-        Unit::Seconds,
-        "age of the oldest event that a consumer group has not read"
-    );
+    describe_gauge!(LAG_EVENTS, Unit::Count, LAG_EVENTS_HELP);
+    describe_gauge!(LAG_SECONDS, Unit::Seconds, LAG_SECONDS_HELP);
     describe_gauge!(
         STREAM_READERS,
         Unit::Count,

@@ -6,18 +6,21 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use parking_lot::Mutex;
-use roost_admin::monitor::{ConsumerLag, HubProblems, Overview};
+use roost_admin::kafka::LAG_PREFIX;
+use roost_admin::monitor::{ConsumerLag, HubProblems, LagReport, Overview};
 use roost_edge::Edge;
+use roost_groups::GroupSummary;
 use roost_model::event::EventKind;
 use roost_model::{HubId, Permissions};
 
 use crate::audit::{AuditWriter, Change};
 use crate::error::MonitorError;
 use crate::feed::{FeedFilter, FeedReader, FeedSource};
-use crate::lag;
+use crate::lag::{self, EventTimes, LagCache};
 use crate::merge::{Start, Tails};
-use crate::overview::{self, OverviewCache};
+use crate::overview::{self, LAG_TIMEOUT, OverviewCache};
 use crate::problems::ProblemCache;
+use crate::survey::Survey;
 use crate::telemetry::{Partition, TelemetryFilter, TelemetryReader};
 use crate::viewers::ReaderLimit;
 
@@ -36,6 +39,7 @@ struct HubMonitor {
     feeds: Arc<Tails<FeedSource>>,
     feed_limit: ReaderLimit,
     overviews: OverviewCache,
+    lag: Mutex<LagCache>,
     problems: ProblemCache,
     audit: AuditWriter,
 }
@@ -115,7 +119,38 @@ impl Monitor {
 
     /// Returns the lag of all consumer groups.
     pub async fn lag(&self, edge: &Edge) -> ConsumerLag {
-        overview::lag(edge.client()).await
+        let report = self.lag_report(edge).await;
+        ConsumerLag {
+            time: report.time,
+            consumer_groups: report.consumer_groups,
+            unavailable_nodes: report.unavailable_nodes,
+        }
+    }
+
+    /// Like [`Monitor::lag`], and also lists the coordinators of Kafka groups that did not respond.
+    #[doc(hidden)]
+    pub async fn lag_report(&self, edge: &Edge) -> LagReport {
+        let hub = self.hub(edge);
+        // Each request works on a copy, so that none waits for another.
+        let mut cache = hub.lag.lock().clone();
+        let survey = cache.survey(edge.client(), LAG_TIMEOUT).await;
+        let report = overview::lag(edge.client(), &survey, &mut cache.times).await;
+        *hub.lag.lock() = cache;
+        report
+    }
+
+    /// Returns the lag of one Kafka group.
+    #[doc(hidden)]
+    pub async fn kafka_group_lag(&self, edge: &Edge, group: GroupSummary) -> LagReport {
+        let hub = edge.client();
+        let mut survey = Survey::of(hub, LAG_TIMEOUT).await;
+        survey.kafka_groups.push(Arc::new(group));
+        let survey = lag::with_gaps(hub, survey, LAG_TIMEOUT).await;
+        let mut report = overview::lag(hub, &survey, &mut EventTimes::new()).await;
+        report
+            .consumer_groups
+            .retain(|group| group.name.starts_with(LAG_PREFIX));
+        report
     }
 
     /// Records a change in the feed, and queues it for the audit log if an operator made it. Never waits.
@@ -154,6 +189,7 @@ impl Monitor {
                 feeds: Arc::new(Tails::new(edge.runtime().clone())),
                 feed_limit: ReaderLimit::new(edge.hub_label(), "feed"),
                 overviews: OverviewCache::default(),
+                lag: Mutex::default(),
                 problems: ProblemCache::default(),
                 audit: AuditWriter::start(edge.client()),
             })

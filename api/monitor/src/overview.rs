@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use roost_actors::{HubClient, HubSample, NodeReport, ReplicaReport};
 use roost_admin::monitor::{
-    ConsumerLag, NodeOverview, Overview, PartitionOverview, ReplicaOverview, ThrottleOverview,
+    LagReport, NodeOverview, Overview, PartitionOverview, ReplicaOverview, ThrottleOverview,
 };
 use roost_cluster::ClusterStatus;
 use roost_model::{Level, NodeId, PartitionId};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::lag::{EventTimes, consumer_lag, survey_with_gaps, unread_events};
+use crate::lag::{EventTimes, LagCache, consumer_lag, unread_events};
 use crate::refusals::RecentRefusals;
 use crate::survey::Survey;
 
@@ -33,7 +33,7 @@ pub(crate) struct OverviewCache(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     latest: Option<(Instant, Arc<Overview>)>,
-    times: EventTimes,
+    lag: LagCache,
     refusals: RecentRefusals,
 }
 
@@ -60,11 +60,12 @@ impl State {
     async fn overview_with_clients(&mut self, hub: &HubClient) -> Overview {
         let deadline = Instant::now() + OVERVIEW_TIMEOUT;
         let (survey, refusals) = tokio::join!(
-            survey_with_gaps(hub, OVERVIEW_TIMEOUT),
+            self.lag.survey(hub, OVERVIEW_TIMEOUT),
             self.refusals.count(hub, deadline)
         );
         let deadline = Instant::now() + EVENT_TIMES_TIMEOUT;
-        let consumer_groups = consumer_lag(hub, &survey, |_| true, &mut self.times, deadline).await;
+        let consumer_groups =
+            consumer_lag(hub, &survey, |_| true, &mut self.lag.times, deadline).await;
         Overview {
             consumer_groups,
             refusals,
@@ -73,15 +74,14 @@ impl State {
     }
 }
 
-/// Computes the current lag of all consumer groups.
-pub(crate) async fn lag(hub: &HubClient) -> ConsumerLag {
-    let survey = survey_with_gaps(hub, LAG_TIMEOUT).await;
-    let mut times = EventTimes::new();
+/// Computes the lag of all groups in `survey`.
+pub(crate) async fn lag(hub: &HubClient, survey: &Survey, times: &mut EventTimes) -> LagReport {
     let deadline = Instant::now() + LAG_TIMEOUT;
-    ConsumerLag {
+    LagReport {
         time: survey.time.to_iso(),
-        consumer_groups: consumer_lag(hub, &survey, |_| true, &mut times, deadline).await,
+        consumer_groups: consumer_lag(hub, survey, |_| true, times, deadline).await,
         unavailable_nodes: survey.unresponsive_nodes(),
+        unavailable_coordinators: survey.unavailable_coordinators.clone(),
     }
 }
 

@@ -1,8 +1,10 @@
 //! Lists the problems of a hub that need an operator's attention.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use roost_actors::{EndpointHealth, HubClient, HubError};
+use roost_admin::kafka::LAG_PREFIX;
 use roost_admin::monitor::{
     ConsumerGroupLag, HubProblems, NodeHealth, NodeState, Overview, PartitionOverview, Problem,
     ProblemKind, RefusalCount, ThrottleOverview,
@@ -22,6 +24,8 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 /// A consumer group is behind when its oldest unread event is at least this old.
 const CONSUMER_LAG_WARNING_SECONDS: f64 = 300.0;
+/// The maximum number of Kafka groups that get a warning of their own.
+const MAX_KAFKA_WARNINGS: usize = 10;
 /// A continuous backup is reported as behind when its latest restore point is at least this old.
 const SLOT_LAG_WARNING: Duration = Duration::from_secs(300);
 /// The number of most recent jobs to check while the cluster's upgrade is unfinished.
@@ -61,7 +65,7 @@ impl ProblemCache {
         problems.extend(foreign.into_iter().map(other_cluster_problem));
         problems.extend(refusal_problem(&overview.refusals));
         problems.extend(overview.throttles.iter().filter_map(throttle_problem));
-        problems.extend(overview.consumer_groups.iter().filter_map(lag_problem));
+        problems.extend(lag_problems(&overview.consumer_groups));
         problems.extend(
             hub.expiring_authorities()
                 .into_iter()
@@ -264,6 +268,23 @@ fn throttle_problem(throttle: &ThrottleOverview) -> Option<Problem> {
     })
 }
 
+/// Returns warnings for the groups that are behind. The Kafka groups with the fewest unread events share one.
+fn lag_problems(groups: &[ConsumerGroupLag]) -> Vec<Problem> {
+    let (mut kafka, others): (Vec<&ConsumerGroupLag>, Vec<_>) = groups
+        .iter()
+        .partition(|group| group.name.starts_with(LAG_PREFIX));
+    kafka.sort_by_key(|group| Reverse(group.events));
+    let mut behind = kafka.into_iter().filter_map(lag_problem);
+    let mut problems = Vec::from_iter(others.into_iter().filter_map(lag_problem));
+    problems.extend(behind.by_ref().take(MAX_KAFKA_WARNINGS));
+    let rest = behind.count() as u64;
+    if rest > 0 {
+        let title = format!("{} behind", plural(rest, "more Kafka group"));
+        problems.push(Problem::warning(ProblemKind::ConsumerGroup, title));
+    }
+    problems
+}
+
 /// Returns a warning if a consumer group is behind.
 fn lag_problem(group: &ConsumerGroupLag) -> Option<Problem> {
     let name = &group.name;
@@ -376,11 +397,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lag_of_a_disconnected_default_group_reader_is_not_reported() {
+    fn lag_warnings_omit_a_departed_default_reader_and_are_limited_for_kafka_groups() {
         for (name, basis, is_problem) in [
             ("$Default", LagBasis::Departed, false),
             ("$Default", LagBasis::Checkpoint, true),
             ("billing", LagBasis::Departed, true),
+            ("kafka:billing", LagBasis::Checkpoint, true),
         ] {
             let lag = PartitionLag {
                 partition: 0,
@@ -403,6 +425,11 @@ mod tests {
                 is_problem,
                 "{name} {basis:?}"
             );
+            let expected = match name {
+                "kafka:billing" => MAX_KAFKA_WARNINGS + 1,
+                _ => 20 * usize::from(is_problem),
+            };
+            assert_eq!(lag_problems(&vec![group; 20]).len(), expected, "{name}");
         }
     }
 

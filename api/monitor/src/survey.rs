@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use roost_actors::{HubClient, NodeReport, ReaderPosition, ReplicaReport};
+use roost_groups::GroupSummary;
 use roost_model::{NodeId, PartitionId, Timestamp};
 
 #[derive(Debug)]
@@ -13,9 +15,12 @@ pub(crate) struct Survey {
     pub(crate) time: Timestamp,
     /// The report of each node, or `None` if it did not respond.
     pub(crate) nodes: BTreeMap<NodeId, Option<NodeReport>>,
-    /// The sequence numbers that a restore skipped, within the consumer groups' unread ranges. Only `survey_with_gaps`
-    /// fills this in.
+    /// The sequence numbers that a restore skipped, within the consumer groups' unread ranges. This and the next
+    /// two fields are filled in only for consumer lag.
     pub(crate) gaps: BTreeMap<PartitionId, Vec<Range<u64>>>,
+    pub(crate) kafka_groups: Vec<Arc<GroupSummary>>,
+    /// The partitions that did not report their Kafka groups.
+    pub(crate) unavailable_coordinators: Vec<u16>,
     /// For each partition, the node with the most authoritative replica, and that replica's index in its report.
     best_replicas: BTreeMap<PartitionId, (NodeId, usize)>,
 }
@@ -50,6 +55,8 @@ impl Survey {
             time,
             nodes,
             gaps: BTreeMap::new(),
+            kafka_groups: Vec::new(),
+            unavailable_coordinators: Vec::new(),
             best_replicas,
         }
     }

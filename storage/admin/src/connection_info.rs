@@ -27,4 +27,8 @@ pub struct ClientPorts {
     pub mqtt: Option<u16>,
     pub amqp: Option<u16>,
     pub https: Option<u16>,
+    /// The port that the node advertises to Kafka clients. Absent if the listener is off.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kafka: Option<u16>,
 }

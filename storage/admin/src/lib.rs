@@ -23,6 +23,8 @@ mod hub;
 mod hub_move;
 #[doc(hidden)]
 pub mod issuance;
+#[doc(hidden)]
+pub mod kafka;
 mod login;
 pub mod monitor;
 pub mod oidc;

@@ -12,6 +12,8 @@ pub use connection::{
 };
 pub use feed::{Operation, OperationPage, StreamPosition};
 pub use history::{ConnectionCredential, ConnectionRecord, ConnectionSuccessor};
+#[doc(hidden)]
+pub use lag::LagReport;
 pub use lag::{ConsumerGroupLag, ConsumerLag, LagBasis, PartitionLag};
 pub use overview::{
     NodeOverview, Overview, PartitionOverview, RefusalCount, ReplicaOverview, ThrottleOverview,

@@ -13,6 +13,22 @@ pub struct ConsumerLag {
     pub unavailable_nodes: Vec<u64>,
 }
 
+/// How far each consumer group and each Kafka group is behind the end of the event stream.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[schema(as = ConsumerLag)]
+pub struct LagReport {
+    pub time: String,
+    /// The hub's consumer groups, and then its Kafka groups as `kafka:NAME`.
+    pub consumer_groups: Vec<ConsumerGroupLag>,
+    /// Nodes that did not answer. The positions of the readers that they serve are missing.
+    pub unavailable_nodes: Vec<u64>,
+    /// Partitions whose leader did not answer. The Kafka groups that they coordinate are missing, or have their last
+    /// known offsets.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unavailable_coordinators: Vec<u16>,
+}
+
 /// The lag of one consumer group.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
@@ -50,7 +66,7 @@ pub struct PartitionLag {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum LagBasis {
-    /// The group's checkpoint in the hub.
+    /// The group's checkpoint in the hub, or a Kafka group's committed offset.
     Checkpoint,
     /// The last event sent to the slowest attached reader.
     Reader,
