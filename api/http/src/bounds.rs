@@ -57,6 +57,7 @@ pub(crate) enum Quota {
     Enrollments,
     /// The hub's configuration documents, and the lists in its settings, such as policies and consumer groups.
     Documents,
+    KafkaGroups,
     Tunnels,
     Slots,
     /// The nodes, hubs and addresses of the cluster.

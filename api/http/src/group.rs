@@ -1,6 +1,7 @@
 //! Resolves the consumer group that a request names.
 
 use roost_actors::client::HubClient;
+use roost_model::kafka::GroupId;
 use roost_model::limits::{DEFAULT_CONSUMER_GROUP, MAX_CONSUMER_GROUP_CHARS};
 
 use crate::error::{ApiError, Code};
@@ -22,6 +23,11 @@ pub(crate) fn existing(hub: &HubClient, name: &str) -> Result<String, ApiError> 
                 format!("there is no consumer group {name}"),
             )
         })
+}
+
+/// Parses the id of a Kafka group.
+pub(crate) fn kafka_id(text: &str) -> Result<GroupId, ApiError> {
+    GroupId::parse(text).map_err(|error| ApiError::invalid(error.to_string()))
 }
 
 /// Checks the name of a new group: it must have 1 to 50 letters, digits, dots, dashes or underscores, and start and end

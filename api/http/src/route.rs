@@ -34,6 +34,7 @@ mod hub;
 mod hub_certificate;
 mod job;
 mod job_link;
+mod kafka_group;
 mod keys;
 pub(crate) mod method;
 mod module;

@@ -45,6 +45,7 @@ fn changes_and_reads_of_keys_are_audited() {
                     .iter()
                     .any(|suffix| route.template.ends_with(suffix))
                     || route.template.contains("/streams/")
+                    || route.template.contains("/kafkaGroups/")
                     || route.template.starts_with("/jobs/")
                     || route.template.starts_with("/alarms/")
             }

@@ -1,6 +1,7 @@
 //! The response of `GET /messages/events`.
 
 use roost_actors::client::PartitionInfo;
+use roost_admin::kafka::KafkaListener;
 use roost_model::PartitionId;
 use serde::Serialize;
 
@@ -14,6 +15,7 @@ pub(crate) struct EventStreamDocument {
     pub(crate) partition_count: u16,
     pub(crate) partitions: Vec<PartitionDocument>,
     pub(crate) consumer_groups: Vec<String>,
+    pub(crate) kafka: KafkaListener,
 }
 
 /// The range of events in one partition.

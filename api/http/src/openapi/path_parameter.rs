@@ -47,6 +47,7 @@ fn description(route: &Route, collection: &str, name: &str) -> Option<&'static s
         ("hubs", "name") => "Name or alias of the hub",
         ("issuers", "name") => "Name of the issuer, case-sensitive",
         ("jobs", "id") => "The id that the hub has chosen",
+        ("kafkaGroups", "group") => "The clients' `group.id`, case-sensitive",
         ("links", "name") => "Another hub of the cluster",
         ("modules", "mid") => "Module id, case-sensitive",
         ("nodes", "id") => "Id of the node",

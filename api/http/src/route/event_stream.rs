@@ -1,6 +1,7 @@
 //! `/messages/events`: describes the event stream.
 
 use futures::{StreamExt, TryStreamExt, stream};
+use roost_admin::kafka::KafkaListener;
 use roost_model::PartitionId;
 
 use crate::call::Call;
@@ -28,5 +29,9 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
         partition_count: hub.partition_count(),
         partitions,
         consumer_groups: hub.consumer_groups(),
+        kafka: KafkaListener {
+            port: call.state().admin.client_ports().kafka,
+            topic: call.edge().hub().event_stream().to_owned(),
+        },
     })
 }

@@ -4,8 +4,8 @@ use crate::route::row::routes;
 use crate::route::{
     blob, bridge, bulk, checkpoint, command, configuration, connection, consumer_group, device,
     device_queue, devicebound, digital_twin, event_page, event_stream, feedback, file_notification,
-    file_upload, job, job_link, keys, method, module, statistics, stream, telemetry, transfer_job,
-    twin, twin_query, web_socket,
+    file_upload, job, job_link, kafka_group, keys, method, module, statistics, stream, telemetry,
+    transfer_job, twin, twin_query, web_socket,
 };
 
 routes! {
@@ -183,6 +183,15 @@ routes! {
     PUT    "/messages/events/consumerGroups/{cg}/partitions/{p}/checkpoint"
                                                        ConsumeEvents  => checkpoint::put
         {extension, bounds(Buffered, Unthrottled, NoGrowth)},
+    GET    "/messages/events/kafkaGroups"              ReadEvents     => kafka_group::list
+        {extension, bounds(NoBody, Unthrottled, NoGrowth)},
+    GET    "/messages/events/kafkaGroups/{group}"      ReadEvents     => kafka_group::get
+        {extension, bounds(NoBody, Unthrottled, NoGrowth)},
+    DELETE "/messages/events/kafkaGroups/{group}"      WriteConsumerGroups => kafka_group::delete
+        {extension, audit("delete Kafka group"), bounds(NoBody, Unthrottled, NoGrowth)},
+    POST   "/messages/events/kafkaGroups/{group}/reset"
+                                                       WriteConsumerGroups => kafka_group::reset
+        {extension, audit("reset Kafka group"), bounds(Buffered, Unthrottled, KafkaGroups)},
     GET    "/$iothub/websocket"                        Tunnel         => web_socket::open
         {bounds(Streamed, PerItem, NoGrowth)},
     GET    "/$servicebus/websocket"                    Tunnel         => web_socket::open_for_readers

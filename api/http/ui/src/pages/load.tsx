@@ -12,8 +12,10 @@ import type { ConsumerGroupLag, ConsumerLag, HubLimit } from "../schemas";
 
 const BASES = { checkpoint: "Checkpoint", reader: "Slowest reader", departed: "Last reader" };
 
+export const isKafka = (name: string): boolean => name.startsWith("kafka:");
+
 function lagState({ name, events, ageSeconds, partitions }: ConsumerGroupLag): VNode {
-  if (events == null) return badge("no reader yet");
+  if (events == null) return badge(isKafka(name) ? "unknown" : "no reader yet");
   // Tools use this group briefly, so its lag is no problem once they have left.
   if (name === "$Default" && partitions.every(({ basis }) => basis === "departed")) return badge("no reader now");
   return (ageSeconds ?? 0) >= LAG_WARNING_SECONDS
@@ -30,7 +32,7 @@ const partitionTable = ({ name, partitions: data }: ConsumerGroupLag): VNode => 
     empty={<Empty title="The hub knows no position of this group" />}
     columns={[
       ["Partition", (row) => row.partition],
-      ["Position of", (row) => BASES[row.basis]],
+      ["Position of", (row) => (isKafka(name) ? "Commit" : BASES[row.basis])],
       ["Updated", (row) => ago(row.updatedTime), "minor"],
       ["Next event", (row) => count(row.nextSequenceNumber), "number minor"],
       ["Unread", (row) => count(row.events), "number"],
@@ -40,12 +42,15 @@ const partitionTable = ({ name, partitions: data }: ConsumerGroupLag): VNode => 
 );
 
 function Lag(): VNode {
-  const lag = useApi<ConsumerLag>("/messages/events/lag", 2000);
+  const lag = useApi<ConsumerLag & { unavailableCoordinators?: number[] }>("/messages/events/lag", 2000);
   const missing = lag.data?.unavailableNodes ?? [];
   return (
     <Card title="Consumer groups" note="Open one for its partitions">
       {missing.length > 0 && (
         <Notice tone="warn" title={`The readers at ${plural(missing.length, "node")} without an answer are missing`} />
+      )}
+      {lag.data?.unavailableCoordinators && (
+        <Notice tone="warn" title="Kafka groups may be missing while a partition has no leader" />
       )}
       <Table
         label="Consumer groups"
@@ -53,7 +58,7 @@ function Lag(): VNode {
         rowKey={(group) => group.name}
         detail={partitionTable}
         columns={[
-          ["Group", (group) => <b>{group.name}</b>],
+          ["Group", (group) => <b>{group.name}</b>, "capped"],
           ["State", lagState, "wide"],
           ["Unread", (group) => count(group.events), "number"],
           ["Oldest", (group) => duration(group.ageSeconds), "number"],

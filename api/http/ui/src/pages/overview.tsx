@@ -15,6 +15,7 @@ import { Card, type Content, Empty, ErrorNotice, Heading, Notice, Tabs } from ".
 import { Table } from "../parts/table";
 import { ago, badge, soft } from "../parts/values";
 import type { AlarmPage, Overview as Document, OverviewHistory, Slot } from "../schemas";
+import { isKafka } from "./load";
 import { cause, severityBadge, source } from "./alarms/list";
 
 const SPANS: Record<string, number | undefined> = { "10m": 10 * MINUTE, "1h": HOUR };
@@ -161,15 +162,25 @@ function Nodes({ data }: { data: Document }): VNode {
   );
 }
 
+/** A hub can have a thousand Kafka groups. The overview lists those with the most unread events. */
+const MAX_GROUPS = 20;
+
+const furthestBehind = ({ consumerGroups: all }: Document): Document["consumerGroups"] =>
+  all.length > MAX_GROUPS ? [...all].sort((a, b) => (b.events ?? 0) - (a.events ?? 0)).slice(0, MAX_GROUPS) : all;
+
 const Consumers = ({ data }: { data: Document }): Content =>
   data.consumerGroups.length > 0 && (
     <Card title="Consumer groups" actions={<a href="#/load">Lag and limits</a>}>
       <Table
         label="Consumer groups"
-        rows={{ data: data.consumerGroups }}
+        rows={{ data: furthestBehind(data) }}
         columns={[
           ["Group", (group) => group.name, "clip"],
-          ["Unread", (group) => (group.events == null ? soft("no reader") : count(group.events)), "number"],
+          [
+            "Unread",
+            ({ name, events }) => (events == null ? soft(isKafka(name) ? "unknown" : "no reader") : count(events)),
+            "number",
+          ],
           ["Oldest", (group) => duration(group.ageSeconds), "number"],
         ]}
       />
