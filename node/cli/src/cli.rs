@@ -32,6 +32,7 @@ mod import;
 mod input;
 mod issuer;
 mod job;
+mod kafka;
 mod keys;
 mod lag;
 mod login;
@@ -122,6 +123,7 @@ enum Command {
     Fleet(fleet::FleetArgs),
     Events(events::EventsArgs),
     ConsumerGroup(consumer_group::ConsumerGroupArgs),
+    Kafka(kafka::KafkaArgs),
     Lag(lag::LagArgs),
     Simulate(simulate::SimulateArgs),
     Method(method::MethodArgs),
@@ -201,6 +203,7 @@ impl Cli {
             Command::Fleet(args) => block_on(args.execute()),
             Command::Events(args) => block_on(args.execute()),
             Command::ConsumerGroup(args) => block_on(args.execute()),
+            Command::Kafka(args) => block_on(args.execute()),
             Command::Lag(args) => block_on(args.execute()),
             Command::Simulate(args) => block_on(args.execute()),
             Command::Method(args) => block_on(args.execute()),

@@ -20,6 +20,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "alarm",
             "files",
             "consumer-group",
+            "kafka",
             "lag",
         ],
     ),

@@ -3,7 +3,8 @@
 use anyhow::bail;
 use clap::Args;
 use roost::output::{Table, out, outln, pretty_json};
-use roost_admin::monitor::{ConsumerGroupLag, ConsumerLag, LagBasis};
+use roost_admin::kafka::LAG_PREFIX;
+use roost_admin::monitor::{ConsumerGroupLag, LagBasis, LagReport};
 
 use crate::service::{Received, ServiceClient, TargetArgs};
 use crate::style;
@@ -12,10 +13,11 @@ const EXAMPLES: &str = "\
 Examples:
   roost lag                    all consumer groups
   roost lag billing            one group, partition by partition
+  roost lag kafka:billing      a group of Kafka clients
   roost lag --json | jq .consumerGroups
 
 A group's position is its checkpoint in the hub. Without a checkpoint, it is the last event that the
-hub has sent to the group's reader.";
+hub has sent to the group's reader. A Kafka group's position is its committed offset.";
 
 /// Show how far the consumer groups are behind the end of the event stream
 #[derive(Debug, Args)]
@@ -40,7 +42,7 @@ impl LagArgs {
             .iter()
             .map(|name| ("consumerGroup", name.as_str()))
             .collect();
-        let lag: Received<ConsumerLag> =
+        let lag: Received<LagReport> =
             match client.get(&["messages", "events", "lag"], &query).await {
                 Err(error) if error.is_not_found() && self.group.is_none() => {
                     bail!("this node runs a release that does not measure lag: upgrade it")
@@ -57,6 +59,14 @@ impl LagArgs {
         for node in &lag.unavailable_nodes {
             eprintln!("node {node} is unreachable: its readers are missing");
         }
+        if !lag.unavailable_coordinators.is_empty() {
+            let count = style::quantity(
+                lag.unavailable_coordinators.len(),
+                "partition",
+                "partitions",
+            );
+            eprintln!("no leader answers for {count}: Kafka groups may be missing");
+        }
         Ok(())
     }
 }
@@ -68,7 +78,7 @@ fn groups(groups: &[ConsumerGroupLag]) -> Table {
         let mut bases: Vec<_> = group.partitions.iter().map(|lag| lag.basis).collect();
         bases.sort_unstable();
         bases.dedup();
-        let bases: Vec<_> = bases.into_iter().map(basis).collect();
+        let bases: Vec<_> = bases.into_iter().map(|of| basis(group, of)).collect();
         table.row([
             group.name.clone(),
             group
@@ -76,10 +86,10 @@ fn groups(groups: &[ConsumerGroupLag]) -> Table {
                 .map_or_else(|| "-".to_owned(), |events| events.to_string()),
             age(group.age_seconds),
             readers.to_string(),
-            if bases.is_empty() {
-                "unknown: no checkpoint and no reader".to_owned()
-            } else {
-                bases.join(", ")
+            match (bases.is_empty(), group.name.starts_with(LAG_PREFIX)) {
+                (true, true) => "unknown".to_owned(),
+                (true, false) => "unknown: no checkpoint and no reader".to_owned(),
+                (false, _) => bases.join(", "),
             },
         ]);
     }
@@ -104,21 +114,22 @@ fn partitions(group: &ConsumerGroupLag) -> Table {
             age(lag.age_seconds),
             lag.expired_events.to_string(),
             lag.readers.to_string(),
-            basis(lag.basis).to_owned(),
+            basis(group, lag.basis).to_owned(),
         ]);
     }
     table
 }
 
-fn basis(basis: LagBasis) -> &'static str {
+fn basis(group: &ConsumerGroupLag, basis: LagBasis) -> &'static str {
     match basis {
+        LagBasis::Checkpoint if group.name.starts_with(LAG_PREFIX) => "commit",
         LagBasis::Checkpoint => "checkpoint",
         LagBasis::Reader => "attached reader",
         LagBasis::Departed => "reader that has left",
     }
 }
 
-fn age(seconds: Option<f64>) -> String {
+pub(super) fn age(seconds: Option<f64>) -> String {
     match seconds.map(|seconds| seconds as u64) {
         None => "-".to_owned(),
         Some(seconds @ ..120) => format!("{seconds}s"),

@@ -188,14 +188,15 @@ impl Refusal {
         self.reason == Some(ReasonCode::NotPrimary)
     }
 
-    /// Adds upgrade advice to a 404 for an admin, alarm, fleet or stream path, which means that the node is older than this
-    /// program.
+    /// Adds upgrade advice to a 404 for an admin, alarm, fleet, Kafka or stream path, which means that the node is older
+    /// than this program.
     pub(super) fn with_path(mut self, path: &str) -> Self {
         if self.status == StatusCode::NOT_FOUND
             && self.reason == Some(ReasonCode::UnknownPath)
             && (path.starts_with("/admin/")
                 || path.starts_with("/alarms/")
                 || path.starts_with("/fleet/")
+                || path.starts_with("/messages/events/kafkaGroups")
                 || path.contains("/streams/"))
         {
             let release = match path {
