@@ -10,14 +10,12 @@ use std::sync::Arc;
 
 use roost_actors::client::HubClient;
 use roost_edge::tunnel::TunnelError;
-use roost_edge::{Acceptor, Edge, ZeroSetting, none_is_zero};
+use roost_edge::{ConnectionTasks, Edge, ZeroSetting, none_is_zero};
 use thiserror::Error;
 use tokio::net::{TcpStream, UnixStream};
-use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 use crate::AmqpConfig;
 use crate::context::Context;
@@ -75,13 +73,11 @@ enum Transport {
     Tunnel,
 }
 
-/// The state that the accept loops share.
+/// The state that the connections share.
 #[derive(Clone)]
 struct Server {
     context: Arc<Context>,
     acceptor: TlsAcceptor,
-    permits: Arc<Semaphore>,
-    connections: TaskTracker,
     shutdown: CancellationToken,
 }
 
@@ -106,31 +102,25 @@ pub fn serve(
     let listeners = Listeners::bind(&config)?;
     let addresses = listeners.addresses.clone();
     let drain_timeout = edge.longest_drain_delay() + config.shutdown_timeout;
+    let files = edge.files().clone();
+    let tasks = ConnectionTasks::new("amqp", config.max_connections, files, shutdown.clone());
     let server = Server {
-        permits: Arc::new(Semaphore::new(
-            config.max_connections.min(Semaphore::MAX_PERMITS),
-        )),
         context: Arc::new(Context::new(config, edge)),
         acceptor: TlsAcceptor::from(tls),
-        connections: TaskTracker::new(),
         shutdown,
     };
-    let task = tokio::spawn(async move {
-        let loops = TaskTracker::new();
-        for listener in listeners.tls {
-            loops.spawn(server.clone().accept(listener, Transport::Tls));
-        }
-        if let Some(listener) = listeners.tunnel {
-            loops.spawn(server.clone().accept(listener, Transport::Tunnel));
-        }
-        loops.close();
-        loops.wait().await;
-        server.connections.close();
-        let ended = tokio::time::timeout(drain_timeout, server.connections.wait()).await;
-        if ended.is_err() {
-            tracing::warn!("amqp connections did not end in time");
-        }
-    });
+    for listener in listeners.tls {
+        let server = server.clone();
+        tasks.accept(listener, move |socket| {
+            server.clone().serve(socket, Transport::Tls)
+        });
+    }
+    if let Some(listener) = listeners.tunnel {
+        tasks.accept(listener, move |socket| {
+            server.clone().serve(socket, Transport::Tunnel)
+        });
+    }
+    let task = tokio::spawn(tasks.stopped(drain_timeout));
     Ok(ServerHandle { addresses, task })
 }
 
@@ -150,24 +140,7 @@ fn check(config: &AmqpConfig) -> Result<(), ServeError> {
 }
 
 impl Server {
-    async fn accept(self, listener: Acceptor, transport: Transport) {
-        let files = self.context.edge.files();
-        while let Some(permit) = self.connection_permit().await {
-            let (socket, file) = tokio::select! {
-                accepted = listener.accept(|| files.acquire("amqp")) => accepted,
-                () = self.shutdown.cancelled() => return,
-            };
-            let server = self.clone();
-            self.connections.spawn(async move {
-                if let Err(error) = server.serve(socket, transport).await {
-                    tracing::debug!(%error, "connection closed before it was served");
-                }
-                drop((permit, file));
-            });
-        }
-    }
-
-    async fn serve(&self, socket: OwnedFd, transport: Transport) -> io::Result<()> {
+    async fn serve(self, socket: OwnedFd, transport: Transport) -> io::Result<()> {
         match transport {
             Transport::Tls => {
                 let socket = TcpStream::from_std(socket.into())?;
@@ -180,13 +153,5 @@ impl Server {
             }
         }
         Ok(())
-    }
-
-    /// Waits for a connection slot. Returns `None` on shutdown.
-    async fn connection_permit(&self) -> Option<tokio::sync::OwnedSemaphorePermit> {
-        tokio::select! {
-            permit = Arc::clone(&self.permits).acquire_owned() => permit.ok(),
-            () = self.shutdown.cancelled() => None,
-        }
     }
 }

@@ -4,6 +4,7 @@
 //! descriptors before a worker could close any. Here each socket is admitted or closed before the next is accepted.
 
 use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +14,10 @@ use tokio::io::Interest;
 use tokio::net::UnixStream;
 use tokio::sync::Mutex;
 
+use crate::listen::listen;
+
+/// The listen backlog of [`Acceptor::bind`].
+const BACKLOG: u32 = 4096;
 /// Backoff after an error that would recur immediately, such as running out of file descriptors.
 const ERROR_BACKOFF: Duration = Duration::from_millis(500);
 
@@ -59,6 +64,16 @@ impl Listener {
 // === impl Acceptor ===
 
 impl Acceptor {
+    /// Binds a socket as [`listen()`] does, on the caller's runtime. Also returns its address, with port 0 resolved.
+    ///
+    /// # Errors
+    /// Any I/O error, such as the address being in use.
+    #[doc(hidden)]
+    pub fn bind(address: SocketAddr, all: &[SocketAddr]) -> io::Result<(SocketAddr, Acceptor)> {
+        let socket = listen(address, all, BACKLOG)?;
+        Ok((socket.local_addr()?, Listener::new(socket).register()?))
+    }
+
     /// Returns the next connection for which `admit` returns a permit, as a non-blocking socket. Others are closed
     /// immediately. Errors are logged and retried. Cancel-safe.
     pub async fn accept<P>(&self, admit: impl Fn() -> Option<P>) -> (OwnedFd, P) {

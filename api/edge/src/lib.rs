@@ -6,6 +6,7 @@
 mod accept;
 #[doc(hidden)]
 pub mod client_exceptions;
+mod connections;
 mod edge;
 mod file_budget;
 mod jwt;
@@ -27,8 +28,10 @@ mod twin;
 
 pub use accept::{Acceptor, Listener};
 #[doc(hidden)]
-pub use edge::SignIn;
+pub use connections::ConnectionTasks;
 pub use edge::{ClientKind, Edge, Principal, QueueRequest, Receive, Settle, TokenReport};
+#[doc(hidden)]
+pub use edge::{HandshakeError, SignIn};
 pub use file_budget::{FileBudget, FilePermit};
 #[doc(hidden)]
 pub use jwt::{explain_refused_token, explain_token_groups, id_token_expiry};

@@ -80,7 +80,7 @@ pub(crate) fn certificate_reload_failed() {
 
 /// Registers the series at zero, so that the first rejection shows as an increase.
 pub(crate) fn register_rejection_counters() {
-    for listener in ["mqtt", "amqp", "https"] {
+    for listener in ["mqtt", "amqp", "https", "kafka"] {
         counter!("roost_edge_connections_rejected_total", "listener" => listener).increment(0);
     }
 }

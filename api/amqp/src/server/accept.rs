@@ -1,14 +1,13 @@
 //! Sets up an accepted socket. Performs the TLS handshake or, for a WebSocket that the HTTPS listener hands over, reads
 //! the preface that carries the client's address and certificates.
 
-use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::{Buf as _, BytesMut};
 use roost_edge::client_exceptions::tls::needs_tls12;
 use roost_edge::tunnel::{Preface, PrefaceError};
-use roost_edge::{Arrival, ArrivalError, Protocol};
+use roost_edge::{Arrival, HandshakeError, Protocol};
 use roost_model::CertificateChain;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::net::{TcpStream, UnixStream};
@@ -26,35 +25,21 @@ enum ReadPrefaceError {
 }
 
 impl Server {
-    pub(super) async fn over_tls(&self, mut socket: TcpStream, peer: SocketAddr) {
-        // Most AMQP traffic consists of small responses.
-        let _ = socket.set_nodelay(true);
-        self.context.edge.wait_for_admission().await;
+    pub(super) async fn over_tls(&self, socket: TcpStream, peer: SocketAddr) {
         let timeout = self.context.config.handshake_timeout;
-        let accepted = tokio::time::timeout(timeout, async {
-            let arrival = self
-                .context
-                .edge
-                .proxies()
-                .receive(&mut socket, peer)
-                .await?;
-            let handshake = self.acceptor_for(&arrival).accept(socket);
-            Ok::<_, ArrivalError>((arrival, handshake.await))
-        });
-        let (peer, socket) = match accepted.await {
-            Ok(Ok((arrival, Ok(socket)))) => (arrival.client, socket),
-            Ok(Ok((arrival, Err(error)))) => return refuse(&arrival, &error),
-            // Port scanners and health checks cause this.
-            Ok(Err(ArrivalError::Gone(_))) => {
-                return tracing::debug!(%peer, "connection closed before its TLS handshake");
-            }
-            Ok(Err(error)) => {
-                metrics::refused("Proxy");
-                return tracing::warn!(%peer, "connection refused: {error}");
-            }
-            Err(_) => {
-                metrics::refused("TlsHandshake");
-                return tracing::warn!(%peer, "TLS handshake took too long");
+        let handshake =
+            |arrival: Arrival, socket: TcpStream| self.acceptor_for(&arrival).accept(socket);
+        let edge = &self.context.edge;
+        let (peer, socket) = match edge.accept_tls(socket, peer, timeout, handshake).await {
+            Ok(accepted) => accepted,
+            Err(HandshakeError::Closed) => return,
+            Err(HandshakeError::Refused {
+                peer,
+                reason,
+                cause,
+            }) => {
+                metrics::refused(reason);
+                return tracing::warn!(%peer, "{cause}");
             }
         };
         let presented = socket.get_ref().1.peer_certificates();
@@ -113,21 +98,6 @@ impl Server {
                 tracing::warn!("tunnelled connection refused: {error}");
             }
             Ok(Err(ReadPrefaceError::Gone)) | Err(_) => {}
-        }
-    }
-}
-
-/// Logs and counts a failed TLS handshake.
-fn refuse(arrival: &Arrival, error: &std::io::Error) {
-    let peer = arrival.client;
-    match error.kind() {
-        // Port scanners and health checks cause this.
-        ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => {
-            tracing::debug!(%peer, "connection closed during the TLS handshake");
-        }
-        _ => {
-            metrics::refused("TlsHandshake");
-            tracing::warn!(%peer, "TLS handshake failed: {}", arrival.failure(error));
         }
     }
 }

@@ -2,13 +2,10 @@
 
 use std::net::SocketAddr;
 
-use roost_edge::{Acceptor, Listener, listen, tunnel};
+use roost_edge::{Acceptor, Listener, tunnel};
 
 use super::ServeError;
 use crate::AmqpConfig;
-
-/// The listen backlog.
-const BACKLOG: u32 = 4096;
 
 /// Sockets that are bound but not served yet.
 #[derive(Debug)]
@@ -22,9 +19,8 @@ pub(super) struct Listeners {
 impl Listeners {
     pub(super) fn bind(config: &AmqpConfig) -> Result<Self, ServeError> {
         let bind = |&address: &SocketAddr| {
-            let bound = listen(address, &config.listen, BACKLOG)
-                .and_then(|socket| Ok((socket.local_addr()?, Listener::new(socket).register()?)));
-            bound.map_err(|source| ServeError::Bind { address, source })
+            Acceptor::bind(address, &config.listen)
+                .map_err(|source| ServeError::Bind { address, source })
         };
         let (addresses, tls) = config.listen.iter().map(bind).collect::<Result<_, _>>()?;
         let tunnel = match &config.tunnel_socket {

@@ -1,0 +1,76 @@
+//! Takes an accepted socket through admission, the PROXY header and the TLS handshake.
+
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+
+use super::Edge;
+use crate::proxy::{Arrival, ArrivalError};
+
+/// Why a connection ended before its TLS handshake was complete.
+#[derive(Debug)]
+pub enum HandshakeError {
+    /// The peer closed it, as port scanners and health checks do.
+    Closed,
+    Refused {
+        peer: SocketAddr,
+        /// The label for the server's metric of refusals.
+        reason: &'static str,
+        cause: String,
+    },
+}
+
+impl Edge {
+    /// Waits for admission, and then reads the PROXY header and runs `handshake` within `timeout`. Returns the client's
+    /// address and the stream.
+    ///
+    /// # Errors
+    /// [`HandshakeError`]
+    #[doc(hidden)]
+    pub async fn accept_tls<S, F: Future<Output = io::Result<S>>>(
+        &self,
+        mut socket: TcpStream,
+        peer: SocketAddr,
+        timeout: Duration,
+        handshake: impl FnOnce(Arrival, TcpStream) -> F,
+    ) -> Result<(SocketAddr, S), HandshakeError> {
+        // Most responses are small.
+        let _ = socket.set_nodelay(true);
+        self.wait_for_admission().await;
+        let accepted = tokio::time::timeout(timeout, async {
+            let arrival = self.proxies().receive(&mut socket, peer).await?;
+            Ok::<_, ArrivalError>((arrival, handshake(arrival, socket).await))
+        });
+        let (peer, reason, cause) = match accepted.await {
+            Ok(Ok((arrival, Ok(stream)))) => return Ok((arrival.client, stream)),
+            Ok(Ok((arrival, Err(error)))) if !is_closed(&error) => {
+                let cause = format!("TLS handshake failed: {}", arrival.failure(&error));
+                (arrival.client, "TlsHandshake", cause)
+            }
+            Ok(Ok(_) | Err(ArrivalError::Gone(_))) => {
+                tracing::debug!(%peer, "connection closed before the end of its TLS handshake");
+                return Err(HandshakeError::Closed);
+            }
+            Ok(Err(error)) => (peer, "Proxy", format!("connection refused: {error}")),
+            Err(_) => (
+                peer,
+                "TlsHandshake",
+                "TLS handshake took too long".to_owned(),
+            ),
+        };
+        Err(HandshakeError::Refused {
+            peer,
+            reason,
+            cause,
+        })
+    }
+}
+
+fn is_closed(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset
+    )
+}
