@@ -1,0 +1,177 @@
+//! A client, and what it may do once it is authenticated.
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::{Duration, Instant};
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::protocol::StrBytes;
+use parking_lot::Mutex;
+use roost_actors::client::HubClient;
+use roost_edge::{Edge, Principal};
+use roost_model::feed::{Category, Operation, Severity};
+use roost_model::{Action, HubName};
+
+use crate::error::{ConnectionError, PartitionError};
+use crate::metrics::{self, SessionMetrics};
+use crate::topic::Topic;
+
+/// A connection reports each cause once in this interval, and at most [`MAX_REPORTS`] causes.
+const REPORT_INTERVAL: Duration = Duration::from_secs(60);
+const MAX_REPORTS: usize = 16;
+const MAX_CAUSE_BYTES: usize = 512;
+
+/// The client of a connection.
+#[derive(Debug, Clone)]
+pub(crate) struct Peer {
+    /// Acts on the first hub until the client's password names one.
+    pub(crate) edge: Edge,
+    pub(crate) address: SocketAddr,
+    /// The host that the client dialed, if it sent SNI.
+    pub(crate) server_name: Option<String>,
+    pub(crate) advertised_port: u16,
+}
+
+/// An authenticated client of one hub.
+#[derive(Debug)]
+pub(crate) struct Session {
+    peer: Peer,
+    principal: Principal,
+    topic: Topic,
+    host: StrBytes,
+    metrics: SessionMetrics,
+    reported: Mutex<Vec<(Instant, String)>>,
+}
+
+// === impl Peer ===
+
+impl Peer {
+    /// Counts, logs and records a connection that the hub closes.
+    pub(crate) fn report_closed(&self, reason: &str, cause: &str) {
+        metrics::refused(reason);
+        let operation = self.operation("kafkaConnect", Severity::Error, cause);
+        tracing::warn!(peer = %self.address, "kafka connection closed: {}", truncate(cause).replace(char::is_control, " "));
+        self.edge.client().record(operation.with("error", reason));
+    }
+
+    fn operation(&self, name: &str, level: Severity, cause: &str) -> Operation {
+        Operation::new(Category::Connections, name)
+            .via("kafka", &self.address.to_string())
+            .because(level, cause)
+    }
+}
+
+// === impl Session ===
+
+impl Session {
+    /// `host` is that of the connection string. It is advertised to a client that sent no SNI.
+    pub(crate) fn new(peer: Peer, principal: Principal, topic: Topic, host: &HubName) -> Self {
+        let host = peer.server_name.as_deref().unwrap_or(host.as_str());
+        Self {
+            host: StrBytes::from_string(host.to_owned()),
+            metrics: SessionMetrics::new(peer.edge.hub_label()),
+            reported: Mutex::default(),
+            peer,
+            principal,
+            topic,
+        }
+    }
+
+    pub(crate) fn hub(&self) -> &HubClient {
+        self.peer.edge.client()
+    }
+
+    pub(crate) fn hub_name(&self) -> HubName {
+        self.peer.edge.hub()
+    }
+
+    pub(crate) fn topic(&self) -> &Topic {
+        &self.topic
+    }
+
+    pub(crate) fn peer(&self) -> IpAddr {
+        self.peer.address.ip().to_canonical()
+    }
+
+    pub(crate) fn metrics(&self) -> &SessionMetrics {
+        &self.metrics
+    }
+
+    /// Returns the host and port that the client is told to dial.
+    pub(crate) fn broker(&self) -> (StrBytes, i32) {
+        (self.host.clone(), self.peer.advertised_port.into())
+    }
+
+    /// Returns whether the client's policy has `action` now.
+    pub(crate) fn allows(&self, action: Action) -> bool {
+        self.hub()
+            .revalidate_credential(&self.principal.credential(), action.into())
+            .is_ok()
+    }
+
+    /// Checks that this site is still the primary, and that the credential and the address are still allowed.
+    pub(crate) fn revalidate(&self) -> Result<(), ConnectionError> {
+        let edge = &self.peer.edge;
+        edge.check_primary().map_err(ConnectionError::Unavailable)?;
+        edge.revalidate(&self.principal)
+            .map_err(ConnectionError::Revoked)
+    }
+
+    /// Resolves when [`Session::revalidate`] would fail.
+    pub(crate) async fn invalidated(&self) -> ConnectionError {
+        loop {
+            let revision = self.hub().revision();
+            if let Err(error) = self.revalidate() {
+                return error;
+            }
+            tokio::select! {
+                () = self.hub().revision_changed(revision) => {}
+                refusal = self.peer.edge.left_primary() => return ConnectionError::Unavailable(refusal),
+                refusal = self.peer.edge.deleted() => return ConnectionError::Revoked(refusal),
+            }
+        }
+    }
+
+    /// Counts a refusal, and writes its cause to the operations feed at a limited rate.
+    pub(crate) fn report(&self, error: ResponseError, cause: &str) {
+        metrics::refused(&error.to_string());
+        if self.may_report(truncate(cause)) {
+            let operation = self.peer.operation("kafkaRequest", Severity::Error, cause);
+            self.hub().record(
+                operation
+                    .with("error", error)
+                    .with("policy", &self.principal.policy),
+            );
+        }
+    }
+
+    /// Reports the first of each kind among the errors of one request.
+    pub(crate) fn report_partitions<'a>(&self, errors: impl Iterator<Item = &'a PartitionError>) {
+        let mut kinds = Vec::new();
+        for error in errors {
+            if !kinds.contains(&error.kind()) {
+                kinds.push(error.kind());
+                self.report(error.kind(), &error.to_string());
+            }
+        }
+    }
+
+    /// Writes a warning to the operations feed.
+    pub(crate) fn warn(&self, operation: &str, cause: &str) {
+        self.hub()
+            .record(self.peer.operation(operation, Severity::Warning, cause));
+    }
+
+    fn may_report(&self, cause: &str) -> bool {
+        let mut reported = self.reported.lock();
+        reported.retain(|(at, _)| at.elapsed() < REPORT_INTERVAL);
+        if reported.len() == MAX_REPORTS || reported.iter().any(|(_, known)| known == cause) {
+            return false;
+        }
+        reported.push((Instant::now(), cause.to_owned()));
+        true
+    }
+}
+
+fn truncate(cause: &str) -> &str {
+    &cause[..cause.floor_char_boundary(MAX_CAUSE_BYTES)]
+}
