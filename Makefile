@@ -96,7 +96,7 @@ test-containers: ## as root: build the images, and run and upgrade (from OLD=BIN
 	@scripts/build.sh
 	@scripts/test-containers.sh roost $(OLD)
 
-fuzz: ## property tests with a random seed, and a random search in the AMQP decoders and engine (SECONDS_EACH=300)
+fuzz: ## property tests with a random seed, and a random search in the AMQP and Kafka decoders and the AMQP engine (SECONDS_EACH=300)
 	@$(SETUP) build
 	PROPTEST_RNG_SEED=$(shell od -An -N4 -tu4 /dev/urandom | tr -d ' ') $(CARGO) test --lib --no-fail-fast
 	@scripts/fuzz.sh $(SECONDS_EACH)

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Fuzzes the AMQP decoders and engine, guided by coverage. An input that breaks one is saved in the cache.
+# Fuzzes the AMQP decoders and engine and the decoding of Kafka requests, guided by coverage.
+# An input that breaks one is saved in the cache.
 # scripts/fuzz.sh            a fixed number of runs from a fixed seed and the committed inputs
 # scripts/fuzz.sh SECONDS    a random search of that length for each target, on a corpus that grows in the cache
 #
@@ -9,7 +10,6 @@ cd "$(dirname "$0")/.."
 
 seconds=${1:-}
 cache=${ROOST_CACHE:-$HOME/.cache/roost}/fuzz
-folder=api/amqp/fuzz
 host=$(rustc -vV | sed -n 's/^host: //p')
 
 sancov=(-Cpasses=sancov-module)
@@ -19,10 +19,13 @@ for argument in -sanitizer-coverage-level=4 -sanitizer-coverage-inline-8bit-coun
 done
 export RUSTFLAGS="--cfg fuzzing ${sancov[*]} -Clink-dead-code"
 # The flags are for the target alone only when one is named; build scripts are not instrumented.
-CARGO_TARGET_DIR=$cache/target cargo build --quiet --locked --release --target "$host" \
-  --manifest-path "$folder/Cargo.toml"
+for folder in api/amqp/fuzz api/kafka/fuzz; do
+  CARGO_TARGET_DIR=$cache/target cargo build --quiet --locked --release --target "$host" \
+    --manifest-path "$folder/Cargo.toml"
+done
 
-for target in decode engine; do
+for seeds in api/*/fuzz/seeds/*; do
+  target=${seeds##*/}
   if [ -n "$seconds" ]; then
     corpus=$cache/corpus/$target
     limits=(-max_total_time="$seconds" -timeout=5)
@@ -34,7 +37,7 @@ for target in decode engine; do
   fi
   mkdir -p "$corpus" "$cache/found"
   log=$cache/$target.log
-  if ! "$cache/target/$host/release/$target" "$corpus" "$folder/seeds/$target" \
+  if ! "$cache/target/$host/release/$target" "$corpus" "$seeds" \
     "${limits[@]}" -max_len=4096 -rss_limit_mb=1024 -print_final_stats=1 \
     -artifact_prefix="$cache/found/$target-" >"$log" 2>&1; then
     tail -n 40 "$log" >&2
