@@ -35,6 +35,8 @@ use roost::daemon::config::NodeConfig;
 use roost::output::note;
 use roost::policies::Policies;
 use roost::signals::Signals;
+use roost_http::DashboardConfig;
+use roost_kafka::KafkaConfig;
 use roost_model::{HubName, SymmetricKey};
 
 use files::Prepared;
@@ -201,9 +203,11 @@ fn plan(
     };
     let mut nodes = nodes::plan(directory, &settings, options.listen)?;
     ports::check_no_node_runs(directory)?;
-    let dashboard_port = dashboard::free_port(&nodes);
+    let dashboard_port = ports::first_free(&nodes, DashboardConfig::USUAL_PORT);
+    let kafka_port = ports::first_free(&nodes, KafkaConfig::USUAL_PORT);
     for node in &mut nodes {
         node.dashboard_port = dashboard_port;
+        node.kafka_port = kafka_port;
         node.accepts_plaintext = options.plaintext;
     }
     ports::check(&nodes)?;

@@ -1,6 +1,5 @@
 //! The dashboard of a development cluster, and links that sign in to any dashboard.
 
-use std::net::TcpListener;
 use std::time::Duration;
 
 use roost::clock;
@@ -12,9 +11,6 @@ use super::nodes::DevNode;
 
 /// How long a sign-in link is valid.
 pub(crate) const LINK_LIFETIME: Duration = Duration::from_secs(5 * 60);
-
-/// The number of ports to try, starting at the default.
-const CANDIDATE_PORTS: u16 = 20;
 
 /// Builds a link with a token for each key in the URL fragment, which browsers do not send to servers.
 pub(crate) fn sign_in_link(url: &str, keys: &[ConnectionString], lifetime: Duration) -> String {
@@ -28,15 +24,6 @@ pub(crate) fn sign_in_link(url: &str, keys: &[ConnectionString], lifetime: Durat
     };
     let tokens: Vec<String> = keys.iter().filter_map(fields).collect();
     format!("{url}/#{}", tokens.join(","))
-}
-
-/// Returns the first port that is free at every node: another program on the default port must not stop the cluster.
-pub(super) fn free_port(nodes: &[DevNode]) -> Option<u16> {
-    let mut ports = (DashboardConfig::USUAL_PORT..).take(CANDIDATE_PORTS.into());
-    ports.find(|&port| {
-        let mut sockets = nodes.iter().flat_map(|node| node.client_sockets(port));
-        sockets.all(|socket| TcpListener::bind(socket).is_ok())
-    })
 }
 
 /// Returns a node's dashboard settings. Loopback-only listeners use plain HTTP, which avoids the browser's warning

@@ -12,6 +12,7 @@ use roost_cluster::transport::tcp::CertificatePaths;
 use roost_cluster::{ClusterSettings, PeerConfig, RaftTimings, StorageConfig};
 use roost_edge::{Network, ProxyConfig, TlsSettings};
 use roost_http::HttpConfig;
+use roost_kafka::KafkaConfig;
 use roost_model::{ByteSize, HubName, Level, Limits, SymmetricKey};
 use roost_sinks::RoutingConfig;
 
@@ -95,6 +96,7 @@ pub(super) fn prepare(
                 probes: Some(node.socket(METRICS_PORT)),
                 ..HttpConfig::default()
             },
+            kafka: kafka(node),
             dashboard: dashboard::config(node),
             proxy: ProxyConfig::default(),
             addresses: Default::default(),
@@ -131,6 +133,14 @@ fn cluster(
         clock_settle: ClusterSettings::CLOCK_SETTLE,
         newest_level: Level::NEWEST,
         trusts_disks: false,
+    }
+}
+
+fn kafka(node: &DevNode) -> KafkaConfig {
+    let sockets = node.kafka_port.map(|port| node.client_sockets(port));
+    KafkaConfig {
+        listen: sockets.unwrap_or_default(),
+        ..KafkaConfig::default()
     }
 }
 

@@ -50,6 +50,7 @@ pub(crate) struct ManifestNode {
     pub(crate) mqtt: Option<u16>,
     pub(crate) https: Option<u16>,
     pub(crate) amqp: Option<u16>,
+    pub(crate) kafka: Option<u16>,
     pub(crate) metrics: Option<u16>,
     /// The URL of its dashboard.
     pub(crate) dashboard: Option<String>,
@@ -100,6 +101,7 @@ impl Manifest {
                     mqtt: Some(MQTT_PORT),
                     https: Some(HTTPS_PORT),
                     amqp: Some(AMQP_PORT),
+                    kafka: node.kafka_port,
                     metrics: Some(METRICS_PORT),
                     dashboard: dashboard::url(node),
                 })

@@ -23,6 +23,8 @@ pub(super) struct DevNode {
     client_addresses: Vec<Ipv4Addr>,
     /// The port of the dashboard, once a free one is found.
     pub(super) dashboard_port: Option<u16>,
+    /// The port for Kafka clients, once a free one is found.
+    pub(super) kafka_port: Option<u16>,
     /// Whether it also accepts MQTT without TLS.
     pub(super) accepts_plaintext: bool,
     /// The path of `node-{id}.toml`.
@@ -105,6 +107,7 @@ pub(super) fn plan(
             None => vec![address(id)],
         },
         dashboard_port: None,
+        kafka_port: None,
         accepts_plaintext: false,
         config: config_of(directory, id),
         log: directory.join(format!("node-{id}.log")),

@@ -13,6 +13,9 @@ use super::nodes::{self, AMQP_PORT, CLUSTER_PORT, DevNode, HTTPS_PORT, METRICS_P
 /// Highest number of nodes that a development folder can hold.
 const MAX_NODES: u8 = u8::MAX;
 
+/// The number of ports that [`first_free`] tries.
+const CANDIDATE_PORTS: usize = 20;
+
 /// A required port that cannot be bound.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct PortProblem {
@@ -46,6 +49,14 @@ pub(super) fn check(nodes: &[DevNode]) -> Result<(), DevError> {
     } else {
         Err(DevError::Ports(PortProblem::explain(&problems)))
     }
+}
+
+/// Returns the first port from `usual` on that is free at every node, for a listener whose clients can use any port.
+pub(super) fn first_free(nodes: &[DevNode], usual: u16) -> Option<u16> {
+    (usual..=u16::MAX).take(CANDIDATE_PORTS).find(|&port| {
+        let mut sockets = nodes.iter().flat_map(|node| node.client_sockets(port));
+        sockets.all(|socket| TcpListener::bind(socket).is_ok())
+    })
 }
 
 /// Returns an error if a node of this folder is already running.

@@ -35,6 +35,7 @@ use roost_amqp::AmqpConfig;
 use roost_cluster::{ClusterSettings, HubSettings, NewUnit, NodeSettings, StorageConfig};
 use roost_edge::{ProxyConfig, TlsSettings};
 use roost_http::{DashboardConfig, HttpConfig};
+use roost_kafka::KafkaConfig;
 use roost_model::{HubConfiguration, Limits};
 use roost_sinks::{OtlpConfig, OtlpExporter, RoutingConfig};
 use serde::{Deserialize, Serialize};
@@ -70,6 +71,8 @@ pub struct NodeConfig {
     pub amqp: AmqpConfig,
     #[serde(default)]
     pub https: HttpConfig,
+    #[serde(default)]
+    pub kafka: KafkaConfig,
     #[serde(default)]
     pub dashboard: DashboardConfig,
     /// Load balancers in front of the listeners.
@@ -223,6 +226,17 @@ impl NodeConfig {
                 "node.background_yield_latency",
                 format!("is {latency:?}, and must be at most {MAX_YIELD_LATENCY:?}"),
             ));
+        }
+        for (key, is_zero) in [
+            (
+                "kafka.advertised_port",
+                self.kafka.advertised_port == Some(0),
+            ),
+            ("kafka.max_connections", self.kafka.max_connections == 0),
+        ] {
+            if is_zero {
+                return Err(ConfigError::invalid(key, "is 0, and must be at least 1"));
+            }
         }
         OtlpExporter::new(&self.otlp)?;
         self.hub

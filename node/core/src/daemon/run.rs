@@ -1,7 +1,7 @@
 //! The lifecycle of a node, from startup to shutdown.
 //!
 //! ```text
-//! claim data folder ─► probes ─► cluster ─► actors ─► edge ─► MQTT, AMQP, HTTPS
+//! claim data folder ─► probes ─► cluster ─► actors ─► edge ─► MQTT, AMQP, HTTPS, Kafka
 //!                                                                │  until a signal, a failure of the
 //!                                                                ▼  cluster layer or of a listener
 //!                  cluster hands over and flushes ◄─ actors ◄─ addresses move and listeners drain, unless it failed

@@ -18,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Move a running node's devices, leaderships and floating IPs to the other nodes
 ///
-/// The node closes its MQTT, AMQP and HTTPS ports, disconnects its clients gradually, and reports that it is not ready.
+/// The node closes its ports for clients, disconnects them gradually, and reports that it is not ready.
 /// It keeps its replicas and votes. It stays drained until it restarts, or until `roost node resume`.
 #[derive(Debug, Args)]
 pub(super) struct DrainArgs {

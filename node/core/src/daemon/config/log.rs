@@ -48,7 +48,7 @@ const LEVELS: [(&str, &str); 11] = [
 ];
 
 /// The crates that are valid log targets.
-const TARGETS: [&str; 19] = [
+const TARGETS: [&str; 20] = [
     "roost",
     "roost_cli",
     "roost_model",
@@ -60,6 +60,7 @@ const TARGETS: [&str; 19] = [
     "roost_mqtt",
     "roost_amqp",
     "roost_http",
+    "roost_kafka",
     "roost_broker",
     "roost_provisioning",
     "roost_monitor",

@@ -316,6 +316,25 @@ fn errors_use_setting_names_and_no_rust_types() {
 }
 
 #[test]
+fn the_kafka_listener_is_off_by_default_and_refuses_zeros() {
+    with_file(EXAMPLE, |jail, file| {
+        let port = || NodeConfig::load(file).unwrap().kafka.client_port();
+        assert_eq!(port(), None);
+        jail.set_env("ROOST_KAFKA__LISTEN", "0.0.0.0:9093");
+        assert_eq!(port(), Some(9093));
+        jail.set_env("ROOST_KAFKA__ADVERTISED_PORT", "19093");
+        assert_eq!(port(), Some(19093));
+    });
+    for key in ["advertised_port", "max_connections"] {
+        let error = load_error("[kafka]", &format!("[kafka]\n{key} = 0"));
+        assert!(
+            error.contains(key) && error.contains("at least 1"),
+            "{error}"
+        );
+    }
+}
+
+#[test]
 fn a_single_value_is_accepted_for_a_list() {
     let file = EXAMPLE.replacen("# listen = [\"0.0.0.0:443\"]", "listen = \"[::]:443\"", 1);
     with_file(&file, |jail, file| {

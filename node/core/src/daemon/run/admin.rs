@@ -76,6 +76,7 @@ impl NodeAdmin {
         ports.mqtt = port(&config.mqtt.listen);
         ports.amqp = port(&config.amqp.listen);
         ports.https = port(&config.https.listen);
+        ports.kafka = config.kafka.client_port();
         // The cluster has already read this file, and does not start if it is invalid.
         let ca_file = std::fs::read(&config.cluster.certificates.ca).unwrap_or_default();
         Self {

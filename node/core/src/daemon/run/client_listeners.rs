@@ -1,4 +1,4 @@
-//! The MQTT, AMQP and HTTPS listeners, which are closed while the node is drained.
+//! The MQTT, AMQP, HTTPS and Kafka listeners, which are closed while the node is drained.
 //!
 //! Clients try their name's next address only if a connection is refused, so a drained node closes its ports instead of
 //! refusing requests. Its connections end as they do when the node stops.
@@ -22,6 +22,7 @@ struct Settings {
     mqtt: (roost_mqtt::MqttConfig, roost_mqtt::ServeOptions),
     amqp: roost_amqp::AmqpConfig,
     https: roost_http::HttpConfig,
+    kafka: roost_kafka::KafkaConfig,
     tls: Arc<rustls::ServerConfig>,
     cluster: Cluster,
     state: HttpState,
@@ -32,6 +33,7 @@ struct OpenListeners {
     mqtt: roost_mqtt::ServerHandle,
     amqp: roost_amqp::ServerHandle,
     https: roost_http::ServerHandle,
+    kafka: roost_kafka::ServerHandle,
     close: CancellationToken,
 }
 
@@ -49,6 +51,7 @@ impl ClientListeners {
             tls: Arc::clone(tls),
             cluster: cluster.clone(),
             https: config.https.clone(),
+            kafka: config.kafka.clone(),
             state,
             shutdown: shutdown.clone(),
         };
@@ -66,6 +69,10 @@ impl ClientListeners {
 
     pub(super) fn https(&self) -> &roost_http::ServerHandle {
         &self.open.https
+    }
+
+    pub(super) fn kafka(&self) -> &roost_kafka::ServerHandle {
+        &self.open.kafka
     }
 
     /// Closes and reopens the listeners as the node is drained and resumed. Resolves when they have shut down with the
@@ -127,11 +134,13 @@ impl Settings {
             self.state.clone(),
             close.child_token(),
         )?;
+        let kafka = roost_kafka::serve(&self.kafka, &self.tls, &self.state.edge, &close)?;
         self.cluster.set_listener_state(ListenerState::Listening);
         Ok(OpenListeners {
             mqtt,
             amqp,
             https,
+            kafka,
             close,
         })
     }
@@ -142,6 +151,7 @@ impl OpenListeners {
         let mqtt = async { self.mqtt.stopped().await.context("MQTT") };
         let amqp = async { self.amqp.stopped().await.context("AMQP") };
         let https = async { self.https.finished().await.context("HTTPS") };
-        tokio::try_join!(mqtt, amqp, https).map(drop)
+        let kafka = async { self.kafka.stopped().await.context("Kafka") };
+        tokio::try_join!(mqtt, amqp, https, kafka).map(drop)
     }
 }

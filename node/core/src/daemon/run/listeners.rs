@@ -69,11 +69,13 @@ impl Listeners {
     /// Logs the addresses, and lets the cluster give this node floating IPs for them.
     fn announce(&self, config: &NodeConfig, cluster: &Cluster) {
         let plaintext = self.clients.mqtt().plaintext_addresses();
+        let kafka = self.clients.kafka().addresses();
         let dashboard = self.dashboard.as_ref().map(|handle| handle.addresses());
         tracing::info!(
             mqtt = ?self.clients.mqtt().addresses(),
             amqp = ?self.clients.amqp().addresses(),
             https = ?self.clients.https().addresses(),
+            kafka = (!kafka.is_empty()).then(|| tracing::field::debug(kafka)),
             mqtt_plaintext = (!plaintext.is_empty()).then(|| tracing::field::debug(plaintext)),
             dashboard = dashboard.map(tracing::field::debug),
             "listening"
@@ -82,6 +84,7 @@ impl Listeners {
             self.clients.mqtt().addresses(),
             self.clients.amqp().addresses(),
             self.clients.https().addresses(),
+            kafka,
         ];
         let daemon = AddressDaemonClient::new(&config.addresses, &bound);
         cluster.hold_addresses(Arc::new(daemon));

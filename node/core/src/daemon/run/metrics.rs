@@ -25,6 +25,7 @@ pub(super) fn describe() {
     roost_provisioning::describe();
     roost_mqtt::metrics::describe();
     roost_amqp::describe();
+    roost_kafka::describe();
     roost_http::metrics::describe();
     crate::daemon::log::describe();
     crate::daemon::memory::describe();

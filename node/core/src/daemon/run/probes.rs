@@ -77,10 +77,11 @@ impl State {
         metrics::observe_process(files::count_open());
         crate::daemon::log::observe();
         let text = self.shared.recorder.render();
-        match self.shared.hub_labels.get() {
+        let text = match self.shared.hub_labels.get() {
             Some(labels) => labels.borrow().without_deleted(&text),
             None => text,
-        }
+        };
+        roost_monitor::with_kafka_lag(text)
     }
 
     /// Writes a line whenever readiness changes, for as long as it is polled.
