@@ -76,7 +76,7 @@ explain_exclusions() {
         return
         ;;
       nodes) echo "Without port 443, 'make dev' and the tests that start a hub cannot run." ;;
-      tests) echo "Without the clients, the tests of the Node.js SDKs, the dashboard and SSH tunnels cannot run." ;;
+      tests) echo "Without the clients, the tests of the Node.js SDKs, Kafka clients, the dashboard and SSH tunnels cannot run." ;;
       servers) echo "Without the servers, the tests of routes, proxies, mosquitto's clients and alerts cannot run." ;;
       faults) echo "Without the fault tools, the test programs nemesis and moves cannot run." ;;
     esac
@@ -104,6 +104,7 @@ for argument; do
       need npm command -v npm
       need chromium command -v chromium
       need curl type -P curl
+      need kcat type -P kcat
       need openssl type -P openssl
       need fonts-dejavu-core test -d /usr/share/fonts/truetype/dejavu
       need procps type -P kill

@@ -23,6 +23,7 @@ mod healing;
 mod http;
 mod hubs;
 mod jobs;
+mod kafka;
 mod limits;
 mod logging;
 mod manual;

@@ -2,19 +2,11 @@
 //!
 //! To run selected scenarios: `$(scripts/python-env.sh) SCRIPT BINARY FOLDER FIRST_ADDRESS SCENARIO…`.
 
-use roost_chaos::harness::roost_binary;
-
-use crate::fixture::scratch;
 use crate::sdk::python;
 
 async fn run_scenarios(script: &str, first_address: &str) {
-    let folder = scratch(&format!("it-plain-{script}")).display().to_string();
-    let binary = roost_binary().unwrap().display().to_string();
-    let ca = std::path::Path::new(&folder).join("ca.pem");
-    let arguments = [binary, folder, first_address.to_owned()];
-    let output = python::run_with(&ca, &format!("plain/{script}.py"), &arguments).await;
-    let output = output.unwrap_or_else(|error| panic!("{error:#}"));
-    assert_eq!(output.lines().last(), Some("ok"), "{output}");
+    let name = format!("it-plain-{script}");
+    python::run_scenarios(&format!("plain/{script}.py"), &name, first_address).await;
 }
 
 #[tokio::test]

@@ -19,6 +19,7 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from kafka_readers.transitions import check_only_groups_await_the_upgrade, enable_listener
 from plain.harness import REPOSITORY, TIMEOUT, Hub, background, equal, run_stories, until
 
 sys.path += [str(REPOSITORY / "chaos" / folder) for folder in ("archive", "targets")]
@@ -411,8 +412,11 @@ def an_archive_continues_across_the_upgrade(hub):
     hub.binary = hub.next_binary
     with follow(hub, "upgraded", target=earlier.target) as follower:
         catch_up(follower)
+        enable_listener(hub)
         restart_all(hub)
+        kafka = check_only_groups_await_the_upgrade(hub, b"before the upgrade")
         finish_upgrade(hub)
+        until("a Kafka commit", lambda: kafka.commit("early", 0) == 0)
         hub.run("import", "-", "--keep-generations", stdin='{"id": "imported", "generationId": "7"}')
         send(hub, "after the upgrade")
         follower.compare()

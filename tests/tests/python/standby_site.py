@@ -21,6 +21,7 @@ from datetime import datetime
 
 from dev_cluster import token
 from forwarder import Forwarder
+from kafka_readers.transitions import GroupAcrossFailover, check_standby_closes_connections
 from plain.harness import TIMEOUT, equal, run_stories, until
 from point_in_time import MAX_CLOCK_ERROR, catch_up, follow, options_of, send, send_many
 from raw_client import RawClient
@@ -116,6 +117,7 @@ def check_refuses_clients(site, is_name_shared=False):
         assert time.monotonic() - started >= 2, "a client without backoff must be slowed down"
     for password in (site.passwords["app"], "wrong"):
         equal(connect(8883).connack("kept", f"app@{HUB}", password), SERVER_UNAVAILABLE)
+    check_standby_closes_connections(site)
     for path in ("/twins/stored", "/twins/unknown", "/messages/events/partitions/0?from=earliest"):
         check_unavailable(*site.request("GET", path))
     check_unavailable(*site.request("PUT", "/devices/refused", {"deviceId": "refused"}))
@@ -221,8 +223,10 @@ def check_planned_failover(pair, state):
     pair.webhook.is_available = False
     with writing(pair, state) as (acknowledged, wait_for_more):
         earlier = [events(old, partition) for partition in PARTITIONS]
+        group = GroupAcrossFailover(old, state)
         pair.fail_over()
         wait_for_more()
+    group.check(new, is_planned=True)
     pair.webhook.is_available = True
     connected.closed()
     with contextlib.closing(idle), contextlib.closing(admin):
@@ -384,10 +388,12 @@ def a_forced_failover_keeps_what_it_promises_and_the_old_primary_keeps_the_rest(
     with contextlib.ExitStack() as cut:
         with writing(pair, "forced") as (acknowledged, wait_for_more):
             certain = set(acknowledged)
+            group = GroupAcrossFailover(home, "forced")
             pair.catch_up()
             cut.enter_context(pair.link_cut())
             wait_for_more()
         send(home, "never shipped")
+        group.commit_ends()
         lost.make()
         for upload in overwrites:
             upload.stage(a=b"lost ")
@@ -403,6 +409,7 @@ def a_forced_failover_keeps_what_it_promises_and_the_old_primary_keeps_the_rest(
         assert certain <= promised <= found and "never shipped" not in found, (printed, promised - found)
         send(away, "after the forced failover")
         lost.check_new_primary()
+        group.check(away, is_planned=False)
         for upload in overwrites:
             check_lost_block_is_not_substituted(upload)
         equal(home.status()["role"], "primary")

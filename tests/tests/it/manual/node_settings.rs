@@ -37,6 +37,7 @@ const DERIVED: &[(&str, &str)] = &[
     ("cluster.advertise", "its entry in `peers`"),
     ("mqtt.tunnel_socket", "`mqtt.sock` in `storage.dir`"),
     ("amqp.tunnel_socket", "`amqp.sock` in `storage.dir`"),
+    ("kafka.advertised_port", "the listener's port"),
     ("mqtt.workers", WORKERS),
     ("https.workers", WORKERS),
 ];

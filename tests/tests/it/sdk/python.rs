@@ -1,12 +1,12 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::bail;
-use roost_chaos::harness::python as interpreter;
+use roost_chaos::harness::{python as interpreter, roost_binary};
 use tokio::process::Command;
 use tokio::sync::OnceCell;
 use tokio::task::spawn_blocking;
 
-use crate::fixture::file;
+use crate::fixture::{file, scratch};
 
 static INTERPRETER: OnceCell<PathBuf> = OnceCell::const_new();
 
@@ -16,6 +16,16 @@ static INTERPRETER: OnceCell<PathBuf> = OnceCell::const_new();
 /// Returns an error with the script's output if it fails.
 pub(crate) async fn run(script: &str, arguments: &[String]) -> anyhow::Result<String> {
     run_with(&file().ca, script, arguments).await
+}
+
+/// Runs a script that starts its own cluster in the scratch folder `name`, and asserts that it ends with `ok`.
+pub(crate) async fn run_scenarios(script: &str, name: &str, first_address: &str) {
+    let folder = scratch(name).display().to_string();
+    let binary = roost_binary().unwrap().display().to_string();
+    let ca = Path::new(&folder).join("ca.pem");
+    let output = run_with(&ca, script, &[binary, folder, first_address.to_owned()]).await;
+    let output = output.unwrap_or_else(|error| panic!("{error:#}"));
+    assert_eq!(output.lines().last(), Some("ok"), "{output}");
 }
 
 /// Like [`run`], with another cluster's CA.

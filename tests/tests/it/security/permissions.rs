@@ -95,6 +95,10 @@ PUT    /messages/events/consumerGroups/{cg}                            O S
 DELETE /messages/events/consumerGroups/{cg}                            O S
 GET    /messages/events/consumerGroups/{cg}/partitions/{p}/checkpoint  O S
 PUT    /messages/events/consumerGroups/{cg}/partitions/{p}/checkpoint  O S
+GET    /messages/events/kafkaGroups                                    O S
+GET    /messages/events/kafkaGroups/{group}                            O S
+DELETE /messages/events/kafkaGroups/{group}                            O S
+POST   /messages/events/kafkaGroups/{group}/reset                      O S
 POST   /devices/{id}/messages/events                                   O P d e
 POST   /devices/{id}/modules/{mid}/messages/events                     O P d e m
 GET    /devices/{id}/messages/devicebound                              O P d e

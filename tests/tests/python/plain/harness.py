@@ -53,7 +53,7 @@ class Hub(dev_cluster.DevCluster):
         token = dev_cluster.token(parts["HostName"], parts["SharedAccessKey"], "iothubowner")
         request = urllib.request.Request(
             f"https://{self.nodes[node]}{path}",
-            None if body is None else json.dumps(body).encode(),
+            body if body is None or isinstance(body, bytes) else json.dumps(body).encode(),
             {"Authorization": token, "Content-Type": "application/json", **(headers or {})},
             method=method,
         )

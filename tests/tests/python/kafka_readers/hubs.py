@@ -1,0 +1,81 @@
+"""Additional and restored hubs."""
+
+from contextlib import closing
+
+from confluent_kafka import TopicPartition
+from kafka_readers.fixture import TOPIC
+from kafka_readers.wire import EARLIEST, LATEST, Connection, batches, connect
+from plain.harness import TIMEOUT, equal, until
+
+
+def a_connection_belongs_to_one_hub(hub):
+    second = hub.create_hub("second.local")
+    second.send(b"of the second hub")
+    first, client = connect(hub), connect(second)
+    assert b"of the second hub" in client.fetch(0, wait=30_000).records
+    equal((client.topic.name, client.metadata({"id": first.topic.id}).topics[0].error), ("second", 100))
+    equal([client.fetch(0, topic=TOPIC).error, first.fetch(0, topic="second").error], [3, 3])
+    equal((client.commit("second", 1), client.groups(), first.committed("second")), (0, {"second"}, {}))
+    equal(Connection(hub).authenticate(hub.owner.replace(hub.nodes[0], "second.local")).error, 58)
+    for name in ("roost_kafka_connections", "roost_kafka_events_total"):
+        equal(hub.metric(name, 'hub="second.local"'), 1)
+
+    hub.run("hub", "delete", "second.local", "--yes")
+    client.expect_close()
+    again = connect(hub.create_hub("second.local"))
+    equal((again.groups(), again.topic.id == client.topic.id), (set(), False))
+
+
+def restore(cluster, hub, *options):
+    cluster.run("hub", "delete", "restored.local", "--yes")
+    cluster.run("restore", cluster.folder / "kafka.backup", "--cluster", *options)
+    until("the restored hub", lambda: hub.request("GET", "/messages/events/kafkaGroups")[0] == 200)
+    return connect(hub)
+
+
+def a_restore_keeps_commits_and_clients_pass_its_gap(cluster):
+    """Takes the node's address from the first hub, because real clients dial the host of their connection string."""
+    cluster.run("hub", "set", "aliases=roost.local", "--force")
+    hub = cluster.create_hub("restored.local")
+    hub.as_owner("hub", "set", f"aliases={hub.nodes[0]}")
+    hub.owner = hub.owner.replace("restored.local", hub.nodes[0])
+    before = connect(hub)
+    ids = (before.topic.id, before.metadata().cluster)
+    for _ in range(3):
+        hub.send(b"saved")
+    member = {"member": "first", "epoch": before.join_consumer("billing", "first").epoch}
+    equal(before.commit("billing", 2, **member), 0)
+    hub.as_owner("backup", cluster.folder / "kafka.backup")
+    hub.send(b"lost")
+    equal(before.commit("billing", 4, **member), 0)
+
+    client = restore(cluster, hub)
+    equal((client.topic.id, client.metadata().cluster), ids)
+    equal((client.committed("billing"), client.heartbeat("billing", **member).error), ({0: 2}, 25))
+    end = client.list_offset(LATEST).offset
+    assert end > 10**9, end
+    equal((hub.kcat_offsets("beginning", topic="restored"), client.commit("in-the-gap", 4)), ([0, 1, 2], 0))
+    for offset in range(3, 15):
+        equal(batches(client.fetch(offset)), [(end - 1, end - 1, 0)])
+    hub.await_feed("maxOffsetsPerTrigger")
+    hub.send(b"after the gap")
+    equal(hub.kcat_offsets("beginning", topic="restored"), [0, 1, 2, end])
+    for group, expected in [("billing", [2, end]), ("in-the-gap", [end])]:
+        with closing(hub.consumer(group)) as consumer:
+            consumer.assign([TopicPartition("restored", 0)])
+            equal(
+                [message.error() or message.offset() for message in consumer.consume(len(expected), TIMEOUT)], expected
+            )
+        [lag] = hub.rest("GET", f"/messages/events/lag?consumerGroup=kafka:{group}")["consumerGroups"]
+        equal(lag["events"], len(expected))
+
+    client = restore(cluster, hub, "--partitions", 4)
+    hub.send_to_all(b"in more partitions")
+    committed = client.committed("billing")
+    equal((committed, client.groups()), (client.offsets(EARLIEST) | {0: 2}, {"billing"}))
+    for partition in (1, 2, 3):
+        assert b"in more partitions" in client.fetch(committed[partition], partition, wait=30_000).records
+
+
+STORIES = [a_connection_belongs_to_one_hub]
+IN_TURN = [a_restore_keeps_commits_and_clients_pass_its_gap]
