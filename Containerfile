@@ -7,6 +7,6 @@ COPY roost /usr/local/bin/roost
 
 ENV ROOST_DATA=/data ROOST_DEV_HOSTNAME=localhost
 VOLUME /data
-EXPOSE 443 5671 8883
+EXPOSE 443 5671 8883 9093
 HEALTHCHECK --interval=2s --timeout=10s --start-period=60s CMD ["roost", "cluster", "status"]
 ENTRYPOINT ["roost", "dev", "--listen", "0.0.0.0"]

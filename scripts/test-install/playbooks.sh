@@ -111,6 +111,7 @@ change_a_setting() {
   play install
   assert_quorum_was_kept
   play_changes_nothing install
+  without_change prints 'restart node 3 for kafka.listen' play install --check -e roost_kafka=true
 }
 
 # The run ends at the first `--may-stop`, when node 1 has its renewed certificate but has not restarted.

@@ -5,6 +5,7 @@ all:
     roost_hub: hub.example.com
     roost_package: roost.deb
     # roost_floating_ips: [10.0.0.61]
+    # roost_kafka: true
 
 roost:
   hosts:

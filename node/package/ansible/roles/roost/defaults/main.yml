@@ -3,6 +3,7 @@
 roost_address: "{{ ansible_host | default(inventory_hostname) }}"
 roost_aliases: []
 roost_dashboard: true
+roost_kafka: false
 roost_floating_ips: []
 roost_settings: {}
 roost_pki: pki

@@ -32,6 +32,10 @@ argument_specs:
         description: Whether the node serves the dashboard, on port 8600.
         type: bool
         default: true
+      roost_kafka:
+        description: Whether the nodes serve Kafka clients, on port 9093. It needs release 0.6 or newer.
+        type: bool
+        default: false
       roost_floating_ips:
         description: Free addresses in the nodes' network, which become the hub's floating IPs. Each site has its own.
         type: list

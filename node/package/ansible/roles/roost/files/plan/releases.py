@@ -8,6 +8,7 @@ import tarfile
 from dataclasses import dataclass
 from pathlib import Path
 
+import settings
 from inventory import Inventory
 from report import Report
 
@@ -68,6 +69,22 @@ def check_releases(inventory: Inventory, package: Package, cluster: Cluster, rep
         check_upgrade(inventory, package, cluster, report)
     elif inventory.operation != "rehearse":
         check_same_release(inventory, package, report)
+    if order(package.version) < (0, 6):
+        check_no_kafka_settings(inventory, package, cluster, report)
+
+
+def check_no_kafka_settings(inventory: Inventory, package: Package, cluster: Cluster, report: Report) -> None:
+    """An older node would not start with these settings, although the control machine's `roost` accepts them."""
+    for node in inventory.nodes:
+        if inventory.operation == "upgrade":
+            has_section = "kafka" in node.old_settings
+        else:
+            has_section = any(name.startswith("kafka.") for name in settings.wanted(node, inventory, cluster))
+        if has_section:
+            report.refuse(
+                f"{node.name}: release {package.version} cannot start with [kafka] in node.toml; "
+                "first run install.yml without roost_kafka, and without kafka in roost_settings"
+            )
 
 
 def check_same_release(inventory: Inventory, package: Package, report: Report) -> None:

@@ -16,7 +16,8 @@ Settings = dict[str, Any]
 
 STATE_FOLDER = "/var/lib/roost"
 CLIENT_PORTS = {"mqtt.listen": 8883, "amqp.listen": 5671, "https.listen": 443}
-LISTENERS = ["cluster.listen", *CLIENT_PORTS, "mqtt.plaintext_listen", "https.probes", "dashboard.listen"]
+OPTIONAL_LISTENERS = ["mqtt.plaintext_listen", "kafka.listen", "https.probes", "dashboard.listen"]
+LISTENERS = ["cluster.listen", *CLIENT_PORTS, *OPTIONAL_LISTENERS]
 # The role derives these from other variables.
 DERIVED = re.compile(
     r"cluster\.(node_id|peers|advertise|certificates\..*)|hub\.(name|aliases|policies_file)|tls\.(certificate|key)"
@@ -83,6 +84,8 @@ def wanted(node: Host, inventory: Inventory, cluster: Cluster) -> Settings:
         settings |= {name: [f"{host}:{port}" for host in everywhere] for name, port in CLIENT_PORTS.items()}
     if node.variables["roost_dashboard"]:
         settings["dashboard.listen"] = [f"{host}:8600" for host in everywhere]
+    if node.variables["roost_kafka"]:
+        settings["kafka.listen"] = [f"{host}:9093" for host in everywhere]
     if inventory.floating_ips:
         settings["addresses.networks"] = [str(ipaddress.ip_network(ip)) for ip in inventory.floating_ips]
     return settings | flatten(node.variables["roost_settings"])
