@@ -57,6 +57,13 @@ EXPECTED = {
         "--list-fields": Expect("humidity"),
         "--csv": Expect(r"room-1,[^\n]*,21\.5,"),
     },
+    "kafka": {
+        "^kcat.*%h": Expect("iothub-connection-device-id="),
+        "^kcat": Expect(r"\d/\d+ \S+ {"),
+        "read_kafka.py": Expect(r"\d/\d+ b'"),
+        "--format java": Expect("sasl.jaas.config=.*SharedAccessKeyName=analytics"),
+        "group (list|show)": Expect("analytics.*Empty"),
+    },
     "twins": {
         "PATCH": Expect(others_print=("interval 3",)),
         "roost query": Expect(r"thermostat-1\D+10\b", repeat=True),
