@@ -8,7 +8,9 @@ from types import SimpleNamespace
 from unittest import mock
 
 PLAN = Path(__file__).resolve().parents[3] / "node/package/ansible/roles/roost/files/plan"
-with mock.patch.object(sys, "path", [str(PLAN), *sys.path]):
+with mock.patch.object(sys, "path", [str(PLAN), *sys.path]), mock.patch.dict(sys.modules):
+    # The test runner has a module of the same name.
+    sys.modules.pop("report", None)
     import releases
     import settings
     from report import Report
