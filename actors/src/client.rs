@@ -23,6 +23,7 @@ mod groups;
 mod history;
 mod import;
 mod jobs;
+mod kafka;
 mod known_users;
 mod method;
 mod module_owner;

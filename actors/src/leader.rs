@@ -28,6 +28,7 @@ mod gateway;
 mod identity_quota;
 mod intermediates;
 mod jobs;
+mod kafka;
 mod login;
 mod lost_sessions;
 mod oidc;
@@ -96,6 +97,7 @@ struct TermState {
     alarm_evaluation: tokio::sync::Mutex<()>,
     alarm_survey: parking_lot::Mutex<Option<roost_partition::RuleSurvey>>,
     fleet: fleet::FleetCache,
+    kafka: kafka::Coordinator,
     /// Held during a dry run of an alarm rule.
     alarm_dry_run: tokio::sync::Mutex<()>,
     /// For each issuer, the time of the last key set fetch that did not contain the requested key.
@@ -133,6 +135,7 @@ impl Leadership {
             alarm_evaluation: Default::default(),
             alarm_survey: Default::default(),
             fleet: Default::default(),
+            kafka: Default::default(),
             alarm_dry_run: Default::default(),
             key_misses: Default::default(),
             revalidation: Default::default(),

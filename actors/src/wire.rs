@@ -8,7 +8,7 @@
 //!
 //! Tags and the order of fields are the encoding, so neither changes, and no tag is used again.
 //! Requests to leaders and requests to nodes are numbered separately. A new request takes one free
-//! tag (the next are 34 and 16) and may answer under `[0]`. [`crate::ask`] sends it only to nodes
+//! tag (the next are 51 and 23) and may answer under `[0]`. [`crate::ask`] sends it only to nodes
 //! whose release supports its level. No message names its hub: the cluster layer carries that.
 
 pub(crate) mod alarms;
@@ -25,6 +25,7 @@ pub(crate) mod fleet;
 pub(crate) mod gateway;
 pub(crate) mod history;
 pub(crate) mod jobs;
+pub(crate) mod kafka;
 pub(crate) mod method;
 pub(crate) mod oidc;
 pub(crate) mod query;
@@ -46,6 +47,7 @@ pub(crate) mod twin;
 
 use std::collections::BTreeSet;
 
+use roost_groups::{GroupError, GroupResponse, GroupSummary};
 use roost_model::alarm::{
     AlarmCounts, AlarmRecord, AlarmRefusal, CoverageCounts, DryRun, DryRunFindings,
     HistoryPosition, PastAlarm, UnjudgedDevice, ValueCause,
@@ -249,6 +251,10 @@ request::requests! {
     }
     fleet {
         ReadFleet [30, 29] -> [0] FleetPage, AtLeader, Always, 9;
+    }
+    kafka {
+        CoordinateGroup [49] -> [0] Result<GroupResponse, GroupError>, AtLeader, Always, 9;
+        ListKafkaGroups [50] -> [0] Vec<GroupSummary>, AtLeader, Always, 9;
     }
     gateway {
         ReadGateway [31, 0] -> [0] Option<gateway::GatewayView>, AtLeader, Always, 6;

@@ -3,7 +3,7 @@
 use futures::future::BoxFuture;
 
 use super::{
-    Leadership, alarms, configurations, events, files, fleet, gateway, jobs, login, oidc,
+    Leadership, alarms, configurations, events, files, fleet, gateway, jobs, kafka, login, oidc,
     partition, query, queue, readers, relays, revocation, routing, site, value_alarms,
 };
 
@@ -34,6 +34,7 @@ const DUTIES: &[Duty] = &[
     |leader| Box::pin(alarms::monitor_devices(leader)),
     |leader| Box::pin(value_alarms::evaluate_events(leader)),
     |leader| Box::pin(fleet::expire_cache(leader)),
+    |leader| Box::pin(kafka::expire_groups(leader)),
     |leader| Box::pin(site::coordinator::coordinate_site(leader)),
 ];
 

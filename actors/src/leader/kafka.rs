@@ -1,0 +1,181 @@
+//! Coordinates the Kafka consumer groups whose names hash to this partition.
+//!
+//! Each request reads its group from the tables, applies the rules of [`roost_groups`], and stores any change before it
+//! responds. Only the timers are kept in memory.
+
+mod stored;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use roost_groups::{Environment, GroupError, GroupRequest, GroupResponse, Timers};
+use roost_model::PartitionId;
+use roost_model::document::KafkaSettings;
+use roost_model::kafka::GroupId;
+use roost_model::kv::{Key, Keyspace};
+use roost_partition::operation::CommitEntries;
+use tokio::sync::{Mutex, Notify};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{Leadership, ServeAtLeader};
+use crate::ask;
+use crate::wire::entries::CountEntries;
+use crate::wire::error::{Refused, storage_error};
+use crate::wire::kafka::{CoordinateGroup, ListKafkaGroups};
+use crate::wire::request::Answer;
+use stored::StoredGroup;
+
+/// How long a pending request waits for the group's state to change before its sender repeats it.
+const PENDING_WAIT: Duration = Duration::from_secs(1);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
+/// The most that a group's timers advance at once. The sweep visits each group more often, so a longer interval means
+/// that the coordinator was unavailable, and could not have received heartbeats.
+const MAX_TIMER_STEP: Duration = Duration::from_millis(2500);
+/// A partition that has not counted its groups within this time is left out of the total.
+const COUNT_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Default)]
+pub(super) struct Coordinator {
+    /// The groups that have members, or a request in progress.
+    active: parking_lot::Mutex<BTreeMap<GroupId, Arc<ActiveGroup>>>,
+    /// Held from counting the groups until a new one is stored.
+    creation: Mutex<()>,
+    /// Wakes the sweep, which sleeps while there are no groups.
+    written: Notify,
+}
+
+#[derive(Debug, Default)]
+struct ActiveGroup {
+    /// The timers and when they last advanced; `None` without members. The lock serializes the group's requests.
+    timers: Mutex<Option<(Timers, Instant)>>,
+    state_changed: Notify,
+}
+
+impl ServeAtLeader for CoordinateGroup {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        coordinate(leadership, self.0, self.1).await
+    }
+}
+
+impl ServeAtLeader for ListKafkaGroups {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        leadership.read(stored::summaries).await
+    }
+}
+
+/// Leader task: expires the members and commits of groups that receive no requests.
+pub(super) async fn expire_groups(leadership: Leadership) {
+    loop {
+        sleep(SWEEP_INTERVAL).await;
+        let Ok(groups) = ListKafkaGroups.serve(&leadership).await else {
+            continue;
+        };
+        if groups.is_empty() {
+            leadership.state.kafka.written.notified().await;
+        }
+        for group in groups {
+            if group.expires_at.is_none_or(|at| at <= leadership.now()) {
+                // Any request applies the timeouts. The next sweep retries after a failure.
+                let _ = coordinate(&leadership, group.id, GroupRequest::ReadCommits).await;
+            }
+        }
+    }
+}
+
+async fn coordinate(
+    leadership: &Leadership,
+    id: GroupId,
+    request: GroupRequest,
+) -> Answer<CoordinateGroup> {
+    let coordinator = &leadership.state.kafka;
+    let group = Arc::clone(coordinator.active.lock().entry(id.clone()).or_default());
+    let state_changed = group.state_changed.notified();
+    let response = group.handle(leadership, &id, request).await;
+    if matches!(response, Ok(Ok(GroupResponse::Pending))) {
+        let _ = timeout(PENDING_WAIT, state_changed).await;
+    } else {
+        drop(state_changed);
+    }
+    drop(group);
+    coordinator.remove_if_inactive(&id);
+    response
+}
+
+impl Coordinator {
+    fn remove_if_inactive(&self, id: &GroupId) {
+        let mut active = self.active.lock();
+        let unused = active.get_mut(id).and_then(Arc::get_mut);
+        if unused.is_some_and(|group| group.timers.get_mut().is_none()) {
+            active.remove(id);
+        }
+    }
+}
+
+impl ActiveGroup {
+    async fn handle(
+        &self,
+        leadership: &Leadership,
+        id: &GroupId,
+        request: GroupRequest,
+    ) -> Answer<CoordinateGroup> {
+        let settings: KafkaSettings = leadership.context.section()?;
+        let mut saved_timers = self.timers.lock().await;
+        let now = Instant::now();
+        let (mut timers, advanced_at) = saved_timers.clone().unwrap_or((Timers::default(), now));
+        timers.advance((now - advanced_at).min(MAX_TIMER_STEP));
+        let environment = Environment {
+            now: leadership.now(),
+            may_expire: leadership.may_drop_by_age(),
+            partition_count: leadership.context.partition_count(),
+            max_members: settings.max_group_members,
+        };
+        let stored = StoredGroup::read(leadership.reader(), id).map_err(storage_error)?;
+        let mut group = stored.group.clone();
+        let response = group.handle(request, environment, &mut timers);
+        let transaction = match stored.transaction(&group) {
+            Ok(transaction) => transaction,
+            Err(error) => return Ok(Err(error)),
+        };
+        let mut _creation = None;
+        if group.exists() && !stored.group.exists() {
+            _creation = Some(leadership.state.kafka.creation.lock().await);
+            if count_groups(leadership).await >= u64::from(settings.max_groups) {
+                return Ok(Err(GroupError::TooManyGroups(settings.max_groups)));
+            }
+        }
+        if !transaction.writes.is_empty() {
+            let written = leadership.try_propose(CommitEntries(transaction)).await;
+            leadership.state.kafka.written.notify_one();
+            if !matches!(written, Ok(Ok(_))) {
+                // The write may have happened, so the timers may fit neither state. The sender retries.
+                *saved_timers = None;
+                return Err(match written {
+                    Err(refused @ (Refused::NotLeader(_) | Refused::Rejected { .. })) => refused,
+                    _ => Refused::NotLeader(None),
+                });
+            }
+        }
+        *saved_timers = group.members.is_some().then_some((timers, now));
+        let (state, members) = (group.state(), group.member_count());
+        if state != stored.group.state() {
+            self.state_changed.notify_waiters();
+        }
+        if members != stored.group.member_count() {
+            tracing::info!(group = ?id.as_str(), members, "the members of a Kafka group have changed");
+        }
+        Ok(response)
+    }
+}
+
+async fn count_groups(leadership: &Leadership) -> u64 {
+    let context = &leadership.context;
+    let counts = (0..context.partition_count()).map(|partition| {
+        let request = CountEntries(Key::new(Keyspace::KafkaCommits, ""));
+        ask::leader(context, PartitionId(partition), request, COUNT_TIMEOUT)
+    });
+    join_all(counts).await.into_iter().flatten().sum()
+}
