@@ -64,7 +64,7 @@ impl Fetcher {
         let mut is_requested = vec![false; self.cursors.len()];
         for (position, partition) in partitions {
             is_requested[usize::from(partition.get())] = true;
-            draft.slots[position].finish(self.cursor(partition).bounds);
+            draft.slots[position].finish(self.cursor(partition).bounds, header.version);
         }
         for (cursor, is_requested) in self.cursors.iter_mut().zip(is_requested) {
             if !is_requested {

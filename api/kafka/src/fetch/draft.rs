@@ -11,11 +11,14 @@ use tokio::time::Instant;
 
 use super::cursor::Ready;
 use super::read::Bounds;
+use crate::batch::BatchWriter;
 use crate::error::PartitionError;
 use crate::topic::Topic;
 
 const MAX_RESPONSE_BYTES: i32 = 16 << 20;
 const MAX_WAIT_MS: i32 = 30_000;
+/// The first version of Fetch that gets batches without records. After one, kafka-go (version 10) moves to offset 1.
+const EMPTY_BATCH_VERSION: i16 = 11;
 
 pub(super) struct Draft {
     /// One for each partition in the request, in the same order.
@@ -33,7 +36,8 @@ pub(super) struct Draft {
 /// One partition of a response.
 #[derive(Default)]
 pub(super) struct Slot {
-    /// The offset after `batches`.
+    pub(super) requested: i64,
+    /// The offset after `batches`, or after the gap in which `requested` lies.
     pub(super) next: i64,
     /// The rest of the partition's byte limit.
     pub(super) room: usize,
@@ -58,6 +62,7 @@ impl Draft {
                     valid.push((slots.len(), partition));
                 }
                 slots.push(Slot {
+                    requested: entry.fetch_offset,
                     next: entry.fetch_offset,
                     room: entry.partition_max_bytes.max(0) as usize,
                     error: partition.err(),
@@ -129,7 +134,7 @@ impl Draft {
 
 impl Slot {
     /// Sets the bounds and the error that the client sees.
-    pub(super) fn finish(&mut self, bounds: Option<Bounds>) {
+    pub(super) fn finish(&mut self, bounds: Option<Bounds>, version: i16) {
         if !self.batches.is_empty() {
             // The error concerns a later offset than the requested one.
             self.error = None;
@@ -144,6 +149,21 @@ impl Slot {
             let (begin, end) = bounds.map_or(unknown, |bounds| (bounds.begin, bounds.end));
             self.log_start = begin;
             self.high_watermark = end.max(self.next);
+            if self.batches.is_empty() && self.next > self.requested {
+                self.pass_gap(version);
+            }
+        }
+    }
+
+    /// Tells a client in a gap that no event follows yet.
+    fn pass_gap(&mut self, version: i16) {
+        if version >= EMPTY_BATCH_VERSION {
+            let mut writer = BatchWriter::new(0, 0);
+            writer.push_empty(self.next - 1);
+            self.batches.push(writer.finish());
+        } else if self.next == self.high_watermark {
+            self.high_watermark = self.requested;
+            self.log_start = self.log_start.min(self.requested);
         }
     }
 }
@@ -213,19 +233,44 @@ mod tests {
     #[test]
     fn a_lagging_replica_gives_an_empty_response_and_a_silent_one_an_error() {
         let mut slot = Slot {
+            requested: i64::MAX,
             next: i64::MAX,
             ..Slot::default()
         };
-        slot.finish(Some(Bounds {
-            begin: 0,
-            end: 5,
-            at: Instant::now(),
-        }));
+        slot.finish(
+            Some(Bounds {
+                begin: 0,
+                end: 5,
+                at: Instant::now(),
+            }),
+            11,
+        );
         assert_eq!(
             (slot.high_watermark, slot.error.is_none()),
             (i64::MAX, true)
         );
-        slot.finish(None);
+        slot.finish(None, 11);
         assert_eq!(slot.error.unwrap().kind().code(), 6);
+    }
+
+    #[test]
+    fn a_final_gap_is_passed_with_an_empty_batch_or_hidden_from_an_older_client() {
+        let finish = |version| {
+            let mut slot = Slot {
+                requested: 5,
+                next: 900,
+                ..Slot::default()
+            };
+            slot.finish(
+                Some(Bounds {
+                    begin: 0,
+                    end: 900,
+                    at: Instant::now(),
+                }),
+                version,
+            );
+            (slot.batches.len(), slot.high_watermark)
+        };
+        assert_eq!([10, 11].map(finish), [(0, 5), (1, 900)]);
     }
 }

@@ -117,9 +117,6 @@ impl Source {
         if start > offset {
             // A replica skips deleted events as silently as a gap, and its bounds may not show the deletion yet.
             self.check_offset(offset).await?;
-            if page.events.is_empty() {
-                writer.push_empty(start - 1);
-            }
         }
         let events = self.write_events(&page, &mut writer).await?;
         let last = page.events[..events].last();

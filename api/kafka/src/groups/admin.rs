@@ -11,7 +11,6 @@ use kafka_protocol::messages::{
     ListGroupsRequest, ListGroupsResponse, consumer_group_describe_response as consumer,
     describe_groups_response as classic,
 };
-use kafka_protocol::protocol::StrBytes;
 use roost_groups::{
     GroupDescription, GroupError, GroupProtocol, GroupRequest, GroupResponse, GroupSummary,
     Partitions,
@@ -28,11 +27,10 @@ impl GroupCall<'_> {
             Ok(groups) => groups,
             Err(error) => return response.with_error_code(self.report("*", &error.into())),
         };
-        let passes = |filter: &[StrBytes], value: &str| {
-            filter.is_empty()
-                || filter
-                    .iter()
-                    .any(|wanted| wanted.eq_ignore_ascii_case(value))
+        let [states, types] = [request.states_filter, request.types_filter]
+            .map(|filter| BTreeSet::from_iter(filter.iter().map(|name| name.to_ascii_lowercase())));
+        let passes = |filter: &BTreeSet<String>, value: &str| {
+            filter.is_empty() || filter.contains(&value.to_ascii_lowercase())
         };
         let groups = groups.into_iter().map(|group| {
             ListedGroup::default()
@@ -42,8 +40,7 @@ impl GroupCall<'_> {
                 .with_protocol_type(group.protocol_type.into())
         });
         let groups = groups.filter(|group| {
-            passes(&request.states_filter, &group.group_state)
-                && passes(&request.types_filter, &group.group_type)
+            passes(&states, &group.group_state) && passes(&types, &group.group_type)
         });
         response.with_groups(groups.collect())
     }

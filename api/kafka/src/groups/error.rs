@@ -31,7 +31,7 @@ impl Failure {
     }
 }
 
-/// All clients retry after this error, and the hub's own failures are temporary.
+/// The hub's own failures are temporary, so clients must retry.
 impl From<HubError> for Failure {
     fn from(error: HubError) -> Self {
         Self::new(ResponseError::CoordinatorNotAvailable, error)

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
@@ -17,13 +17,17 @@ use kafka_protocol::messages::{
 };
 use roost_actors::{HubError, PartitionInfo, ReadFrom};
 use roost_groups::{GroupRequest, GroupResponse, NewCommit};
-use roost_model::kafka::{Commits, MAX_COMMIT_METADATA_BYTES};
-use roost_model::{Action, PartitionId};
+use roost_model::kafka::{Commit, Commits, MAX_COMMIT_METADATA_BYTES};
+use roost_model::{Action, PartitionId, SequenceNumber};
+use tokio::time::timeout;
 
 use super::error::Failure;
 use super::{GroupCall, indexes};
+use crate::topic::offset_of;
 
 const NO_OFFSET: i64 = -1;
+/// How long a call waits for a partition's bounds. An unavailable partition must not hold up the rest of its group.
+const BOUNDS_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl GroupCall<'_> {
     pub(crate) async fn offset_commit(&self, request: OffsetCommitRequest) -> OffsetCommitResponse {
@@ -121,7 +125,7 @@ impl GroupCall<'_> {
             .map(|(partition, commit)| self.check_commit(*partition, commit))
             .collect();
         let mut refused = BTreeMap::new();
-        for (partition, failure) in try_join_all(checks).await?.into_iter().flatten() {
+        for (partition, failure) in join_all(checks).await.into_iter().flatten() {
             commits.remove(&partition);
             refused.insert(partition, self.report(group, &failure));
         }
@@ -140,32 +144,69 @@ impl GroupCall<'_> {
         &self,
         partition: PartitionId,
         commit: &NewCommit,
-    ) -> Result<Option<(PartitionId, Failure)>, HubError> {
-        if commit.metadata.len() > MAX_COMMIT_METADATA_BYTES {
+    ) -> Option<(PartitionId, Failure)> {
+        let NewCommit { offset, metadata } = commit;
+        let failure = if metadata.len() > MAX_COMMIT_METADATA_BYTES {
             let cause = format!("a commit's metadata may have {MAX_COMMIT_METADATA_BYTES} bytes");
-            return Ok(Some((
-                partition,
-                Failure::new(ResponseError::OffsetMetadataTooLarge, cause),
-            )));
-        }
+            Failure::new(ResponseError::OffsetMetadataTooLarge, cause)
+        } else if let Ok(Ok(true)) =
+            timeout(BOUNDS_TIMEOUT, self.is_past_end(partition, *offset)).await
+        {
+            let cause = format!("offset {offset} is past the end of partition {partition}");
+            Failure::new(ResponseError::OffsetOutOfRange, cause)
+        } else {
+            return None;
+        };
+        Some((partition, failure))
+    }
+
+    /// Any replica can show that an offset exists, but only the leader that it does not.
+    async fn is_past_end(&self, partition: PartitionId, offset: i64) -> Result<bool, HubError> {
+        let is_past = |info: PartitionInfo| offset > offset_of(info.next_sequence);
+        Ok(is_past(self.replica_bounds(partition).await?)
+            && is_past(self.session.hub().partition_info(partition).await?))
+    }
+
+    async fn replica_bounds(&self, partition: PartitionId) -> Result<PartitionInfo, HubError> {
         let hub = self.session.hub();
-        let is_past_end =
-            |info: PartitionInfo| commit.offset > info.next_sequence.get().cast_signed();
-        // Any replica can show that an offset exists, but only the leader that it does not.
-        let replica = hub
+        Ok(hub
             .follow_events(partition, ReadFrom::Earliest, 0, Duration::ZERO)
-            .await?;
-        if is_past_end(replica.info) && is_past_end(hub.partition_info(partition).await?) {
-            let cause = format!(
-                "offset {} is past the end of partition {partition}",
-                commit.offset
-            );
-            return Ok(Some((
-                partition,
-                Failure::new(ResponseError::OffsetOutOfRange, cause),
-            )));
+            .await?
+            .info)
+    }
+
+    /// Moves a commit to the partition's beginning if only a gap lies between them. Sarama compares the two itself, and
+    /// would jump to the end.
+    async fn skip_leading_gap(
+        &self,
+        partition: PartitionId,
+        commit: &mut Commit,
+    ) -> Result<(), HubError> {
+        if let Ok(next) = u64::try_from(commit.offset).map(SequenceNumber)
+            && let Ok(Ok(info)) = timeout(BOUNDS_TIMEOUT, self.replica_bounds(partition)).await
+            && next < info.begin_sequence
+            && self
+                .session
+                .hub()
+                .is_gap(partition, next..info.begin_sequence)
+                .await?
+        {
+            commit.offset = offset_of(info.begin_sequence);
         }
-        Ok(None)
+        Ok(())
+    }
+
+    async fn load_commits(&self, group: &str) -> Result<Commits, Failure> {
+        let response = self.coordinate(Action::ReadEvents, group, GroupRequest::ReadCommits);
+        let GroupResponse::Commits(mut commits) = response.await? else {
+            return Err(Failure::unexpected_response());
+        };
+        let partitions = commits.partitions.iter_mut();
+        let skips: Vec<_> = partitions
+            .map(|(partition, commit)| self.skip_leading_gap(*partition, commit))
+            .collect();
+        try_join_all(skips).await?;
+        Ok(commits)
     }
 
     /// Returns a group's commits in the given partitions, or all of them.
@@ -174,16 +215,15 @@ impl GroupCall<'_> {
         group: &str,
         topics: Option<Vec<(TopicName, Vec<i32>)>>,
     ) -> OffsetFetchResponseGroup {
-        let (mut commits, code) = match self
-            .coordinate(Action::ReadEvents, group, GroupRequest::ReadCommits)
-            .await
-        {
-            Ok(GroupResponse::Commits(commits)) => (commits, 0),
-            Ok(_) => (
-                Commits::default(),
-                self.report(group, &Failure::unexpected_response()),
-            ),
-            Err(failure) => (Commits::default(), self.report(group, &failure)),
+        let (mut commits, code) = match self.load_commits(group).await {
+            Ok(commits) => (commits, 0),
+            Err(mut failure) => {
+                // In this call, librdkafka and aiokafka retry only the second error.
+                if failure.error == ResponseError::CoordinatorNotAvailable {
+                    failure.error = ResponseError::CoordinatorLoadInProgress;
+                }
+                (Commits::default(), self.report(group, &failure))
+            }
         };
         let topic = self.session.topic();
         let topics = topics.unwrap_or_else(|| {
