@@ -5,7 +5,7 @@
 #
 # A client is a folder in tests/clients with a script `run`, which installs and tests it with the functions of
 # tests/clients/lib.sh. All clients run by default. With --binary, the hub is not compiled. Options after `--` go to
-# each `run`; only `story` and `renewal` have any.
+# each `run`; only `kafka`, `story` and `renewal` have any.
 set -euo pipefail
 
 # The caller's variables could point the commands at a real hub.

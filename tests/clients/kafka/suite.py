@@ -1,0 +1,242 @@
+"""Kafka clients read the hub, alone and in groups."""
+
+import argparse
+import contextlib
+import shutil
+import subprocess
+import sys
+import time
+import traceback
+from collections import Counter
+from datetime import UTC, datetime
+from functools import partial
+from itertools import groupby
+from operator import itemgetter
+from pathlib import Path
+
+from dev_cluster import until
+from hub import DEVICES, LARGEST_EVENT, PARTITIONS, TIMEOUT, Group, Hub
+from reader import Reader, command
+
+CONSUMER = ["group.protocol=consumer"]
+COOPERATIVE = {
+    "java": ["partition.assignment.strategy=org.apache.kafka.clients.consumer.CooperativeStickyAssignor"],
+    "confluent-kafka": ["partition.assignment.strategy=cooperative-sticky"],
+}
+# The arguments with which a client exits at the end of the stream.
+UNTIL_END = {"kcat": ["-e"], "flink": ["bounded"], "spark": []}
+
+
+def reads_and_resumes_after_a_restore(hub, name, client, settings=()):
+    hub.send()
+    hub.read_amqp()
+    with Reader(hub, client, name, settings) as reader:
+        # ClickHouse makes no row of an empty value.
+        reader.expect([event for event in hub.events if event.body or client != "clickhouse"])
+        if client == "spark":
+            reader.wait()
+        elif client == "flink":
+            await_commits(hub, name)
+        reader.stop()
+
+    hub.send()
+    ends = hub.ends()
+    hub.restore()
+    # One partition continues after its gap, and the others end with theirs.
+    hub.send(DEVICES[:1])
+    events = hub.read_amqp()
+    assert sum(end > ends[partition] + len(events) for partition, end in hub.ends().items()) == 1
+    with Reader(hub, client, name, settings, UNTIL_END.get(client, [])) as reader:
+        reader.expect(events)
+        if client in UNTIL_END:
+            reader.wait()
+        else:
+            hub.send()
+            events += hub.read_amqp()
+            reader.expect(events)
+            reader.stop()
+            await_commits(hub, name)
+        reader.expect(events)
+
+
+def await_commits(hub, name):
+    group, ends = Group(hub, name), hub.ends()
+    until("the commits", lambda: group.commits() == ends)
+
+
+def await_balance(hub, group, readers, members):
+    """Sends events until the group is balanced. Then none may be missing, and new ones are read once."""
+    sent = []
+
+    def is_balanced():
+        sent.extend(hub.send())
+        # Sets the rate of events.
+        time.sleep(0.5)
+        return group.is_balanced(members)
+
+    def counts():
+        return Counter(event.body for reader in readers for event in reader.events)
+
+    until(f"a balanced group of {members}", is_balanced, TIMEOUT)
+    new = hub.send()
+    until("every event", lambda: counts().keys() >= {*sent, *new})
+    read = counts()
+    assert all(read[body] == 1 for body in new), "an event was read twice in a stable group"
+
+
+def assert_one_owner(readers):
+    owners = {partition: set() for partition in PARTITIONS}
+    changes = [(*change, index) for index, reader in enumerate(readers) for change in reader.changes]
+    # Within a millisecond, the order of different readers is unknown.
+    for _, simultaneous in groupby(sorted(changes, key=itemgetter(0)), itemgetter(0)):
+        for _, is_assigned, partition, index in simultaneous:
+            (owners[partition].add if is_assigned else owners[partition].discard)(index)
+        assert all(len(indexes) <= 1 for indexes in owners.values()), f"a partition has two owners: {owners}"
+
+
+def members_join_leave_and_are_killed(hub, name, *clients, settings=(), own_settings=None):
+    hub.run("kafka", "group", "reset", name, "--to", "latest")
+    group, readers = Group(hub, name), []
+    with contextlib.ExitStack() as stack:
+        for client in clients:
+            readers.append(stack.enter_context(Reader(hub, client, name, (own_settings or {}).get(client, settings))))
+            await_balance(hub, group, readers, len(readers))
+        assert group.describe().type.name == ("CONSUMER" if settings == CONSUMER else "CLASSIC")
+        readers[0].stop()
+        await_balance(hub, group, readers, len(readers) - 1)
+        readers[1].kill()
+        await_balance(hub, group, readers, len(readers) - 2)
+        for reader in readers[2:]:
+            reader.stop()
+    assert all(reader.events for reader in readers)
+    assert_one_owner(readers)
+
+
+def static_members_restart_without_a_rebalance(hub, name, *clients, settings=()):
+    hub.run("kafka", "group", "reset", name, "--to", "latest")
+    group, readers = Group(hub, name), []
+    with contextlib.ExitStack() as stack:
+
+        def start(client):
+            readers.append(stack.enter_context(Reader(hub, client, name, [*settings, f"group.instance.id={client}"])))
+            until("an assignment", lambda: readers[-1].changes)
+            await_balance(hub, group, readers, min(len(readers), len(clients)))
+
+        for client in clients:
+            start(client)
+        for client in clients:
+            restarted, other = readers[-2:]
+            changes = list(other.changes)
+            restarted.stop()
+            start(client)
+            assert other.changes == changes, f"the restart of {client} has caused a rebalance"
+    assert_one_owner(readers)
+
+
+def the_group_tool_lists_describes_resets_and_deletes(hub, name, tool, client, settings=()):
+    config = hub.folder / "tool.properties"
+    config.write_text(hub.settings["java"])
+
+    def run(*arguments):
+        access = ["--bootstrap-server", hub.broker, "--command-config", config]
+        done = subprocess.run([*command(tool), *access, *arguments], capture_output=True, text=True, timeout=TIMEOUT)
+        return done.stdout + done.stderr
+
+    def reset(*position):
+        output = run("--group", name, "--reset-offsets", "--topic", hub.topic, "--execute", *position)
+        assert "NEW-OFFSET" in output, output
+        return group.commits()
+
+    group = Group(hub, name)
+    hub.send()
+    hub.read_amqp()
+    starts = hub.ends()
+    assert reset("--to-latest") == starts
+    hub.send()
+    events = hub.read_amqp()
+    with Reader(hub, client, name, settings) as reader:
+        reader.expect(events)
+        await_commits(hub, name)
+        assert name in run("--list", "--type", "consumer" if settings else "classic", "--state", "stable").split()
+        rows = [line.split()[:7] for line in run("--group", name, "--describe").splitlines()]
+        [member] = group.describe().members
+        for partition, end in hub.ends().items():
+            assert [name, hub.topic, str(partition), str(end), str(end), "0", member.member_id] in rows, rows
+        assert "GroupNotEmptyException" in run("--group", name, "--delete")
+        reader.stop()
+    first = datetime.fromtimestamp(min(event.time for event in events) / 1000, UTC)
+    assert reset("--to-datetime", first.isoformat(timespec="milliseconds")) == starts
+    assert reset("--to-earliest") == {event.partition: event.offset for event in reversed(hub.events)}
+    assert "successful" in run("--group", name, "--delete")
+    assert name not in run("--list").split()
+    assert group.commits() == {}
+
+
+def all_tests():
+    """Returns each test's function and clients by its name."""
+    read, share = reads_and_resumes_after_a_restore, members_join_leave_and_are_killed
+    clients = ["kcat", "confluent-kafka", "franz-go", "sarama", "kafka-go", "kafkajs", "aiokafka", "kafka-python"]
+    tests = {client: (read, client) for client in [*clients, "java", "clickhouse", "connect", "flink", "spark"]}
+    # The members of a classic group need a common assignor.
+    tests |= {
+        "members-classic": (share, "java", "confluent-kafka", "kcat", "java"),
+        "members-range": (share, "kafka-go", "sarama", "confluent-kafka"),
+        "members-roundrobin": (share, "kafka-python", "aiokafka", "confluent-kafka"),
+        "members-cooperative": (partial(share, own_settings=COOPERATIVE), "franz-go", "confluent-kafka", "java"),
+        "members-kafkajs": (share, "kafkajs", "kafkajs", "kafkajs"),
+        "members-consumer": (partial(share, settings=CONSUMER), "java", "confluent-kafka", "franz-go", "java"),
+        "static": (static_members_restart_without_a_rebalance, "java", "confluent-kafka"),
+        "group-tool": (the_group_tool_lists_describes_resets_and_deletes, "group-tool", "confluent-kafka"),
+    }
+    for name in ["confluent-kafka", "franz-go", "java", "static", "group-tool"]:
+        test, *clients = tests[name]
+        tests[f"{name}-consumer"] = (partial(test, settings=CONSUMER), *clients)
+    return tests
+
+
+def run_test(hub, name, test, *clients):
+    try:
+        test(hub, name, *clients)
+    except Exception:
+        traceback.print_exc()
+        print(f"FAILED   {name}; the logs are in {hub.folder}", flush=True)
+        return False
+    print(f"passed   {name}", flush=True)
+    return True
+
+
+def main():
+    tests = all_tests()
+    parser = argparse.ArgumentParser(prog="scripts/test-clients.sh kafka --", description=__doc__)
+    for option in ["--binary", "--address", "--output"]:
+        parser.add_argument(option, required=True, help=argparse.SUPPRESS)
+    parser.add_argument("names", nargs="*", metavar="TEST", default=list(tests), help=", ".join(tests))
+    options = parser.parse_args()
+    if unknown := [name for name in options.names if name not in tests]:
+        parser.error(f"there is no test {unknown[0]}; choose from: {', '.join(tests)}")
+    try:
+        amqp_reader = command("amqp")
+        for name in options.names:
+            for client in tests[name][1:]:
+                command(client)
+    except subprocess.CalledProcessError as error:
+        return error.returncode
+
+    folder = Path(options.output)
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir(parents=True)
+    hub = Hub(options.binary, options.address, folder, amqp_reader)
+    with contextlib.closing(hub.cluster):
+        hub.send_body("")
+        hub.send_body("x" * LARGEST_EVENT)
+        while len(hub.bodies) < 100_000:
+            hub.send(count=250)
+        results = [run_test(hub, name, *tests[name]) for name in options.names]
+    if not all(results):
+        return 1
+    shutil.rmtree(folder)
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
