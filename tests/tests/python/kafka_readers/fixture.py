@@ -35,14 +35,10 @@ class KafkaHub(Hub):
         for device in DEVICES:
             self.rest("PUT", f"/devices/{device}", {})
 
-    def with_owner(self, owner):
-        other = copy.copy(self)
-        other.owner = owner
-        return other
-
     def create_hub(self, name, partitions=1):
         created = json.loads(self.run("hub", "create", name, "--partitions", partitions, "--json"))
-        other = self.with_owner(created["connectionStrings"]["iothubowner"])
+        other = copy.copy(self)
+        other.owner = created["connectionStrings"]["iothubowner"]
         other.create_devices()
         return other
 
@@ -69,7 +65,8 @@ class KafkaHub(Hub):
         return sum(float(value) for found, value in series if all(label in found for label in labels))
 
     def await_feed(self, text):
-        until(f"{text!r} in the feed", lambda: '"kafka"' in self.request("GET", f"/admin/events?last=1&text={text}")[1])
+        path = f"/admin/events?category=Connections&last=1&text={text}"
+        until(f"{text!r} in the feed", lambda: '"kafka"' in self.request("GET", path)[1])
 
     def client_settings(self):
         return {

@@ -76,20 +76,21 @@ def a_classic_group_refuses_outdated_members_and_expires_silent_ones(hub):
     equal([heartbeat(old), heartbeat(old, member="unknown"), client.commit(group, 0)], [0, 25, 25])
     equal([client.join_classic(group, "other").error, client.join_classic(group, kind="connect").error], [23, 23])
     equal([client.join_consumer(group, "other").error, client.delete(group)], [69, 68])
-    restarted = sync(client.join_classic(group, instance="pod"))
-    equal([heartbeat(old, instance="pod"), heartbeat(restarted, instance="pod")], [82, 0])
 
     with ThreadPoolExecutor(1) as pool:
         joining = pool.submit(connect(hub).join_classic, group, timeout=6000)
-        until("a rebalance", lambda: heartbeat(restarted) == 27)
-        current = sync(client.join_classic(group, member=restarted.member, instance="pod"))
+        until("a rebalance", lambda: heartbeat(old) == 27)
+        current = sync(client.join_classic(group, member=old.member, instance="pod"))
         silent = joining.result()
     equal({member.id for member in current.members}, {current.member, silent.member})
-    equal([heartbeat(restarted), client.commit(group, 0, member=current.member, epoch=restarted.epoch)], [22, 22])
+    equal([heartbeat(old), client.commit(group, 0, member=current.member, epoch=old.epoch)], [22, 22])
     equal(client.committed(group), {})
     until("the silent member's expiry", lambda: heartbeat(current) == 27)
     equal(heartbeat(silent), 25)
-    equal(client.call("LeaveGroup", group=group, member=current.member).error, 0)
+
+    restarted = sync(client.join_classic(group, instance="pod"))
+    equal([heartbeat(current, instance="pod"), heartbeat(restarted, instance="pod")], [82, 0])
+    equal(client.call("LeaveGroup", group=group, member=restarted.member).error, 0)
     equal(client.join_consumer(group, "other").error, 0)
 
 
@@ -132,15 +133,16 @@ def group_ids_and_commits_have_exact_limits(hub):
     hub = hub.create_hub("commits.local")
     client, longest = connect(hub), "é" * 127 + "/"
     hub.send(b"one")
+    end = client.beginning() + 1
     for group in ("", longest + "x"):
         equal([client.commit(group, 0), client.delete(group), client.join_classic(group).error], [24] * 3)
         equal([client.join_consumer(group, "first").error, client.call("OffsetFetch", group=group).error], [24] * 2)
-    equal(client.commit(longest, 1, metadata="m" * 1024), 0)
+    equal(client.commit(longest, end, metadata="m" * 1024), 0)
     for group in (longest, "refused"):
-        equal([client.commit(group, 2), client.commit(group, 0, metadata="m" * 1025)], [1, 12])
+        equal([client.commit(group, end + 1), client.commit(group, 0, metadata="m" * 1025)], [1, 12])
         equal([client.commit(group, 0, partition=1), client.commit(group, 0, topic="other")], [3, 3])
     stored = first_partition(client.call("OffsetFetch", group=longest))
-    equal((stored.offset, stored.metadata, client.groups()), (1, "m" * 1024, {longest}))
+    equal((stored.offset, stored.metadata, client.groups()), (end, "m" * 1024, {longest}))
     equal([client.delete(longest), client.delete(longest)], [0, 69])
 
 

@@ -12,7 +12,7 @@ def a_connection_belongs_to_one_hub(hub):
     second = hub.create_hub("second.local")
     second.send(b"of the second hub")
     first, client = connect(hub), connect(second)
-    assert b"of the second hub" in client.fetch(0, wait=30_000).records
+    assert b"of the second hub" in client.fetch(client.beginning()).records
     equal((client.topic.name, client.metadata({"id": first.topic.id}).topics[0].error), ("second", 100))
     equal([client.fetch(0, topic=TOPIC).error, first.fetch(0, topic="second").error], [3, 3])
     equal((client.commit("second", 1), client.groups(), first.committed("second")), (0, {"second"}, {}))
@@ -36,31 +36,38 @@ def restore(cluster, hub, *options):
 def a_restore_keeps_commits_and_clients_pass_its_gap(cluster):
     """Takes the node's address from the first hub, because real clients dial the host of their connection string."""
     cluster.run("hub", "set", "aliases=roost.local", "--force")
-    hub = cluster.create_hub("restored.local")
+    hub = cluster.create_hub("restored.local", partitions=2)
     hub.as_owner("hub", "set", f"aliases={hub.nodes[0]}")
     hub.owner = hub.owner.replace("restored.local", hub.nodes[0])
     before = connect(hub)
     ids = (before.topic.id, before.metadata().cluster)
-    for _ in range(3):
+    *saved, lost = range(before.beginning(), before.beginning() + 4)
+    for _ in saved:
         hub.send(b"saved")
     member = {"member": "first", "epoch": before.join_consumer("billing", "first").epoch}
-    equal(before.commit("billing", 2, **member), 0)
+    equal(before.commit("billing", saved[-1], **member), 0)
+    empty_end = before.offsets(LATEST)[1]
+    equal(before.commit("billing", empty_end, partition=1, **member), 0)
     hub.as_owner("backup", cluster.folder / "kafka.backup")
     hub.send(b"lost")
-    equal(before.commit("billing", 4, **member), 0)
+    equal(before.commit("billing", lost + 1, **member), 0)
 
     client = restore(cluster, hub)
     equal((client.topic.id, client.metadata().cluster), ids)
-    equal((client.committed("billing"), client.heartbeat("billing", **member).error), ({0: 2}, 25))
+    equal(client.heartbeat("billing", **member).error, 25)
+    # An empty partition begins after its gap, but its readers have missed nothing.
+    equal(client.committed("billing"), client.offsets(EARLIEST) | {0: saved[-1]})
+    equal(client.fetch(empty_end, partition=1, wait=100).error, 0)
     end = client.list_offset(LATEST).offset
-    assert end > 10**9, end
-    equal((hub.kcat_offsets("beginning", topic="restored"), client.commit("in-the-gap", 4)), ([0, 1, 2], 0))
-    for offset in range(3, 15):
-        equal(batches(client.fetch(offset)), [(end - 1, end - 1, 0)])
+    assert end > lost + 100, end
+    equal((hub.kcat_offsets("beginning", topic="restored"), client.commit("in-the-gap", lost + 1)), (saved, 0))
+    for offset in range(lost, lost + 12):
+        found = until("a batch", lambda offset=offset: batches(client.fetch(offset, wait=0)))
+        equal(found, [(end - 1, end - 1, 0)])
     hub.await_feed("maxOffsetsPerTrigger")
     hub.send(b"after the gap")
-    equal(hub.kcat_offsets("beginning", topic="restored"), [0, 1, 2, end])
-    for group, expected in [("billing", [2, end]), ("in-the-gap", [end])]:
+    equal(hub.kcat_offsets("beginning", topic="restored"), [*saved, end])
+    for group, expected in [("billing", [saved[-1], end]), ("in-the-gap", [end])]:
         with closing(hub.consumer(group)) as consumer:
             consumer.assign([TopicPartition("restored", 0)])
             equal(
@@ -72,9 +79,9 @@ def a_restore_keeps_commits_and_clients_pass_its_gap(cluster):
     client = restore(cluster, hub, "--partitions", 4)
     hub.send_to_all(b"in more partitions")
     committed = client.committed("billing")
-    equal((committed, client.groups()), (client.offsets(EARLIEST) | {0: 2}, {"billing"}))
+    equal((committed, client.groups()), (client.offsets(EARLIEST) | {0: saved[-1]}, {"billing"}))
     for partition in (1, 2, 3):
-        assert b"in more partitions" in client.fetch(committed[partition], partition, wait=30_000).records
+        assert b"in more partitions" in client.fetch(committed[partition], partition).records
 
 
 STORIES = [a_connection_belongs_to_one_hub]

@@ -33,14 +33,15 @@ def a_group_is_shown_and_only_without_members_reset_or_deleted(hub):
     equal(
         [hub.rest("GET", GROUPS), error_code(hub, "GET", path), error_code(hub, "DELETE", path)], [[], 404000, 404000]
     )
-    equal(client.commit(name, 1, member="first", epoch=client.join_consumer(name, "first").epoch), 0)
+    begin = client.beginning()
+    equal(client.commit(name, begin + 1, member="first", epoch=client.join_consumer(name, "first").epoch), 0)
     [listed], shown = hub.rest("GET", GROUPS), hub.rest("GET", path)
     equal(listed, {"name": name, "state": "Stable", "protocol": "consumer", "memberCount": 1, "expiryTime": None})
     equal([(each["clientId"], each["partitions"]) for each in shown["members"]], [("wire", [0])])
-    equal([(each["owner"], each["offset"], each["unreadEvents"]) for each in shown["partitions"]], [("first", 1, 2)])
+    equal([shown["partitions"][0][field] for field in ("owner", "offset", "unreadEvents")], ["first", begin + 1, 2])
     equal(json.loads(hub.as_owner("kafka", "group", "list", "--json")), [listed])
     assert name in hub.as_owner("kafka", "group", "list")
-    equal(hub.as_owner("kafka", "group", "show", name).splitlines()[-1].split()[:3], ["0", "1", "2"])
+    equal(hub.as_owner("kafka", "group", "show", name).splitlines()[-1].split()[:3], ["0", str(begin + 1), "2"])
     equal(error_code(hub, "GET", path.replace("Team", "team")), 404000)
     equal(hub.rest("GET", "/messages/events")["consumerGroups"], ["$Default"])
 
@@ -50,11 +51,11 @@ def a_group_is_shown_and_only_without_members_reset_or_deleted(hub):
     assert hub.rest("GET", path)["expiryTime"]
     for body in ({}, {"to": "soon"}, {"to": 1}):
         hub.rest("POST", f"{path}/reset", body, status=400)
-    equal((error_code(hub, "GET", f"{GROUPS}/{'x' * 256}"), client.committed(name)), (400004, {0: 1}))
+    equal((error_code(hub, "GET", f"{GROUPS}/{'x' * 256}"), client.committed(name)), (400004, {0: begin + 1}))
     last_time = hub.rest("GET", "/messages/events")["partitions"][0]["lastEnqueuedTimeUtc"]
-    for position, offset in [("latest", 3), ("earliest", 0), (last_time, 2), ("2099-01-01", 3), ("1h", 0)]:
+    for position, skipped in [("latest", 3), ("earliest", 0), (last_time, 2), ("2099-01-01", 3), ("1h", 0)]:
         hub.as_owner("kafka", "group", "reset", name, "--to", position, "--yes")
-        equal((position, client.committed(name)), (position, {0: offset}))
+        equal((position, client.committed(name)), (position, {0: begin + skipped}))
     hub.as_owner("kafka", "group", "delete", name, "--yes")
     equal((hub.rest("GET", GROUPS), client.committed(name)), ([], {}))
     until("the audit record", lambda: "delete Kafka group" in hub.as_owner("events", "--category", "Administrative"))
@@ -69,9 +70,9 @@ def lag_follows_commits_until_the_group_is_deleted(hub):
 
     for _ in range(5):
         hub.send(b"event")
-    for offset in (1, 3):
-        equal(client.commit(name, offset), 0)
-        until("the gauge", lambda offset=offset: gauge() == 5 - offset)
+    for read in (1, 3):
+        equal(client.commit(name, client.beginning() + read), 0)
+        until("the gauge", lambda read=read: gauge() == 5 - read)
     _, lag = hub.rest("GET", "/messages/events/lag")["consumerGroups"]
     equal((lag["name"], lag["events"], lag["ageSeconds"] > 0), (f"kafka:{name}", 2, True))
     assert [f"kafka:{name}", "2"] in [row.split()[:2] for row in hub.as_owner("lag").splitlines()]

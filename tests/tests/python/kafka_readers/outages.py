@@ -1,10 +1,11 @@
-"""Members of both protocols read through a load balancer while nodes are killed.
+"""Three nodes with their own listener settings. Members read through a load balancer while nodes are killed.
 
-Arguments: the `roost` binary, a folder, and the first address.
+Arguments: the `roost` binary, a folder, the first address, and optionally names of stories.
 """
 
 import os
 import sys
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
@@ -15,6 +16,7 @@ from kafka_readers.wire import LATEST, PORT, connect
 from plain.harness import equal, run_stories, until
 
 BALANCER_PORT = 4930
+MAX_CONNECTIONS = 16
 # Both have their coordinator in partition 1.
 GROUPS = ["a", "b"]
 
@@ -51,7 +53,7 @@ def check_restart(hub, node, ends):
     hub.start(node)
     client = until("the restarted node", try_connect)
     for partition, end in ends.items():
-        fetched = client.fetch(end, partition)
+        fetched = client.fetch(end, partition, wait=100)
         assert fetched.error == 6 or (fetched.error, fetched.end) == (0, end), fetched
     hub.await_ready(node)
 
@@ -76,8 +78,19 @@ def members_keep_their_partitions_and_commits(hub):
             check_restart(hub, killed, ends)
 
 
+def a_connection_above_the_limit_waits_for_another_to_close(hub):
+    with ThreadPoolExecutor(1) as pool, ExitStack() as stack:
+        clients = [stack.enter_context(closing(connect(hub))) for _ in range(MAX_CONNECTIONS)]
+        waiting = pool.submit(connect, hub)
+        assert wait([waiting], timeout=0.5).not_done
+        clients[0].close()
+        equal(waiting.result().list_offset(LATEST).error, 0)
+
+
 if __name__ == "__main__":
     os.environ["ROOST_KAFKA__ADVERTISED_PORT"] = str(BALANCER_PORT)
+    os.environ["ROOST_KAFKA__MAX_CONNECTIONS"] = str(MAX_CONNECTIONS)
+    stories = [a_connection_above_the_limit_waits_for_another_to_close, members_keep_their_partitions_and_commits]
     with closing(KafkaHub(*sys.argv[1:4], nodes=3)) as hub:
         hub.advertised_port = BALANCER_PORT
-        run_stories(hub, [], [members_keep_their_partitions_and_commits], sys.argv[4:])
+        run_stories(hub, [], stories, sys.argv[4:])

@@ -106,19 +106,23 @@ def the_hub_is_one_broker_at_the_name_that_was_dialed(hub):
 def a_fetch_waits_for_events_and_keeps_to_its_limits(hub):
     hub = hub.create_hub("fetch.local")
     client = connect(hub)
-    client.send_fetch(0, wait=30_000)
+    begin = client.beginning()
+    last, end = begin + 4, begin + 5
+    client.send_fetch(begin)
     hub.send(bytes(1000))
-    equal(batches(first_partition(client.receive("Fetch"))), [(0, 0, 1)])
+    equal(batches(first_partition(client.receive("Fetch"))), [(begin, begin, 1)])
     for _ in range(4):
         hub.send(bytes(1000))
+    client = connect(hub)
     for max_bytes, count in [(1, 1), (3000, 2), (1 << 20, 5)]:
-        fetched = client.fetch(0, max_bytes=max_bytes)
-        equal((batches(fetched)[-1][1] + 1, fetched.start, fetched.stable, fetched.end), (count, 0, 5, 5))
-    for offset, min_bytes, expected in [(5, 1, []), (4, 100_000, [(4, 4, 1)])]:
+        fetched = client.fetch(begin, max_bytes=max_bytes)
+        equal(sum(records for _, _, records in batches(fetched)), count)
+        equal((fetched.start, fetched.stable, fetched.end), (begin, end, end))
+    for offset, min_bytes, expected in [(end, 1, []), (last, 100_000, [(last, last, 1)])]:
         began = time.monotonic()
-        fetched = client.fetch(offset, wait=300, min_bytes=min_bytes)
-        equal((fetched.error, batches(fetched), time.monotonic() - began > 0.25), (0, expected, True))
-    equal([client.fetch(offset, wait=100).error for offset in (-1, 6, 2**63 - 1)], [1, 1, 1])
+        fetched = client.fetch(offset, wait=1000, min_bytes=min_bytes)
+        equal((fetched.error, batches(fetched), time.monotonic() - began > 0.9), (0, expected, True))
+    equal([client.fetch(offset).error for offset in (-1, end + 1, 2**63 - 1)], [1, 1, 1])
 
 
 def an_offset_that_retention_has_deleted_is_out_of_range(hub):
@@ -126,7 +130,7 @@ def an_offset_that_retention_has_deleted_is_out_of_range(hub):
     client = connect(hub)
     for _ in range(5):
         hub.send(LARGEST)
-    assert len(LARGEST) < len(client.fetch(0, wait=100, min_bytes=1 << 30, max_bytes=1 << 30).records) <= 16 << 20
+    assert len(LARGEST) < len(client.fetch(0, min_bytes=1 << 30, max_bytes=1 << 30).records) <= 16 << 20
     hub.rest("PATCH", "/admin/hub", {"retention": {"partition_size": "16MiB"}})
     end = client.list_offset(LATEST).offset
     until("retention", lambda: client.list_offset(EARLIEST).offset >= end - 3)

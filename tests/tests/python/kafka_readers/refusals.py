@@ -88,7 +88,10 @@ def bad_credentials_are_refused_with_a_text(hub):
             response = client.authenticate(*credentials)
         assert response.error == 58 and response.message, (credentials, response)
         client.expect_close(frame(3, 1, encode("i", -1)))
-    assert response.message.encode() in hub.with_owner(with_wrong_key(hub)).kcat("-L", "-m3", fails=True)
+    errors = []
+    settings = {"sasl.password": with_wrong_key(hub), "error_cb": errors.append}
+    with contextlib.closing(hub.consumer("unused", settings)) as consumer:
+        until("the text in a client's error", lambda: consumer.poll(0) is None and response.message in str(errors))
     feed = hub.run("events", "--json", "--since", "1h")
     assert WRONG_KEY not in feed and hub.owner.split("SharedAccessKey=")[1] not in feed
 
@@ -111,11 +114,12 @@ def reading_committing_and_deleting_each_need_their_action(hub):
     hub = hub.create_hub("rights.local")
     reader, consumer, contributor = (connect(hub, hub.policy(r, r)) for r in ("reader", "consumer", "contributor"))
     hub.send(b"one")
-    equal((batches(reader.fetch(0, wait=30_000)), consumer.commit("billing", 1)), ([(0, 0, 1)], 0))
+    begin = reader.beginning()
+    equal((batches(reader.fetch(begin)), consumer.commit("billing", begin + 1)), ([(begin, begin, 1)], 0))
     with reported(hub, "GroupAuthorizationFailed"):
         equal([reader.join_classic("billing").error, reader.join_consumer("billing", "first").error], [30, 30])
-        equal([reader.commit("billing", 0), reader.delete("billing"), consumer.delete("billing")], [30, 30, 30])
-    equal((consumer.committed("billing"), consumer.join_consumer("other", "first").error), ({0: 1}, 0))
+        equal([reader.commit("billing", begin), reader.delete("billing"), consumer.delete("billing")], [30, 30, 30])
+    equal((consumer.committed("billing"), consumer.join_consumer("other", "first").error), ({0: begin + 1}, 0))
     equal((contributor.delete("billing"), contributor.groups()), (0, {"other"}))
 
 
@@ -132,7 +136,7 @@ def revocation_ends_a_waiting_fetch(hub):
         waiting, idle = (connect(hub, password, source=hub.nodes[0]) for _ in range(2))
         end = waiting.list_offset(LATEST).offset
         for client in (waiting, bystander):
-            client.send_fetch(end, wait=30_000)
+            client.send_fetch(end)
         hub.as_owner(*command.split())
         for client in (waiting, idle):
             # The Fetch must not end by its own timeout.

@@ -35,7 +35,7 @@ class GroupAcrossFailover:
         equal(client.committed(self.name), self.committed)
         equal(client.heartbeat(self.name, **self.member).error, 0 if is_planned else 25)
         for partition, offset in self.positions.items():
-            equal(client.fetch(offset, partition).error, 0)
+            equal(client.fetch(offset, partition, wait=100).error, 0)
         if is_planned:
             self.client.expect_close()
             client.heartbeat(self.name, "first", -1)
@@ -52,7 +52,7 @@ def check_only_groups_await_the_upgrade(hub, body):
     """Returns the connection."""
     assert not accepts(hub.nodes[1], PORT), "an upgrade must open no port"
     client = connect(hub)
-    assert any(body in client.fetch(0, partition.index, wait=100).records for partition in client.topic.partitions)
+    assert any(body in client.fetch(0, partition).records for partition, end in client.offsets(LATEST).items() if end)
     found = client.call("FindCoordinator", group="early", kind=0)
     assert found.error == 15 and "roost cluster upgrade" in found.message, found
     equal((client.commit("early", 0), client.join_consumer("early", "first").error, client.groups()), (15, 15, set()))

@@ -20,10 +20,11 @@ APIS = {
         "topics:[name:text partitions:[index:i error:h offset:q time:q]] throttle:i",
     ),
     "Fetch": (
-        (1, 5),
-        "replica:i wait:i min_bytes:i max_bytes:i isolation:b "
-        "topics:[name:text partitions:[index:i offset:q start:q max_bytes:i]]",
-        "throttle:i topics:[name:text partitions:[index:i error:h end:q stable:q start:q aborted:[16s] records:bytes]]",
+        (1, 11),
+        "replica:i wait:i min_bytes:i max_bytes:i isolation:b session:i epoch:i "
+        "topics:[name:text partitions:[index:i epoch:i offset:q start:q max_bytes:i]] forgotten:[i] rack:text",
+        "throttle:i error:h session:i "
+        "topics:[name:text partitions:[index:i error:h end:q stable:q start:q aborted:[16s] replica:i records:bytes]]",
     ),
     "ListOffsets": (
         (2, 1),
@@ -199,9 +200,10 @@ class Connection:
     def select(self, partition, topic=None, **fields):
         return [{"name": topic or self.topic.name, "partitions": [{"index": partition, **fields}]}]
 
-    def send_fetch(self, offset, partition=0, topic=None, wait=0, min_bytes=1, max_bytes=1 << 20):
+    def send_fetch(self, offset, partition=0, topic=None, wait=30_000, min_bytes=1, max_bytes=1 << 20):
         topics = self.select(partition, topic, offset=offset, max_bytes=max_bytes)
-        self.send("Fetch", wait=wait, min_bytes=min_bytes, max_bytes=max_bytes, isolation=0, topics=topics)
+        unused = {"isolation": 0, "session": 0, "forgotten": [], "rack": ""}
+        self.send("Fetch", wait=wait, min_bytes=min_bytes, max_bytes=max_bytes, topics=topics, **unused)
 
     def fetch(self, *arguments, **options):
         self.send_fetch(*arguments, **options)
@@ -209,6 +211,10 @@ class Connection:
 
     def list_offset(self, time, partition=0, topic=None):
         return first_partition(self.call("ListOffsets", topics=self.select(partition, topic, time=time)))
+
+    def beginning(self):
+        """Returns the oldest offset of partition 0. Only a cluster's first hub begins at 0."""
+        return self.offsets(EARLIEST)[0]
 
     def offsets(self, time):
         """Returns each partition's offset at `time`."""
