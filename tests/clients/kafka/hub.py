@@ -9,6 +9,8 @@ import shutil
 import signal
 import ssl
 import subprocess
+import time
+import urllib.request
 from collections import namedtuple
 
 from confluent_kafka import ConsumerGroupState, ConsumerGroupTopicPartitions
@@ -37,10 +39,10 @@ class Hub:
         self.run("import", "-", stdin="\n".join(json.dumps({"id": device}) for device in DEVICES))
         self.amqp_reader, self.bodies, self.events = amqp_reader, [], []
 
-    def environment(self, group):
+    def environment(self, group="", start=""):
         trust = dict.fromkeys(["SSL_CERT_FILE", "NODE_EXTRA_CA_CERTS"], self.cluster.ca)
         access = {"KAFKA_BROKER": self.broker, "KAFKA_PASSWORD": self.event_hub}
-        return {**os.environ, **trust, **access, "KAFKA_TOPIC": self.topic, "KAFKA_GROUP": group}
+        return {**os.environ, **trust, **access, "KAFKA_TOPIC": self.topic, "KAFKA_GROUP": group, "KAFKA_START": start}
 
     def token(self):
         return token(self.address, self.cluster.owner.split("SharedAccessKey=")[1], "iothubowner")
@@ -77,7 +79,7 @@ class Hub:
         ends = self.ends()
         starts = [str(ends.get(partition, 0)) for partition in PARTITIONS]
         unread = self.bodies[len(self.events) :]
-        with subprocess.Popen([*self.amqp_reader, *starts], env=self.environment(""), stdout=subprocess.PIPE) as reader:
+        with subprocess.Popen([*self.amqp_reader, *starts], env=self.environment(), stdout=subprocess.PIPE) as reader:
             lines = [reader.stdout.readline() for _ in unread]
             reader.kill()
         events = [Event(*fields, properties or {}, body) for *fields, properties, body in map(json.loads, lines)]
@@ -89,10 +91,19 @@ class Hub:
         """Returns the offset after the last of `events` in each partition."""
         return {event.partition: event.offset + 1 for event in self.events}
 
-    def restore(self):
+    def count_fetches(self, seconds):
+        def total():
+            with urllib.request.urlopen(f"http://{self.address}:9600/metrics", timeout=TIMEOUT) as response:
+                return int(re.search(rb'roost_kafka_requests_total{.*api="Fetch".*} (\d+)', response.read())[1])
+
+        before = total()
+        time.sleep(seconds)
+        return total() - before
+
+    def restore(self, *backup_options):
         """Replaces the hub with its backup, which leaves a gap at the end of every partition."""
         backup, config = self.folder / "hub.backup", self.cluster.folder / "node-1.toml"
-        self.run("backup", backup)
+        self.run("backup", backup, *backup_options)
         self.cluster.kill(0, signal.SIGTERM)
         shutil.rmtree(self.cluster.folder / "node-1")
         self.run("restore", backup, "--config", config)
@@ -104,7 +115,7 @@ class Group:
     """A consumer group, as Kafka's admin interface shows it."""
 
     def __init__(self, hub, name):
-        self.admin = AdminClient(dict(re.findall(r"(?m)^([\w.]+)=(.*)", hub.settings["librdkafka"])))
+        self.admin = AdminClient(dict(re.findall(r"(?m)^([\w.]+)=(.*)", hub.settings["librdkafka"]), log_level=4))
         self.name = name
 
     def commits(self):

@@ -25,15 +25,15 @@ def command(client):
 
 
 class Reader:
-    def __init__(self, hub, client, group, settings=(), arguments=()):
+    def __init__(self, hub, client, group, settings=(), arguments=(), start="earliest"):
         self.client, self.events, self.changes = client, [], []
         folder = hub.folder / group / client
         folder.mkdir(parents=True, exist_ok=True)
         for kind, access in hub.settings.items():
-            lines = [access, f"group.id={group}", "auto.offset.reset=earliest", *settings, ""]
+            lines = [access, f"group.id={group}", f"auto.offset.reset={start}", *settings, ""]
             (folder / f"{kind}.properties").write_text("\n".join(lines))
         self.log = (folder / "log").open("a", buffering=1)
-        options = {"cwd": folder, "env": hub.environment(group), "stdout": subprocess.PIPE, "stderr": self.log}
+        options = {"cwd": folder, "env": hub.environment(group, start), "stdout": subprocess.PIPE, "stderr": self.log}
         self.process = subprocess.Popen([*command(client), *arguments], text=True, **options)
         self.parser = threading.Thread(target=self.parse)
         self.parser.start()

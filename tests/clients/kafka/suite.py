@@ -28,6 +28,11 @@ UNTIL_END = {"kcat": ["-e"], "flink": ["bounded"], "spark": []}
 
 
 def reads_and_resumes_after_a_restore(hub, name, client, settings=()):
+    if "" not in hub.bodies:
+        hub.send_body("")
+        hub.send_body("x" * LARGEST_EVENT)
+    while len(hub.bodies) < 100_000:
+        hub.send(count=250)
     hub.send()
     hub.read_amqp()
     with Reader(hub, client, name, settings) as reader:
@@ -51,12 +56,27 @@ def reads_and_resumes_after_a_restore(hub, name, client, settings=()):
         if client in UNTIL_END:
             reader.wait()
         else:
+            assert hub.count_fetches(seconds=2) < 30, f"{client} does not wait at a gap that ends the stream"
             hub.send()
             events += hub.read_amqp()
             reader.expect(events)
             reader.stop()
             await_commits(hub, name)
         reader.expect(events)
+
+
+def commits_in_a_gap_before_the_first_event_stay_valid(hub, name, *clients):
+    hub.send()
+    for client in clients:
+        hub.run("kafka", "group", "reset", f"{name}-{client}", "--to", "latest")
+    hub.restore("--no-events")
+    hub.bodies, hub.events = [], []
+    hub.send()
+    hub.read_amqp()
+    for client in clients:
+        # A client that discards its commit then misses the events.
+        with Reader(hub, client, f"{name}-{client}", start="latest") as reader:
+            reader.expect(hub.events)
 
 
 def await_commits(hub, name):
@@ -175,8 +195,8 @@ def the_group_tool_lists_describes_resets_and_deletes(hub, name, tool, client, s
 def all_tests():
     """Returns each test's function and clients by its name."""
     read, share = reads_and_resumes_after_a_restore, members_join_leave_and_are_killed
-    clients = ["kcat", "confluent-kafka", "franz-go", "sarama", "kafka-go", "kafkajs", "aiokafka", "kafka-python"]
-    tests = {client: (read, client) for client in [*clients, "java", "clickhouse", "connect", "flink", "spark"]}
+    libraries = ["kcat", "confluent-kafka", "franz-go", "sarama", "kafka-go", "kafkajs", "aiokafka", "kafka-python"]
+    tests = {client: (read, client) for client in [*libraries, "java", "clickhouse", "connect", "flink", "spark"]}
     # The members of a classic group need a common assignor.
     tests |= {
         "members-classic": (share, "java", "confluent-kafka", "kcat", "java"),
@@ -191,7 +211,7 @@ def all_tests():
     for name in ["confluent-kafka", "franz-go", "java", "static", "group-tool"]:
         test, *clients = tests[name]
         tests[f"{name}-consumer"] = (partial(test, settings=CONSUMER), *clients)
-    return tests
+    return tests | {"leading-gap": (commits_in_a_gap_before_the_first_event_stay_valid, *libraries, "java")}
 
 
 def run_test(hub, name, test, *clients):
@@ -227,10 +247,6 @@ def main():
     folder.mkdir(parents=True)
     hub = Hub(options.binary, options.address, folder, amqp_reader)
     with contextlib.closing(hub.cluster):
-        hub.send_body("")
-        hub.send_body("x" * LARGEST_EVENT)
-        while len(hub.bodies) < 100_000:
-            hub.send(count=250)
         results = [run_test(hub, name, *tests[name]) for name in options.names]
     if not all(results):
         return 1

@@ -94,7 +94,9 @@ func readSarama(ctx context.Context) {
 	config := sarama.NewConfig()
 	config.Net.TLS.Enable = true
 	config.Net.SASL.Enable, config.Net.SASL.User, config.Net.SASL.Password = true, user, password
-	config.Consumer.Offsets.Initial = sarama.OffsetOldest
+	if os.Getenv("KAFKA_START") == "earliest" {
+		config.Consumer.Offsets.Initial = sarama.OffsetOldest
+	}
 	client, err := sarama.NewConsumerGroup(brokers, group, config)
 	check(err)
 	for ctx.Err() == nil {

@@ -15,7 +15,7 @@ OPTIONS = {
     "sasl_plain_username": "$ConnectionString",
     "sasl_plain_password": PASSWORD,
     "group_id": GROUP,
-    "auto_offset_reset": "earliest",
+    "auto_offset_reset": os.environ["KAFKA_START"],
 }
 
 stopped = threading.Event()
