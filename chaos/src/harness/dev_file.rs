@@ -71,12 +71,6 @@ impl DevNode {
         (self.address, self.amqp).into()
     }
 
-    /// Returns the address for Kafka clients, provided that the usual port was free when the node started.
-    #[doc(hidden)]
-    pub fn kafka_address(&self) -> SocketAddr {
-        (self.address, 9093).into()
-    }
-
     /// Returns the address for HTTPS and MQTT over WebSocket.
     pub fn https_address(&self) -> SocketAddr {
         (self.address, self.https).into()

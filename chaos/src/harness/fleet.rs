@@ -253,7 +253,6 @@ impl Fleet {
             retention: self.plan.retention,
             logs: self.plan.logs,
             trims_at_once: self.trims_at_once && release.is_current,
-            serves_kafka: release.is_current,
             data: self.data(id),
             zone: self.zones.get(&id).cloned(),
         };

@@ -20,8 +20,6 @@ pub(super) struct NodeConfig {
     pub(super) logs: Logs,
     /// Whether age-based retention runs immediately after the cluster's time jumps, rather than an hour later.
     pub(super) trims_at_once: bool,
-    /// Releases before 0.6 refuse the `[kafka]` table.
-    pub(super) serves_kafka: bool,
     pub(super) data: PathBuf,
     pub(super) zone: Option<String>,
 }
@@ -86,9 +84,6 @@ impl fmt::Display for NodeConfig {
         )?;
         writeln!(f, "[mqtt]\nlisten = [\"{address}:8883\"]")?;
         writeln!(f, "[amqp]\nlisten = [\"{address}:5671\"]")?;
-        if self.serves_kafka {
-            writeln!(f, "[kafka]\nlisten = [\"{address}:9093\"]")?;
-        }
         writeln!(
             f,
             "[https]\nlisten = [\"{address}:443\"]\nprobes = \"{address}:9600\""

@@ -90,7 +90,6 @@ impl Site {
             "env".to_owned(),
             "ROOST_MQTT__LISTEN=[\"[::]:8883\"]".to_owned(),
             "ROOST_AMQP__LISTEN=[\"[::]:5671\"]".to_owned(),
-            "ROOST_KAFKA__LISTEN=[\"[::]:9093\"]".to_owned(),
             "ROOST_HTTPS__LISTEN=[\"0.0.0.0:443\",\"[::]:443\"]".to_owned(),
             "ROOST_HTTPS__PROBES=\"[::]:9600\"".to_owned(),
             format!("ROOST_ADDRESSES__NETWORKS=[\"{v4}/28\",\"{v6}/64\"]"),
