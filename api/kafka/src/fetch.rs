@@ -205,3 +205,6 @@ impl Fetcher {
         &mut self.cursors[usize::from(partition.get())]
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -5,11 +5,10 @@
 //!
 //! ```text
 //!  server ─► TLS ─► sasl ─► session ─► connection ─┬─► metadata, offsets, produce
-//!                                                  ├─► fetch ─► batch
+//!                                                  ├─► fetch
 //!                                                  └─► groups
 //! ```
 
-mod batch;
 mod config;
 mod connection;
 mod error;

@@ -1,9 +1,11 @@
 //! The hub's event stream as a topic.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use kafka_protocol::messages::{BrokerId, TopicName};
 use kafka_protocol::protocol::StrBytes;
+use roost_actors::HubClient;
 use roost_edge::Edge;
 use roost_model::{PartitionId, SequenceNumber};
 use uuid::Uuid;
@@ -12,6 +14,9 @@ use crate::error::PartitionError;
 
 /// The only broker. It leads every partition and coordinates every group.
 pub(crate) const BROKER: BrokerId = BrokerId(0);
+
+/// How many offsets a forced failover skips.
+const FAILOVER_GAP: Range<i64> = 100_000..1 << 48;
 
 /// A hub's only topic. Its names follow the hub's name and aliases.
 #[derive(Debug)]
@@ -47,6 +52,14 @@ impl Topic {
 
     pub(crate) fn has_name(&self, name: &str) -> bool {
         self.edge.is_event_stream(name)
+    }
+
+    /// Returns the cause to report for a name that is not the topic's.
+    pub(crate) fn unknown_name(&self, name: &str) -> String {
+        format!(
+            "there is no topic {name:?}: the hub's topic is {:?}",
+            self.name()
+        )
     }
 
     pub(crate) fn partition_count(&self) -> u16 {
@@ -85,4 +98,20 @@ impl Topic {
 /// Converts a sequence number to Kafka's signed offset.
 pub(crate) fn offset_of(sequence: SequenceNumber) -> i64 {
     i64::try_from(sequence.get()).unwrap_or(i64::MAX)
+}
+
+/// Fails with a temporary error if the hub's other site may have issued `offset`. After a forced failover, the former
+/// primary serves clients until it learns of its successor, and must not make them discard their offsets.
+pub(crate) fn check_not_superseded(
+    hub: &HubClient,
+    offset: i64,
+    end: i64,
+) -> Result<(), PartitionError> {
+    if FAILOVER_GAP.contains(&offset.saturating_sub(end)) && hub.unit().site().peer.is_some() {
+        let cause = format!(
+            "the offset {offset} is far past the end: the other site may have become the primary"
+        );
+        return Err(PartitionError::Unavailable(cause));
+    }
+    Ok(())
 }

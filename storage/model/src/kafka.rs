@@ -1,4 +1,6 @@
-//! The ids and the committed offsets of Kafka consumer groups. Stored from level 9.
+//! Kafka's record batches, and the ids and commits of its consumer groups, which are stored from level 9.
+
+pub mod batch;
 
 use std::collections::BTreeMap;
 use std::fmt;

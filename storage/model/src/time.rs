@@ -2,7 +2,7 @@
 
 mod strict;
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -88,21 +88,26 @@ impl Timestamp {
         let seconds = i64::try_from(millis / 1000).unwrap_or(i64::MAX);
         let datetime =
             OffsetDateTime::from_unix_timestamp(seconds).unwrap_or(OffsetDateTime::UNIX_EPOCH);
-        let date = datetime.date();
-        let clock = datetime.time();
+        let (year, month, day) = datetime.to_calendar_date();
+        let (hour, minute, second) = datetime.to_hms();
+        let millis = millis % 1000;
+        // Readers format a time for almost every event, and `write!` is slow at padding.
+        let pairs = [
+            ((year / 100) as u8, ""),
+            ((year % 100) as u8, "-"),
+            (u8::from(month), "-"),
+            (day, "T"),
+            (hour, ":"),
+            (minute, ":"),
+            (second, "."),
+            ((millis / 10) as u8, ""),
+            ((millis % 10 * 10) as u8, "000Z"),
+        ];
         let mut text = String::with_capacity(28);
-        // Writing to a String can't fail.
-        let _ = write!(
-            text,
-            "{:04}-{:02}-{:02}T{:02}:{:02}:{:02}.{:03}0000Z",
-            date.year(),
-            u8::from(date.month()),
-            date.day(),
-            clock.hour(),
-            clock.minute(),
-            clock.second(),
-            millis % 1000,
-        );
+        for (number, suffix) in pairs {
+            text.extend([number / 10, number % 10].map(|digit| char::from(b'0' + digit)));
+            text.push_str(suffix);
+        }
         text
     }
 

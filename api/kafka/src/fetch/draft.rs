@@ -7,11 +7,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use kafka_protocol::messages::FetchRequest;
 use roost_model::PartitionId;
+use roost_model::kafka::batch::BatchWriter;
 use tokio::time::Instant;
 
 use super::cursor::Ready;
 use super::read::Bounds;
-use crate::batch::BatchWriter;
 use crate::error::PartitionError;
 use crate::topic::Topic;
 

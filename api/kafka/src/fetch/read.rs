@@ -8,12 +8,12 @@ use bytes::Bytes;
 use roost_actors::client::{EventPage, HubClient, PartitionInfo, ReadFrom};
 use roost_edge::TimeSlice;
 use roost_model::headers::RecordReader;
+use roost_model::kafka::batch::BatchWriter;
 use roost_model::{HubName, PartitionId, SequenceNumber};
 use tokio::time::{Instant, sleep_until};
 
-use crate::batch::BatchWriter;
 use crate::error::PartitionError;
-use crate::topic::offset_of;
+use crate::topic::{check_not_superseded, offset_of};
 
 /// The length of a long poll. It is short, because one at another node cannot be cancelled.
 const POLL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -92,6 +92,7 @@ impl Source {
         if is_valid {
             return Ok(bounds);
         }
+        check_not_superseded(&self.hub, offset, bounds.end)?;
         Err(PartitionError::OutOfRange {
             partition: self.partition.get(),
             offset,

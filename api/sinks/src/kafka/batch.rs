@@ -1,20 +1,14 @@
 //! Record batches in Kafka's format 2, and the partition of a key.
 
-use bytes::BufMut as _;
 use roost_model::headers::headers;
+use roost_model::kafka::batch::{BatchHeader, HEADER_BYTES, put_field, put_varint, varint_len};
 use roost_model::routing::RoutedMessage;
 use roost_model::{HubName, SequenceNumber, Timestamp};
 
 use super::protocol::ProducerId;
-use super::wire::{put_sized, put_var_bytes, put_varint};
 
-/// The size of a batch without records.
-pub(super) const HEADER_BYTES: usize = 61;
 /// The most that [`Batch::push`] adds to the bytes of a record's fields.
 pub(super) const MAX_RECORD_PREFIX_BYTES: usize = 10;
-const MAGIC: u8 = 2;
-/// The offset of the checksum in a batch. It covers all that follows it.
-const CHECKSUM_OFFSET: usize = 17;
 
 /// Records for one partition, which the leader stores or refuses as a whole.
 #[derive(Debug, Default)]
@@ -30,13 +24,13 @@ pub(super) struct Batch {
 /// Replaces the content of `out` with a record's key, value and headers.
 pub(super) fn encode_fields(out: &mut Vec<u8>, hub: &HubName, message: &RoutedMessage) {
     out.clear();
-    put_var_bytes(out, message.sender.device.as_str().as_bytes());
-    put_var_bytes(out, &message.event.body);
+    put_field(out, message.sender.device.as_str().as_bytes());
+    put_field(out, &message.event.body);
     let headers = headers(hub, message);
     put_varint(out, headers.len());
     for (name, value) in &headers {
-        put_var_bytes(out, name.as_bytes());
-        put_var_bytes(out, value.as_bytes());
+        put_field(out, name.as_bytes());
+        put_field(out, value.as_bytes());
     }
 }
 
@@ -55,8 +49,7 @@ impl Batch {
     /// Adds a record whose `fields` come from [`encode_fields`]. A batch has fewer than a million records.
     pub(super) fn push(&mut self, message: SequenceNumber, fields: &[u8]) {
         let index = self.messages.len();
-        let index_bytes = 1 + usize::from(index >= 1 << 6) + usize::from(index >= 1 << 13);
-        put_varint(&mut self.records, 2 + index_bytes + fields.len());
+        put_varint(&mut self.records, 2 + varint_len(index) + fields.len());
         self.records.extend_from_slice(&[0, 0]); // No attributes, and the batch's timestamp.
         put_varint(&mut self.records, index);
         self.records.extend_from_slice(fields);
@@ -65,25 +58,15 @@ impl Batch {
 
     /// Encodes the batch. The leader recognizes a duplicate by `producer`, `sequence` and the number of records.
     pub(super) fn encode(&self, producer: ProducerId, sequence: i32, now: Timestamp) -> Vec<u8> {
-        let count = self.messages.len() as i32;
-        let mut out = Vec::with_capacity(self.size());
-        out.put_i64(0); // The base offset, which the leader assigns.
-        put_sized(&mut out, |out| {
-            out.put_i32(-1); // No leader epoch.
-            out.push(MAGIC);
-            out.put_u32(0); // The checksum.
-            out.put_i16(0); // No compression and no transaction.
-            out.put_i32(count - 1); // The last record's offset delta.
-            out.put_u64(now.0); // The first and the largest timestamp.
-            out.put_u64(now.0);
-            out.put_i64(producer.id);
-            out.put_i16(producer.epoch);
-            out.put_i32(sequence);
-            out.put_i32(count);
-            out.extend_from_slice(&self.records);
-        });
-        let (checksum, covered) = out[CHECKSUM_OFFSET..].split_at_mut(4);
-        checksum.copy_from_slice(&crc32c::crc32c(covered).to_be_bytes());
+        let header = BatchHeader {
+            // The leader assigns the offsets.
+            base_offset: 0,
+            time: now.0.cast_signed(),
+            count: self.messages.len(),
+            producer: Some((producer.id, producer.epoch, sequence)),
+        };
+        let mut out = [&[0; HEADER_BYTES][..], &self.records].concat();
+        header.write(&mut out);
         out
     }
 }

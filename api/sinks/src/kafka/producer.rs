@@ -24,11 +24,12 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, join_all, maybe_done, select_all};
+use roost_model::kafka::batch::HEADER_BYTES;
 use roost_model::routing::RoutedMessage;
 use roost_model::{HubName, SequenceNumber, Timestamp};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::batch::{Batch, HEADER_BYTES, MAX_RECORD_PREFIX_BYTES, encode_fields, partition_of};
+use super::batch::{Batch, MAX_RECORD_PREFIX_BYTES, encode_fields, partition_of};
 use super::batch_limit::BatchLimit;
 use super::cluster::Cluster;
 use super::connection::Connection;

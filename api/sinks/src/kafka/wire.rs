@@ -124,11 +124,6 @@ pub(super) fn put_sized(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
     out[start..start + 4].copy_from_slice(&length.to_be_bytes());
 }
 
-/// Appends a zigzag varint.
-pub(super) fn put_varint(out: &mut Vec<u8>, value: usize) {
-    put_unsigned_varint(out, value << 1);
-}
-
 /// Appends a string in the form of the flexible versions.
 pub(super) fn put_compact_string(out: &mut Vec<u8>, text: &str) {
     put_unsigned_varint(out, text.len() + 1);
@@ -143,24 +138,9 @@ fn put_unsigned_varint(out: &mut Vec<u8>, mut rest: usize) {
     out.push(rest as u8);
 }
 
-/// Appends `bytes`, preceded by their length as a varint.
-pub(super) fn put_var_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
-    put_varint(out, bytes.len());
-    out.extend_from_slice(bytes);
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn varints_are_zigzag_encoded() {
-        let mut out = Vec::new();
-        for value in [0, 1, 63, 64, 8192] {
-            put_varint(&mut out, value);
-        }
-        assert_eq!(out, [0, 2, 0x7e, 0x80, 1, 0x80, 0x80, 1]);
-    }
 
     #[test]
     fn a_claimed_length_beyond_the_response_is_refused() {

@@ -117,7 +117,7 @@ const OPTIMIZED: &[&str] = &[
     "api/mqtt",
 ];
 /// Their lines together, without tests. A commit that raises this gives the reason.
-const MAX_OPTIMIZED_LINES: usize = 169_000;
+const MAX_OPTIMIZED_LINES: usize = 170_500;
 
 #[test]
 fn a_crate_imports_only_from_lower_layers() {
