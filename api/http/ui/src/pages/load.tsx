@@ -42,7 +42,7 @@ const partitionTable = ({ name, partitions: data }: ConsumerGroupLag): VNode => 
 );
 
 function Lag(): VNode {
-  const lag = useApi<ConsumerLag & { unavailableCoordinators?: number[] }>("/messages/events/lag", 2000);
+  const lag = useApi<ConsumerLag>("/messages/events/lag", 2000);
   const missing = lag.data?.unavailableNodes ?? [];
   return (
     <Card title="Consumer groups" note="Open one for its partitions">
