@@ -253,7 +253,8 @@ request::requests! {
         ReadFleet [30, 29] -> [0] FleetPage, AtLeader, Always, 9;
     }
     kafka {
-        CoordinateGroup [49] -> [0] Result<GroupResponse, GroupError>, AtLeader, Always, 9;
+        CoordinateGroup [49]
+            -> [0] Result<GroupResponse, GroupError>, AtLeader, If(Self::is_idempotent), 9;
         ListKafkaGroups [50] -> [0] Vec<GroupSummary>, AtLeader, Always, 9;
     }
     gateway {

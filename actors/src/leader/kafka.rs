@@ -22,13 +22,15 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{Leadership, ServeAtLeader};
 use crate::ask;
 use crate::wire::entries::CountEntries;
-use crate::wire::error::{Refused, storage_error};
+use crate::wire::error::{HubError, Refused, storage_error};
 use crate::wire::kafka::{CoordinateGroup, ListKafkaGroups};
 use crate::wire::request::Answer;
 use stored::StoredGroup;
 
 /// How long a pending request waits for the group's state to change before its sender repeats it.
 const PENDING_WAIT: Duration = Duration::from_secs(1);
+/// How long a request may wait behind others of its group. Its sender waits longer, so no abandoned work piles up.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(6);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
 /// The most that a group's timers advance at once. The sweep visits each group more often, so a longer interval means
 /// that the coordinator was unavailable, and could not have received heartbeats.
@@ -56,7 +58,11 @@ struct ActiveGroup {
 impl ServeAtLeader for CoordinateGroup {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
-        coordinate(leadership, self.0, self.1).await
+        let may_repeat = self.is_idempotent();
+        match coordinate(leadership, self.0, self.1).await {
+            Err(Refused::Unknown) if may_repeat => Err(Refused::NotLeader(None)),
+            response => response,
+        }
     }
 }
 
@@ -123,7 +129,9 @@ impl ActiveGroup {
         request: GroupRequest,
     ) -> Answer<CoordinateGroup> {
         let settings: KafkaSettings = leadership.context.section()?;
-        let mut saved_timers = self.timers.lock().await;
+        let locked = timeout(QUEUE_TIMEOUT, self.timers.lock()).await;
+        let mut saved_timers =
+            locked.map_err(|_| HubError::unavailable("the group's coordinator is overloaded"))?;
         let now = Instant::now();
         let (mut timers, advanced_at) = saved_timers.clone().unwrap_or((Timers::default(), now));
         timers.advance((now - advanced_at).min(MAX_TIMER_STEP));
@@ -150,14 +158,10 @@ impl ActiveGroup {
         if !transaction.writes.is_empty() {
             let written = leadership.try_propose(CommitEntries(transaction)).await;
             leadership.state.kafka.written.notify_one();
-            if !matches!(written, Ok(Ok(_))) {
-                // The write may have happened, so the timers may fit neither state. The sender retries.
-                *saved_timers = None;
-                return Err(match written {
-                    Err(refused @ (Refused::NotLeader(_) | Refused::Rejected { .. })) => refused,
-                    _ => Refused::NotLeader(None),
-                });
-            }
+            // After a failure the write may still happen, so the timers start again.
+            *saved_timers = None;
+            // If an earlier write has overtaken this one, the sender repeats the request.
+            written?.map_err(|_| Refused::NotLeader(None))?;
         }
         *saved_timers = group.members.is_some().then_some((timers, now));
         let (state, members) = (group.state(), group.member_count());
@@ -175,7 +179,12 @@ async fn count_groups(leadership: &Leadership) -> u64 {
     let context = &leadership.context;
     let counts = (0..context.partition_count()).map(|partition| {
         let request = CountEntries(Key::new(Keyspace::KafkaCommits, ""));
-        ask::leader(context, PartitionId(partition), request, COUNT_TIMEOUT)
+        ask::leader_once(
+            context,
+            PartitionId(partition),
+            request,
+            Instant::now() + COUNT_TIMEOUT,
+        )
     });
     join_all(counts).await.into_iter().flatten().sum()
 }

@@ -11,3 +11,10 @@ pub(crate) struct CoordinateGroup(pub(crate) GroupId, pub(crate) GroupRequest);
 /// Lists the groups that a partition coordinates.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ListKafkaGroups;
+
+impl CoordinateGroup {
+    /// A `consumer` member must learn that a response was lost, because only then does it report its partitions again.
+    pub(crate) fn is_idempotent(&self) -> bool {
+        !matches!(self.1, GroupRequest::ConsumerHeartbeat(_))
+    }
+}

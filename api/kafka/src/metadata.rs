@@ -85,10 +85,7 @@ fn resolve(
     } else if id == topic.id() {
         Ok(topic.name())
     } else if id.is_nil() {
-        let cause = format!(
-            "there is no topic {name:?}: the hub's topic is {:?}",
-            topic.name()
-        );
+        let cause = topic.unknown_name(&name);
         Err((ResponseError::UnknownTopicOrPartition, cause))
     } else {
         Err((

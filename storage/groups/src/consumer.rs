@@ -200,7 +200,8 @@ impl ConsumerGroup {
         let (id, epoch) = (&heartbeat.client.member_id, self.epoch);
         let others = self.members.iter().filter(|(other, _)| *other != id);
         let taken: Partitions = others
-            .flat_map(|(_, other)| &other.assigned | &other.revoked)
+            .flat_map(|(_, other)| other.assigned.iter().chain(&other.revoked))
+            .copied()
             .collect();
         let is_released = |partitions: &Partitions| {
             partitions.is_empty()

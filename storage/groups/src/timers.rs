@@ -27,7 +27,7 @@ impl Timers {
     }
 
     pub(crate) fn idle_time(&mut self, member: &str) -> Duration {
-        self.now - *self.sessions.entry(member.to_owned()).or_insert(self.now)
+        elapsed(&mut self.sessions, member, self.now)
     }
 
     pub(crate) fn start_revocation(&mut self, member: &str) {
@@ -35,11 +35,7 @@ impl Timers {
     }
 
     pub(crate) fn revocation_time(&mut self, member: &str) -> Duration {
-        self.now
-            - *self
-                .revocations
-                .entry(member.to_owned())
-                .or_insert(self.now)
+        elapsed(&mut self.revocations, member, self.now)
     }
 
     pub(crate) fn start_phase(&mut self) {
@@ -56,4 +52,12 @@ impl Timers {
         self.revocations.remove(member);
         self.joined.remove(member);
     }
+}
+
+fn elapsed(starts: &mut BTreeMap<String, Duration>, member: &str, now: Duration) -> Duration {
+    if let Some(start) = starts.get(member) {
+        return now - *start;
+    }
+    starts.insert(member.to_owned(), now);
+    Duration::ZERO
 }

@@ -41,9 +41,13 @@ impl StoredGroup {
 
     /// Returns the transaction that writes what differs in `changed`, if neither entry has been written since.
     pub(super) fn transaction(&self, changed: &Group) -> Result<Transaction, GroupError> {
+        let mut transaction = Transaction::default();
+        if *changed == self.group && changed.exists() {
+            return Ok(transaction);
+        }
         let members = changed.members.as_ref().map(Membership::to_bytes);
         let commits = changed.exists().then(|| changed.commits.to_bytes());
-        let mut transaction = Transaction::default();
+
         for (key, entry, value) in [
             (changed.id.members_key(), self.members.as_ref(), members),
             (changed.id.commits_key(), self.commits.as_ref(), commits),

@@ -42,7 +42,7 @@ impl GroupCall<'_> {
             .coordinate(Action::ConsumeEvents, &request.group_id, heartbeat)
             .await?
         {
-            // Every response has the assignment, because an earlier one may have been lost between nodes.
+            // Every response has the assignment, because an earlier one may have been lost.
             GroupResponse::Assigned(epoch, partitions) => {
                 let topic = TopicPartitions::default().with_topic_id(self.session.topic().id());
                 let topic = indexes(&partitions).map(|indexes| topic.with_partitions(indexes));
@@ -78,6 +78,17 @@ impl GroupCall<'_> {
         }
         let topic = self.session.topic();
         let names = request.subscribed_topic_names.as_ref();
+        // Some clients never ask for the metadata of a topic in which they have no partitions, and so notice no mistake.
+        if let Some(unknown) = names
+            .into_iter()
+            .flatten()
+            .find(|name| !topic.has_name(name))
+        {
+            self.session.report(
+                ResponseError::UnknownTopicOrPartition,
+                &topic.unknown_name(unknown),
+            );
+        }
         let pattern = request.subscribed_topic_regex.as_deref();
         let owned = request.topic_partitions.as_ref().map(|topics| {
             let topics = topics.iter().filter(|owned| owned.topic_id == topic.id());

@@ -23,7 +23,7 @@ use tokio::time::timeout;
 
 use super::error::Failure;
 use super::{GroupCall, indexes};
-use crate::topic::offset_of;
+use crate::topic::{check_not_superseded, offset_of};
 
 const NO_OFFSET: i64 = -1;
 /// How long a call waits for a partition's bounds. An unavailable partition must not hold up the rest of its group.
@@ -149,22 +149,25 @@ impl GroupCall<'_> {
         let failure = if metadata.len() > MAX_COMMIT_METADATA_BYTES {
             let cause = format!("a commit's metadata may have {MAX_COMMIT_METADATA_BYTES} bytes");
             Failure::new(ResponseError::OffsetMetadataTooLarge, cause)
-        } else if let Ok(Ok(true)) =
-            timeout(BOUNDS_TIMEOUT, self.is_past_end(partition, *offset)).await
-        {
-            let cause = format!("offset {offset} is past the end of partition {partition}");
-            Failure::new(ResponseError::OffsetOutOfRange, cause)
         } else {
-            return None;
+            let end = timeout(BOUNDS_TIMEOUT, self.end_before(partition, *offset))
+                .await
+                .ok()??;
+            let cause = format!("offset {offset} is past the end of partition {partition}");
+            match check_not_superseded(self.session.hub(), *offset, end) {
+                Ok(()) => Failure::new(ResponseError::OffsetOutOfRange, cause),
+                Err(error) => Failure::new(ResponseError::CoordinatorNotAvailable, error),
+            }
         };
         Some((partition, failure))
     }
 
-    /// Any replica can show that an offset exists, but only the leader that it does not.
-    async fn is_past_end(&self, partition: PartitionId, offset: i64) -> Result<bool, HubError> {
-        let is_past = |info: PartitionInfo| offset > offset_of(info.next_sequence);
-        Ok(is_past(self.replica_bounds(partition).await?)
-            && is_past(self.session.hub().partition_info(partition).await?))
+    /// Returns the partition's end if the leader confirms that `offset` is past it. Any replica can rule that out.
+    async fn end_before(&self, partition: PartitionId, offset: i64) -> Option<i64> {
+        let end =
+            |info: PartitionInfo| Some(offset_of(info.next_sequence)).filter(|end| *end < offset);
+        end(self.replica_bounds(partition).await.ok()?)?;
+        end(self.session.hub().partition_info(partition).await.ok()?)
     }
 
     async fn replica_bounds(&self, partition: PartitionId) -> Result<PartitionInfo, HubError> {

@@ -39,7 +39,16 @@ class GroupAcrossFailover:
         if is_planned:
             self.client.expect_close()
             client.heartbeat(self.name, "first", -1)
+        else:
+            self.check_former_primary(client.offsets(LATEST)[0])
         equal(client.delete(self.name), 0)
+
+    def check_former_primary(self, new_offset):
+        """Expects temporary errors for an offset of the new primary, and error 1 for others past the end."""
+        equal(self.client.fetch(new_offset).error, 6)
+        equal(self.client.commit("strayed", new_offset), 15)
+        for offset in (self.positions[0] + 10_000, 2**62):
+            equal(self.client.fetch(offset).error, 1)
 
 
 def enable_listener(hub):

@@ -53,7 +53,7 @@ impl ConfigArgs {
         let policy = &self.policy;
         let key = connection_string(&target, policy)
             .await
-            .with_context(|| format!("cannot read the key of the policy {policy}"))?;
+            .with_context(|| format!("cannot read the key of the policy {policy} (to use another, such as your own, give its name)"))?;
         let password = key.to_string();
         // Asking with the client's key also checks that it may read events.
         target.credential = Credential::Key(key);

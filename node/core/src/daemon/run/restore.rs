@@ -123,8 +123,8 @@ pub(super) fn receive(
     Ok((restore.context("the backup holds no hub")?, backup))
 }
 
-/// Refuses the rows of issued certificates below level 9. They may outlive their CA, so the hub's record does not show
-/// that they follow.
+/// Refuses rows of level 9, such as issued certificates and Kafka groups, below that level. The hub's record does not
+/// show that they follow.
 fn check_level(cluster: &Cluster, rows: &[BackupRow]) -> Result<(), RecoveryError> {
     if cluster.meta_state().level < Level::V0_6 {
         for row in rows {
