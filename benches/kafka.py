@@ -25,7 +25,7 @@ from side_by_side.processes import cpu_seconds, resident_bytes, wait_until_idle
 from side_by_side.systems import DATA, PEER_DATA, Roost, kafka
 from sustained import MIB
 
-# Of a development hub.
+# The partition count of a development hub.
 PARTITIONS = 4
 WARM_UP_READINGS = 1_000_000
 STALLED_READERS = 20

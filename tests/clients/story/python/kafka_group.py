@@ -9,7 +9,7 @@ from protocol import emit, serve
 
 # As in Java.
 CALL_TIMEOUT = 60
-# What an outage or a rebalance causes. The next commit makes up for one that has failed so.
+# The errors that an outage or a rebalance causes. The next commit replaces the failed one.
 TEMPORARY_ERRORS = {
     KafkaError._ALL_BROKERS_DOWN,
     KafkaError._ASSIGNMENT_LOST,
