@@ -23,8 +23,12 @@ pub(crate) fn is_hidden(code: &str, start: usize) -> bool {
 }
 
 /// Returns the paths, without an extension, of the hidden modules that `file` declares and that have their own files.
+/// If the file hides itself, returns the folder of all its modules.
 pub(crate) fn hidden_files(file: &Path, code: &str) -> Vec<PathBuf> {
     let folder = folder_of(file);
+    if code.lines().any(|line| line == "#![doc(hidden)]") {
+        return vec![folder];
+    }
     hidden_modules(code)
         .filter(|(_, end)| code[*end..].starts_with(';'))
         .map(|(name, _)| folder.join(name))

@@ -170,6 +170,8 @@ fn the_scan_skips_hidden_modules_and_hidden_exports() {
             "#[doc(hidden)] pub use b::c::{Hidden, InAnotherCrate}; pub use b::c::Shown;",
         ),
         ("two/src/b/c.rs", "pub struct Hidden; pub struct Shown;"),
+        ("three/src/lib.rs", "#![doc(hidden)]\npub mod a;"),
+        ("three/src/a.rs", "pub struct Hidden;"),
     ];
     let sources = sources.map(|(path, source)| (PathBuf::from(path), source.to_owned()));
     let names = Vec::from_iter(files_by_exhaustive_type(&sources).into_keys());
