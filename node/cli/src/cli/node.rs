@@ -43,7 +43,7 @@ impl NodeArgs {
         match self.command {
             Some(NodeCommand::Drain(args)) => args.execute().await,
             Some(NodeCommand::Resume(args)) => args.execute().await,
-            None => Self::run(&self.config.context("--config is required")?).await,
+            None => Box::pin(Self::run(&self.config.context("--config is required")?)).await,
         }
     }
 
