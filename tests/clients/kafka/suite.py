@@ -65,6 +65,21 @@ def reads_and_resumes_after_a_restore(hub, name, client, settings=()):
         reader.expect(events)
 
 
+def spark_with_a_limit_is_reported_in_a_gap_and_passes_it_without(hub, name, client):
+    hub.send()
+    hub.read_amqp()
+    with Reader(hub, client, name) as reader:
+        reader.wait()
+    hub.restore()
+    hub.send()
+    with Reader(hub, client, name, arguments=["1000"]) as reader:
+        feed = partial(hub.run, "events", "--text", "kafkaGap", "--since", "10m")
+        until("the warning", lambda: "maxOffsetsPerTrigger" in feed(), TIMEOUT)
+        assert not reader.events
+    with Reader(hub, client, name) as reader:
+        reader.expect(hub.read_amqp())
+
+
 def commits_in_a_gap_before_the_first_event_stay_valid(hub, name, *clients):
     hub.send()
     for client in clients:
@@ -206,6 +221,7 @@ def all_tests():
         "members-kafkajs": (share, "kafkajs", "kafkajs", "kafkajs"),
         "members-consumer": (partial(share, settings=CONSUMER), "java", "confluent-kafka", "franz-go", "java"),
         "static": (static_members_restart_without_a_rebalance, "java", "confluent-kafka"),
+        "spark-gap": (spark_with_a_limit_is_reported_in_a_gap_and_passes_it_without, "spark"),
         "group-tool": (the_group_tool_lists_describes_resets_and_deletes, "group-tool", "confluent-kafka"),
     }
     for name in ["confluent-kafka", "franz-go", "java", "static", "group-tool"]:

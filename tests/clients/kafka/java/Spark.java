@@ -15,6 +15,9 @@ public class Spark {
         .config("spark.ui.enabled", false).config("spark.driver.host", System.getenv("HUB_ADDRESS")).getOrCreate();
     var source = spark.readStream().format("kafka")
         .option("subscribe", Reader.TOPIC).option("startingOffsets", "earliest").option("includeHeaders", true);
+    if (arguments.length > 0) {
+      source.option("maxOffsetsPerTrigger", arguments[0]);
+    }
     var settings = Reader.settings();
     // Spark sets these itself.
     settings.remove("group.id");
