@@ -8,7 +8,7 @@ use roost_model::NodeId;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// The state of a node's MQTT, AMQP and HTTPS listeners.
+/// The state of a node's client listeners.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub enum ListenerState {
     #[default]

@@ -37,7 +37,7 @@ pub struct JoinNode {
 pub struct NodeDrain {
     /// Whether the node was told to drain.
     pub drained: bool,
-    /// Whether its MQTT, AMQP and HTTPS listeners, or connections to them, are open.
+    /// Whether its client listeners, or connections to them, are open.
     pub serves_devices: bool,
     /// Whether those listeners are open, and are not being closed.
     pub listening: bool,

@@ -6,7 +6,7 @@
 //!  request, time, limits ──────┘                     └─► response, sent once the changes are durable
 //! ```
 //!
-//! Every request may be repeated after a lost response. A new coordinator starts with empty [`Timers`], which gives
+//! A client may repeat any request after a lost response. A new coordinator starts with empty [`Timers`], which gives
 //! each member a full session timeout.
 
 #![doc(hidden)]
