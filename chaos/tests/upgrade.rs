@@ -50,8 +50,14 @@ fn assert_routes_delivered(report: &Report) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binary of release 0.5"]
+#[ignore = "needs the binary of release 0.6"]
 async fn a_rolling_upgrade_from_the_newest_release_loses_nothing() {
+    assert_routes_delivered(&upgrade_from("650049c").await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the binary of release 0.5"]
+async fn a_rolling_upgrade_from_older_release_0_5_loses_nothing() {
     assert_routes_delivered(&upgrade_from("483524f").await);
 }
 
@@ -80,8 +86,14 @@ async fn a_rolling_upgrade_from_older_release_0_1_loses_nothing() {
 }
 
 #[test]
-#[ignore = "needs the binary of release 0.5"]
+#[ignore = "needs the binary of release 0.6"]
 fn an_archive_has_no_gap_across_the_upgrade_from_the_newest_release() {
+    run_archive_story("650049c", "an_archive_continues_across_the_upgrade");
+}
+
+#[test]
+#[ignore = "needs the binary of release 0.5"]
+fn an_archive_has_no_gap_across_the_upgrade_from_older_release_0_5() {
     run_archive_story("483524f", "an_archive_continues_across_the_upgrade");
 }
 

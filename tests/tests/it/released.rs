@@ -15,6 +15,7 @@ mod jobs;
 mod offered;
 mod provisioning;
 mod repartition;
+mod sensors;
 mod stored;
 
 use std::net::Ipv4Addr;
@@ -23,12 +24,13 @@ use std::path::PathBuf;
 use crate::house::tree;
 
 /// The supported releases, each with the listen address stored in its data.
-const RELEASES: [(&str, Ipv4Addr); 5] = [
+const RELEASES: [(&str, Ipv4Addr); 6] = [
     ("ec11c7d", Ipv4Addr::new(127, 0, 61, 1)),
     ("01e7586", Ipv4Addr::new(127, 0, 62, 1)),
     ("36eda4f", Ipv4Addr::new(127, 0, 63, 1)),
     ("1d6d079", Ipv4Addr::new(127, 0, 64, 1)),
     ("483524f", Ipv4Addr::new(127, 0, 65, 1)),
+    ("650049c", Ipv4Addr::new(127, 0, 66, 1)),
 ];
 
 fn folder(release: &str) -> PathBuf {

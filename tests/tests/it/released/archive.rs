@@ -25,7 +25,7 @@ async fn the_archive_of_a_release_restores_its_identities_messages_and_events() 
         let hub = ServiceClient::owner(cluster.file(), &cluster.file().nodes[0]).unwrap();
         let current = Value::Object(read_all(&hub).await.unwrap());
 
-        // The hub of 0.5 got its standby after the end of its archive.
+        // The hubs got their standbys after the end of their archives.
         let mut recorded = copy.recorded();
         let policies = recorded["policies"].as_array_mut().unwrap();
         policies.retain(|policy| policy["keyName"] != "standby");

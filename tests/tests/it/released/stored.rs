@@ -8,7 +8,7 @@ use reqwest::Method;
 use roost_chaos::harness::{DevCluster, ServiceClient, ServiceRefusal, roost_binary};
 use serde_json::{Map, Value, json};
 
-use super::{RELEASES, access, fleet, folder, jobs};
+use super::{RELEASES, access, fleet, folder, jobs, sensors};
 use crate::fixture::scratch;
 
 /// The entry for the devices of a second hub, in releases that have several.
@@ -45,6 +45,9 @@ async fn data_stored_by_a_release_is_read_unchanged() {
             );
         } else {
             assert_roles_and_the_ip_filter_need_the_upgrade(&hub).await;
+        }
+        if recorded.contains_key(sensors::OPEN_ALARMS) {
+            current.extend(sensors::read(&hub, address, &copy.path()).await.unwrap());
         }
         if recorded.contains_key(SECOND_HUB) {
             current.insert(SECOND_HUB.to_owned(), export_of_second_hub(&copy.path()));

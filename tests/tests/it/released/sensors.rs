@@ -1,0 +1,56 @@
+//! Reads the data that hubs store since 0.6: alarms for each sensor, an issuing CA and its certificates.
+//!
+//! The keys of the result match those of the release's `stored.json`. Its mute and its Kafka group expire, so they are
+//! not compared.
+
+use std::net::Ipv4Addr;
+use std::path::Path;
+
+use roost_chaos::harness::ServiceClient;
+use serde_json::json;
+use tokio::process::Command;
+
+use super::fleet::{Entries, get, keyed_by};
+
+/// An entry that only the data of 0.6 and later has.
+pub(super) const OPEN_ALARMS: &str = "alarms of sensors";
+
+pub(super) async fn read(
+    hub: &ServiceClient,
+    address: Ipv4Addr,
+    data: &Path,
+) -> anyhow::Result<Entries> {
+    let mut entries = Entries::new();
+    let open = get(hub, "/alarms?rule=shelves").await?;
+    entries.insert(
+        OPEN_ALARMS.into(),
+        keyed_by("sensor", &open["alarms"]).into(),
+    );
+    let mut past = get(hub, "/alarms/history?rule=shelves").await?;
+    entries.insert("past alarms of sensors".into(), past["alarms"].take());
+    let issuance = get(hub, "/admin/certificates/issuing/issuance").await?;
+    entries.insert("issuing CA".into(), issuance);
+    for device in ["certified", "revoked"] {
+        let issued = get(hub, &format!("/devices/{device}/certificates")).await?;
+        let status = poll_with_certificate(address, data, device).await?;
+        entries.insert(format!("certificates of {device}"), json!([issued, status]));
+    }
+    Ok(entries)
+}
+
+/// Polls for messages with the certificate that the release issued to `device`, and returns the HTTP status.
+async fn poll_with_certificate(
+    address: Ipv4Addr,
+    data: &Path,
+    device: &str,
+) -> anyhow::Result<String> {
+    let path = format!("devices/{device}/messages/deviceBound?api-version=2021-04-12");
+    let output = Command::new("curl")
+        .args(["--noproxy", "*", "--cacert", "ca.pem"])
+        .args(["--cert", &format!("{device}.pem")])
+        .args(["--output", "/dev/null", "--write-out", "%{http_code}"])
+        .arg(format!("https://{address}/{path}"))
+        .current_dir(data)
+        .output();
+    Ok(String::from_utf8(output.await?.stdout)?)
+}
