@@ -1,4 +1,5 @@
-//! An optional last field of a stored value.
+//! The optional last field of the layouts of level 9. Later fields belong in an
+//! [`Extension`](roost_model::codec::Extension).
 
 use bincode::de::read::Reader as _;
 use bincode::de::{BorrowDecoder, Decoder};

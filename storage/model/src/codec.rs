@@ -1,12 +1,19 @@
 //! Versioned bincode encoding: `[version][bincode, standard configuration]`.
 //!
 //! A version identifies one layout of one type, pinned by golden tests. All encoding goes through this module so that
-//! bincode can be replaced.
+//! bincode can be replaced. A released layout gets new fields through an [`Extension`].
+
+mod extension;
+mod transient;
 
 use bincode::de::read::Reader;
 use bincode::de::{Decoder as _, DecoderImpl};
 use bincode::error::DecodeError;
 use thiserror::Error;
+
+#[doc(hidden)]
+pub use extension::Extension;
+pub(crate) use transient::Transient;
 
 /// The memory that decoding may reserve for a short input, in bytes. A longer input may reserve more in proportion to
 /// its length, so whatever was encoded can be decoded, and a corrupt length still cannot exhaust the memory.

@@ -22,6 +22,7 @@ use std::fmt;
 /// | 7 | health reports of stores; blocks rebuilt from damaged replicas; the grace period and suspended jobs of a restored hub; imports reapply configurations; roles of policies |
 /// | 8 | restored and imported identities keep their generations; provisioning settings are one document, and can require `If-Match`; handshakes say whether a cluster is established; restored hubs and backups record their ancestry; hubs remember that they had a continuous backup; imports keep the fields that a line omits; files record that staged blocks were dropped; nodes can be drained; events are indexed by topic; retained messages of many filters are read together; profiles can have long lists of permissions, and parts of user names in them; QoS 2 receipts have a digest of their message; profiles can set `maxQos2InFlight`; job records store the code of a refused step; leaders check connections when the soak of a rollout ends; issuers can allow ID tokens; hubs remember the users who sign in; alarms on values, and the severity, acknowledgement and history of alarms; relayed messages count as a gateway's, and its notices not as a child's; profiles can set `notices`; series keep 64-bit integers; hubs record outages and elections; routes can lead to an Alertmanager; a hub can have a standby site |
 /// | 9 | zstd; copies of events by range; disk usage, and deletion on full disks; records of deleted hubs and of forced failovers; checks of replay and of restarts; alarms for each sensor, their notes and mutes; latest values of a fleet; issuing CAs and their certificates; Kafka consumer groups and their settings |
+/// | 10 | fields in an [`Extension`](crate::codec::Extension) |
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, bincode::Encode, bincode::Decode,
 )]
@@ -48,8 +49,11 @@ impl Level {
     /// The level of release 0.6.
     #[doc(hidden)]
     pub const V0_6: Self = Self(9);
+    /// The level of release 0.7.
+    #[doc(hidden)]
+    pub const V0_7: Self = Self(10);
     /// The highest level that this release supports.
-    pub const NEWEST: Self = Self::V0_6;
+    pub const NEWEST: Self = Self::V0_7;
 }
 
 impl Default for Level {

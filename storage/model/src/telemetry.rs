@@ -8,7 +8,6 @@ mod latest;
 mod number;
 mod query;
 mod series;
-mod transient;
 
 pub use csv::csv_cell;
 #[doc(hidden)]

@@ -1,5 +1,5 @@
-//! The encodings of rules and alarms. Both end in an [`Extension`], so they keep the bytes of level 8 until they use
-//! something of level 9.
+//! The encodings of rules and alarms. Both end in a [`Tail`], so they keep the bytes of level 8 until they use
+//! something of level 9. Later fields belong in an [`Extension`](crate::codec::Extension).
 
 use bincode::de::Decoder;
 use bincode::enc::Encoder;
@@ -11,7 +11,7 @@ use crate::document::AlarmRule;
 
 /// An optional field, and the fields that were added after it. The first two variants are encoded like an `Option`.
 #[derive(Encode, Decode)]
-enum Extension<T, Added> {
+enum Tail<T, Added> {
     None,
     Some(T),
     /// Since level 9.
@@ -23,12 +23,12 @@ macro_rules! extended_encoding {
         impl Encode for $name {
             fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
                 $(Encode::encode(&self.$field, encoder)?;)*
-                let extension = if self.$added == Default::default() {
-                    self.$optional.as_ref().map_or(Extension::None, Extension::Some)
+                let tail = if self.$added == Default::default() {
+                    self.$optional.as_ref().map_or(Tail::None, Tail::Some)
                 } else {
-                    Extension::WithAdded(self.$optional.as_ref(), &self.$added)
+                    Tail::WithAdded(self.$optional.as_ref(), &self.$added)
                 };
-                extension.encode(encoder)
+                tail.encode(encoder)
             }
         }
 
@@ -36,9 +36,9 @@ macro_rules! extended_encoding {
             fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
                 $(let $field = Decode::decode(decoder)?;)*
                 let ($optional, $added) = match Decode::decode(decoder)? {
-                    Extension::None => (None, Default::default()),
-                    Extension::Some(value) => (Some(value), Default::default()),
-                    Extension::WithAdded(value, added) => (value, added),
+                    Tail::None => (None, Default::default()),
+                    Tail::Some(value) => (Some(value), Default::default()),
+                    Tail::WithAdded(value, added) => (value, added),
                 };
                 Ok(Self { $($field,)* $optional, $added })
             }

@@ -8,7 +8,6 @@ mod invalid;
 mod kind;
 mod secrets;
 mod servers;
-mod unencoded;
 
 use std::collections::BTreeMap;
 
@@ -16,11 +15,11 @@ use bincode::{Decode, Encode};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer, Serialize};
 
+use crate::codec::Transient;
 pub use connection_parts::ConnectionParts;
 pub use files::{Encoding, FileSettings};
 pub(super) use invalid::InvalidEndpoint;
 pub use kind::EndpointType;
-use unencoded::Unencoded;
 
 use super::lenient::{null_as_default, whole_number};
 use super::secret::Secret;
@@ -41,7 +40,7 @@ macro_rules! endpoint {
             )*
             /// Set by the list that holds the endpoint, so that its type survives the released interfaces.
             #[serde(skip)]
-            extended_type: Unencoded,
+            extended_type: Transient<Option<EndpointType>>,
             // Azure resource metadata that templates include. Accepted and ignored.
             #[serde(skip_serializing, deserialize_with = "ignore_value")]
             id: (),
@@ -123,7 +122,7 @@ impl Endpoint {
 
     pub(super) fn into_alertmanager(self) -> Self {
         Self {
-            extended_type: Unencoded(Some(EndpointType::Alertmanager)),
+            extended_type: Transient(Some(EndpointType::Alertmanager)),
             ..self
         }
     }

@@ -8,7 +8,7 @@ use bincode::{Decode, Encode};
 use serde_json::Value;
 
 use super::fields::{Fields, ItemNames};
-use super::transient::Transient;
+use crate::codec::Transient;
 use crate::event::Record;
 use crate::time::Timestamp;
 

@@ -11,8 +11,8 @@ use serde_json::Value;
 
 use super::fields::{Fields, ItemNames, MAX_NAME_BYTES};
 use super::number::{large_integer_in, number_in};
-use super::transient::Transient;
 use crate::codec;
+use crate::codec::Transient;
 use crate::event::Record;
 use crate::nearest::{Reach, nearest};
 use crate::time::Timestamp;

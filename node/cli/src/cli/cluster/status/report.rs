@@ -165,6 +165,7 @@ fn release(status: &ClusterStatus, node: &NodeStatus) -> String {
         Some(7) => "0.4.0",
         Some(8) => "0.5.0",
         Some(9) => "0.6.0",
+        Some(10) => "0.7.0",
         Some(_) => "later",
         None if status.problems.is_none() && node.id == status.answered_by => "0.1.0",
         None => "-",

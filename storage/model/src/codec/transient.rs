@@ -6,8 +6,8 @@ use bincode::error::{DecodeError, EncodeError};
 use bincode::{BorrowDecode, Decode, Encode};
 
 /// A value that encodes to no bytes, and decodes to its default.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Transient<T>(pub(super) T);
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Transient<T>(pub(crate) T);
 
 impl<T> Encode for Transient<T> {
     fn encode<E: Encoder>(&self, _: &mut E) -> Result<(), EncodeError> {
