@@ -57,7 +57,6 @@ use crate::node::Context;
 use crate::node::settings::Settings;
 use crate::wire::request::Request;
 
-#[doc(hidden)]
 pub use crate::wire::credential::Requester;
 pub use crate::wire::entries::LoginView;
 pub use crate::wire::error::HubError;

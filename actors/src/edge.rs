@@ -31,7 +31,6 @@ pub use crate::node::throttle::Throttled;
 pub use crate::wire::credential::Credential;
 pub use crate::wire::session::{Claim, CloseReason};
 pub use session::AttachOptions;
-#[doc(hidden)]
 pub use telemetry::OpenBatch;
 pub use telemetry::Receipt;
 
@@ -75,13 +74,11 @@ impl DeviceClient {
     }
 
     /// Returns the longest time for which this node was paused or overloaded in the last second or two.
-    #[doc(hidden)]
     pub fn recent_pause(&self) -> Duration {
         self.context.cluster.lateness().recent()
     }
 
     /// Returns whether this node has every change of the hub's settings that was made before it started.
-    #[doc(hidden)]
     pub fn has_caught_up(&self) -> bool {
         self.context.cluster.has_caught_up()
     }

@@ -30,6 +30,8 @@
 //! 4. A new command of the log implements `Proposal`. Background work of a leader is a line in
 //!    `leader/duties.rs`.
 
+#![doc(hidden)]
+
 mod ask;
 pub mod client;
 mod edge;

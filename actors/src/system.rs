@@ -102,7 +102,6 @@ impl ActorSystem {
     }
 
     /// Makes a device's actor panic on its next request, if this node leads the device's partition. For the simulation.
-    #[doc(hidden)]
     pub fn inject_device_panic(&self, partition: PartitionId, identity: Identity) {
         if let Some(leadership) = self.led.get(partition) {
             leadership.send_to_device(identity, DeviceMessage::InjectPanic);

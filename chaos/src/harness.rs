@@ -40,7 +40,6 @@ pub use python::python;
 pub use release::Release;
 pub use replicas::Replicas;
 pub use rustix::process::Signal;
-#[doc(hidden)]
 pub use scratch::scratch;
 pub use service::{ServiceClient, ServiceRefusal};
 pub use target::{Arrival, Target, TargetFacts, TargetFault};

@@ -5,7 +5,8 @@
 //! checks that every acknowledged message is stored. [`kill`], [`membership`], [`mixed`], [`nemesis`] and [`upgrade`]
 //! inject the faults.
 
-#[doc(hidden)]
+#![doc(hidden)]
+
 pub mod backfill;
 #[cfg(test)]
 mod entropy;
@@ -17,7 +18,6 @@ pub mod mixed;
 pub mod nemesis;
 mod publish;
 pub mod routes;
-#[doc(hidden)]
 pub mod sensor;
 pub mod sim;
 pub mod upgrade;

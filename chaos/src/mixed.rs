@@ -34,7 +34,6 @@ mod report;
 mod sdk;
 mod session;
 mod stage;
-#[doc(hidden)]
 pub mod standby;
 mod topic;
 mod tunnel;

@@ -117,7 +117,6 @@ impl Hub {
     ///
     /// # Errors
     /// Fails if the meta group has no leader, or the cluster is below level 8.
-    #[doc(hidden)]
     pub async fn record_with_lineage(&self) -> Result<mpsc::Receiver<Bytes>, SlotError> {
         if self.shared().meta_state().level < Level::V0_5 {
             return Err(SlotError::UpgradeUnfinished);
@@ -132,7 +131,6 @@ impl Hub {
     ///
     /// # Errors
     /// Fails if no replica can be read.
-    #[doc(hidden)]
     pub async fn rows_without_event_index(
         &self,
         partition: PartitionId,
@@ -163,13 +161,11 @@ impl Hub {
     }
 
     /// Compresses a chunk, at a low priority if it `is_bulk`. The end marker stays empty.
-    #[doc(hidden)]
     pub async fn compress_chunk(chunk: Bytes, is_bulk: bool) -> Option<Bytes> {
         convert(chunk, compression::compress, is_bulk).await
     }
 
     /// Returns the hub's id and ancestry, or `None` once it is deleted.
-    #[doc(hidden)]
     pub fn lineage(&self) -> Option<HubLineage> {
         self.shared().meta_state().hub_lineage(self.id())
     }

@@ -172,7 +172,6 @@ impl Cluster {
     ///
     /// Unlike a borrow of [`Cluster::meta`], the result holds no lock. A thread that borrows the state twice deadlocks
     /// the node if a change is applied in between.
-    #[doc(hidden)]
     pub fn meta_state(&self) -> Arc<MetaState> {
         self.shared.meta_state()
     }
@@ -184,7 +183,6 @@ impl Cluster {
 
     /// Returns how long a batch may wait for writers that were just acknowledged: zero unless this node is short of CPU
     /// time.
-    #[doc(hidden)]
     pub fn batching_delay(&self) -> Duration {
         self.shared.network.lateness().batching_delay()
     }

@@ -75,7 +75,6 @@ pub struct NodeSettings {
     /// The free space on the data disk that events may not use; 0 turns the protection off. When absent, it grows with
     /// the node's data from 128 MiB to 1 GiB plus 1 % of that data, and is lower on a disk below 4 GiB.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub disk_reserve_bytes: Option<u64>,
     /// Jobs, imports and transfers are slowed only while devices' writes take longer than this, and more than twice as
     /// long as without that work; 25 ms when absent, and at most 10 s. Use the same value on all nodes.

@@ -81,13 +81,11 @@ impl Cluster {
 
 impl Hub {
     /// Returns whether the hub's nodes have enough disk space.
-    #[doc(hidden)]
     pub fn space(&self) -> HubSpace {
         *self.local.space.borrow()
     }
 
     /// Waits until the hub has disk space for events.
-    #[doc(hidden)]
     pub async fn wait_for_space(&self) {
         let mut space = self.local.space.subscribe();
         // The sender is part of `self`, so this cannot fail.

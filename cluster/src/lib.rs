@@ -26,6 +26,8 @@
 //!
 //! The other modules (ids, zones, clocks, the runtime, metrics) lie below all of these.
 
+#![doc(hidden)]
+
 mod address_daemon;
 mod backup;
 pub mod blocking;
@@ -68,7 +70,6 @@ pub use clock::{Clock, SystemClock};
 pub use cluster::{LaunchOptions, StartError};
 pub use config::{ClusterSettings, NodeSettings, PeerConfig, RaftTimings, StorageConfig};
 pub use control::addresses::{ADDRESS_RIGHT, AddressStatus};
-#[doc(hidden)]
 pub use control::drain::DrainProgress;
 pub use control::hub_admin::{CLUSTER_KEY_NAME, HubAdminError, new_cluster_key};
 pub use control::joining::JoinError;
@@ -76,16 +77,13 @@ pub use control::moves::{DEFAULT_MOVE_RATE, MoveProgress};
 pub use control::propose::MetaUnavailable;
 pub use control::removal::RemovalError;
 pub use control::upgrade::UpgradeError;
-#[doc(hidden)]
 pub use disk::HubSpace;
-#[doc(hidden)]
 pub use drains::ListenerState;
 pub use hub::Hub;
 pub use hub::handoff::Handoff;
 pub use hub::reading::Fitness;
 pub use ids::{FIRST_HUB, FIRST_HUB as FIRST_UNIT, partition_group};
 pub use lateness::Lateness;
-#[doc(hidden)]
 pub use meta::MetaError;
 pub use meta::start::Start;
 pub use meta::{
@@ -108,13 +106,10 @@ pub use roost_admin::{HubStatus, NodeStatus, PartitionStatus};
 pub use roost_partition::SlotRefusal;
 pub use runtime::ConsensusRuntime;
 pub use shared::Cluster;
-#[doc(hidden)]
 pub use site::origin::BackupOrigin;
-#[doc(hidden)]
 pub use site::{MAX_STANDBY_LAG, SiteError};
 pub use slot::SlotError;
 pub use slot::status::SlotStatus;
-#[doc(hidden)]
 pub use spawn::{SpawnBoxed, spawn_boxed};
 pub use storage_error::StorageError;
 pub use store::{Check, Defect, Store};

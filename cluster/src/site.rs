@@ -39,7 +39,6 @@ impl Hub {
     ///
     /// # Errors
     /// Fails if the meta group has no leader, or the hub was deleted.
-    #[doc(hidden)]
     pub async fn current_site(&self) -> Result<SiteRecord, SiteError> {
         Ok(self.current_meta().await?.site(self.id()))
     }
@@ -49,7 +48,6 @@ impl Hub {
     ///
     /// # Errors
     /// Fails if `next` is invalid or the cluster is below level 8. A transient error may follow a stored change.
-    #[doc(hidden)]
     pub async fn replace_site(
         &self,
         expected: &SiteRecord,

@@ -46,7 +46,6 @@ pub enum SlotError {
     #[error("the meta group has no leader with a quorum at the moment")]
     NoMetaLeader,
     /// The site is not the hub's primary. Holds the reason for clients.
-    #[doc(hidden)]
     #[error("{0}")]
     NotPrimary(String),
 }

@@ -28,7 +28,6 @@ impl HubClient {
     ///
     /// # Errors
     /// 404000 for an unknown rule, 404001 for an unknown device.
-    #[doc(hidden)]
     pub async fn urgent_alarms(
         &self,
         filter: AlarmFilter,
@@ -62,7 +61,6 @@ impl HubClient {
     ///
     /// # Errors
     /// 400004 for an invalid note, and for no or too many alarms.
-    #[doc(hidden)]
     pub async fn handle_alarms(
         &self,
         alarms: Vec<(AlarmId, Option<Timestamp>)>,
@@ -115,7 +113,6 @@ impl HubClient {
     }
 
     /// Returns the mutes that have not ended.
-    #[doc(hidden)]
     pub fn alarm_mutes(&self) -> AlarmMutes {
         let now = self.context.cluster.clock().now();
         let mut mutes = self.context.stored::<AlarmMutes>();
@@ -127,7 +124,6 @@ impl HubClient {
     ///
     /// # Errors
     /// 400004 for an invalid mute and past a limit, 404000 for an unknown rule, 404001 for an unknown device.
-    #[doc(hidden)]
     pub async fn mute_alarms(&self, mute: &AlarmMute) -> Result<u64, HubError> {
         self.require_level(Level::V0_6, "mutes of alarms")?;
         self.alarm_mutes().add(mute.clone()).map_err(invalid)?;
@@ -151,7 +147,6 @@ impl HubClient {
     ///
     /// # Errors
     /// 404000 if it does not exist.
-    #[doc(hidden)]
     pub async fn unmute_alarms(&self, id: u64) -> Result<(), HubError> {
         let not_found =
             || HubError::new(ErrorCode::GenericNotFound, format!("there is no mute {id}"));

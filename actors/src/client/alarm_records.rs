@@ -27,7 +27,6 @@ impl HubClient {
     /// # Errors
     /// 404000 if it is not open, 404001 for an unknown device. 412001 if `since` is given and the alarm was raised at
     /// another time. 409000 before the cluster's upgrade is finished.
-    #[doc(hidden)]
     pub async fn acknowledge_alarm(
         &self,
         device: &DeviceId,
@@ -87,7 +86,6 @@ impl HubClient {
     ///
     /// # Errors
     /// 503001 when a partition has no leader.
-    #[doc(hidden)]
     pub async fn alarm_history(
         &self,
         rule: Option<&str>,
@@ -128,7 +126,6 @@ impl HubClient {
     /// # Errors
     /// 400004 for an invalid rule or one on silence, 409000 before the cluster's upgrade is finished, 503001 when a
     /// partition has no leader.
-    #[doc(hidden)]
     pub async fn dry_run_alarm_rule(
         &self,
         name: &str,

@@ -23,7 +23,6 @@ impl HubClient {
     ///
     /// # Errors
     /// 503001 when a partition has no leader.
-    #[doc(hidden)]
     pub async fn count_alarm_targets(&self, condition: &str) -> Result<u64, HubError> {
         let is_empty = condition.trim().is_empty();
         let targets = JobTargets::Condition(if is_empty { "*" } else { condition }.to_owned());
@@ -36,7 +35,6 @@ impl HubClient {
     ///
     /// # Errors
     /// 503001 when a partition has no leader.
-    #[doc(hidden)]
     pub async fn alarm_coverage(
         &self,
         timeout: Duration,
@@ -55,7 +53,6 @@ impl HubClient {
     ///
     /// # Errors
     /// 404000 for an unknown rule, 409000 before the cluster's upgrade is finished, 503001 when a partition has no leader.
-    #[doc(hidden)]
     pub async fn unjudged_devices(
         &self,
         rule: &str,
@@ -76,7 +73,6 @@ impl HubClient {
     /// # Errors
     /// As [`HubClient::unjudged_devices`]. 400004 for a rule on silence. 503001 if time runs out; a repeated request
     /// continues the work.
-    #[doc(hidden)]
     pub async fn raise_existing_alarms(&self, name: &str) -> Result<u64, HubError> {
         self.require_level(Level::V0_6, "alarms from earlier messages")?;
         let rule = self.alarm_rule(name)?;

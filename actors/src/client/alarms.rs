@@ -69,7 +69,6 @@ impl HubClient {
     ///
     /// # Errors
     /// As [`HubClient::put_alarm_rule`], and 412001 if the precondition fails.
-    #[doc(hidden)]
     pub async fn save_alarm_rule(
         &self,
         name: &str,
@@ -112,7 +111,6 @@ impl HubClient {
     ///
     /// # Errors
     /// 400004 for an invalid rule, 409000 before the cluster's upgrade is finished.
-    #[doc(hidden)]
     pub fn preview_alarm_rule(
         &self,
         name: &str,
@@ -214,7 +212,6 @@ impl HubClient {
     ///
     /// # Errors
     /// As [`HubClient::alarms`].
-    #[doc(hidden)]
     pub async fn open_alarms(
         &self,
         rule: Option<&str>,

@@ -181,7 +181,6 @@ impl HubClient {
     }
 
     /// Fails with 400004 if the certificate's key could sign for nodes.
-    #[doc(hidden)]
     pub fn check_not_cluster_ca(&self, certificate: &[u8]) -> Result<(), HubError> {
         if !self.context.cluster.trusts_authority(certificate) {
             return Ok(());

@@ -14,7 +14,6 @@ use super::HubClient;
 use crate::wire::credential::{ReadGrant, Requester};
 use crate::wire::error::HubError;
 
-#[doc(hidden)]
 impl HubClient {
     /// Registers a CA whose key the hub holds, and which therefore needs no proof of possession.
     pub async fn register_issuing_authority(

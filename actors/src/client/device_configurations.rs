@@ -196,7 +196,6 @@ impl HubClient {
     ///
     /// # Errors
     /// 400004 if the draft is invalid.
-    #[doc(hidden)]
     pub async fn preview_configuration_with_warnings(
         &self,
         id: &str,

@@ -14,7 +14,6 @@ impl HubClient {
     ///
     /// # Errors
     /// 404000 if there is no such endpoint, 429001 while this node runs too many tests, 503001 if it has no routing.
-    #[doc(hidden)]
     pub async fn test_endpoint(
         &self,
         name: &str,

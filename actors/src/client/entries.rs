@@ -58,7 +58,6 @@ impl HubClient {
 
     /// Like [`HubClient::read_entries`], for entries that may be large. Returns those of the leading keys: at least one,
     /// and about 1 MiB at most. Below level 8 it reads only the first key.
-    #[doc(hidden)]
     pub async fn read_entry_page(
         &self,
         partition: PartitionId,
@@ -110,7 +109,6 @@ impl HubClient {
 
     /// Returns whether a restore, rescue or forced failover has skipped all event numbers in `range`. Numbers that were
     /// skipped below level 9 are not known.
-    #[doc(hidden)]
     pub async fn is_gap(
         &self,
         partition: PartitionId,

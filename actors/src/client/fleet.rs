@@ -14,7 +14,6 @@ impl HubClient {
     /// # Errors
     /// 400004 for an invalid query, 409000 before the cluster's upgrade is finished, 503001 when a partition has no
     /// leader.
-    #[doc(hidden)]
     pub async fn fleet(&self, mut query: FleetQuery) -> Result<FleetPage, HubError> {
         self.require_level(Level::V0_6, "the latest values of a fleet")?;
         query.condition = self.condition_to_store(&query.condition, Source::Devices);

@@ -151,7 +151,6 @@ impl HubClient {
     ///
     /// # Errors
     /// As [`HubClient::history_page`].
-    #[doc(hidden)]
     pub async fn history_series_page(
         &self,
         query: &EventQuery,

@@ -90,7 +90,6 @@ impl HubClient {
     ///
     /// # Errors
     /// 409000 below cluster level 8, and 503001 before the cluster is formed.
-    #[doc(hidden)]
     pub fn importer_keeping_generations(
         &self,
         on_failure: FailureHook,
@@ -156,7 +155,6 @@ impl Importer {
 
     /// Like [`Importer::push`], but an existing identity keeps the `omitted` fields. A new one gets `generation` if the
     /// import keeps generations.
-    #[doc(hidden)]
     pub async fn push_line(
         &mut self,
         line: u64,
@@ -201,7 +199,6 @@ impl Importer {
     }
 
     /// Makes the operations that have not started fail, because the credential of the import has been revoked.
-    #[doc(hidden)]
     pub fn revoke(&self) {
         self.tracker.revoke();
     }

@@ -17,13 +17,11 @@ use crate::wire::kafka::{CoordinateGroup, ListKafkaGroups};
 
 impl HubClient {
     /// Fails unless all nodes support groups.
-    #[doc(hidden)]
     pub fn require_kafka_groups(&self) -> Result<(), HubError> {
         self.require_level(Level::V0_6, "Kafka consumer groups")
     }
 
     /// Sends a request to a group's coordinator. Its changes are durable when this returns.
-    #[doc(hidden)]
     pub async fn coordinate_kafka_group(
         &self,
         id: &GroupId,
@@ -36,7 +34,6 @@ impl HubClient {
     }
 
     /// Returns the groups that a partition coordinates.
-    #[doc(hidden)]
     pub async fn kafka_groups_in(
         &self,
         partition: PartitionId,
@@ -48,7 +45,6 @@ impl HubClient {
     }
 
     /// Returns all groups, by id.
-    #[doc(hidden)]
     pub async fn kafka_groups(&self) -> Result<Vec<GroupSummary>, HubError> {
         let lists = self
             .all_partitions()
@@ -62,7 +58,6 @@ impl HubClient {
     ///
     /// # Errors
     /// 404000 if there is no such group.
-    #[doc(hidden)]
     pub async fn kafka_group(&self, id: &GroupId) -> Result<GroupDescription, HubError> {
         match self.administer_group(id, GroupRequest::Describe).await? {
             GroupResponse::Described(description) => Ok(description),
@@ -74,7 +69,6 @@ impl HubClient {
     ///
     /// # Errors
     /// 404000 if there is no such group, 409000 if it has members.
-    #[doc(hidden)]
     pub async fn delete_kafka_group(&self, id: &GroupId) -> Result<(), HubError> {
         self.administer_group(id, GroupRequest::Delete)
             .await
@@ -85,7 +79,6 @@ impl HubClient {
     ///
     /// # Errors
     /// 409000 if the group has members, 403002 at `kafka.max_groups`.
-    #[doc(hidden)]
     pub async fn reset_kafka_group(&self, id: &GroupId, to: ReadFrom) -> Result<(), HubError> {
         let commits = self.all_partitions().map(|partition| async move {
             let page = self.read_events(partition, to, 0, Duration::ZERO).await?;

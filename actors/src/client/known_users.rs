@@ -17,7 +17,6 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 impl HubClient {
     /// Stores the user of a sign-in, and waits for a few seconds until all nodes have it. The user stays unknown if the
     /// cluster is below level 8, is not the hub's primary site, has no quorum, or receives too many new users.
-    #[doc(hidden)]
     pub async fn remember_sign_in(&self, mut user: KnownUser) {
         let directory = self.user_directory();
         let stored = directory
@@ -41,7 +40,6 @@ impl HubClient {
     }
 
     /// Stores the user of a single token in the background, if the subject is new and there is room.
-    #[doc(hidden)]
     pub fn remember_user(&self, user: KnownUser) {
         if is_addition(self.user_directory().known_users(), &user) {
             self.spawn_store(user, false);

@@ -159,7 +159,6 @@ impl HubClient {
 
     /// Returns the page at `from` of a partition's retained messages and tombstones in `ranges`. It can be empty without
     /// being the last.
-    #[doc(hidden)]
     pub async fn find_retained(
         &self,
         partition: PartitionId,

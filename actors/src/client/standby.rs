@@ -24,7 +24,6 @@ use crate::wire::site::SiteOperation;
 /// How long one call waits for a failover to finish.
 const PROMOTION_WAIT: Duration = Duration::from_secs(10);
 
-#[doc(hidden)]
 impl HubClient {
     /// Prepares this primary for a standby: retains its logs from now on, and creates the policy for both sites.
     /// An earlier copy in the same cluster can no longer follow.

@@ -42,7 +42,6 @@ impl HubClient {
     ///
     /// # Errors
     /// 429001 if the limit has not admitted the operation within `max_wait`.
-    #[doc(hidden)]
     pub async fn wait_for_device_rate(
         &self,
         class: OperationClass,
@@ -54,7 +53,6 @@ impl HubClient {
     }
 
     /// Returns whether events have to wait for disk space.
-    #[doc(hidden)]
     pub fn is_out_of_space(&self) -> bool {
         self.context.hub.space().refuses_events
     }
@@ -63,7 +61,6 @@ impl HubClient {
     ///
     /// # Errors
     /// 429001 if they are nearly full.
-    #[doc(hidden)]
     pub fn check_space(&self, class: OperationClass) -> Result<(), HubError> {
         Ok(self.context.check_space(&Demand::one(class, None))?)
     }

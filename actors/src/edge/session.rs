@@ -83,7 +83,6 @@ impl DeviceClient {
 
     /// Returns whether the device's leader has admitted any device of this node in the last few seconds. If so, a long
     /// wait is caused by load and not by an outage.
-    #[doc(hidden)]
     pub fn is_admitting(&self, identity: &Identity) -> bool {
         let partition = self.context.partition_of(identity);
         partition.is_some_and(|partition| self.context.admission.is_admitting(partition))

@@ -126,7 +126,6 @@ impl DeviceClient {
     ///
     /// # Errors
     /// As [`DeviceClient::send`].
-    #[doc(hidden)]
     pub async fn send_notice(
         &self,
         session: &Arc<EdgeSession>,
@@ -160,7 +159,6 @@ impl DeviceClient {
     ///
     /// Returns `None` if [`DeviceClient::send`] might wait or fail: the hub has rate limits or full disks, an earlier event is
     /// waiting, the queue is full, or the session is closed.
-    #[doc(hidden)]
     pub fn open_batch<'a>(
         &self,
         session: &'a Arc<EdgeSession>,

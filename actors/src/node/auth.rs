@@ -132,7 +132,6 @@ impl Proof {
 }
 
 /// Returns the gateway if the token names its `$edgeHub` but is presented for another identity. Verifies nothing.
-#[doc(hidden)]
 pub fn gateway_of(credential: &Credential, identity: &Identity) -> Option<DeviceId> {
     let token = match credential {
         Credential::Sas(token) if token.contains(&EDGE_HUB[1..]) => SasToken::parse(token).ok()?,

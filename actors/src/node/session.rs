@@ -115,7 +115,6 @@ impl EdgeSession {
     }
 
     /// Returns whether the connection has a will.
-    #[doc(hidden)]
     pub fn has_will(&self) -> bool {
         self.has_will
     }
@@ -153,7 +152,6 @@ impl EdgeSession {
     ///
     /// Unlike [`EdgeSession::closed`] and [`EdgeSession::next_delivery`], this needs no clean-up when the caller stops
     /// waiting, which a connection does for every packet.
-    #[doc(hidden)]
     pub fn poll_delivery(
         &self,
         can_deliver: bool,

@@ -18,21 +18,17 @@ use roost_model::routing::{
 };
 use roost_model::{HubName, PartitionId, Timestamp};
 
-#[doc(hidden)]
 pub use report::{Finding, Outcome, Report, Step};
 
 /// The `opType` of an alarm that was raised and cleared while its Alertmanager was unreachable. No stored event has it.
-#[doc(hidden)]
 pub const ALARM_MISSED: &str = "alarmMissed";
 
 /// Alertmanager resolves an alert that is not sent again within this time. It spans a restart of the hub, and the
 /// longest round of a route worker.
-#[doc(hidden)]
 pub const ALERT_LIFETIME: Duration = Duration::from_secs(15 * 60);
 
 /// Since when an instance of Alertmanager has accepted every request, with no sign of a restart. `None` while its last
 /// request has failed or is unanswered.
-#[doc(hidden)]
 pub type AcceptingSince = Option<tokio::time::Instant>;
 
 /// Opens sinks, which are the connections and files that routed messages are written to. The simulation has its own
@@ -58,7 +54,6 @@ pub trait Connector: Debug + Send + Sync {
 
     /// Checks an endpoint against its server. With a `message_time`, it also delivers one message that has this time.
     /// Fails only if the test cannot run.
-    #[doc(hidden)]
     fn test<'a>(
         &'a self,
         _to: &'a Destination,
@@ -95,7 +90,6 @@ pub trait Connector: Debug + Send + Sync {
     }
 
     /// Calls one node of a hub's other site. The caller applies the timeouts.
-    #[doc(hidden)]
     fn call_site<'a>(
         &'a self,
         _call: &'a SiteCall,
@@ -106,7 +100,6 @@ pub trait Connector: Debug + Send + Sync {
 }
 
 /// A call to a hub's other site, which passes `body` to [`HubClient::serve_site`](crate::HubClient::serve_site).
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct SiteCall {
     /// The name for which the server's certificate must be valid.
@@ -123,11 +116,9 @@ pub struct SiteCall {
 }
 
 /// The chunks of a site's response. None is empty, and a response that was cut short ends with an error.
-#[doc(hidden)]
 pub type SiteBody = BoxStream<'static, io::Result<Bytes>>;
 
 /// Why a [`SiteCall`] has no response.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SiteFailure {
     /// Whether the other site refused the token.
@@ -248,7 +239,6 @@ pub struct Destination {
     pub file_name: String,
 }
 
-#[doc(hidden)]
 impl Destination {
     /// Returns the endpoint's type, which `kind` cannot always express.
     pub fn endpoint_type(&self) -> EndpointType {
@@ -275,23 +265,19 @@ pub trait Sink: Send {
 
     /// Returns whether the sink is kept after a failure or a cancelled [`Sink::send`]. Such a sink reconnects by itself,
     /// and remembers unconfirmed messages so that the endpoint does not store them twice.
-    #[doc(hidden)]
     fn survives_failures(&self) -> bool {
         false
     }
 
     /// Returns the state of each instance of an Alertmanager.
-    #[doc(hidden)]
     fn instances(&self) -> Vec<AcceptingSince> {
         Vec::new()
     }
 
     /// Limits cleared alarms to the instances that are still in the given state when the request is made.
-    #[doc(hidden)]
     fn allow_resolving(&mut self, _instances: &[AcceptingSince]) {}
 
     /// Returns the problems since the last call that did not stop delivery. The texts contain no secrets.
-    #[doc(hidden)]
     fn take_warnings(&mut self) -> Vec<String> {
         Vec::new()
     }

@@ -30,7 +30,6 @@ pub(crate) struct BindUpload {
 pub(crate) struct ReadGrant(pub(crate) Identity, pub(crate) Requester);
 
 /// The sender of a device's request.
-#[doc(hidden)]
 #[derive(Debug, Clone, Encode, Decode)]
 pub enum Requester {
     /// The device's session with this epoch.

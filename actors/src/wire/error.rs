@@ -59,13 +59,11 @@ impl HubError {
     }
 
     /// Returns whether the hub has `throttle.max_connections` devices. That error shares its code with the rate limits.
-    #[doc(hidden)]
     pub fn is_connection_limit(&self) -> bool {
         self.is_connection_limit
     }
 
     /// Returns the code by which Roost's commands recognize this error. It is not sent between nodes.
-    #[doc(hidden)]
     pub fn reason_code(&self) -> Option<ReasonCode> {
         self.reason_code
     }

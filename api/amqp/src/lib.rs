@@ -60,6 +60,8 @@
 //!
 //! Transactions, link resumption, and server-initiated sessions and links are not supported: no hub client uses them.
 
+#![doc(hidden)]
+
 mod address;
 mod backlog;
 mod budget;

@@ -85,7 +85,6 @@ impl Broker {
     ///
     /// # Errors
     /// As [`Self::connect`].
-    #[doc(hidden)]
     pub async fn check_login(&self, request: ConnectRequest) -> Result<(), Refusal> {
         self.try_hubs(request, check_login).await
     }

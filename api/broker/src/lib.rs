@@ -25,6 +25,8 @@
 //! | `command` | commands in the cloud-to-device queue |
 //! | `sweep` | removes expired and superseded rows |
 
+#![doc(hidden)]
+
 mod broker;
 mod command;
 mod connection;
@@ -50,7 +52,6 @@ mod user_name;
 
 pub use self::broker::Broker;
 pub use self::command::check_command;
-#[doc(hidden)]
 pub use self::connection::{AckKind, UnexpectedAck};
 pub use self::connection::{
     Acknowledgement, ConnectRequest, Connection, Handshake, Outgoing, Receipt, Transport, Will,
@@ -59,7 +60,6 @@ pub use self::filter::{Filter, InvalidTopic, check_topic};
 pub use self::kept::{SessionSummary, list_sessions};
 pub use self::login::{LoginChange, change_login, hash_password, read_logins};
 pub use self::metrics::describe;
-#[doc(hidden)]
 pub use self::profile::is_reserved_topic;
 pub use self::profile::{
     InvalidProfile, NamedProfile, Profile, Rights, delete_profile, get_profile, iter_profiles,
@@ -68,5 +68,4 @@ pub use self::profile::{
 pub use self::retained::{RetainedMessage, RetainedScan, delete_retained};
 pub use self::subscription::{RetainHandling, SubscriptionOptions};
 pub use self::user_name::device_of_user;
-#[doc(hidden)]
 pub use self::user_name::user_of_device;

@@ -14,7 +14,6 @@ use serde_json::Value;
 
 pub use self::parse::InvalidProfile;
 pub use self::rights::Rights;
-#[doc(hidden)]
 pub use self::rights::is_reserved_topic;
 pub(crate) use self::rights::{HUB_EVENTS_LEVEL, TELEMETRY_LEVEL};
 pub(crate) use self::store::profile_versions;

@@ -68,7 +68,6 @@ impl Acceptor {
     ///
     /// # Errors
     /// Any I/O error, such as the address being in use.
-    #[doc(hidden)]
     pub fn bind(address: SocketAddr, all: &[SocketAddr]) -> io::Result<(SocketAddr, Acceptor)> {
         let socket = listen(address, all, BACKLOG)?;
         Ok((socket.local_addr()?, Listener::new(socket).register()?))

@@ -3,8 +3,9 @@
 //! Protocol crates decode bytes into [`ConnectRequest`]s and [`Event`](roost_model::Event)s, and map [`Refusal`]s and
 //! [`CloseReason`]s to their protocol's errors. Authorization happens here and below, never in a protocol crate.
 
+#![doc(hidden)]
+
 mod accept;
-#[doc(hidden)]
 pub mod client_exceptions;
 mod connections;
 mod edge;
@@ -27,22 +28,17 @@ pub mod tunnel;
 mod twin;
 
 pub use accept::{Acceptor, Listener};
-#[doc(hidden)]
 pub use connections::ConnectionTasks;
 pub use edge::{ClientKind, Edge, Principal, QueueRequest, Receive, Settle, TokenReport};
-#[doc(hidden)]
 pub use edge::{HandshakeError, SignIn};
 pub use file_budget::{FileBudget, FilePermit};
-#[doc(hidden)]
 pub use jwt::{explain_refused_token, explain_token_groups, id_token_expiry};
-#[doc(hidden)]
 pub use listen::bind_hint;
 pub use listen::listen;
 pub use metrics::describe;
 pub use proxy::{Arrival, ArrivalError, InvalidNetwork, Network, ProxyConfig};
 pub use proxy_header::InvalidHeader;
 pub use refusal::Refusal;
-#[doc(hidden)]
 pub use refusal::answer::{Answer, Cause, Place};
 pub use request::{
     Authenticated, ConnectOptions, ConnectRequest, Departure, PlainOptions, Protocol, Secret,
@@ -52,7 +48,6 @@ pub use roost_actors::{
     CloseReason, Credential, Delivery, MethodReply, MethodRequest, ReceivedMessage, StreamOffer,
     StreamReply, TroubleKind,
 };
-#[doc(hidden)]
 pub use session::{EventBatch, Pushed};
 pub use session::{Receipt, Session};
 pub use setting::{ZeroSetting, none_is_zero};

@@ -41,7 +41,6 @@ pub fn listen(address: SocketAddr, all: &[SocketAddr], backlog: u32) -> io::Resu
 }
 
 /// Returns the remedy for an error of [`listen`].
-#[doc(hidden)]
 pub fn bind_hint(error: &io::Error) -> &'static str {
     match error.kind() {
         ErrorKind::AddrInUse => "stop the program that listens there, or choose another port",

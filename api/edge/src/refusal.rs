@@ -42,7 +42,6 @@ impl Refusal {
     }
 
     /// Returns the code by which Roost's commands recognize this refusal.
-    #[doc(hidden)]
     pub fn reason_code(&self) -> Option<ReasonCode> {
         self.reason_code
     }
@@ -53,19 +52,16 @@ impl Refusal {
     }
 
     /// Returns why the request was refused.
-    #[doc(hidden)]
     pub fn cause(&self) -> Cause {
         self.cause
     }
 
     /// Returns how to report this refusal to a client at `place`.
-    #[doc(hidden)]
     pub fn answer(&self, place: Place) -> Answer {
         self.cause.answer(self.code, place)
     }
 
     /// Refines the cause by the token that was presented for `identity`, which may be its gateway's.
-    #[doc(hidden)]
     pub fn for_token(mut self, token: &str, identity: &Identity) -> Refusal {
         if self.cause == Cause::Disabled
             && gateway_of(&Credential::Sas(token.to_owned()), identity).is_some()
@@ -99,7 +95,6 @@ impl Refusal {
     }
 
     /// Returns the refusal for a token that the hub's own delay has made expire.
-    #[doc(hidden)]
     pub fn expired_while_waiting() -> Refusal {
         let reason = "the token expired while the hub was unavailable";
         Refusal::new(ErrorCode::ServiceUnavailable, reason)
@@ -121,7 +116,6 @@ impl Refusal {
 
     /// Removes the reason from the refusal of a user's token, for a protocol that sends reasons to its client. The feed
     /// has it.
-    #[doc(hidden)]
     #[must_use]
     pub fn without_token_details(mut self) -> Refusal {
         if self.code == ErrorCode::IotHubUnauthorized && !self.is_misdirected {

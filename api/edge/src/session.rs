@@ -272,7 +272,6 @@ impl Session {
     ///
     /// # Errors
     /// 400027 when the session is over.
-    #[doc(hidden)]
     pub async fn subscribe_with_retry(
         &self,
         change: impl FnOnce(Channels) -> Channels + Copy + Send + 'static,
@@ -312,7 +311,6 @@ impl Session {
     }
 
     /// Waits for all [`Session::subscribe`] calls in progress to finish.
-    #[doc(hidden)]
     pub async fn wait_for_subscriptions(&self) {
         drop(self.subscribing.lock().await);
     }
@@ -341,7 +339,6 @@ impl Session {
     }
 
     /// Polls for [`Session::closed`] and, if `can_deliver`, for [`Session::next_delivery`]. Only the last caller is woken.
-    #[doc(hidden)]
     pub fn poll_delivery(
         &self,
         can_deliver: bool,
@@ -393,7 +390,6 @@ impl Session {
     }
 
     /// Returns why the hub has ended the session, if it has.
-    #[doc(hidden)]
     pub fn close_reason(&self) -> Option<CloseReason> {
         self.slot.close_reason()
     }

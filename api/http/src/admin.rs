@@ -28,13 +28,11 @@ pub trait Admin: Send + Sync {
     }
 
     /// Returns the ports on which this node serves devices.
-    #[doc(hidden)]
     fn client_ports(&self) -> ClientPorts {
         ClientPorts::default()
     }
 
     /// Returns the certificates of the cluster's CAs, in DER.
-    #[doc(hidden)]
     fn cluster_cas(&self) -> &[Vec<u8>] {
         &[]
     }
@@ -82,7 +80,6 @@ pub trait Admin: Send + Sync {
 
     /// Creates a standby from a [`roost_admin::standby::PrimarySite`] in one line of JSON, followed by an exact base of
     /// that primary. The body of a dry run is the hub's record alone.
-    #[doc(hidden)]
     fn create_standby(
         &self,
         _body: mpsc::Receiver<Bytes>,
@@ -93,7 +90,6 @@ pub trait Admin: Send + Sync {
 }
 
 /// Options for creating a standby.
-#[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct StandbyOptions {
     /// The name that the hub must have.

@@ -9,6 +9,8 @@
 //!
 //! Every refusal is an `ApiError`, and only the `error` module formats it.
 
+#![doc(hidden)]
+
 mod admin;
 mod audit;
 mod body;
@@ -56,7 +58,6 @@ mod transfer_jobs;
 mod transport;
 mod tunnel;
 
-#[doc(hidden)]
 pub use admin::StandbyOptions;
 pub use admin::{Admin, AdminError, RestoreOptions, RestoredHub, hub_reports, status_document};
 pub use audit::set_audit_log_full;
@@ -65,7 +66,6 @@ pub use dashboard::{DashboardConfig, serve_dashboard};
 pub use enrollment_file::read_enrollment;
 pub use export::{export_lines, export_lines_with_logins};
 pub use openapi::openapi;
-#[doc(hidden)]
 pub use probes::serve_node_probes;
 pub use probes::{Probes, serve_probes, serve_probes_within};
 pub use server::{ServerHandle, StartError, serve};

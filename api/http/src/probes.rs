@@ -73,7 +73,6 @@ pub fn serve_probes_within(
 /// Like [`serve_probes_within`], with the cluster whose roles `/primaryz` reports. That probe fails until it is set.
 ///
 /// Errors: [`StartError`], before anything is served.
-#[doc(hidden)]
 pub fn serve_node_probes(
     address: SocketAddr,
     probes: Probes,

@@ -9,6 +9,8 @@
 //!                                                  └─► groups
 //! ```
 
+#![doc(hidden)]
+
 mod config;
 mod connection;
 mod error;
@@ -26,9 +28,6 @@ mod server;
 mod session;
 mod topic;
 
-#[doc(hidden)]
 pub use self::config::KafkaConfig;
-#[doc(hidden)]
 pub use self::metrics::describe;
-#[doc(hidden)]
 pub use self::server::{BindError, ServerHandle, serve};

@@ -22,7 +22,6 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(30);
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An address of `kafka.listen` cannot be bound.
-#[doc(hidden)]
 #[derive(Debug, Error)]
 #[error("kafka can't listen on {address}: {cause}; {hint}", hint = roost_edge::bind_hint(.cause))]
 pub struct BindError {
@@ -31,7 +30,6 @@ pub struct BindError {
 }
 
 /// A running server. Dropping it does not stop the server; the token given to [`serve`] does.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct ServerHandle {
     addresses: Vec<SocketAddr>,

@@ -13,6 +13,8 @@
 //! | `history` | the outages of nodes, and the elections of partitions |
 //! | `duties` | background work: gauges and expiry |
 
+#![doc(hidden)]
+
 mod audit;
 mod coordinators;
 mod duties;
@@ -37,11 +39,9 @@ pub use audit::Change;
 pub use duties::run;
 pub use error::MonitorError;
 pub use feed::{FeedFilter, FeedReader};
-#[doc(hidden)]
 pub use history::{
     ClusterHistory, Election, Outage, OutageEnd, cluster_history, with_cluster_history,
 };
-#[doc(hidden)]
 pub use kafka_gauges::with_kafka_lag;
 pub use merge::{Batch, Cursor, Start};
 pub use metrics::{count_exported, describe};

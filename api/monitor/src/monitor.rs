@@ -128,7 +128,6 @@ impl Monitor {
     }
 
     /// Like [`Monitor::lag`], and also lists the coordinators of Kafka groups that did not respond.
-    #[doc(hidden)]
     pub async fn lag_report(&self, edge: &Edge) -> LagReport {
         let hub = self.hub(edge);
         // Each request works on a copy, so that none waits for another.
@@ -140,7 +139,6 @@ impl Monitor {
     }
 
     /// Returns the lag of one Kafka group.
-    #[doc(hidden)]
     pub async fn kafka_group_lag(&self, edge: &Edge, group: GroupSummary) -> LagReport {
         let hub = edge.client();
         let mut survey = Survey::of(hub, LAG_TIMEOUT).await;
@@ -159,7 +157,6 @@ impl Monitor {
     }
 
     /// Like [`Monitor::record_change`]. The audit log also stores how long ago the request `started`.
-    #[doc(hidden)]
     pub fn record_change_since(&self, edge: &Edge, change: Change, started: Option<Instant>) {
         // A standby's audit log is a copy of the primary's, so its own changes are only in the feed and the node's log.
         if let Some((kind, mut operation)) = change.record(edge)

@@ -24,6 +24,8 @@
 //! | [`azure`] | user name, password and topics as the SDKs write them |
 //! | [`client`] | the device side |
 
+#![doc(hidden)]
+
 pub mod azure;
 pub mod client;
 mod codec;

@@ -75,7 +75,6 @@ impl Administration {
     }
 
     /// Adds fields to the request's first document for the enrollment `id`. Without them, it keeps its issuing CA.
-    #[doc(hidden)]
     pub fn with_issuer(mut self, id: &str, fields: EnrollmentIssuer) -> Administration {
         self.issuers
             .entry(id.to_ascii_lowercase())

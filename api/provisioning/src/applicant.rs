@@ -109,7 +109,6 @@ impl Applicant {
     }
 
     /// Records how the client names its software, for the exceptions of single clients.
-    #[doc(hidden)]
     pub fn set_agent(&self, agent: &str) {
         let is_needed = needs_object_payload(agent);
         self.0
@@ -237,7 +236,6 @@ impl Applicant {
     }
 
     /// Like [`Applicant::last_state`], for a request with a body. Fails with 400004 if that has a `csr`.
-    #[doc(hidden)]
     pub async fn look_up(&self, body: &[u8]) -> Result<RegistrationState, Error> {
         if serde_json::from_slice::<Value>(body).is_ok_and(|body| !body["csr"].is_null()) {
             self.authenticate().await?;

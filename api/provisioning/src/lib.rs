@@ -20,6 +20,8 @@
 //! | `enrollment`, `registration`, `settings` | the stored types |
 //! | `store`, `catalog` | their rows in partitions, and their documents in the meta group |
 
+#![doc(hidden)]
+
 mod admin;
 mod allocation;
 mod applicant;
@@ -28,7 +30,6 @@ mod attest;
 mod catalog;
 mod enrollment;
 mod error;
-#[doc(hidden)]
 pub mod est;
 mod id;
 mod issuance;
@@ -37,7 +38,6 @@ mod metrics;
 mod operation;
 mod random;
 mod registration;
-#[doc(hidden)]
 pub mod renewal;
 mod reply;
 mod service;
@@ -54,13 +54,10 @@ pub use attest::derive_key;
 pub use enrollment::EnrollmentKind;
 pub use error::Error;
 pub use id::{DeviceAddress, check_registration_id, is_provisioning_name};
-#[doc(hidden)]
 pub use issuance::{IssueError, sweep_certificates};
 pub use operation::{is_reserved_status_reason, resume_registrations};
 pub use reply::Reply;
-#[doc(hidden)]
 pub use service::with_configured_aliases;
 pub use service::with_webhook;
-#[doc(hidden)]
 pub use site::{linked_standbys, missing_linked_hubs};
 pub use webhook::Webhook;

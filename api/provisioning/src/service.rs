@@ -42,7 +42,6 @@ pub fn with_webhook(edge: Edge, webhook: Arc<dyn Webhook>) -> Edge {
 
 /// Tells provisioning which aliases of the first hub are in the node's configuration file. Call it before the edge is
 /// cloned.
-#[doc(hidden)]
 #[must_use]
 pub fn with_configured_aliases(edge: Edge, aliases: Vec<HubName>) -> Edge {
     edge.with_extension(Arc::new(ConfiguredAliases(aliases)))

@@ -97,7 +97,6 @@ impl Registration {
 }
 
 /// Returns the names of the linked hubs that this site lacks, so that their devices cannot register here.
-#[doc(hidden)]
 pub fn missing_linked_hubs(edge: &Edge) -> Vec<String> {
     let missing = links(edge)
         .into_iter()
@@ -106,7 +105,6 @@ pub fn missing_linked_hubs(edge: &Edge) -> Vec<String> {
 }
 
 /// Returns the linked hubs of which this site has a copy, but is not the primary.
-#[doc(hidden)]
 pub fn linked_standbys(edge: &Edge) -> Vec<Edge> {
     let linked = links(edge)
         .into_iter()

@@ -18,6 +18,8 @@
 //! Each module parses the routing document's [`Endpoint`] into its own `Settings`. An endpoint's server is not trusted:
 //! its responses are limited in size (`metered`, `http`) before they are decoded.
 
+#![doc(hidden)]
+
 mod alertmanager;
 mod allocation;
 mod amqp;
@@ -62,7 +64,6 @@ pub use allocation::AllocationWebhook;
 pub use config::RoutingConfig;
 use dial::Dialer;
 use failure::SinkError;
-#[doc(hidden)]
 pub use files::BlockingBucket;
 use invalid::InvalidSetting;
 pub use otlp::{InvalidOtlpConfig, OtlpConfig, OtlpExporter};

@@ -17,6 +17,8 @@
 //! Each stage buffers at most one message of about 64 KiB, so an end that stops reading applies back-pressure to the
 //! other. The requests between nodes, the tokens and the counts of open streams are in `roost_actors`.
 
+#![doc(hidden)]
+
 mod audit;
 mod frame;
 mod message;

@@ -99,7 +99,6 @@ impl Probes {
     ///
     /// # Errors
     /// As for [`Probes::metric`].
-    #[doc(hidden)]
     pub async fn metrics<const N: usize>(&self, names: [&str; N]) -> anyhow::Result<[f64; N]> {
         let url = format!("{}/metrics", self.base);
         let text = self.http.get(url).send().await?.text().await?;

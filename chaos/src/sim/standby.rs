@@ -25,7 +25,6 @@ use super::run::{Plan, Report};
 use super::site::Site;
 
 /// The kind of failover that a run tests.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Failover {
     /// Planned failovers, back and forth.
@@ -38,7 +37,6 @@ pub enum Failover {
 ///
 /// # Errors
 /// The simulation cannot be set up on the host.
-#[doc(hidden)]
 pub fn run_with_standby(plan: &Plan, failover: Failover) -> anyhow::Result<Report> {
     let _in_place = InPlace::enter();
     let sites = Sites::new(plan)?;

@@ -120,13 +120,11 @@ impl HubRecord {
 
     /// Returns the id and ancestry of the hub. Backups that were taken below level 8, or by a command of an earlier
     /// release, have none.
-    #[doc(hidden)]
     pub fn lineage(&self) -> Option<HubLineage> {
         self.documents.lineage()
     }
 
     /// Makes the hub that is restored from this record expect a backup slot.
-    #[doc(hidden)]
     pub fn expect_slot(&mut self) {
         Arc::make_mut(&mut self.documents).set(&ContinuousBackup);
     }

@@ -50,7 +50,6 @@ impl LaunchOptions {
     }
 
     /// Sets [`NodeSettings::background_yield_latency`].
-    #[doc(hidden)]
     #[must_use]
     pub fn background_yield_latency(mut self, latency: Option<Duration>) -> LaunchOptions {
         self.background_yield_latency = latency;
@@ -58,7 +57,6 @@ impl LaunchOptions {
     }
 
     /// Sets [`NodeSettings::disk_reserve_bytes`].
-    #[doc(hidden)]
     #[must_use]
     pub fn disk_reserve_bytes(mut self, bytes: Option<u64>) -> LaunchOptions {
         self.disk_reserve_bytes = bytes;

@@ -59,13 +59,11 @@ impl PeerCall for DrainCall {
 
 impl Cluster {
     /// Subscribes to whether this node is drained, and must therefore close its listeners for devices.
-    #[doc(hidden)]
     pub fn drained(&self) -> watch::Receiver<bool> {
         self.shared().drains.own.subscribe()
     }
 
     /// Records the state of this node's listeners for devices.
-    #[doc(hidden)]
     pub fn set_listener_state(&self, state: ListenerState) {
         *self.shared().drains.listeners.lock() = state;
     }
@@ -74,7 +72,6 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if the node is unknown or does not respond, or an upgrade is unfinished.
-    #[doc(hidden)]
     pub async fn drain_progress(&self, node: NodeId) -> Result<DrainProgress, HubAdminError> {
         send(self.shared(), node, DrainCall::Query).await
     }
@@ -83,7 +80,6 @@ impl Cluster {
     ///
     /// # Errors
     /// As [`Cluster::drain_progress`]. Also fails if no other node could take its devices or one of its floating IPs.
-    #[doc(hidden)]
     pub async fn set_drained(
         &self,
         node: NodeId,

@@ -50,13 +50,11 @@ const ADVICE: &str = "Choose one cluster, and stop all nodes of the other. Both 
 
 impl Cluster {
     /// Returns a watch that holds the reason while this restored or rescued node does not serve.
-    #[doc(hidden)]
     pub fn withheld(&self) -> watch::Receiver<Option<String>> {
         self.shared().withheld.subscribe()
     }
 
     /// Returns the nodes that answer for another cluster, and not for this one.
-    #[doc(hidden)]
     pub fn foreign_nodes(&self) -> BTreeSet<NodeId> {
         let shared = self.shared();
         let foreign = shared.network.foreign().current().into_keys();

@@ -30,7 +30,6 @@ impl Cluster {
     }
 
     /// Returns whether this node has closed its links because of a hung disk.
-    #[doc(hidden)]
     pub fn has_withdrawn(&self) -> bool {
         self.shared().network.is_suspended()
     }

@@ -6,19 +6,16 @@ use crate::hub::Hub;
 
 impl Hub {
     /// Returns the site's record.
-    #[doc(hidden)]
     pub fn site(&self) -> SiteRecord {
         self.shared().meta_state().site(self.id())
     }
 
     /// Returns the site's role. Cheap enough for every request.
-    #[doc(hidden)]
     pub fn site_role(&self) -> SiteRole {
         self.shared().meta_state().site_role(self.id())
     }
 
     /// Waits until `predicate` holds for the role, and returns it. Cancel-safe. Pends forever if the node stops.
-    #[doc(hidden)]
     pub async fn wait_for_site_role(&self, predicate: impl Fn(SiteRole) -> bool) -> SiteRole {
         let mut meta = self.shared().meta_state.clone();
         loop {

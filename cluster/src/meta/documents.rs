@@ -69,7 +69,6 @@ impl Documents {
     }
 
     /// Removes all documents of one kind.
-    #[doc(hidden)]
     pub fn remove_kind(&mut self, kind: DocumentKind) {
         self.0.retain(|key, _| key.kind != kind);
     }

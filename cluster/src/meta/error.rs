@@ -6,7 +6,6 @@ use super::outcome::MetaRejection;
 
 /// Why a change of an existing hub was refused. [`MetaRejection`] is released and exhaustive, so later causes are
 /// variants of this type.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MetaError {
     #[error(transparent)]

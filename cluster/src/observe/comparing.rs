@@ -89,7 +89,6 @@ impl Hub {
     ///
     /// # Errors
     /// [`ComparisonError`].
-    #[doc(hidden)]
     pub async fn verify_replicas(
         &self,
         partition: PartitionId,

@@ -62,7 +62,6 @@ pub(crate) struct DiskReport {
 
 impl Cluster {
     /// Collects the use of all disks, and their problems.
-    #[doc(hidden)]
     pub async fn survey_disks(&self) -> (StorageStatus, Vec<Problem>) {
         let shared = self.shared();
         let meta = shared.meta_state();

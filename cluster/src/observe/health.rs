@@ -69,7 +69,6 @@ impl Cluster {
 
     /// Returns whether this node has applied every change of the hubs' settings that was made before it started.
     /// False while it is withheld, since clients may know the settings of the other cluster.
-    #[doc(hidden)]
     pub fn has_caught_up(&self) -> bool {
         announced(self.shared()) && !self.shared().is_withheld()
     }

@@ -32,7 +32,6 @@ impl PeerCall for RestartRequest {
     type Response = RestartReport;
 }
 
-#[doc(hidden)]
 impl Cluster {
     /// Sets the function that checks this node's configuration, and returns the certificates that it names. Must be
     /// called at the start, while the files are still those in use.

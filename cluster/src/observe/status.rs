@@ -52,7 +52,6 @@ pub struct ClusterStatus {
 
 impl ClusterStatus {
     /// Appends the text of each finding to the problems or the notes.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_findings(mut self, findings: &[Problem]) -> Self {
         for finding in findings {

@@ -38,7 +38,6 @@ impl Hub {
     }
 
     /// Like [`Hub::survey`], but returns the problems and notes beside the status, each with its kind.
-    #[doc(hidden)]
     pub async fn survey_findings(&self) -> (ClusterStatus, Vec<Problem>) {
         let (status, findings) = match self.status_out_of_service() {
             Some(status) => status,

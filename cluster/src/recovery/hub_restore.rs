@@ -64,7 +64,6 @@ pub struct HubRestore {
 
 impl HubRestore {
     /// Returns the lowest level of a cluster that can take the hub.
-    #[doc(hidden)]
     pub fn required_level(hub: &HubRecord) -> Level {
         hub.documents
             .iter()

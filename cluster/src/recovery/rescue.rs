@@ -138,7 +138,6 @@ impl Rescue {
     }
 
     /// Returns the hubs that have a copy at another site.
-    #[doc(hidden)]
     pub fn hubs_with_other_site(&self) -> impl Iterator<Item = &HubName> {
         let hubs = self.state.units.iter();
         hubs.filter(|(id, _)| self.state.site(**id).peer.is_some())
@@ -174,7 +173,6 @@ impl Rescue {
     }
 
     /// Returns the survivors whose newest log file is missing.
-    #[doc(hidden)]
     pub fn nodes_with_lost_log(&self) -> impl Iterator<Item = NodeId> {
         let damaged = self
             .survivors

@@ -121,7 +121,6 @@ impl PartitionHandle {
     ///
     /// # Errors
     /// [`ProposeError`], which indicates whether the operation may have been written.
-    #[doc(hidden)]
     pub async fn propose_operation(
         &self,
         term: u64,
@@ -135,7 +134,6 @@ impl PartitionHandle {
     ///
     /// # Errors
     /// [`ProposeError::Stopped`] when the replica has stopped.
-    #[doc(hidden)]
     pub async fn submit_operation(
         &self,
         term: u64,
@@ -149,7 +147,6 @@ impl PartitionHandle {
     ///
     /// # Errors
     /// [`ProposeError`], which indicates whether the operations may have been written.
-    #[doc(hidden)]
     pub async fn propose_operations(
         &self,
         term: u64,

@@ -25,7 +25,6 @@ impl Hub {
     ///
     /// # Errors
     /// Fails if the meta group has no leader, or the hub was deleted.
-    #[doc(hidden)]
     pub async fn record_for_standby(&self) -> Result<(u64, HubRecord), SiteError> {
         let meta = self.current_meta().await?;
         let found = meta.standby_revision(self.id()).zip(self.record_in(&meta));
@@ -39,7 +38,6 @@ impl Hub {
     /// # Errors
     /// Fails if the record is invalid or needs a higher level, or the site is not the standby of `epoch`. The error is
     /// transient if the meta group has no leader, or the copy of a newer revision has begun.
-    #[doc(hidden)]
     pub async fn copy_record(
         &self,
         epoch: u64,

@@ -28,7 +28,6 @@ impl Hub {
     ///
     /// # Errors
     /// `held` is malformed, no replica can be read, or the cluster is below level 9.
-    #[doc(hidden)]
     pub async fn missing_events(
         &self,
         id: PartitionId,

@@ -46,7 +46,6 @@ impl Hub {
     ///
     /// # Errors
     /// Fails if a partition has no leader, or the hub was deleted.
-    #[doc(hidden)]
     pub async fn site_modes(&self) -> Result<Vec<SiteMode>, SiteError> {
         let meta = self.shared().meta_state();
         let hub = meta.units.get(&self.id());

@@ -46,7 +46,6 @@ impl Hub {
     ///
     /// # Errors
     /// Fails if a group has no leader, or the hub was deleted.
-    #[doc(hidden)]
     pub async fn record_with_origin(&self) -> Result<HubRecord, SiteError> {
         let site = self.current_site().await?;
         // The modes are read first, so that the record is at least as new as their time.

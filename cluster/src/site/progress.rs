@@ -40,7 +40,6 @@ impl PeerCall for ProgressRequest {
     type Response = Option<ProgressReport>;
 }
 
-#[doc(hidden)]
 impl Hub {
     /// Records that a partition is in `mode` after replaying the primary's whole log, as of a read that `began` then.
     pub fn record_complete_read(&self, partition: PartitionId, began: Instant, mode: &SiteMode) {

@@ -18,7 +18,6 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Hub {
     /// Returns whether the hub should be reported while it has no slot.
-    #[doc(hidden)]
     pub fn expects_slot(&self) -> bool {
         is_expected(&self.shared().meta_state(), self.id())
     }
@@ -37,7 +36,6 @@ impl Hub {
     ///
     /// # Errors
     /// Fails if the hub has a slot, or a group has no leader.
-    #[doc(hidden)]
     pub async fn dismiss_missing_slot(&self) -> Result<(), SlotError> {
         self.require_primary()?;
         let slots = self.slots().await?;

@@ -2,6 +2,8 @@
 //!
 //! This crate is internal to the `roost` binary and has no stable API.
 
+#![doc(hidden)]
+
 mod cli;
 mod dev;
 mod fetch_backup;
@@ -18,7 +20,6 @@ mod transfer;
 
 use std::process::ExitCode;
 
-#[doc(hidden)]
 pub use roost::daemon::memory::{AllocatorTotals, report_jemalloc};
 
 /// Runs the command given on the command line, and prints its error if it fails.

@@ -26,14 +26,11 @@ pub use frames::{Frame, Kind};
 pub(crate) use frames::{FrameReader, FrameWriter};
 pub(crate) use input::read_frames_with_context;
 pub use input::{InputArgs, is_backup, read_frames};
-#[doc(hidden)]
 pub use input::{OpenBackup, first_record};
 pub use output::Output;
 pub use partial::PartialBackup;
-#[doc(hidden)]
 pub use repartition::check_partition_count;
 pub use repartition::repartition;
 pub use restoring::{adjust, expiry_warnings};
-#[doc(hidden)]
 pub use restoring::{check_name_is_no_address, shared_key_warning, unencrypted_key_warning};
 pub use roost_files::Extract;

@@ -4,7 +4,6 @@ pub mod address_daemon;
 pub mod config;
 pub mod instance;
 pub mod log;
-#[doc(hidden)]
 pub mod memory;
 pub mod owner_socket;
 pub mod run;

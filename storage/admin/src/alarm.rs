@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-#[doc(hidden)]
 pub use self::handling::{
     AlarmActionRequest, AlarmActionResult, AlarmCoverage, AlarmMute, AlarmMuteRequest, AlarmNote,
     AlarmReference, RaisedAlarms, SkippedAlarm, UnjudgedDevice, UnjudgedPage,
@@ -39,27 +38,21 @@ pub struct AlarmRuleRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub severity: Option<String>,
     /// With `silentFor`: the field that must not stop. For example `$body.temperature`.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub field: Option<String>,
     /// Gives each value of this expression its own alarm. For example `$body.id` or `mqtt-topic`.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub per: Option<String>,
     /// The sensor's own time, by which `for` is measured. For example `$body.time`.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time_from: Option<String>,
     /// Tests each item that `field()` selects, instead of the last.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub every_item: Option<bool>,
     /// Clears an alarm once no message has met `raiseWhen` for this long.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub clear_after: Option<String>,
     /// Keeps an alarm open for at least this long.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep_for: Option<String>,
 }
@@ -108,31 +101,24 @@ pub struct AlarmRule {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub dry_run: Option<AlarmDryRun>,
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub field: Option<String>,
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub per: Option<String>,
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub time_from: Option<String>,
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub every_item: Option<bool>,
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub clear_after: Option<String>,
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub keep_for: Option<String>,
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub coverage: Option<AlarmCoverage>,
@@ -191,40 +177,32 @@ pub struct Alarm {
     #[schema(nullable = false)]
     pub reason: Option<String>,
     /// The value of the rule's `per`.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub sensor: Option<String>,
     /// The value of the rule's `timeFrom` in the reading that made the condition true.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub sensor_time: Option<String>,
     /// The field that has stopped.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub field: Option<String>,
     /// The policy or user that cleared the alarm.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub cleared_by: Option<String>,
     /// Present while a mute covers an open alarm.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub muted_until: Option<String>,
     /// The time of the message with `latestValues`.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub latest_time: Option<String>,
     /// Like `values`, from the sensor's newest message. Present only on request.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub latest_values: BTreeMap<String, Value>,
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<AlarmNote>,
 }
@@ -238,7 +216,6 @@ pub struct AlarmPage {
     /// Continues the list; `null` at its end.
     pub cursor: Option<String>,
     /// The length of the whole list. Present only in the order of urgency.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub total: Option<u64>,

@@ -31,7 +31,6 @@ pub struct JoinNode {
 }
 
 /// What a node still has to give up before it is idle.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeDrain {

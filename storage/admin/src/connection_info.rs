@@ -28,7 +28,6 @@ pub struct ClientPorts {
     pub amqp: Option<u16>,
     pub https: Option<u16>,
     /// The port that the node advertises to Kafka clients. Absent if the listener is off.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kafka: Option<u16>,
 }

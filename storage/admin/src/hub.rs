@@ -48,7 +48,6 @@ impl HubStatus {
 }
 
 /// A [`HubStatus`] with the role of the responding site.
-#[doc(hidden)]
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HubReport {

@@ -10,6 +10,8 @@
 //! default, and unknown fields of a response are ignored. The fields of requests are optional even where they are
 //! required, so that the server can name the one that is missing.
 
+#![doc(hidden)]
+
 mod address;
 pub mod alarm;
 mod certificate;
@@ -17,13 +19,10 @@ mod cluster;
 mod connection_info;
 mod endpoint_test;
 mod file;
-#[doc(hidden)]
 pub mod fleet;
 mod hub;
 mod hub_move;
-#[doc(hidden)]
 pub mod issuance;
-#[doc(hidden)]
 pub mod kafka;
 mod login;
 pub mod monitor;
@@ -33,14 +32,12 @@ pub mod provisioning;
 mod recovery;
 #[cfg(test)]
 mod released_tests;
-#[doc(hidden)]
 pub mod restart;
 mod routing;
 mod routing_health;
 pub mod slot;
 pub mod standby;
 mod status;
-#[doc(hidden)]
 pub mod storage;
 mod stream;
 pub mod telemetry;
@@ -48,7 +45,6 @@ mod whoami;
 
 pub use address::{AddressMove, AddressStatus};
 pub use certificate::{CertificateAuthority, HubCertificate, NewHubCertificate, RevocationList};
-#[doc(hidden)]
 pub use cluster::NodeDrain;
 pub use cluster::{
     ClusterKey, ClusterLevel, Healing, HealingChange, JoinNode, ReplicaChecksums, Verification,
@@ -66,7 +62,6 @@ pub use routing_health::{
     EndpointDeadLetter, EndpointDeadLetters, EndpointHealth, EndpointPartition, HealthStatus,
     RoutingHealth,
 };
-#[doc(hidden)]
 pub use status::MissingLinks;
 pub use status::{ClusterStatus, NodeStatus, PartitionStatus, TimeSource};
 pub use stream::DeviceStream;

@@ -12,7 +12,6 @@ pub use connection::{
 };
 pub use feed::{Operation, OperationPage, StreamPosition};
 pub use history::{ConnectionCredential, ConnectionRecord, ConnectionSuccessor};
-#[doc(hidden)]
 pub use lag::LagReport;
 pub use lag::{ConsumerGroupLag, ConsumerLag, LagBasis, PartitionLag};
 pub use overview::{

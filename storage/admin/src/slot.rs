@@ -6,12 +6,9 @@ use utoipa::ToSchema;
 
 /// The request header with which a continuous backup asks to be served only by the hub's primary site. Its value is the
 /// epoch in which the site must be the primary, or [`ANY_EPOCH`].
-#[doc(hidden)]
 pub const PRIMARY_EPOCH_HEADER: &str = "roost-primary-epoch";
 /// The header with which a request accepts, and its response confirms, that each chunk of a backup is a zstd frame.
-#[doc(hidden)]
 pub const ZSTD_CHUNKS_HEADER: (&str, &str) = ("roost-chunk-encoding", "zstd");
-#[doc(hidden)]
 pub const ANY_EPOCH: &str = "*";
 
 /// The position of a subscriber in a hub's logs.

@@ -27,7 +27,6 @@ pub enum SiteRole {
 
 impl SiteRole {
     /// Returns the role as it is written in JSON.
-    #[doc(hidden)]
     pub fn name(self) -> &'static str {
         match self {
             Self::Primary => "primary",
@@ -138,7 +137,6 @@ pub struct RegisteredStandby {
 }
 
 /// The primary of a new standby. It is the first line of the body that holds the standby's base.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct PrimarySite {
@@ -173,7 +171,6 @@ pub struct StandbyCopy {
 
 /// A request of a copy that sends the events first. Its body is a [`PrimarySite`] in one line, followed by parts that are
 /// framed like the response of a backup route.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CopyStep {
     /// Gives the hub the role `replacing`. The only part is the hub's record.

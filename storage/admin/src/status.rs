@@ -59,7 +59,6 @@ pub struct ClusterStatus {
 }
 
 /// Fields beside those of [`ClusterStatus`] that explain why nodes are unreachable although they may be running.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MissingLinks {

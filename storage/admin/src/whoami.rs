@@ -34,12 +34,10 @@ pub struct WhoAmI {
     pub expires_at: String,
     /// The hub's identity. `id` survives a rename and a move. `ancestors` lists the ids of the hubs that it was restored
     /// from, newest first. `hasRoot` is false if the oldest of them was restored from an unrecorded hub.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Object>)]
     pub lineage: Option<HubLineage>,
     /// Increases with each failover between the hub's sites.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub site_epoch: Option<u64>,
 }

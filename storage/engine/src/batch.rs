@@ -54,7 +54,6 @@ impl Batch {
     }
 
     /// Writes a row whose value is `head` followed by a long `body`.
-    #[doc(hidden)]
     pub fn put_concatenated(&mut self, table: TableId, key: &[u8], head: &[u8], body: &[u8]) {
         /// Room for a small row after this one, which would otherwise move `body` to a larger buffer.
         const SPARE_BYTES: usize = 256;

@@ -9,6 +9,8 @@
 //!
 //! No crate above this one uses RocksDB directly.
 
+#![doc(hidden)]
+
 mod batch;
 mod error;
 mod failure;
@@ -27,18 +29,14 @@ mod testing;
 pub use batch::Batch;
 pub use error::EngineError;
 pub use failure::Failed;
-#[doc(hidden)]
 pub use files::MissingFile;
-#[doc(hidden)]
 pub use log::{AppendGroup, find_lost_wal};
 pub use log::{Completion, GroupId, GroupLog, LogDrive, LogStore, Step as LogStep};
 pub use metrics::describe;
 pub use options::{LogOptions, StateOptions, max_open_files};
 pub use seeded::SeededBug;
-#[doc(hidden)]
 pub use seeded::SeededSiteBug;
 pub use state::{BulkWriter, Cursor, Row, Scan, StateStore, View};
-#[doc(hidden)]
 pub use state::{DamagedFile, FileRepair};
 pub use sync_times::recent_sync_micros;
 pub use table::{Shard, TableId, TableSpec};

@@ -31,7 +31,6 @@ pub enum SeededBug {
 }
 
 /// A deliberate violation of a guarantee of failovers or copies. It is a separate type because [`SeededBug`] is exhaustive.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SeededSiteBug {
     /// A partition accepts writes after its log is sealed.

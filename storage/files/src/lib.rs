@@ -13,6 +13,8 @@
 //! [`FileStore`] is the entry point, [`Peers`] is its interface to the cluster, and [`Import`] restores a backup into
 //! the folder of a stopped node. `docs/internals/files.md` describes the layout, the protocol and the bounds.
 
+#![doc(hidden)]
+
 mod archive;
 mod block;
 mod chunk;
@@ -50,5 +52,4 @@ pub use peers::{MAX_MESSAGE_BYTES, Peers, Pipe, Replicas};
 pub use read::ByteStream;
 pub use repair::{Ensured, Verified};
 pub use store::FileStore;
-#[doc(hidden)]
 pub use transfer::BlockVersion;

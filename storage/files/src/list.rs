@@ -30,14 +30,11 @@ pub struct BlockSources {
     /// The file's current content.
     pub committed: Option<FileContent>,
     /// Whether `staged` is known to have dropped no record since `committed` was committed.
-    #[doc(hidden)]
     pub is_staged_complete: bool,
     /// The stamp of the hub's last restore or forced failover. A write that was lost then, with its record, may have
     /// replaced any older block.
-    #[doc(hidden)]
     pub restore_stamp: u64,
     /// Whether `committed` is older than that restore.
-    #[doc(hidden)]
     pub is_committed_before_restore: bool,
 }
 

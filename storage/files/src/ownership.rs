@@ -245,7 +245,6 @@ impl HubFolder {
     ///
     /// # Errors
     /// A folder cannot be read or written. Some of the uploads may have moved.
-    #[doc(hidden)]
     pub fn move_uploads_to(&self, target: &HubFolder) -> io::Result<()> {
         let (disk, target) = (self.disk(), target.disk());
         for partition in disk.partitions()? {

@@ -31,7 +31,6 @@ pub trait Peers: Send + Sync + 'static {
     }
 
     /// Returns whether writes may use most of [`Options::min_free_bytes`](crate::Options::min_free_bytes) now.
-    #[doc(hidden)]
     fn may_use_reserve(&self) -> bool {
         false
     }

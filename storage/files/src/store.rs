@@ -316,7 +316,6 @@ impl FileStore {
 }
 
 /// The operations with which a standby site copies uploads. They need level 8.
-#[doc(hidden)]
 impl FileStore {
     /// Like [`FileStore::import`], but reads only the manifest if the replicas already have all of its blocks.
     ///

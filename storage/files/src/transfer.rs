@@ -20,7 +20,6 @@ use crate::shared::Shared;
 use crate::write::{self, Fanout};
 
 /// One version of a block of an upload.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct BlockVersion {
     stamp: u64,

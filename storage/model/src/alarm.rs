@@ -17,29 +17,19 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use serde::Serialize;
 
-#[doc(hidden)]
 pub use self::conditions::{ValueConditions, Verdict};
-#[doc(hidden)]
 pub use self::details::{Acknowledgement, AlarmDetails, AlarmId, AlarmNote, AlarmProgress};
-#[doc(hidden)]
 pub use self::dry_run::{DryRun, DryRunAlarm, DryRunFindings};
-#[doc(hidden)]
 pub use self::fault::{CoverageCounts, Fault, FaultKind, UnjudgedDevice};
-#[doc(hidden)]
 pub use self::handling::{AlarmAction, AlarmFilter, AlarmRefusal};
-#[doc(hidden)]
 pub use self::item::Item;
-#[doc(hidden)]
 pub use self::mutes::{AlarmMute, AlarmMutes};
-#[doc(hidden)]
 pub use self::reading::{MessageReader, Reading};
-#[doc(hidden)]
 pub use self::record::{
     AlarmCause, AlarmRecord, AlarmValues, HistoryPosition, PastAlarm, ValueCause,
 };
 use crate::codec::CodecError;
 use crate::document::AlarmRule;
-#[doc(hidden)]
 pub use crate::document::Severity;
 use crate::id::{DeviceId, Generation};
 use crate::kv::{Entry, Key, Keyspace};
@@ -73,13 +63,10 @@ pub enum ClearReason {
     /// The rule now allows a longer silence, or has another condition.
     RuleChanged,
     /// A message has cleared an alarm on values. Since level 8.
-    #[doc(hidden)]
     ConditionCleared,
     /// A request has cleared the alarm. Since level 9.
-    #[doc(hidden)]
     ClearedManually,
     /// No message has met the condition for the rule's `clearAfter`. Since level 9.
-    #[doc(hidden)]
     Expired,
 }
 
@@ -95,7 +82,6 @@ pub struct AlarmCounts {
 
 impl ClearReason {
     /// Returns the name in events and responses.
-    #[doc(hidden)]
     pub fn name(self) -> &'static str {
         match self {
             Self::MessageReceived => "messageReceived",

@@ -11,7 +11,6 @@ use bincode::de::{Decoder as _, DecoderImpl};
 use bincode::error::DecodeError;
 use thiserror::Error;
 
-#[doc(hidden)]
 pub use extension::Extension;
 pub(crate) use transient::Transient;
 
@@ -47,7 +46,6 @@ pub fn encode<T: bincode::Encode>(version: u8, value: &T) -> Vec<u8> {
 }
 
 /// Like [`encode`], for a long value whose size in bytes is roughly known.
-#[doc(hidden)]
 pub fn encode_with_capacity<T: bincode::Encode>(
     version: u8,
     value: &T,
@@ -86,7 +84,6 @@ pub fn decode_versioned<T: bincode::Decode<Version>>(
 }
 
 /// Decodes the first fields of a value, and returns them with the remaining bytes. Returns `None` where [`decode`] fails.
-#[doc(hidden)]
 pub fn decode_prefix<T: bincode::Decode<()>>(newest: u8, bytes: &[u8]) -> Option<(T, &[u8])> {
     let (found, payload) = bytes.split_first()?;
     if !(1..=newest).contains(found) {

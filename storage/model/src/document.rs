@@ -38,36 +38,29 @@ use thiserror::Error;
 
 pub use self::access::{AccessSettings, NetworkList, PolicyList};
 pub use self::alarms::{AlarmRule, AlarmRules, AlarmSettings};
-#[doc(hidden)]
 pub use self::alarms::{
     AlarmRuleSpec, AlarmTrigger, RuleOptions, Severity, ValueRule, ValueTrigger,
 };
 pub use self::backup::BackupSettings;
 pub use self::ceilings::Ceilings;
-#[doc(hidden)]
 pub use self::continuous_backup::ContinuousBackup;
-#[doc(hidden)]
 pub use self::deleted_hubs::DeletedHubs;
 pub use self::device_configuration::{
     AppliedConfiguration, ConfigurationCounts, ConfigurationRemovals, ConfigurationStatus,
     ContentKind, Deployment, DeviceConfiguration, Layer, Layering, ModulesContent, PathOwner,
 };
-#[doc(hidden)]
 pub use self::disks::{DiskSettings, WhenFull};
 pub use self::files::FileStoreSettings;
 pub use self::former_partitions::FormerPartitions;
 pub use self::history::HistorySettings;
-#[doc(hidden)]
 pub use self::issuance::Issuance;
 pub use self::jobs::JobSettings;
-#[doc(hidden)]
 pub use self::kafka::KafkaSettings;
 pub use self::mqtt::MqttSettings;
 pub use self::mqtt_limits::MqttLimits;
 pub use self::original_name::OriginalName;
 pub use self::restore_grace::RestoreGrace;
 pub use self::section::SettingsSection;
-#[doc(hidden)]
 pub use self::site::{PeerSite, SiteRecord, SiteRole};
 pub use self::throttle::{ThrottleMode, ThrottleSettings};
 pub use self::tunnels::TunnelSettings;
@@ -89,13 +82,11 @@ pub trait Document: Encode + Decode<Version> {
     }
 
     /// Encodes the document for a cluster of this level. A type whose layouts have different fields overrides it.
-    #[doc(hidden)]
     fn encode_at(&self, level: Level) -> Vec<u8> {
         codec::encode(Self::version_at(level), self)
     }
 
     /// Decodes the result of [`Document::encode_at`].
-    #[doc(hidden)]
     fn decode_stored(bytes: &[u8]) -> Result<Self, CodecError> {
         codec::decode_versioned(Self::VERSION, bytes)
     }
@@ -145,7 +136,6 @@ impl DocumentKey {
 
 impl DocumentKind {
     /// Returns the lowest level of a cluster whose nodes can all read this document, given its layout.
-    #[doc(hidden)]
     pub fn level_of(self, stored: &StoredDocument) -> Level {
         match (self, codec::version(&stored.bytes)) {
             (Self::AlarmRules, Some(3..)) => Level::V0_6,

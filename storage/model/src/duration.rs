@@ -70,7 +70,6 @@ pub fn to_text(duration: Duration) -> String {
 }
 
 /// Formats an estimate in one unit, such as `16 hours`.
-#[doc(hidden)]
 pub fn to_rough_text(duration: Duration) -> String {
     match duration.as_secs() {
         1 => "1 second".to_owned(),

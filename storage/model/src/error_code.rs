@@ -5,7 +5,6 @@ use bincode::enc::Encoder;
 use bincode::error::{DecodeError, EncodeError};
 
 /// Distinguishes refusals that have the same [`ErrorCode`]. HTTPS sends it in a header.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReasonCode {
     /// A list in the hub's `access` settings excludes the address or the policy.

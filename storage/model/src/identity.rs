@@ -17,14 +17,11 @@ use crate::time::Timestamp;
 use crate::x509::{CertificateError, CertificateFacts, thumbprints};
 
 /// The status reason of an identity that provisioning has disabled while it moves to another hub.
-#[doc(hidden)]
 pub const MOVING_REASON: &str = "provisioning: moving to another hub";
 /// The start of the status reason of an identity that provisioning has created and not yet enabled.
-#[doc(hidden)]
 pub const PENDING_REASON_PREFIX: &str = "provisioning: not yet assigned by operation ";
 
 /// Returns whether a status reason indicates that provisioning has disabled the identity, and will enable it.
-#[doc(hidden)]
 pub fn is_reserved_status_reason(reason: &str) -> bool {
     reason == MOVING_REASON || reason.starts_with(PENDING_REASON_PREFIX)
 }

@@ -32,7 +32,6 @@ pub use overlap::TwinWrites;
 pub use record::{MethodResponse, TargetError, TargetFault, TargetRecord, TargetState};
 pub use rollout::{Abort, AbortAction, Rollout, Wave};
 pub use share::{Directive, JobCounts, JobShare, ShareMode, ShareReport};
-#[doc(hidden)]
 pub use soak::{FieldKind, SoakEndCheck};
 pub use spec::{JobAction, JobId, JobKind, JobSpec, JobTargets};
 pub use transfer::{Container, TransferJob, TransferKind, TransferSpec, TransferStatus};

@@ -12,7 +12,6 @@ use crate::{ConnectionEpoch, IdentityRecord, Level};
 pub const SHARED_GROUP_TAG: u8 = b'g';
 
 /// A partition's counters at the end of its latest forced failover. Stored from level 9.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct ForkPoint {
     /// Only sessions that began after the failover have a higher epoch.
@@ -83,25 +82,18 @@ pub enum Keyspace {
     Alarm,
     /// The IoT Edge devices that an import has restored, and those of their modules that may still take an imported
     /// generation. Deleted with the identity. Written only from level 8.
-    #[doc(hidden)]
     PendingModule,
     /// The alarms on values whose condition has not held long enough, by device and rule. Written only from level 8.
-    #[doc(hidden)]
     PendingAlarm,
     /// Cleared alarms, by the time of clearing. Written only from level 8.
-    #[doc(hidden)]
     PastAlarm,
     /// The cleared alarms of each device and rule. Written only from level 8.
-    #[doc(hidden)]
     PastAlarmIndex,
     /// The certificates that the hub has issued to each device. They outlive their device. Written only from level 9.
-    #[doc(hidden)]
     Certificate,
     /// The members of each Kafka consumer group, by group id. Written only from level 9.
-    #[doc(hidden)]
     KafkaMembers,
     /// The committed offsets of each Kafka consumer group, by group id. Written only from level 9.
-    #[doc(hidden)]
     KafkaCommits,
 }
 
@@ -262,7 +254,6 @@ impl Transaction {
 
     /// Returns the lowest cluster level at which the transaction may be sent or proposed. For keyspaces other than
     /// Kafka's, the writer checks the level.
-    #[doc(hidden)]
     pub fn level(&self) -> Level {
         let conditions = self.conditions.iter().map(|(key, _)| key);
         let mut keys = conditions.chain(self.writes.iter().map(|(key, _)| key));

@@ -44,13 +44,10 @@ impl Level {
     /// The level of release 0.4: store health, superseded jobs, resumable uploads and MQTT QoS 2.
     pub const V0_4: Self = Self(7);
     /// The level of release 0.5.
-    #[doc(hidden)]
     pub const V0_5: Self = Self(8);
     /// The level of release 0.6.
-    #[doc(hidden)]
     pub const V0_6: Self = Self(9);
     /// The level of release 0.7.
-    #[doc(hidden)]
     pub const V0_7: Self = Self(10);
     /// The highest level that this release supports.
     pub const NEWEST: Self = Self::V0_7;

@@ -41,6 +41,8 @@
 //! | [`nearest`] | suggestions for mistyped names |
 //! | [`codec`], [`level`] | versioned bincode encoding and cluster feature levels |
 
+#![doc(hidden)]
+
 mod action;
 pub mod alarm;
 mod backoff;
@@ -62,28 +64,22 @@ pub mod exact;
 pub mod feed;
 pub mod file;
 pub mod grant;
-#[doc(hidden)]
 pub mod headers;
 pub mod history;
 pub mod id;
 pub mod identity;
-#[doc(hidden)]
 pub mod issued;
 pub mod job;
-#[doc(hidden)]
 pub mod kafka;
 pub mod key;
 pub mod kv;
 pub mod level;
 pub mod limits;
-#[doc(hidden)]
 pub mod lineage;
-#[doc(hidden)]
 pub mod memory;
 pub mod nearest;
 pub mod network;
 pub mod oidc;
-#[doc(hidden)]
 pub mod page;
 pub mod partition_hash;
 pub mod permission;

@@ -62,7 +62,6 @@ pub const MAX_PROVIDER_RESPONSE_BYTES: usize = 256 * 1024;
 /// Maximum size of a JWT.
 pub const MAX_JWT_BYTES: usize = 32 * 1024;
 /// Maximum stored size of the list of users who have signed in to a hub.
-#[doc(hidden)]
 pub const MAX_KNOWN_USERS_BYTES: usize = 512 * 1024;
 /// How long before `nbf` and after `exp` a JWT is accepted.
 pub const JWT_LEEWAY_SECONDS: u64 = 60;

@@ -14,13 +14,11 @@ use thiserror::Error;
 
 pub use self::directory::{UserDirectory, UserRefused};
 pub use self::issuer::{Grantee, Issuer, IssuerSettings};
-#[doc(hidden)]
 pub use self::known_users::{KnownUser, KnownUsers};
 pub use self::provider::{Provider, PublicKey, SigningKey};
 pub use crate::user::User;
 
 /// The request header in which `roost login` sends the ID token of its sign-in, beside the access token.
-#[doc(hidden)]
 pub const ID_TOKEN_HEADER: &str = "roost-id-token";
 
 /// The error returned for an invalid issuer, grant or block.
@@ -42,7 +40,6 @@ pub fn bearer_token(authorization: &str) -> Option<&str> {
 }
 
 /// Returns the `S256` challenge for a PKCE verifier (RFC 7636, §4.2).
-#[doc(hidden)]
 pub fn code_challenge(verifier: &str) -> String {
     URL_SAFE_NO_PAD.encode(digest(&SHA256, verifier.as_bytes()))
 }

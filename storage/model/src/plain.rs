@@ -13,7 +13,6 @@ mod will;
 
 use bincode::{Decode, Encode};
 
-#[doc(hidden)]
 pub use self::digest::PublishDigest;
 pub use self::password::{InvalidPasswordHash, PasswordHash};
 pub(crate) use self::publish::is_notice_delivery;
@@ -21,11 +20,8 @@ pub use self::publish::{Publish, TOPIC_PROPERTY};
 pub use self::receipt::ReceiptRequest;
 pub use self::released::{request_receipt, split_receipt};
 pub use self::rules::{PublishRules, TopicNames, is_reserved_level, topic_matches};
-#[doc(hidden)]
 pub use self::selection::{EventSelection, visit_index_keys};
-#[doc(hidden)]
 pub use self::topic_range::{RetainedCursor, RetainedPage, TopicRange};
-#[doc(hidden)]
 pub use self::user_part::UserPart;
 pub use self::will::{will_delay, will_is_delayed, will_to_publish, will_to_publish_at};
 use crate::event::Record;

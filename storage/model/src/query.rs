@@ -38,7 +38,6 @@ pub use error::QueryError;
 pub use like::LikePattern;
 pub use number::Number;
 pub use order::SortValue;
-#[doc(hidden)]
 pub use parser::QueryText;
 pub use program::{
     Column, Equality, GroupTerm, Lookup, Output, Program, RootField, Slot, SortKey, SortTerm,

@@ -27,11 +27,9 @@ pub use body::{UnreadableBody, escaped_units, replace_lone_surrogates};
 pub(crate) use condition::{AlarmCondition, AlarmOperand, Input};
 pub use condition::{Condition, InvalidCondition, Place, Subject, Truth};
 pub use document::{InvalidRouting, Routing};
-#[doc(hidden)]
 pub use endpoint::EndpointType;
 pub use endpoint::{ConnectionParts, Encoding, Endpoint, FileSettings};
 pub use endpoint_lists::Endpoints;
-#[doc(hidden)]
 pub use intent::SYSTEM_NAMES;
 pub(crate) use intent::describe_mistake;
 pub use message::{Message, RoutedMessage, twin_for_conditions};

@@ -160,7 +160,6 @@ impl SasToken {
     /// IoT Edge signs its HTTPS requests in this way. No other token is decoded a third time, because the result could
     /// be another identity than the one that its signer named. Source: `Azure/iotedge`, `CommonModule.cs`
     /// (`EdgeHubServiceAuthTokenProvider`) and `SasTokenHelper.cs` (`BuildAudience`).
-    #[doc(hidden)]
     pub fn is_triple_encoded_for(&self, resource: &[&str]) -> bool {
         let ["devices", gateway, "modules", EDGE_HUB, ..] = resource else {
             return false;

@@ -10,18 +10,13 @@ mod query;
 mod series;
 
 pub use csv::csv_cell;
-#[doc(hidden)]
 pub use csv::spreadsheet_cell;
-#[doc(hidden)]
 pub use fields::{DEVICE_PLACEHOLDER, Fields};
-#[doc(hidden)]
 pub use fleet::{FleetField, FleetOrder, FleetPage, FleetQuery, FleetRow, FleetValue, OpenAlarms};
 pub use latest::LatestValues;
-#[doc(hidden)]
 pub use number::number_in;
 pub use query::{EventQuery, ScanSummary};
 pub use series::{Aggregates, Series};
-#[doc(hidden)]
 pub use series::{ExactIntegers, ExactSeries};
 
 #[cfg(test)]

@@ -15,7 +15,6 @@ mod paste;
 
 pub use decode::{Decoder, InvalidText, decode};
 pub use documents::{Document, Documents, Found, Unreadable};
-#[doc(hidden)]
 pub use id_warnings::IdWarnings;
 pub use json::{InvalidDocument, NotJson, document};
 pub(crate) use numeric::{is_changed_by_spreadsheet, is_digits};

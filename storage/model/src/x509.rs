@@ -19,14 +19,12 @@ mod pem;
 mod subject_key;
 mod trust;
 
-#[doc(hidden)]
 pub use authority::check_authority_name;
 pub use authority::revocation::{InvalidRevocationList, RevocationList};
 pub use authority::{CertificateAuthority, InvalidAuthority, is_within_authority};
 pub use chain::{CertificateChain, InvalidChain};
 pub use error::CertificateError;
 pub use facts::{CertificateFacts, certificate_version, thumbprints};
-#[doc(hidden)]
 pub use pem::certificate_to_pem;
 pub use pem::{InvalidPem, certificate_from, certificates_from, crl_from};
 pub use subject_key::SubjectKey;

@@ -90,7 +90,6 @@ impl AlarmMonitor {
     }
 
     /// Sets the cluster's level and the hub's mutes for the following steps.
-    #[doc(hidden)]
     pub fn configure(&mut self, level: Level, mutes: AlarmMutes, now: Timestamp) {
         self.rules.level = level;
         if self.rules.mutes == mutes {
@@ -110,7 +109,6 @@ impl AlarmMonitor {
     }
 
     /// Returns the number of each rule's open alarms that a mute withholds, in the order of [`AlarmMonitor::counts`].
-    #[doc(hidden)]
     pub fn withheld(&self) -> &[u64] {
         &self.withheld
     }

@@ -356,13 +356,11 @@ impl BackupRow {
     ///
     /// # Errors
     /// Fails if the row is corrupt.
-    #[doc(hidden)]
     pub fn needs_level_8(&self) -> Result<bool, PartitionError> {
         Ok(self.table == PARTITION && entry::needs_level_8(&self.suffix, &self.value)?)
     }
 
     /// Like [`Self::needs_level_8`], for level 9.
-    #[doc(hidden)]
     pub fn needs_level_9(&self) -> Result<bool, PartitionError> {
         Ok(self.table == PARTITION && entry::needs_level_9(&self.suffix, &self.value)?)
     }

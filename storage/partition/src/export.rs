@@ -47,7 +47,6 @@ enum Cursor {
     Exhausted,
 }
 
-#[doc(hidden)]
 impl Export {
     /// Sends the events that the receiver lacks before the other rows, and compresses all chunks. Must precede the first
     /// chunk. The receiver needs level 9.

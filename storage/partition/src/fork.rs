@@ -151,7 +151,6 @@ pub fn fork_at_level(
 ///
 /// # Errors
 /// Fails on a database error or corrupt rows.
-#[doc(hidden)]
 pub fn begin_following(
     store: &StateStore,
     group: GroupId,

@@ -201,7 +201,6 @@ impl Import {
     }
 }
 
-#[doc(hidden)]
 impl Import {
     /// Returns how much of the snapshot has arrived.
     pub fn progress(&self) -> ImportProgress {

@@ -27,12 +27,13 @@
 //! Writes are not synced: the log is. [`Flusher::flush`] returns the watermark up to which the log may be
 //! purged.
 
+#![doc(hidden)]
+
 mod alarm_monitor;
 mod announcement;
 mod backup;
 mod change_feed;
 mod chunk;
-#[doc(hidden)]
 pub mod compression;
 mod context;
 mod desired_change;
@@ -56,7 +57,6 @@ mod log_entry;
 mod log_page;
 pub mod metrics;
 mod op;
-#[doc(hidden)]
 pub mod operation;
 mod partition;
 mod position;
@@ -91,13 +91,10 @@ pub use backup::{BackupCounts, BackupFiles, BackupRow, PartitionBackup, suspend_
 pub use change_feed::ChangeFeed;
 pub use desired_change::DesiredChange;
 pub use error::{PartitionError, SnapshotError};
-#[doc(hidden)]
 pub use event_copy::{CopySize, HeldEvents};
 pub use export::Export;
-#[doc(hidden)]
 pub use fleet::FleetTable;
 pub use flusher::Flusher;
-#[doc(hidden)]
 pub use fork::{begin_following, fork_at_level, raise as raise_counter};
 pub use fork::{
     begin_stream_at, first_event_at, fork, fork_in_term, fork_twin, save_last_messages,
@@ -106,12 +103,10 @@ pub use fork::{
 pub use hub::{destroy_unit, stored_units};
 pub use hub_events::HubEvents;
 pub use import::Import;
-#[doc(hidden)]
 pub use import::ImportProgress;
 pub use index::IndexPath;
 pub use log_entry::LogEntry;
 pub use log_page::LogPage;
-#[doc(hidden)]
 pub use op::{AcknowledgeAlarm, AlarmEvaluation, SiteCommand};
 pub use op::{
     AddTargets, AlarmChange, AnnounceStream, AppendEvents, Appended, Attach, Attached, BuildIndex,
@@ -134,20 +129,17 @@ pub use query::{
     TwinRow,
 };
 pub use queue_limits::QueueLimits;
-#[doc(hidden)]
 pub use reader::usage::EventUsage;
 pub use reader::{
     DeadLetterView, EventBounds, FileMarks, QueueStatistics, Reader, RegistryRow, RegistryView,
     Statistics, TargetPage, WaitingMessage,
 };
-#[doc(hidden)]
 pub use reclaim::TrimmedRange;
 pub use rejection::{AppendRejection, Rejection};
 #[expect(deprecated, reason = "released names stay available")]
 pub use released::KeptLetter;
 pub use released::command::{Command, EntryCommand, Envelope, QueueCommand};
 pub use released::outcome::{Answer, Outcome, QueueOutcome};
-#[doc(hidden)]
 pub use repair::EventRepair;
 pub use repartition::Repartition;
 pub use roost_model::DetachReason;
@@ -155,18 +147,13 @@ pub use scrub::{PendingView, RowCursor, SliceChecksum};
 pub use session::{EndedSession, SessionState};
 pub use session_summary::{BucketDigests, EpochBlock, EpochSet, SessionBucket, SessionSummary};
 pub use settings::{AppendHook, Cadence, HubLabel, PartitionSettings};
-#[doc(hidden)]
 pub use site::FileWrite;
 pub use table::checkpoint::Checkpoint;
-#[doc(hidden)]
 pub use table::enable_zstd;
-#[doc(hidden)]
 pub use table::gaps::Gaps;
 pub use table::route_worker::StoredLane;
-#[doc(hidden)]
 pub use table::site::{ForkProgress, SiteMode};
 pub use table::slot::{Slot, Slots};
 pub use table::{META_TABLE, tables};
-#[doc(hidden)]
 pub use value_monitor::{AlarmDryRun, RuleSurvey, ValueMonitor, ValueStep};
 pub use will::Will;

@@ -96,7 +96,6 @@ impl Partition {
     /// refuse all further records as out of order. Must not be called on a replica, which would diverge.
     ///
     /// Returns whether there are sessions. If so, the replay may number events differently than the source did.
-    #[doc(hidden)]
     pub fn allow_session_gaps(&mut self) -> bool {
         self.shared.sessions.write().allow_gaps()
     }
@@ -146,7 +145,6 @@ impl Partition {
     ///
     /// # Errors
     /// Fails on a database error or corrupt rows.
-    #[doc(hidden)]
     pub fn destroy_except_events(
         store: &StateStore,
         group: GroupId,

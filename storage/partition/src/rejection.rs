@@ -4,7 +4,6 @@ use roost_model::{ErrorCode, TwinSection};
 
 /// Why an operation has changed nothing. [`Rejection`] is released and exhaustive, so later causes are variants of this
 /// type. It is not encoded.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum OperationError {
     #[error(transparent)]

@@ -33,7 +33,6 @@ pub struct PendingView {
     pub(crate) _guard: ExportGuard,
 }
 
-#[doc(hidden)]
 impl RowCursor {
     pub fn is_in_events(&self) -> bool {
         PARTITION_TABLES.get(usize::from(self.table)) == Some(&EVENT)

@@ -3,6 +3,8 @@
 //! This crate depends on no other crate of Roost, so the house rules run before the hub is compiled. It is internal to
 //! the tests and has no stable API.
 
+#![doc(hidden)]
+
 pub mod function;
 pub mod lexer;
 pub mod source;

@@ -5,9 +5,6 @@
 #![recursion_limit = "256"]
 
 mod helpers;
-mod hidden;
-mod new_types;
-mod recorder;
 
 mod release_36eda4f {
     #![allow(warnings, clippy::all, reason = "generated code")]

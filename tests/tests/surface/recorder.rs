@@ -12,24 +12,19 @@ const SAMPLE: &str = "
 pub struct Offered { pub offered_field: u8, #[doc(hidden)] pub hidden_field: u8 }
 impl Offered {
     pub fn offered_method() {}
-    #[doc(hidden)]
     pub fn hidden_method() {}
 }
 impl From<HiddenType> for Offered { fn from(_: HiddenType) -> Self { loop {} } }
 #[non_exhaustive]
 pub enum Open { OfferedVariant, #[doc(hidden)] HiddenVariant(HiddenType) }
-#[doc(hidden)]
 pub struct HiddenType;
-#[doc(hidden)]
 pub fn hidden_function() {}
-#[doc(hidden)]
 pub mod hidden_module {
     pub enum InHiddenModule { Variant }
     pub enum ReexportedFromHidden { Variant }
 }
 pub use hidden_module::ReexportedFromHidden;
 mod private {
-    #[doc(hidden)]
     pub enum HiddenDefinition { Variant }
     pub fn offered_function() {}
 }

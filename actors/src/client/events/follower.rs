@@ -50,7 +50,6 @@ impl HubClient {
 impl EventFollower {
     /// Lets the follower skip the events before `end` that are not in `selection`. A page of that part of the stream can
     /// be empty, and still advance. Below level 8 nothing is skipped.
-    #[doc(hidden)]
     pub fn select(&mut self, selection: Arc<EventSelection>, end: SequenceNumber) {
         self.selected = Some(Selected { selection, end });
     }

@@ -34,7 +34,6 @@ impl HubClient {
     ///
     /// # Errors
     /// 400028 for an invalid scope.
-    #[doc(hidden)]
     pub fn preview_identity(
         &self,
         mut draft: IdentityDraft,

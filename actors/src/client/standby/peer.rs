@@ -31,7 +31,6 @@ impl HubClient {
     ///
     /// # Errors
     /// 400004 for an unreadable request, 503001 if another node may succeed. A refusal is a response.
-    #[doc(hidden)]
     pub async fn serve_site(
         &self,
         request: Bytes,

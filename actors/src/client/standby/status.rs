@@ -38,7 +38,6 @@ impl HubClient {
     ///
     /// # Errors
     /// 503001 if a group of this cluster has no leader.
-    #[doc(hidden)]
     pub async fn standby_status(&self, checks_endpoints: bool) -> Result<StandbyStatus, HubError> {
         let site = self.context.hub.current_site().await.map_err(site_error)?;
         let survey = Box::pin(self.survey_sites(&site, CATCH_UP_WAIT)).await?;
@@ -57,7 +56,6 @@ impl HubClient {
 
     /// Returns the part of the status that needs no call to the other site. Omits what depends on the partitions if one
     /// has no leader.
-    #[doc(hidden)]
     pub async fn own_site_status(&self) -> StandbyStatus {
         let site = self.context.hub.site();
         let mut status = self.local_status(&site);

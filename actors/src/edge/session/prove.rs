@@ -33,7 +33,6 @@ impl DeviceClient {
     ///
     /// # Errors
     /// 429001 if the hub's limits have no room for it beside the other announced devices.
-    #[doc(hidden)]
     pub fn expect_connect(&self, identity: &Identity) -> Result<(), HubError> {
         Ok(self.context.expect_connect(identity)?)
     }

@@ -14,7 +14,6 @@ impl Connection {
     }
 
     /// Applies the profile's `maxQos2InFlight`, for an MQTT 3.1.1 client, which cannot state a limit of its own.
-    #[doc(hidden)]
     pub fn limit_qos_2_in_flight(&mut self) {
         self.window.qos_2_limit = NonZeroU16::new(self.profile.max_qos_2_in_flight());
     }
@@ -43,7 +42,6 @@ impl Connection {
     ///
     /// # Errors
     /// The delivery awaits another kind of packet. That is a protocol violation, and the delivery stays as it was.
-    #[doc(hidden)]
     pub fn handle_ack(&mut self, kind: AckKind, id: NonZeroU16) -> Result<(), UnexpectedAck> {
         let target = self.window.handle_ack(kind, id, self.next_save())?;
         self.settle(target, Settlement::Complete);

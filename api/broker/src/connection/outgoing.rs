@@ -41,7 +41,6 @@ pub enum Handshake {
 }
 
 /// A packet with which a client answers a PUBLISH or PUBREL.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AckKind {
     /// PUBACK.
@@ -55,7 +54,6 @@ pub enum AckKind {
 }
 
 /// An acknowledgement that does not fit the state of its delivery.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("unexpected {found} for packet identifier {id}: expected {expected}")]
 pub struct UnexpectedAck {

@@ -63,7 +63,6 @@ impl Connection {
     ///
     /// # Errors
     /// As [`Self::publish`].
-    #[doc(hidden)]
     pub async fn handle_publish(
         &mut self,
         mut publish: Publish,
@@ -241,7 +240,6 @@ fn with_topic(topic: &str, refusal: &Refusal) -> Refusal {
 
 impl Receipt {
     /// Returns whether the publish repeats one that is already stored.
-    #[doc(hidden)]
     pub fn is_duplicate(&self) -> bool {
         self.stored.is_none()
     }

@@ -61,7 +61,6 @@ impl AmqpClient {
 }
 
 /// The status of a `put-token` after which the device SDK for C# tries again.
-#[doc(hidden)]
 pub const RETRY_TOKEN_STATUS: i32 = 403;
 
 /// Returns whether a device that puts tokens of this `type` must meet a transient state at its token, not at its attach.
@@ -71,7 +70,6 @@ pub const RETRY_TOKEN_STATUS: i32 = 403;
 ///
 /// Source: azure-iot-sdk-csharp, `AmqpIotCbsTokenProvider.cs` (`Dispose`); azure-amqp, `AmqpCbsLink.cs`
 /// (`ConvertToException`).
-#[doc(hidden)]
 pub fn retries_only_tokens(token_type: &str) -> bool {
     token_type == "azure-devices.net:sastoken"
 }

@@ -8,7 +8,6 @@ pub const JAVA_REJECT_PARAMETER: &str = "?reject";
 /// The headers in which a back end names itself. The service SDK for C# writes the second.
 ///
 /// Evidence: `Azure/azure-iot-sdk-csharp`, `HttpClientHelper.cs`, `ExecuteAsync`.
-#[doc(hidden)]
 pub const USER_AGENT_HEADERS: [&str; 2] = ["user-agent", "useragent"];
 
 /// A client of the HTTPS API that some exception applies to.

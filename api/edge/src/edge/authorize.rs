@@ -24,19 +24,16 @@ impl Edge {
 
     /// Returns the longest time for which this node was paused or overloaded in the last second or two. A token that it
     /// reads now may have arrived that much earlier.
-    #[doc(hidden)]
     pub fn recent_pause(&self) -> Duration {
         self.scope.devices.recent_pause()
     }
 
     /// Returns whether the device's leader is admitting devices, however slowly.
-    #[doc(hidden)]
     pub fn is_admitting(&self, identity: &Identity) -> bool {
         self.scope.devices.is_admitting(identity)
     }
 
     /// Returns whether `token` was still accepted at `time`, and has expired since.
-    #[doc(hidden)]
     pub fn has_expired_since(&self, token: &str, time: Timestamp) -> bool {
         let skew = self.token_clock_skew();
         SasToken::parse(token).is_ok_and(|token| {
@@ -47,7 +44,6 @@ impl Edge {
 
     /// Returns a transient refusal in place of a missing hub, key or consumer group while this node may not know of it
     /// yet. A node that has restarted lacks the last changes until it hears from a leader.
-    #[doc(hidden)]
     pub fn unless_outdated(&self, refusal: Refusal) -> Refusal {
         let depends_on_settings = matches!(
             refusal.cause(),

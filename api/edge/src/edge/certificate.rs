@@ -21,7 +21,6 @@ impl Edge {
     }
 
     /// Returns the TLS state that was given to [`Edge::presenting`].
-    #[doc(hidden)]
     pub fn server_tls(&self) -> Option<&ServerTls> {
         self.node.tls.as_ref()
     }
@@ -40,7 +39,6 @@ impl Edge {
     }
 
     /// Returns why a client that dials the hub's name would refuse the certificate that this node presents.
-    #[doc(hidden)]
     pub fn certificate_problem(&self) -> Option<String> {
         let tls = self.node.tls.as_ref()?;
         tls.problem_for(self.hub().as_str(), self.now())

@@ -96,7 +96,6 @@ impl Edge {
     ///
     /// # Errors
     /// 429001 at a limit on connections, 503001 if the leader is missing or busy.
-    #[doc(hidden)]
     pub async fn check_connectable(&self, identity: Identity) -> Result<(), Refusal> {
         let scope = Arc::clone(&self.scope);
         let checking = self.run_cancellable(async move {

@@ -28,7 +28,6 @@ impl Edge {
     ///
     /// # Errors
     /// [`HandshakeError`]
-    #[doc(hidden)]
     pub async fn accept_tls<S, F: Future<Output = io::Result<S>>>(
         &self,
         mut socket: TcpStream,

@@ -19,10 +19,8 @@ pub struct TokenReport {
     /// The token's user, who may be blocked or have no role.
     pub user: Result<User, Refusal>,
     /// Describes the token's groups and the grants that nearly match, if its user has no role.
-    #[doc(hidden)]
     pub explanation: Option<String>,
     /// Probable mistakes that neither the refusal nor the explanation names.
-    #[doc(hidden)]
     pub warnings: Vec<String>,
 }
 

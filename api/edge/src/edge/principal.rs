@@ -65,7 +65,6 @@ impl Principal {
     }
 
     /// Makes revalidation also check a right that admitted the caller in place of the request's actions.
-    #[doc(hidden)]
     pub fn relying_on_right(mut self, right: Permissions) -> Self {
         self.needed_rights = self.needed_rights.union(right);
         self

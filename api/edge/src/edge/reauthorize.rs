@@ -12,7 +12,6 @@ impl Edge {
     ///
     /// # Errors
     /// 401003 when the credential is no longer valid or lacks a needed action, 401001 when the hub was deleted.
-    #[doc(hidden)]
     pub fn reauthorize(&self, principal: &mut Principal) -> Result<(), Refusal> {
         let is_signer = |policy: &SharedAccessPolicy| {
             let mut keys = policy.keys().into_iter();

@@ -60,7 +60,6 @@ impl Edge {
     }
 
     /// Returns a handle pinned to a session's hub.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_session(&self, session: &Session) -> Edge {
         self.with_scope(Arc::clone(&session.scope))

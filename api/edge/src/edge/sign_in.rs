@@ -43,7 +43,6 @@ impl Edge {
     }
 
     /// Like [`Edge::redeem_code`], with an explanation of the user's groups.
-    #[doc(hidden)]
     pub async fn finish_sign_in(
         &self,
         issuer: &str,
@@ -69,7 +68,6 @@ impl Edge {
     ///
     /// # Errors
     /// 401003 if the ID token's subject is blocked.
-    #[doc(hidden)]
     pub async fn add_id_token(
         &self,
         principal: Principal,

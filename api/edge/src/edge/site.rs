@@ -5,7 +5,6 @@ use crate::refusal::Refusal;
 
 impl Edge {
     /// Returns whether this site serves the hub's clients.
-    #[doc(hidden)]
     pub fn is_primary(&self) -> bool {
         self.unit().site_role().is_primary()
     }
@@ -15,7 +14,6 @@ impl Edge {
     ///
     /// # Errors
     /// 503001.
-    #[doc(hidden)]
     pub fn check_primary(&self) -> Result<(), Refusal> {
         match self.unit().site_role().refusal() {
             Some(reason) => Err(Refusal::not_primary(reason)),
@@ -24,7 +22,6 @@ impl Edge {
     }
 
     /// Resolves once this site is not the hub's primary, with the refusal for its clients. Cancel-safe.
-    #[doc(hidden)]
     pub async fn left_primary(&self) -> Refusal {
         let role = self
             .unit()

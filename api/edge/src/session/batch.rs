@@ -32,7 +32,6 @@ pub enum Pushed {
 
 impl Session {
     /// Returns whether events have to wait for disk space.
-    #[doc(hidden)]
     pub fn is_out_of_space(&self) -> bool {
         self.scope.client.is_out_of_space()
     }

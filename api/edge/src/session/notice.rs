@@ -11,7 +11,6 @@ impl Session {
     ///
     /// # Errors
     /// As [`Session::send`].
-    #[doc(hidden)]
     pub async fn send_notice(&self, event: Event, is_admitted: bool) -> Result<Receipt, Refusal> {
         let size = if is_admitted {
             event.size()

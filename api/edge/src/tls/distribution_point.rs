@@ -32,7 +32,6 @@ impl ServerTls {
     ///
     /// # Errors
     /// Any I/O error of the socket.
-    #[doc(hidden)]
     pub async fn serve_revocation_list(
         &self,
         arrival: &Arrival,

@@ -49,7 +49,6 @@ impl TlsSettings {
     ///
     /// # Errors
     /// [`TlsError`] naming the file.
-    #[doc(hidden)]
     pub fn check(&self) -> Result<(), TlsError> {
         NodeCertificates::read(self).map(drop)
     }
@@ -88,7 +87,6 @@ impl ServerTls {
     }
 
     /// Like [`ServerTls::config`], without TLS 1.3.
-    #[doc(hidden)]
     pub fn tls12_config(&self) -> &Arc<ServerConfig> {
         &self.tls12_config
     }
@@ -110,7 +108,6 @@ impl ServerTls {
     }
 
     /// Returns the last certificate, in DER, of the chain that is presented for a lower-case host.
-    #[doc(hidden)]
     pub fn last_certificate(&self, host: &str) -> Option<Vec<u8>> {
         let node = self.current.node.load();
         let hubs = self.current.hubs.load();

@@ -5,7 +5,6 @@ use roost_cluster::Cluster;
 use roost_model::HubId;
 
 /// Adds this site's role to each hub.
-#[doc(hidden)]
 pub fn hub_reports(cluster: &Cluster, hubs: Vec<HubStatus>) -> Vec<HubReport> {
     let meta = cluster.meta_state();
     let report = |status: HubStatus| {

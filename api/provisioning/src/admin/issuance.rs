@@ -22,7 +22,6 @@ use crate::level::require_level;
 const RESOURCE: &str = "issuing CA";
 const DAY_SECONDS: u64 = 86_400;
 
-#[doc(hidden)]
 impl Administration {
     /// Returns all issuing CAs, including pending ones, sorted by name.
     pub fn issuances(&self) -> Result<Vec<api::Issuance>, Error> {

@@ -12,7 +12,6 @@ use crate::issuance::StoredCertificates;
 use crate::level::require_level;
 use crate::store::{Cursor, Store};
 
-#[doc(hidden)]
 impl Administration {
     /// Reads the next `max` devices that have certificates, and returns the newest certificate of each, if the CA has
     /// signed it. A deleted device is listed until its certificates have expired.

@@ -24,7 +24,6 @@ use crate::failure::SinkError;
 const TAIL_BYTES: usize = 256;
 
 /// A folder in an object store. Its requests block, so they must not be made in an async task.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct BlockingBucket {
     bucket: Bucket,

@@ -146,7 +146,6 @@ impl Wire {
     }
 
     /// Returns whether the node has ended TLS with `close_notify`.
-    #[doc(hidden)]
     pub fn has_close_notify(&self) -> bool {
         self.has_close_notify
     }

@@ -41,7 +41,6 @@ impl Cluster {
     }
 
     /// Assigns this node's addresses to other nodes, where possible, and waits for them to take over.
-    #[doc(hidden)]
     pub async fn move_addresses_away(&self, cause: &str) {
         let shared = self.shared();
         let handed_over = async {

@@ -135,7 +135,6 @@ impl MetaState {
     ///
     /// # Errors
     /// Names the limit that is exceeded.
-    #[doc(hidden)]
     pub fn check_capacity(hubs: usize, partitions: usize) -> Result<(), MetaRejection> {
         if hubs > MAX_HUBS {
             return Err(MetaRejection::TooManyHubs(MAX_HUBS));

@@ -9,7 +9,6 @@ use super::MetaState;
 
 impl MetaState {
     /// Returns a hub's id and ancestry, at any level. Returns `None` if the hub does not exist.
-    #[doc(hidden)]
     pub fn hub_lineage(&self, hub: HubId) -> Option<HubLineage> {
         let record = self.units.get(&hub)?;
         let id = self.hub_id(hub)?;

@@ -30,7 +30,6 @@ const SITE_LOCAL_KINDS: [DocumentKind; 3] = [
 
 impl MetaState {
     /// Returns a hub's site record. A record that cannot be read counts as demoted, so that the site does not serve.
-    #[doc(hidden)]
     pub fn site(&self, hub: HubId) -> SiteRecord {
         match self.stored_site(hub).map(StoredDocument::read) {
             None => SiteRecord::default(),
@@ -40,7 +39,6 @@ impl MetaState {
     }
 
     /// Returns the role in [`MetaState::site`], without allocating.
-    #[doc(hidden)]
     pub fn site_role(&self, hub: HubId) -> SiteRole {
         let Some(stored) = self.stored_site(hub) else {
             return SiteRole::Primary;
@@ -51,7 +49,6 @@ impl MetaState {
     }
 
     /// Returns the cause for which the leader has rejected a change of `hub`.
-    #[doc(hidden)]
     pub fn decode_rejection(&self, hub: HubId, rejection: MetaRejection) -> MetaError {
         MetaError::from_wire(rejection, self.is_formed().then(|| self.site_role(hub)))
     }

@@ -20,7 +20,6 @@ use crate::recovery::RecoveryError;
 use crate::shared::Cluster;
 use crate::site;
 
-#[doc(hidden)]
 impl HubRestore {
     /// Returns whether the cluster has level 9, and all its nodes are up.
     pub fn can_stage_events(cluster: &Cluster) -> bool {

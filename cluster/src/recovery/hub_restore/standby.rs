@@ -22,7 +22,6 @@ use crate::recovery::RecoveryError;
 use crate::shared::{Cluster, Shared};
 
 /// The hub that a standby would replace.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy)]
 pub struct ReplacedHub {
     pub role: SiteRole,
@@ -38,7 +37,6 @@ pub(super) enum Plan {
     InPlace(Box<Replacement>),
 }
 
-#[doc(hidden)]
 impl HubRestore {
     /// Checks that the cluster can take a standby of the hub, and changes nothing. With `discard`, the standby may
     /// replace a hub of the same name. Returns that hub, if there is one.

@@ -28,7 +28,6 @@ pub struct InputArgs {
 }
 
 /// A backup whose file is open and whose key has been read.
-#[doc(hidden)]
 pub struct OpenBackup {
     input: Box<dyn Read>,
     /// `None` for a pipe.
@@ -69,7 +68,6 @@ impl InputArgs {
     ///
     /// # Errors
     /// The backup is unreadable or cannot be decrypted.
-    #[doc(hidden)]
     pub fn open(&self) -> anyhow::Result<OpenBackup> {
         let error_context = format!("cannot use {}", files::shown(&self.file, "input"));
         let input = decrypt(files::open(&self.file)?, self.key.as_deref())
@@ -111,7 +109,6 @@ impl fmt::Debug for OpenBackup {
 ///
 /// # Errors
 /// `read` fails before the record.
-#[doc(hidden)]
 pub fn first_record(
     read: impl FnOnce(&mut dyn FnMut(Found) -> anyhow::Result<()>) -> anyhow::Result<Backup>,
 ) -> anyhow::Result<HubRecord> {

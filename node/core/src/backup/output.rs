@@ -49,7 +49,6 @@ impl Output {
     }
 
     /// Writes `prefix` and then an unencrypted backup to `out`, which may block. `name` stands for it in errors.
-    #[doc(hidden)]
     pub fn to_writer(name: &str, prefix: Vec<u8>, mut out: impl Write + Send + 'static) -> Self {
         Self::spawn(name.into(), move |queue, is_compressed| {
             out.write_all(&prefix)?;

@@ -142,7 +142,6 @@ impl NodeConfig {
     ///
     /// # Errors
     /// The node needs `hub.policies_file`, and it is unreadable or invalid.
-    #[doc(hidden)]
     pub fn founding_policies(&self) -> Result<(Policies, Vec<String>), PolicyError> {
         let is_new = !self.has_data();
         match &self.hub.policies_file {

@@ -100,7 +100,6 @@ impl GroupLog {
     /// Holds back the appends of all groups until the guard is dropped, so that they share an fsync. Any other change,
     /// a full queue, or a further append after a millisecond releases them earlier. Returns `None` if they are held
     /// back already, or if a write is in progress, which has the same effect.
-    #[doc(hidden)]
     pub fn group_appends(&self) -> Option<AppendGroup> {
         self.store.queue.group_appends()
     }
@@ -200,7 +199,6 @@ impl GroupLog {
     }
 
     /// Returns the index of the oldest entry that can be read without the disk.
-    #[doc(hidden)]
     pub fn memory_start(&self) -> u64 {
         self.group.tail.lock().memory_start()
     }

@@ -8,25 +8,21 @@ use super::{LogStore, layout};
 
 impl LogStore {
     /// Returns the size of all memtables, including those that are being flushed.
-    #[doc(hidden)]
     pub fn memtable_bytes(&self) -> usize {
         self.sum_property(SIZE_ALL_MEM_TABLES)
     }
 
     /// Returns the size of the blocks in the column families' caches.
-    #[doc(hidden)]
     pub fn block_cache_bytes(&self) -> usize {
         self.sum_property(BLOCK_CACHE_USAGE)
     }
 
     /// Returns the memory that open table files take outside of the block caches.
-    #[doc(hidden)]
     pub fn table_reader_bytes(&self) -> usize {
         self.sum_property(ESTIMATE_TABLE_READERS_MEM)
     }
 
     /// Returns the size of all groups' entries in memory, including those that are queued for writing.
-    #[doc(hidden)]
     pub fn cached_entry_bytes(&self) -> usize {
         let groups: Vec<_> = self.inner.groups.lock().values().cloned().collect();
         let sizes = groups.iter().map(|group| group.tail.lock().memory_bytes());

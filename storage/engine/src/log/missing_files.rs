@@ -12,7 +12,6 @@ use crate::error::EngineError;
 use crate::files::{self, MissingFile};
 use crate::records;
 
-#[doc(hidden)]
 impl LogStore {
     /// Returns whether the closed log in `folder` has any write-ahead log file.
     pub fn has_wal(folder: &Path) -> bool {

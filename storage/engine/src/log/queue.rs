@@ -37,7 +37,6 @@ pub(super) struct Queue {
 }
 
 /// While this guard exists, appends do not wake the idle flusher, so that they share its next fsync.
-#[doc(hidden)]
 #[must_use]
 pub struct AppendGroup(Arc<Queue>);
 

@@ -19,7 +19,6 @@ impl StateStore {
     ///
     /// # Errors
     /// Fails if the new options cannot be saved. The call can be repeated.
-    #[doc(hidden)]
     pub fn enable_zstd(&self, table: TableId) -> Result<(), EngineError> {
         let _family_set = self.freeze_family_set();
         self.inner.zstd_tables.lock().insert(table);

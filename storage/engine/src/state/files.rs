@@ -153,7 +153,6 @@ impl StateStore {
     }
 }
 
-#[doc(hidden)]
 impl StateStore {
     /// Like [`StateStore::drop_files_in_range`], and then deletes the range again, because a dropped file may have held
     /// the range delete for rows in another one. Returns `false` if a view is open.

@@ -6,19 +6,16 @@ use super::StateStore;
 
 impl StateStore {
     /// Returns the size of all memtables, including those that are being flushed or that a scan still reads.
-    #[doc(hidden)]
     pub fn memtable_bytes(&self) -> usize {
         self.inner.families.memtable_bytes()
     }
 
     /// Returns the size of the blocks, indexes, filters and large values in the cache.
-    #[doc(hidden)]
     pub fn block_cache_bytes(&self) -> usize {
         self.inner.cache.get_usage()
     }
 
     /// Returns the memory that open table files take outside of the block cache.
-    #[doc(hidden)]
     pub fn table_reader_bytes(&self) -> usize {
         let families = self.inner.families.all();
         let sizes = families.iter().filter_map(|family| {

@@ -53,7 +53,6 @@ impl DamagedFile {
     }
 }
 
-#[doc(hidden)]
 impl StateStore {
     /// Keeps the store in service when a read finds damage in a file that can be replaced. The read still fails. The
     /// caller must watch [`StateStore::damaged_files`].

@@ -57,12 +57,9 @@ pub struct AlarmRule {
     pub target_condition: String,
     /// Unique in the hub, so it distinguishes the rule from a deleted one of the same name.
     pub created_at: Timestamp,
-    #[doc(hidden)]
     pub severity: Severity,
     /// `None` for a rule on the silence of a whole device.
-    #[doc(hidden)]
     pub value: Option<ValueRule>,
-    #[doc(hidden)]
     pub options: RuleOptions,
 }
 
@@ -98,13 +95,11 @@ impl AlarmRule {
     }
 
     /// Returns an entity tag that changes with every change of the rule.
-    #[doc(hidden)]
     pub fn etag(&self) -> ETag {
         ETag::of_content(self)
     }
 
     /// Returns the lowest level of a cluster whose nodes all understand the rule.
-    #[doc(hidden)]
     pub fn level(&self) -> Level {
         match &self.value {
             _ if self.options != RuleOptions::default() => Level::V0_6,
@@ -115,20 +110,17 @@ impl AlarmRule {
     }
 
     /// Returns the conditions, or `None` for a rule on the silence of a device or a field.
-    #[doc(hidden)]
     pub fn trigger(&self) -> Option<&ValueTrigger> {
         let value = self.value.as_ref().filter(|_| self.silent_for.is_zero())?;
         Some(&value.trigger)
     }
 
     /// Returns the revision of a rule on values.
-    #[doc(hidden)]
     pub fn revision(&self) -> Option<Timestamp> {
         self.value.as_ref().map(|value| value.revision)
     }
 
     /// Describes what is probably a mistake in the conditions of a rule on values.
-    #[doc(hidden)]
     pub fn warnings(&self) -> Vec<String> {
         self.trigger().map_or_else(Vec::new, |trigger| {
             trigger.warnings(self.options.tests_every_item)
@@ -182,7 +174,6 @@ impl AlarmRules {
     ///
     /// # Errors
     /// Fails if the name, a duration or a condition is invalid.
-    #[doc(hidden)]
     pub fn save(
         &mut self,
         name: &str,

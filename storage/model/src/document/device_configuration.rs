@@ -230,7 +230,6 @@ impl DeviceConfiguration {
     }
 
     /// Converts the condition and the metrics from a client's input to the text that is stored.
-    #[doc(hidden)]
     pub fn respell(&mut self, level: Level) {
         self.target_condition =
             QueryText::Condition(&self.target_condition, self.source()).to_stored(level);
@@ -240,7 +239,6 @@ impl DeviceConfiguration {
     }
 
     /// Returns whether `content` is an empty object. Such a configuration only counts its targets and metrics.
-    #[doc(hidden)]
     pub fn is_empty_content(content: &str) -> bool {
         content
             .chars()
@@ -249,7 +247,6 @@ impl DeviceConfiguration {
     }
 
     /// Returns warnings about what is valid, but probably a mistake.
-    #[doc(hidden)]
     pub fn warnings(&self) -> Vec<String> {
         let condition = QueryText::Condition(&self.target_condition, self.source());
         let metrics = self.metrics.values().map(|query| QueryText::Query(query));

@@ -27,7 +27,6 @@ impl RestoreGrace {
     }
 
     /// Returns when the hub was restored, or the Unix epoch if it never was.
-    #[doc(hidden)]
     pub fn began_at(self) -> Timestamp {
         self.until.saturating_sub(GRACE_PERIOD)
     }

@@ -222,7 +222,6 @@ impl Record {
 
     /// Flags an encoded record as a gateway's notice about the sender, which is stored like a message of the sender but is
     /// no sign of its life. Requires level 8.
-    #[doc(hidden)]
     pub fn flag_as_notice(encoded: &mut [u8]) {
         if let Some(source) = encoded.get_mut(SOURCE_OFFSET) {
             *source |= NOTICE_FLAG;
@@ -230,7 +229,6 @@ impl Record {
     }
 
     /// Clears the flag of a notice, which leaves the record as it is stored. Returns whether it was set.
-    #[doc(hidden)]
     pub fn take_notice_flag(&mut self) -> bool {
         // `read_header` has checked the length.
         let is_notice = self.raw[SOURCE_OFFSET] & NOTICE_FLAG != 0;

@@ -44,7 +44,6 @@ impl BlockRecord {
     }
 
     /// Returns the lowest stamp of a block that is written at `at`.
-    #[doc(hidden)]
     pub fn stamp_at(at: Timestamp) -> u64 {
         at.as_millis().saturating_mul(1000)
     }
@@ -85,7 +84,6 @@ impl StagedUploads {
     }
 
     /// Returns the stamp of a block's newest write. The records have it even if a copy of the block has lost it.
-    #[doc(hidden)]
     pub fn newest_stamp(&self, block: BlockRecord) -> u64 {
         [&self.own, &self.others]
             .into_iter()
@@ -95,7 +93,6 @@ impl StagedUploads {
     }
 
     /// Returns whether no upload has replaced a block of the stored file with other bytes.
-    #[doc(hidden)]
     pub fn allows_committed(&self, block: BlockRecord) -> bool {
         let known = [&self.own, &self.others].map(|records| records.get(&block.id_hash));
         known

@@ -62,7 +62,6 @@ impl FieldKind {
 
 impl Rollout {
     /// Returns whether a condition reads a field that is checked only when a soak ends.
-    #[doc(hidden)]
     pub fn needs_soak_end_check(&self, source: Source) -> bool {
         let conditions = self.conditions(source).unwrap_or_default();
         let mut kinds = conditions.iter().flatten().map(FieldKind::of_condition);
@@ -70,19 +69,16 @@ impl Rollout {
     }
 
     /// Returns the length of a soak.
-    #[doc(hidden)]
     pub fn soak(&self) -> Duration {
         Duration::from_secs(self.soak_seconds.into())
     }
 
     /// Returns how long a device that is rebooting when its soak ends has to come back.
-    #[doc(hidden)]
     pub fn reconnect_grace(&self) -> Duration {
         (self.soak() / 2).clamp(MIN_RECONNECT_GRACE, MAX_RECONNECT_GRACE)
     }
 
     /// Returns whether `wave`, numbered from 1, is the last one.
-    #[doc(hidden)]
     pub fn is_last_wave(&self, wave: u32) -> bool {
         wave as usize >= self.waves.len()
     }

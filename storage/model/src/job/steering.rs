@@ -24,7 +24,6 @@ impl Job {
 
     /// Like [`Job::advance`], but a wave, and the job, end only once `check` is complete. The check must have been made
     /// before the reports, and only if [it was due](Job::is_soak_end_check_due).
-    #[doc(hidden)]
     pub fn advance_after_check(
         &self,
         spec: &JobSpec,
@@ -72,7 +71,6 @@ impl Job {
     }
 
     /// Returns whether a soak may have ended. In the last wave, each target's soak ends at its own time.
-    #[doc(hidden)]
     pub fn is_soak_end_check_due(&self, rollout: &Rollout, now: Timestamp) -> bool {
         let has_soaked = self.soak_until.is_some_and(|end| end <= now);
         self.phase == JobPhase::Running && (has_soaked || rollout.is_last_wave(self.wave + 1))

@@ -69,13 +69,11 @@ impl UserDirectory {
     }
 
     /// Returns the users who have signed in.
-    #[doc(hidden)]
     pub fn known_users(&self) -> &KnownUsers {
         &self.known_users
     }
 
     /// Replaces the users who have signed in.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_known_users(mut self, known_users: KnownUsers) -> Self {
         self.known_users = known_users;
@@ -83,7 +81,6 @@ impl UserDirectory {
     }
 
     /// Returns whether a grant or block would no longer apply to one of the subjects of `user` if they were forgotten.
-    #[doc(hidden)]
     pub fn depends_on(&self, user: &KnownUser) -> bool {
         let names_user = |issuer: &Issuer| {
             user.subjects().any(|subject| {
@@ -96,7 +93,6 @@ impl UserDirectory {
     }
 
     /// Returns whether an issuer has this URL.
-    #[doc(hidden)]
     pub fn has_url(&self, url: &str) -> bool {
         self.issuers
             .values()

@@ -121,7 +121,6 @@ impl Issuer {
 
 impl IssuerSettings {
     /// The path of a provider's metadata, below the issuer's URL.
-    #[doc(hidden)]
     pub const METADATA_PATH: &str = "/.well-known/openid-configuration";
 
     /// Creates settings without a client.

@@ -61,7 +61,6 @@ impl Publish {
     }
 
     /// Returns the event of a gateway's notice about a child. Requires [`Level::V0_5`](crate::Level::V0_5).
-    #[doc(hidden)]
     pub fn into_notice(self) -> Event {
         let delivery = if self.retain {
             RETAINED_NOTICE

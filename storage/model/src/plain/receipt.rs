@@ -9,7 +9,6 @@ const PREFIX: &str = "receipt:";
 /// Asks the partition to write a receipt if it stores an event. Requires level 7.
 ///
 /// In the log, it is an extra leading [`SystemProperty::MqttDelivery`], which only the hub can set.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReceiptRequest {
     /// The receipt's key in [`Keyspace::SessionProgress`].

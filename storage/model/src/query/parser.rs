@@ -68,7 +68,6 @@ impl Query {
     ///
     /// # Errors
     /// Same as [`Self::parse`].
-    #[doc(hidden)]
     pub fn parse_stored(text: &str) -> Result<Self, QueryError> {
         Parser::new(text, Origin::Stored)?.query()
     }

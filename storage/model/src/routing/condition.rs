@@ -47,13 +47,11 @@ pub trait Subject {
     fn json_body(&self) -> Option<&Json>;
 
     /// Looks up a value by its name in a device's history. Only the conditions of alarm rules can ask for one.
-    #[doc(hidden)]
     fn field(&self, _name: &str) -> Option<&Json> {
         None
     }
 
     /// Returns whether a string with a plain decimal number counts as that number where one is needed.
-    #[doc(hidden)]
     fn reads_decimal_text(&self) -> bool {
         false
     }

@@ -80,7 +80,6 @@ impl Routing {
     }
 
     /// Returns the lowest level of a cluster whose nodes can all decode the document.
-    #[doc(hidden)]
     pub fn level(&self) -> Level {
         if self.endpoints.has_alertmanager() {
             Level::V0_5

@@ -31,7 +31,6 @@ macro_rules! endpoint_lists {
 
         impl Endpoints {
             /// Returns all endpoints.
-            #[doc(hidden)]
             pub fn all(&self) -> impl Iterator<Item = (EndpointType, &Endpoint)> {
                 let lists = [$((EndpointType::$kind, &self.$list),)* (EndpointType::Alertmanager, &self.alertmanager)];
                 lists.into_iter().flat_map(|(kind, list)| list.iter().map(move |item| (kind, item)))
@@ -90,7 +89,6 @@ bincode::impl_borrow_decode!(Endpoints);
 
 impl Endpoints {
     /// Looks up an endpoint by name, ignoring case.
-    #[doc(hidden)]
     pub fn get(&self, name: &str) -> Option<(EndpointType, &Endpoint)> {
         self.all()
             .find(|(_, item)| item.name.eq_ignore_ascii_case(name))

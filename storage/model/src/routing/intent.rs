@@ -10,7 +10,6 @@ use super::route::Route;
 use crate::nearest::{Reach, nearest};
 
 /// The common system properties, as conditions name them.
-#[doc(hidden)]
 pub const SYSTEM_NAMES: [&str; 10] = [
     "connectionDeviceId",
     "connectionModuleId",

@@ -117,7 +117,6 @@ impl Message {
     }
 
     /// Returns a copy in which an application property has another value.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_property(&self, name: &str, value: &str) -> Self {
         let mut event = self.event.clone();

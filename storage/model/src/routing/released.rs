@@ -14,7 +14,6 @@ macro_rules! endpoint_kinds {
             $($kind,)*
         }
 
-        #[doc(hidden)]
         impl EndpointType {
             /// Returns the kind that the released interfaces report for this type.
             pub fn to_released(self) -> EndpointKind {

@@ -62,7 +62,6 @@ impl LatestValues {
     }
 
     /// Returns whether older messages would still be added.
-    #[doc(hidden)]
     pub fn needs_more(&self) -> bool {
         self.messages < MAX_MESSAGES
     }

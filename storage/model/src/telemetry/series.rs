@@ -151,7 +151,6 @@ impl Series {
     }
 
     /// Removes the oldest step, to which older messages may still belong, and encodes it for [`Series::resume`].
-    #[doc(hidden)]
     pub fn take_oldest_step(&mut self) -> Vec<u8> {
         let oldest = self.points.keys().next();
         let end = (oldest.map_or(Timestamp::NEVER, |key| key.0), usize::MAX);
@@ -163,7 +162,6 @@ impl Series {
 
     /// Starts an empty series with the result of [`Series::take_oldest_step`]. Returns `None` if that is damaged, or
     /// belongs to other fields or another length of step.
-    #[doc(hidden)]
     pub fn resume(mut self, encoded: &[u8]) -> Option<Self> {
         let (checksum, step) = encoded.split_at_checked(CHECKSUM_BYTES)?;
         let (_, (points, integers)) = codec::decode::<(Points, Integers)>(1, step).ok()?;
@@ -185,7 +183,6 @@ impl Series {
     }
 
     /// Returns the exact integers of the point that [`Series::points`] yields with this start and field.
-    #[doc(hidden)]
     pub fn exact_integers(&self, start: Timestamp, field: &str) -> ExactIntegers {
         let index = self.fields.iter().position(|name| name == field);
         let exact = index.and_then(|index| self.integers.0.get(&(start, index)));

@@ -113,7 +113,6 @@ impl Documents {
     }
 
     /// Creates a parser for devices. A table has their ids in `id_column`, or by default in `id` or `deviceId`.
-    #[doc(hidden)]
     pub fn of_devices(id_column: Option<String>) -> Self {
         Self {
             id_column,

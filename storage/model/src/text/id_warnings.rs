@@ -13,7 +13,6 @@ const TOTALS: &str = "total totals totale totaal totalt totaux grandtotal sum su
 const SUBTOTALS: &str = "subtotal soustotal zwischensumme";
 
 /// Finds the lines of an import that are valid, but probably not intended.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct IdWarnings {
     /// The first line with each hash of an identity and a mode.

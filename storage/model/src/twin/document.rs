@@ -95,7 +95,6 @@ impl Twin {
     }
 
     /// Returns the same twin with another entity tag.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_etag(&self, etag: ETag) -> Self {
         let bytes = self

@@ -8,7 +8,6 @@ use crate::Timestamp;
 
 impl TwinRef<'_> {
     /// Returns whether merging `patches` into the reported properties, in order, would change none of their values.
-    #[doc(hidden)]
     pub fn has_reported<'p>(
         &self,
         patches: impl IntoIterator<Item = &'p Patch>,

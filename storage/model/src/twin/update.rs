@@ -127,7 +127,6 @@ impl TwinUpdate {
 
     /// Returns the size that `section` would have after the update, as its limit counts it, or `None` if the bytes are
     /// corrupt.
-    #[doc(hidden)]
     pub fn size_after(&self, old: &TwinRef<'_>, section: TwinSection) -> Option<usize> {
         let unlimited = TwinLimits {
             tags: u32::MAX,

@@ -264,7 +264,6 @@ impl TrustStore {
 
 // === impl IssuedCertificate ===
 
-#[doc(hidden)]
 impl IssuedCertificate {
     /// Returns the `issuer` of the certificates that a CA signs, given the CA's certificate in DER.
     pub fn issuer_id(authority: &[u8]) -> Option<[u8; 16]> {

@@ -18,7 +18,6 @@ impl PartitionBackup {
     ///
     /// # Errors
     /// Events are missing that replay needs, or the database fails. The events can still be reused.
-    #[doc(hidden)]
     pub fn join_staged_events(
         &mut self,
         store: &StateStore,

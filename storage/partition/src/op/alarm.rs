@@ -14,7 +14,6 @@ use crate::rejection::OperationError;
 use crate::table::alarm::open_key;
 
 /// Raises and clears alarms.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ChangeAlarms {
     /// The hub's short name, for the alarms' events.
@@ -33,16 +32,12 @@ pub enum AlarmChange {
     /// Closes the alarm if it is open. [`ClearReason::MessageReceived`] also requires a later message.
     Clear(Alarm, ClearReason),
     /// Like `Raise`, with a severity other than the default. Since level 8.
-    #[doc(hidden)]
     RaiseWithSeverity(Alarm, Severity),
     /// Like `Raise`, without an event. Since level 9.
-    #[doc(hidden)]
     RaiseMuted(Alarm, Severity),
     /// Emits the event of an open alarm, if a mute has withheld it. Since level 9.
-    #[doc(hidden)]
     Announce(AlarmId),
     /// Like `Clear`, for the alarm of one sensor. Since level 9.
-    #[doc(hidden)]
     ClearSensor(Alarm, String, ClearReason),
 }
 

@@ -17,7 +17,6 @@ use crate::table::alarm::{AlarmCursor, cursor_key};
 
 /// Applies an evaluation. Fails with [`OperationError::StaleEvaluation`] unless the cursor is where it began, so that no
 /// event takes effect twice.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct EvaluateAlarms {
     /// The hub's short name, for the alarms' events.

@@ -12,7 +12,6 @@ use crate::context::{Context, Stop};
 use crate::error::PartitionError;
 
 /// Applies an action to some alarms. Returns, for each, why it was left unchanged.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct HandleAlarms {
     /// The hub's short name, for the alarms' events.

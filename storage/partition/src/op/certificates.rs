@@ -14,7 +14,6 @@ use crate::session::EndedSession;
 /// Writes a device's [`DeviceCertificates`], unless its identity has changed.
 ///
 /// Fails with [`Rejection::DeviceNotFound`] and [`Rejection::PreconditionFailed`], and as [`CommitEntries`] does.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RecordCertificate {
     pub device: DeviceId,
@@ -25,7 +24,6 @@ pub struct RecordCertificate {
 /// Revokes all certificates that the hub has issued to a device, which may be deleted, and ends their sessions.
 ///
 /// Fails with [`Rejection::DeviceNotFound`] if there is neither a device nor a record.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RevokeCertificates {
     pub device: DeviceId,

@@ -9,7 +9,6 @@ use crate::rejection::OperationError;
 use crate::table::{PARTITION, entry};
 
 /// Writes entries if all conditions hold, and returns their entity tag.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct CommitEntries(pub Transaction);
 

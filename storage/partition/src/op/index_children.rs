@@ -10,7 +10,6 @@ use crate::table::{self, IDENTITY};
 const INDEX_STEP: usize = 2048;
 
 /// Adds the next batch of devices to the child index.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct IndexChildren;
 

@@ -8,7 +8,6 @@ use crate::context::{Context, Stop};
 /// A write in which an existing identity keeps the stored values of the omitted fields. Since level 8.
 ///
 /// The values are read when the command is applied, so it needs no entity tag to preserve a concurrent update.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum MergeIdentity {
     Put(PutIdentity, OmittedFields),

@@ -9,7 +9,6 @@ use super::scopes::Scopes;
 use crate::rejection::Rejection;
 
 /// The fields of an identity that a line of an import does not name. The default omits none.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct OmittedFields {
     pub status: bool,
@@ -23,7 +22,6 @@ pub struct OmittedFields {
 }
 
 /// The writable fields of an identity, borrowed from a request or a command.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct WritableFields<'a> {
     pub status: &'a mut Status,

@@ -5,7 +5,6 @@ use bincode::{Decode, Encode};
 use crate::context::{Context, Stop};
 
 /// Publishes the next batch of wills whose delay has passed.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PublishDueWills;
 

@@ -35,7 +35,6 @@ pub enum PutMode {
 }
 
 /// The result of a [`PutIdentity`].
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq)]
 pub enum IdentityPut {
     Created(Box<IdentityRecord>),

@@ -9,7 +9,6 @@ use crate::context::{Context, Stop};
 use crate::table::entry;
 
 /// Stores why a connection was closed, if it is in the identity's history.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RecordCloseCause {
     pub identity: Identity,

@@ -6,7 +6,6 @@ use roost_model::Timestamp;
 use crate::context::{Context, Stop};
 
 /// Advances the last message time of the gateways with these scopes.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RecordRelays(pub Vec<(String, Timestamp)>);
 

@@ -22,7 +22,6 @@ use crate::table::entry::key_of_identity;
 ///
 /// The sessions of the deleted identity stay ended, because they are fenced by their connection epochs, and a
 /// connection that was authenticated before the deletion is fenced by the identity's entity tag. Neither is restored.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct RestoreIdentity {
     pub put: PutIdentity,

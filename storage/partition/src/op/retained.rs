@@ -9,12 +9,10 @@ use crate::context::{Context, Stop};
 use crate::table::entry;
 
 /// Removes the retained messages of these topics that still have these sequence numbers.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RemoveRetained(pub Vec<(String, SequenceNumber)>);
 
 /// Sets the limits for later retained messages.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SetRetainedLimits(pub RetainedLimits);
 

@@ -14,7 +14,6 @@ const ENTRY_OVERHEAD: usize = 40;
 /// fit the mode fails with [`OperationError::WrongSiteMode`].
 ///
 /// Variants are encoded by position: append only.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum SiteCommand {
     /// Ends the writes of an earlier epoch, and starts to follow. Keeps only the standby's slot. If the slots have

@@ -8,7 +8,6 @@ use crate::context::{Context, Stop};
 use crate::table::slot::{Slot, Slots};
 
 /// Changes the slot of this name. Its output is the refusal, if there is one.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ChangeSlot {
     pub name: String,

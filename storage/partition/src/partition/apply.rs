@@ -44,7 +44,6 @@ impl Partition {
     /// Fails on an unreadable entry, a gap in the log, corrupt rows or a database error. The replica then stops:
     /// every later call fails with [`PartitionError::Stopped`], until [`Partition::adopt`] or a new
     /// [`Partition::open`].
-    #[doc(hidden)]
     pub fn apply_entries(
         &mut self,
         mut entries: Vec<(Position, Payload)>,

@@ -52,7 +52,6 @@ impl TwinRow<'_> {
     }
 
     /// Returns whether the identity is connected, and when that last changed.
-    #[doc(hidden)]
     pub fn connection(&self) -> (bool, Timestamp) {
         self.row.facts().map_or((false, Timestamp::NEVER), |facts| {
             (facts.connected, facts.record.connection_state_updated_at)
@@ -60,7 +59,6 @@ impl TwinRow<'_> {
     }
 
     /// Returns when the device or one of its modules last sent telemetry.
-    #[doc(hidden)]
     pub fn last_message_at(&self) -> Timestamp {
         self.row.last_message_at()
     }

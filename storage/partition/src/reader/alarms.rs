@@ -19,7 +19,6 @@ use crate::table::{PARTITION, entry, identity};
 impl Reader {
     /// Returns a page of open alarms, ordered by device and rule. `after` is the key of the previous page's last alarm.
     /// Only an empty page marks the end.
-    #[doc(hidden)]
     pub fn open_alarms(
         &self,
         after: Option<&[u8]>,
@@ -29,7 +28,6 @@ impl Reader {
     }
 
     /// Rebuilds the event that raised an open alarm, except for its sequence number. `hub` is the hub's short name.
-    #[doc(hidden)]
     pub fn raised_event(&self, hub: &str, alarm: &AlarmRecord) -> Result<Message, PartitionError> {
         let sequence = SequenceNumber::FIRST;
         let emission = Emission {
@@ -45,7 +43,6 @@ impl Reader {
     }
 
     /// Returns the newest past alarms that precede `before`, newest first. Scans the keys of the whole history.
-    #[doc(hidden)]
     pub fn past_alarms(
         &self,
         rule: Option<&str>,
@@ -110,7 +107,6 @@ impl Reader {
     }
 
     /// Returns a page of open alarms, by [urgency](AlarmRecord::urgency). Scans all of them, or those of the device.
-    #[doc(hidden)]
     pub fn urgent_alarms(
         &self,
         filter: &AlarmFilter,

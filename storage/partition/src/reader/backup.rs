@@ -48,7 +48,6 @@ impl Reader {
     ///
     /// # Errors
     /// Fails on a database error or a corrupt row.
-    #[doc(hidden)]
     pub fn site_mode(&self) -> Result<SiteMode, PartitionError> {
         self.read(|rows, _| SiteMode::read(rows))
     }
@@ -74,7 +73,6 @@ impl Reader {
     }
 }
 
-#[doc(hidden)]
 impl Reader {
     /// Describes the events that a snapshot need not bring, for [`Export::resume`].
     ///

@@ -23,7 +23,6 @@ impl Reader {
     }
 
     /// Returns the record of the certificates that the hub has issued to a device.
-    #[doc(hidden)]
     pub fn certificates(
         &self,
         device: &DeviceId,
@@ -32,7 +31,6 @@ impl Reader {
     }
 
     /// Returns the entry of each key, in order, until they fill a page.
-    #[doc(hidden)]
     pub fn entry_page(&self, keys: &[Key]) -> Result<Vec<Option<Entry>>, PartitionError> {
         let mut found = Vec::new();
         let mut bytes = 0;

@@ -40,7 +40,6 @@ impl Reader {
 
     /// Returns a counter that rises by the size of all file content that becomes unreferenced. Only the difference
     /// between two calls on one open replica has a meaning.
-    #[doc(hidden)]
     pub fn released_file_bytes(&self) -> Result<i128, PartitionError> {
         let written = self.shared.file_bytes_written.load(Ordering::Relaxed);
         let listed = self.file_totals()?.local_bytes;
@@ -49,7 +48,6 @@ impl Reader {
     }
 
     /// Returns whether uncommitted blocks for this name have expired or were evicted since its file was committed.
-    #[doc(hidden)]
     pub fn has_dropped_blocks(&self, name: &FileName) -> Result<bool, PartitionError> {
         let suffix = file::dropped_blocks_suffix(name);
         self.read(|rows, _| Ok(rows.get(PARTITION, &suffix)?.is_some()))
@@ -90,7 +88,6 @@ impl Reader {
     }
 
     /// Returns the uploads of devices that [need all their blocks](Reader::needs_all_blocks), in ascending order.
-    #[doc(hidden)]
     pub fn uploads_needing_blocks(&self) -> Result<Vec<UploadId>, PartitionError> {
         self.read(|rows, _| {
             let mut uploads = BTreeSet::new();

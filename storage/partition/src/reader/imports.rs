@@ -8,7 +8,6 @@ use crate::op::is_runtime_module;
 use crate::operation::Operation;
 use crate::table::TWIN;
 
-#[doc(hidden)]
 impl Reader {
     /// Strips unchanged sections of exported twins from `operations` before proposing, so that reimporting an export is
     /// idempotent. Edge runtime modules already exist, with default twins, when their own lines are applied.

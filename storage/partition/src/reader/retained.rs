@@ -35,7 +35,6 @@ impl Reader {
     ///
     /// # Errors
     /// Fails on a database error or a corrupt row.
-    #[doc(hidden)]
     pub fn find_retained(
         &self,
         ranges: &[TopicRange],

@@ -50,7 +50,6 @@ impl Reader {
     ///
     /// # Errors
     /// Fails on a database error or on corrupt or missing rows.
-    #[doc(hidden)]
     pub fn select_events(
         &self,
         selection: &EventSelection,

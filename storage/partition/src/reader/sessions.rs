@@ -101,13 +101,11 @@ impl Reader {
     }
 
     /// Returns the scope of each gateway that has relayed a message since the last call, and the time of its last one.
-    #[doc(hidden)]
     pub fn take_relays(&self) -> Vec<(String, Timestamp)> {
         self.shared.sessions.write().take_relays()
     }
 
     /// Waits until [`Reader::take_relays`] has something to return. Only one task may wait at a time.
-    #[doc(hidden)]
     pub async fn wait_for_relays(&self) {
         std::future::poll_fn(|context| self.shared.sessions.write().poll_relays(context)).await;
     }

@@ -63,7 +63,6 @@ impl Reader {
     ///
     /// # Errors
     /// As [`Reader::scan_events`].
-    #[doc(hidden)]
     pub fn scan_events_within(
         &self,
         query: &EventQuery,

@@ -33,7 +33,6 @@ pub struct EventUsage {
     pub disk_bytes: u64,
 }
 
-#[doc(hidden)]
 impl Reader {
     /// Measures the replica's events. Reads a few dozen blocks.
     ///

@@ -143,7 +143,6 @@ pub enum EntryCommand {
         change: SlotChange,
     },
     /// An operation for which [`Command`] has no variant. It is here because only this enum is not exhaustive.
-    #[doc(hidden)]
     Other(Operation),
 }
 

@@ -12,7 +12,6 @@ use crate::operation::{Operation, OperationBatch, OperationError};
 use crate::table::site::SiteMode;
 
 /// Bytes that a log entry names. They are not in the log, so a standby copies them before it replays the entry.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FileWrite {
     Stage {
@@ -193,7 +192,6 @@ impl LogEntry {
     ///
     /// # Errors
     /// Returns the reason if the entry needs a higher level or is malformed.
-    #[doc(hidden)]
     pub fn check_replayable(&self, level: Level) -> Result<Vec<FileWrite>, String> {
         let decoded = self.decode_for_replay(level)?;
         Ok(decoded.map_or_else(Vec::new, |(_, batch)| {

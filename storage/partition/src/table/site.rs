@@ -14,7 +14,6 @@ pub(crate) const KEY_SUFFIX: [u8; 1] = [TAG];
 /// Which commands a partition accepts at this site. `epoch` is the site's epoch in which the mode began.
 ///
 /// The default has no row. Variants are encoded by position: append only.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum SiteMode {
     /// Accepts all commands.
@@ -48,7 +47,6 @@ pub enum SiteMode {
 }
 
 /// Where the next step of a fork begins; by default at the start.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ForkProgress {
     pub(crate) stage: ForkStage,

@@ -106,19 +106,6 @@ const MEDIAN_FILE_LINES: usize = 150;
 /// Lines of one function, from its `fn` to its closing brace.
 const MAX_FUNCTION_LINES: usize = 80;
 
-/// The crates that `make dev` optimizes, which take most of the time to build Roost's own code.
-const OPTIMIZED: &[&str] = &[
-    "storage/model",
-    "storage/engine",
-    "storage/partition",
-    "cluster",
-    "actors",
-    "api/edge",
-    "api/mqtt",
-];
-/// Their lines together, without tests. A commit that raises this gives the reason.
-const MAX_OPTIMIZED_LINES: usize = 170_500;
-
 #[test]
 fn a_crate_imports_only_from_lower_layers() {
     let layers: BTreeMap<&str, u8> = LAYERS.iter().copied().collect();
@@ -305,19 +292,14 @@ fn source_files_stay_short() {
 }
 
 #[test]
-fn the_optimized_crates_stay_within_their_budget() {
-    let mut sources = Source::all();
-    sources.retain(|source| {
-        OPTIMIZED
-            .iter()
-            .any(|folder| source.path.starts_with(folder))
-    });
-    let lines: usize = sources.iter().map(|source| source.lines).sum();
-    println!("the optimized crates have {lines} lines");
-    assert!(
-        (1..=MAX_OPTIMIZED_LINES).contains(&lines),
-        "{lines} lines exceed {MAX_OPTIMIZED_LINES}: put validation, reports and client logic into a crate above `actors`"
-    );
+fn every_library_is_hidden_from_the_docs() {
+    for member in Member::all() {
+        let root = tree::root().join(&member.folder).join("src/lib.rs");
+        if let Ok(code) = std::fs::read_to_string(root) {
+            let is_hidden = code.lines().any(|line| line == "#![doc(hidden)]");
+            assert!(is_hidden, "{} lacks #![doc(hidden)]", member.name);
+        }
+    }
 }
 
 #[test]

@@ -13,7 +13,6 @@ use crate::limits;
 impl Engine {
     /// Makes an attached link report deliveries of up to `bytes`, although it has advertised a smaller size. The host
     /// can then reject such a delivery alone, where the engine would detach the link.
-    #[doc(hidden)]
     pub fn tolerate_message_size(&mut self, link: LinkId, bytes: u64) {
         let session = self.sessions.get_mut(&link.channel);
         if let Some(link) = session.and_then(|session| session.link(link))
@@ -24,7 +23,6 @@ impl Engine {
     }
 
     /// Returns whether this side has detached the link, and the client has not yet answered.
-    #[doc(hidden)]
     pub fn is_detaching(&self, link: LinkId) -> bool {
         let session = self.sessions.get(&link.channel);
         session

@@ -9,7 +9,6 @@ use crate::archive::object::{self, LOG, Object, decode};
 use crate::archive::store::Archive;
 use crate::backup::first_record;
 
-#[doc(hidden)]
 impl RestorePlan {
     pub fn archive(&self) -> &Archive {
         &self.archive

@@ -9,7 +9,6 @@ use super::{Origin, Parser};
 use crate::level::Level;
 
 /// The text of a query or condition.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub enum QueryText<'t> {

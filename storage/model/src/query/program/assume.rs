@@ -9,7 +9,6 @@ impl Program {
     ///
     /// With `false`, a row matches only if it would whatever the unknown values are. With `true`, it matches if it
     /// might.
-    #[doc(hidden)]
     #[must_use]
     pub fn assuming(&self, is_unknown: impl Fn(&Lookup) -> bool, outcome: bool) -> Self {
         let is_unknown = |slot: &Slot| is_unknown(self.lookup(*slot));

@@ -3,7 +3,6 @@
 use serde::Serialize;
 
 /// An endpoint kind, named after its list in the routing document.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum EndpointType {

@@ -26,7 +26,6 @@ struct Recent<'m, M> {
 
 impl Route {
     /// Returns a warning if the condition is true for none of `recent`, and reads a name that none of them has.
-    #[doc(hidden)]
     pub fn warning(&self, recent: &[Message]) -> Option<String> {
         let source = self.input().events();
         let messages = Vec::from_iter(recent.iter().filter(|message| message.kind() == source));
