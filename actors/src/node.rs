@@ -329,13 +329,15 @@ impl Context {
         self.meta_state().level >= Level::DOCUMENTS
     }
 
-    /// Fails with 409000 below [`Level::DOCUMENTS`]. `feature` describes the feature in the error message.
-    pub(crate) fn require_documents(&self, feature: &str) -> Result<(), HubError> {
-        let reason = || {
-            format!("the hub {feature} once all nodes are upgraded: run `roost cluster upgrade`")
-        };
-        let refusal = || HubError::new(ErrorCode::GenericConflict, reason());
-        self.has_documents().then_some(()).ok_or_else(refusal)
+    /// Fails with 409000, naming `feature`, unless the cluster has reached `level`.
+    pub(crate) fn require_level(&self, level: Level, feature: &str) -> Result<(), HubError> {
+        if self.meta_state().level >= level {
+            return Ok(());
+        }
+        let reason = format!(
+            "a finished upgrade is needed for {feature}: when all nodes run this release, run `roost cluster upgrade`"
+        );
+        Err(HubError::new(ErrorCode::GenericConflict, reason))
     }
 
     /// Returns the hub's routing, or `None` if it was never set.

@@ -300,15 +300,6 @@ impl HubClient {
         Ok(by_partition.into_values().flatten().zip(times).collect())
     }
 
-    /// Fails with 409000 below `level`. `features` names, in the plural, what needs it.
-    pub(super) fn require_level(&self, level: Level, features: &str) -> Result<(), HubError> {
-        if self.level() < level {
-            let reason = format!("{features} need all nodes upgraded: run `roost cluster upgrade`");
-            return Err(HubError::new(ErrorCode::GenericConflict, reason));
-        }
-        Ok(())
-    }
-
     /// Fails with 409000 unless all nodes support alarms.
     pub(super) fn require_alarms(&self) -> Result<(), HubError> {
         self.require_level(Level::V0_4, "alarms")

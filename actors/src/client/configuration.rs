@@ -52,13 +52,8 @@ impl HubClient {
                 .events
                 .iter()
                 .find(|source| newer_sources.contains(source))
-                && self.context.meta_state().level < Level::DOCUMENTS
             {
-                let reason = format!(
-                    "{} needs a finished upgrade: run `roost cluster upgrade`",
-                    source.name()
-                );
-                return Err(HubError::new(ErrorCode::GenericConflict, reason));
+                self.require_level(Level::DOCUMENTS, source.name())?;
             }
             let configuration = Box::new(configuration);
             Ok((

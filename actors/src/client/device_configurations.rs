@@ -111,8 +111,7 @@ impl HubClient {
         draft: &ConfigurationDraft,
         precondition: Precondition,
     ) -> Result<ConfigurationView, HubError> {
-        self.context
-            .require_documents("supports jobs and configurations")?;
+        self.require_level(Level::DOCUMENTS, "jobs and configurations")?;
         if precondition != Precondition::None {
             self.device_configuration(id)?;
         }
@@ -201,8 +200,7 @@ impl HubClient {
         id: &str,
         draft: &ConfigurationDraft,
     ) -> Result<(Preview, Vec<String>), HubError> {
-        self.context
-            .require_documents("supports jobs and configurations")?;
+        self.require_level(Level::DOCUMENTS, "jobs and configurations")?;
         let before = self
             .document(id)?
             .map(|(before, _)| before)
@@ -296,8 +294,7 @@ impl HubClient {
         &self,
         identity: &Identity,
     ) -> Result<ConfigurationExplanation, HubError> {
-        self.context
-            .require_documents("supports jobs and configurations")?;
+        self.require_level(Level::DOCUMENTS, "jobs and configurations")?;
         let (matches, twin) = self
             .ask(
                 self.try_partition_of(identity)?,

@@ -25,6 +25,14 @@ impl HubClient {
         self.context.meta_state().level
     }
 
+    /// Checks that the cluster has reached `level`.
+    ///
+    /// # Errors
+    /// 409000 with a message that names `feature`, a noun phrase such as "mutes of alarms".
+    pub fn require_level(&self, level: Level, feature: &str) -> Result<(), HubError> {
+        self.context.require_level(level, feature)
+    }
+
     /// All partitions of the hub.
     pub fn partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {
         self.all_partitions()
@@ -131,10 +139,7 @@ impl HubClient {
         partition: PartitionId,
         transaction: Transaction,
     ) -> Result<ETag, HubError> {
-        if self.level() < transaction.level() {
-            let reason = "the hub supports this operation once all nodes are upgraded: run `roost cluster upgrade`";
-            return Err(HubError::new(ErrorCode::GenericConflict, reason));
-        }
+        self.require_level(transaction.level(), "this operation")?;
         let _quota_guard = self.check_bounds(&transaction).await?;
         let written = self
             .write_entries(partition, EntryWrite::Commit(transaction))
@@ -152,7 +157,7 @@ impl HubClient {
         partition: PartitionId,
         write: EntryWrite,
     ) -> Result<ETag, HubError> {
-        self.context.require_documents("supports this operation")?;
+        self.require_level(Level::DOCUMENTS, "this operation")?;
         self.ask(partition, WriteEntries(write)).await
     }
 }

@@ -17,7 +17,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use roost_model::document::FileStoreSettings;
 use roost_model::file::{FileCondition, FileName, ObjectRef, StoredFile};
 use roost_model::routing::Failure;
-use roost_model::{ErrorCode, PartitionId};
+use roost_model::{ErrorCode, Level, PartitionId};
 use roost_partition::{DeleteFile, FileCommand, FileOutcome};
 use tokio::time::Instant;
 
@@ -190,7 +190,7 @@ impl HubClient {
         partition: PartitionId,
         command: FileCommand,
     ) -> Result<FileOutcome, FileError> {
-        self.context.require_documents("stores files")?;
+        self.require_level(Level::DOCUMENTS, "file storage")?;
         let may_repeat = command.is_idempotent();
         let change = || self.ask(partition, ChangeFiles(command.clone()));
         match retry(change, |error| may_repeat && self.may_succeed_later(error)).await? {

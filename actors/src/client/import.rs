@@ -18,7 +18,7 @@ use std::sync::Arc;
 use futures::future::join_all;
 use roost_cluster::BackgroundBudget;
 use roost_model::throttle::OperationClass;
-use roost_model::{ErrorCode, Generation, Identity, Level, partition_of};
+use roost_model::{Generation, Identity, Level, partition_of};
 use roost_partition::OmittedFields;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
@@ -95,11 +95,7 @@ impl HubClient {
         on_failure: FailureHook,
     ) -> Result<Importer, HubError> {
         let importer = self.start_importer(on_failure, true)?;
-        if self.level() < Level::V0_5 {
-            let reason =
-                "keeping generations needs all nodes upgraded: run `roost cluster upgrade`";
-            return Err(HubError::new(ErrorCode::GenericConflict, reason));
-        }
+        self.require_level(Level::V0_5, "keeping generations")?;
         Ok(importer)
     }
 

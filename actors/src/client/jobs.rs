@@ -12,7 +12,7 @@ use futures::future::try_join_all;
 use roost_model::document::JobSettings;
 use roost_model::job::{Job, JobId, JobSpec, JobTargets, ShareReport, Window};
 use roost_model::query::Source;
-use roost_model::{ErrorCode, PartitionId, Patch, Timestamp};
+use roost_model::{ErrorCode, Level, PartitionId, Patch, Timestamp};
 use roost_partition::{CatalogCommand, DirectShare, JobRequest};
 use tokio::time::Instant;
 
@@ -35,8 +35,7 @@ impl HubClient {
     /// 400004 for an invalid draft, 409104 for a duplicate id, 429004 for too many active jobs, 409000 before the
     /// cluster's upgrade is finished.
     pub async fn create_job(&self, id: JobId, draft: JobDraft) -> Result<JobView, HubError> {
-        self.context
-            .require_documents("supports jobs and configurations")?;
+        self.require_level(Level::DOCUMENTS, "jobs and configurations")?;
         let start_at = draft.start_at.unwrap_or(Timestamp::NEVER);
         // The leader fills in a missing start time: this node's clock may be ahead, which would delay the job.
         let mut spec = JobSpec {
@@ -74,8 +73,7 @@ impl HubClient {
         &self,
         draft: JobDraft,
     ) -> Result<(Preview, JobSpec), HubError> {
-        self.context
-            .require_documents("supports jobs and configurations")?;
+        self.require_level(Level::DOCUMENTS, "jobs and configurations")?;
         let spec = self.build_spec(draft).await?;
         if self.context.has_rollout_rules() {
             self.ask(CATALOG, CheckJobQuota).await?;

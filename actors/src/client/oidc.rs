@@ -71,11 +71,8 @@ impl HubClient {
         name: &str,
         settings: IssuerSettings,
     ) -> Result<Provider, HubError> {
-        if settings.allows_id_tokens && self.level() < Level::V0_5 {
-            return Err(HubError::new(
-                ErrorCode::GenericConflict,
-                "allowing ID tokens needs all nodes upgraded: run `roost cluster upgrade`",
-            ));
+        if settings.allows_id_tokens {
+            self.require_level(Level::V0_5, "allowing ID tokens")?;
         }
         let mut issuer = Issuer::new(settings, Provider::default(), random::symmetric_key()?);
         // Validate the settings before connecting to the provider.

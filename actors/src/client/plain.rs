@@ -63,7 +63,7 @@ impl HubClient {
         &self,
         logins: Vec<(DeviceId, Login, Precondition)>,
     ) -> Vec<Result<(), HubError>> {
-        let mut results = vec![self.context.require_documents("serves plain MQTT"); logins.len()];
+        let mut results = vec![self.require_level(Level::DOCUMENTS, "plain MQTT"); logins.len()];
         let mut by_partition: BTreeMap<PartitionId, (Vec<usize>, Vec<_>)> = BTreeMap::new();
         for (position, (device, login, precondition)) in logins
             .into_iter()

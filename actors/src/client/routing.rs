@@ -51,8 +51,10 @@ impl HubClient {
                 )
             )
         }) {
-            self.context
-                .require_documents("routes events of jobs and digital twins")?;
+            self.require_level(
+                Level::DOCUMENTS,
+                "routes for events of jobs and digital twins",
+            )?;
         }
         if document
             .routes
@@ -62,17 +64,14 @@ impl HubClient {
             self.require_alarms()?;
         }
         if has_hub_endpoint(&document) {
-            self.context.require_documents("stores files")?;
+            self.require_level(Level::DOCUMENTS, "file storage")?;
         }
-        let level = self.context.meta_state().level;
-        if level < Level::V0_4 && uses_topic_placeholder(&document) {
-            let reason = "{topic} needs all nodes upgraded: run `roost cluster upgrade`";
-            return Err(HubError::new(ErrorCode::GenericConflict, reason));
+        let level = self.level();
+        if uses_topic_placeholder(&document) {
+            self.require_level(Level::V0_4, "{topic}")?;
         }
-        if document.level() > level.max(Level::ROUTES) {
-            let reason =
-                "an alertmanager endpoint needs all nodes upgraded: run `roost cluster upgrade`";
-            return Err(HubError::new(ErrorCode::GenericConflict, reason));
+        if document.level() > Level::ROUTES {
+            self.require_level(document.level(), "an alertmanager endpoint")?;
         }
         let hub = self.context.hub.id();
         let version = |meta: &MetaState| meta.routing.get(&hub).map(|routing| routing.etag);
@@ -135,8 +134,10 @@ impl HubClient {
                 .as_deref()
                 .is_some_and(|url| url.starts_with("hub:"));
             let checked = match &self.context.node.connector {
-                _ if is_hub_url && !self.context.has_documents() => {
-                    Err("hub:// needs all nodes upgraded: run `roost cluster upgrade`".to_owned())
+                _ if is_hub_url
+                    && let Err(error) = self.require_level(Level::DOCUMENTS, "hub://") =>
+                {
+                    Err(error.to_string())
                 }
                 Some(connector) => connector.check(kind, endpoint),
                 None => Err("message routing is not available on this node".to_owned()),

@@ -90,12 +90,11 @@ impl<S: SettingsSection> Section for SectionOf<S> {
             );
             return Err(invalid(InvalidConfiguration::Setting { key, problem }));
         }
-        if is_changed && hub.context.meta_state().level < after.required_level() {
-            let reason = format!(
-                "{}.* cannot be set before the cluster's upgrade is finished with `roost cluster upgrade`",
-                S::NAME
-            );
-            return Err(HubError::new(ErrorCode::GenericConflict, reason));
+        if is_changed {
+            hub.require_level(
+                after.required_level(),
+                &format!("the settings {}.*", S::NAME),
+            )?;
         }
         Ok(is_changed)
     }

@@ -232,11 +232,7 @@ impl HubClient {
     }
 
     fn require_standby_level(&self) -> Result<(), HubError> {
-        if self.level() < Level::V0_5 {
-            let reason = "a standby site needs all nodes upgraded: run `roost cluster upgrade`";
-            return Err(conflict(reason));
-        }
-        Ok(())
+        self.require_level(Level::V0_5, "a standby site")
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use roost_cluster::SpawnBoxed as _;
 use roost_model::document::AccessSettings;
 use roost_model::network::peer_address;
-use roost_model::{Channel, Channels, Event, Identity};
+use roost_model::{Channel, Channels, Event, Identity, Level};
 
 use super::telemetry::with_model_id;
 use super::twin::desired::deliver_ready;
@@ -175,7 +175,7 @@ impl DeviceClient {
         let response = if is_credential && !context.has_documents() {
             ask::leader(context, partition, request, ATTACH_TIMEOUT).await
         } else {
-            context.require_documents("serves plain MQTT")?;
+            context.require_level(Level::DOCUMENTS, "plain MQTT")?;
             let request = ConnectSession {
                 attach: request,
                 peer: format!("{peer:.64}"),

@@ -116,7 +116,7 @@ pub(crate) trait Route<R: Request, S> {
 macro_rules! requests {
     ($($module:ident {
         $($name:ident $tags:tt -> $answer_tags:tt $response:ty, $server:ident, $retry:expr,
-            $level:literal;)*
+            $level:expr;)*
     })*) => {
         /// Any request with the port for its answer.
         pub(crate) enum Call {
@@ -159,7 +159,7 @@ macro_rules! requests {
             type Server = request::$server;
             type Address = <request::$server as request::Server>::Address;
             const RETRY: request::Retry<Self> = $retry;
-            const LEVEL: roost_model::Level = roost_model::Level($level);
+            const LEVEL: roost_model::Level = $level;
             const TAGS: &'static [u8] = &$tags;
             const ANSWER_TAGS: &'static [u8] = &$answer_tags;
 

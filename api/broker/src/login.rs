@@ -8,10 +8,10 @@ use roost_actors::{HubClient, IdentityDraft};
 use roost_edge::Refusal;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::plain::{self, Login, PasswordHash};
-use roost_model::{DeviceId, ErrorCode, Identity, Precondition, codec};
+use roost_model::{DeviceId, ErrorCode, Identity, Level, Precondition, codec};
 
 use crate::grant::record_for_device;
-use crate::profile::{Profile, Rights, copy_rules_for, get_profile, require_upgraded_cluster};
+use crate::profile::{Profile, Rights, copy_rules_for, get_profile};
 
 const MAX_PASSWORD_BYTES: usize = 1024;
 /// Maximum number of attempts when writes to an identity conflict.
@@ -38,7 +38,7 @@ impl LoginChange {
     ) -> Result<Option<Arc<Profile>>, Refusal> {
         let mut hashes = self.primary.iter().chain(&self.secondary).flatten();
         if hashes.any(|hash| hash.argon2_memory_kib().is_some()) {
-            require_upgraded_cluster(client, "an Argon2id hash")?;
+            client.require_level(Level::V0_4, "an Argon2id hash")?;
         }
         let Some(Some(name)) = &self.profile else {
             return Ok(None);
@@ -50,7 +50,7 @@ impl LoginChange {
             )));
         };
         if named.profile.field_requiring_upgrade().is_some() {
-            require_upgraded_cluster(client, &format!("the profile {name:?}"))?;
+            client.require_level(Level::V0_4, &format!("the profile {name:?}"))?;
         }
         Rights::new(&named.profile, device).map_err(|refusal| invalid(refusal.to_string()))?;
         Ok(Some(named.profile))

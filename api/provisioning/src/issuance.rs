@@ -35,7 +35,6 @@ pub(crate) use self::signer::{Signer, generate_authority, is_registered};
 pub use self::sweep::sweep_certificates;
 use crate::error::Error;
 use crate::id::excerpt;
-use crate::level::has_level;
 use crate::metrics;
 
 /// The number of certificates that a device's record lists.
@@ -64,7 +63,7 @@ pub(crate) struct StoredCertificates {
 
 impl StoredCertificates {
     pub(crate) async fn read(hub: &Edge, device: &DeviceId) -> Result<Self, Error> {
-        if !has_level(hub, Level::V0_6) {
+        if hub.client().level() < Level::V0_6 {
             return Ok(Self::default());
         }
         let partition = hub.client().partition_of_name(device.as_str());

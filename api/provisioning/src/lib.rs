@@ -33,7 +33,6 @@ mod error;
 pub mod est;
 mod id;
 mod issuance;
-mod level;
 mod metrics;
 mod operation;
 mod random;

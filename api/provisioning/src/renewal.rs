@@ -21,7 +21,6 @@ use crate::issuance::{
     IssueError, Order, Signer, SigningRequest, StoredCertificates, check_required_ca, decode_csr,
     feed_operation, issue, run_blocking, with_chain,
 };
-use crate::level::has_level;
 use crate::operation::RETRY_BACKOFF;
 use crate::reply::chain_json;
 use crate::{metrics, random};
@@ -113,7 +112,7 @@ pub fn interrupted(now: Timestamp) -> Response {
 impl Renewal<'_> {
     /// Returns the new certificate with its chain. Retries after conflicts and while there is no leader.
     pub(crate) async fn run(&self) -> Result<Vec<Vec<u8>>, IssueError> {
-        if !has_level(self.hub, Level::V0_6) {
+        if self.hub.client().level() < Level::V0_6 {
             return Err(IssueError::forbidden(
                 "the cluster's upgrade is not finished",
             ));

@@ -159,7 +159,7 @@ impl HubRecord {
                 let version = meta::version_of(level.unwrap_or(Level::DOCUMENTS));
                 codec::encode(version, &(fields, both, later))
             }
-            (None, None) => codec::encode(meta::version_of(Level(2)), &fields),
+            (None, None) => codec::encode(meta::version_of(Level::UPGRADES), &fields),
             (own, None) => codec::encode(meta::version_of(Level::HUBS), &(fields, own)),
             both => codec::encode(meta::version_of(Level::ROUTES), &(fields, both)),
         }

@@ -195,7 +195,7 @@ impl MetaCommand {
                 ..
             }
             | MetaCommand::Configure { .. } => Level::FIRST,
-            MetaCommand::Raise { .. } => Level(2),
+            MetaCommand::Raise { .. } => Level::UPGRADES,
             MetaCommand::CreateUnit(_)
             | MetaCommand::DeleteUnit(_)
             | MetaCommand::SetClusterKey(_)

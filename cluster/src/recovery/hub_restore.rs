@@ -117,9 +117,10 @@ impl HubRestore {
     pub fn write(&self, partition: PartitionId, rows: &[BackupRow]) -> Result<(), RecoveryError> {
         let shared = self.cluster.shared();
         check_room(shared, 0)?;
-        if shared.meta_state().level < Level::V0_5 {
+        let level = shared.meta_state().level;
+        if level < Level::NEWEST {
             for row in rows {
-                if row.needs_level_8()? {
+                if row.level()? > level {
                     return Err(HubAdminError::UpgradeUnfinished.into());
                 }
             }

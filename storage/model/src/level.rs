@@ -33,6 +33,8 @@ pub struct Level(pub u8);
 impl Level {
     /// The first release's level, and the default if none was recorded.
     pub const FIRST: Self = Self(1);
+    /// The first level that a cluster records and can raise.
+    pub const UPGRADES: Self = Self(2);
     /// The first level with several hubs in a cluster.
     pub const HUBS: Self = Self(3);
     /// The first level at which hubs can move between nodes and have their own IP addresses.

@@ -21,7 +21,7 @@ use roost_engine::{Batch, GroupId, StateStore, TableId};
 use roost_model::file::StoredFile;
 use roost_model::kv::Keyspace;
 use roost_model::plain::Login;
-use roost_model::{DeviceId, Identity, IdentityRecord, PartitionId, SequenceNumber, Twin};
+use roost_model::{DeviceId, Identity, IdentityRecord, Level, PartitionId, SequenceNumber, Twin};
 
 pub use self::files::BackupFiles;
 pub use self::jobs::suspend_jobs;
@@ -352,17 +352,16 @@ impl BackupRow {
         key.filter(|_| self.table == PARTITION)
     }
 
-    /// Returns whether the row is an entry that nodes below level 8 cannot decode.
+    /// Returns the level that a cluster needs to store the row. Levels below 8 are reported as the first, because a
+    /// restore takes those from the hub's record.
     ///
     /// # Errors
     /// Fails if the row is corrupt.
-    pub fn needs_level_8(&self) -> Result<bool, PartitionError> {
-        Ok(self.table == PARTITION && entry::needs_level_8(&self.suffix, &self.value)?)
-    }
-
-    /// Like [`Self::needs_level_8`], for level 9.
-    pub fn needs_level_9(&self) -> Result<bool, PartitionError> {
-        Ok(self.table == PARTITION && entry::needs_level_9(&self.suffix, &self.value)?)
+    pub fn level(&self) -> Result<Level, PartitionError> {
+        if self.table != PARTITION {
+            return Ok(Level::FIRST);
+        }
+        entry::level(&self.suffix, &self.value)
     }
 
     /// Checks that the row decodes fully.

@@ -40,8 +40,7 @@ impl HubClient {
         identity: Identity,
         file: FileName,
     ) -> Result<FileLink, HubError> {
-        self.context
-            .require_documents("supports jobs and configurations")?;
+        self.require_level(Level::DOCUMENTS, "jobs and configurations")?;
         let (token, file) = self
             .ask(
                 self.try_partition_of(&identity)?,

@@ -63,8 +63,7 @@ impl HubClient {
         spec: TransferSpec,
         checkpoint: Vec<u8>,
     ) -> Result<TransferJob, HubError> {
-        self.context
-            .require_documents("supports jobs and configurations")?;
+        self.require_level(Level::DOCUMENTS, "jobs and configurations")?;
         let job = TransferJob {
             id,
             revision: 0,

@@ -149,12 +149,10 @@ pub async fn put_profile(
         .and_then(|()| profile.check_paths(&client.limits()))
         .map_err(|error| invalid(error.to_string()))?;
     if let Some(field) = profile.field_requiring_upgrade() {
-        require_upgraded_cluster(client, &format!("the profile field {field:?}"))?;
+        client.require_level(Level::V0_4, &format!("the profile field {field:?}"))?;
     }
-    if let Some(feature) = profile.feature_of_release_0_5()
-        && client.level() < Level::V0_5
-    {
-        return Err(needs_upgrade(feature));
+    if let Some(feature) = profile.feature_of_release_0_5() {
+        client.require_level(Level::V0_5, feature)?;
     }
     let limit = client.mqtt_settings().max_profiles as usize;
     let stored = client.document_versions::<StoredProfile>();
@@ -245,19 +243,6 @@ pub async fn delete_profile(
     }
     deleted?;
     Ok(())
-}
-
-/// Fails with 409000 while the cluster may have nodes of level 6, which cannot read `feature`.
-pub(crate) fn require_upgraded_cluster(client: &HubClient, feature: &str) -> Result<(), Refusal> {
-    if client.unit().cluster().meta_state().level >= Level::V0_4 {
-        return Ok(());
-    }
-    Err(needs_upgrade(feature))
-}
-
-fn needs_upgrade(feature: &str) -> Refusal {
-    let reason = format!("{feature} needs all nodes upgraded: run `roost cluster upgrade`");
-    Refusal::new(ErrorCode::GenericConflict, reason)
 }
 
 fn refuse_built_in(name: &str) -> Result<(), Refusal> {

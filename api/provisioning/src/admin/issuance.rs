@@ -17,7 +17,6 @@ use super::Administration;
 use crate::error::Error;
 use crate::id::excerpt;
 use crate::issuance::{Signer, generate_authority, is_registered};
-use crate::level::require_level;
 
 const RESOURCE: &str = "issuing CA";
 const DAY_SECONDS: u64 = 86_400;
@@ -66,7 +65,9 @@ impl Administration {
         change: &api::IssuanceChange,
         precondition: Precondition,
     ) -> Result<api::Issuance, Error> {
-        require_level(&self.edge, Level::V0_6, "an issuing CA")?;
+        self.edge
+            .client()
+            .require_level(Level::V0_6, "an issuing CA")?;
         loop {
             let (before, etag) = self.edge.client().document::<Issuance>(name)?.unzip();
             if !precondition.allows(etag) {

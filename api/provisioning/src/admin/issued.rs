@@ -9,7 +9,6 @@ use roost_model::{DeviceId, Identity, Level, Timestamp, feed};
 use super::Administration;
 use crate::error::Error;
 use crate::issuance::StoredCertificates;
-use crate::level::require_level;
 use crate::store::{Cursor, Store};
 
 impl Administration {
@@ -76,7 +75,9 @@ impl Administration {
     /// # Errors
     /// 404001 if there is neither a device nor a certificate, 409000 below level 9.
     pub async fn revoke_certificates(&self, device: &DeviceId) -> Result<(), Error> {
-        require_level(&self.edge, Level::V0_6, "revoking a device's certificates")?;
+        self.edge
+            .client()
+            .require_level(Level::V0_6, "revoking a device's certificates")?;
         self.edge.client().revoke_certificates(device).await?;
         tracing::info!(hub = self.edge.hub_label(), id = %device, "certificates revoked");
         let operation = feed::Operation::new(feed::Category::Provisioning, "revokeCertificates");

@@ -11,7 +11,6 @@ use super::Administration;
 use crate::catalog::{Catalog, hub_of_scope};
 use crate::error::Error;
 use crate::id::{check_scope, excerpt};
-use crate::level::{has_level, require_level, require_upgrade};
 use crate::random;
 use crate::settings::{GroupOptions, HubRef, Link, Settings};
 use crate::store::Store;
@@ -81,16 +80,20 @@ impl Administration {
             .map(|authentication| authentication == GroupAuthentication::SelfSigned)
             .filter(|uses_thumbprints| *uses_thumbprints != current);
         if uses_thumbprints.is_some() {
-            require_upgrade(&self.edge, "groupAuthentication")?;
+            self.edge
+                .client()
+                .require_level(Level::V0_4, "groupAuthentication")?;
         }
         if change.require_if_match == Some(true) {
-            require_level(&self.edge, Level::V0_5, "requireIfMatch")?;
+            self.edge
+                .client()
+                .require_level(Level::V0_5, "requireIfMatch")?;
         }
         if let Some(scope) = &change.id_scope {
             self.check_scope_is_free(scope)?;
         }
         let group_options = uses_thumbprints
-            .take_if(|_| !has_level(&self.edge, Level::V0_5))
+            .take_if(|_| self.edge.client().level() < Level::V0_5)
             .map(|uses_thumbprints| GroupOptions { uses_thumbprints });
         self.change_settings(|settings| {
             if let Some(scope) = &change.id_scope {

@@ -8,7 +8,6 @@ use roost_model::document::Issuance;
 
 use crate::error::Error;
 use crate::id::excerpt;
-use crate::level::require_level;
 use crate::settings::Settings;
 
 const CA_FIELD: &str = "certificateAuthorityName";
@@ -55,7 +54,9 @@ impl IssuerNames {
             );
             return Ok(None);
         }
-        require_level(own_hub, Level::V0_6, "an enrollment with an issuing CA")?;
+        own_hub
+            .client()
+            .require_level(Level::V0_6, "an enrollment with an issuing CA")?;
         let Some(ca) = names.ca.as_deref().filter(|ca| Some(*ca) != stored_ca) else {
             return Ok(Some(names));
         };

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use roost_admin::issuance::EnrollmentIssuer;
 use roost_admin::provisioning as api;
 use roost_edge::Edge;
-use roost_model::{DeviceId, Identity, SymmetricKey, SymmetricKeys};
+use roost_model::{DeviceId, Identity, Level, SymmetricKey, SymmetricKeys};
 
 use super::issuer::IssuerNames;
 use super::show::DEFAULT_API_VERSION;
@@ -15,7 +15,6 @@ use super::{
 };
 use crate::error::Error;
 use crate::id::{Id, excerpt};
-use crate::level::require_upgrade;
 use crate::random;
 use crate::settings::{HubRef, Settings};
 use crate::trailing::Trailing;
@@ -279,7 +278,9 @@ impl Parser<'_> {
         if full.len() == list.len() {
             return Ok(Attestation::ClientCertificates(full));
         }
-        require_upgrade(self.edge, "a certificate with `info` alone")?;
+        self.edge
+            .client()
+            .require_level(Level::V0_4, "a certificate with `info` alone")?;
         Ok(Attestation::ClientThumbprints(list))
     }
 

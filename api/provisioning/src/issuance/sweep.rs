@@ -12,7 +12,6 @@ use roost_model::{DeviceId, ErrorCode, Identity, Level, PartitionId, Timestamp};
 use tokio::time::sleep;
 
 use crate::error::Error;
-use crate::level::has_level;
 use crate::metrics;
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
@@ -27,7 +26,7 @@ pub async fn sweep_certificates(node: Edge) {
     let mut issuing = BTreeSet::new();
     loop {
         sleep(SWEEP_INTERVAL).await;
-        if !has_level(&node, Level::V0_6) {
+        if node.client().level() < Level::V0_6 {
             continue;
         }
         let hubs = node.all_hubs();

@@ -9,7 +9,6 @@ use crate::attest::Proof;
 use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::issuance::StoredCertificates;
-use crate::level::has_level;
 use crate::registration::Operation;
 
 /// Returns whether the identity belongs to the holder of `proof`: it accepts that credential, or a registration has
@@ -57,7 +56,7 @@ pub(super) async fn prepare_authentication(
         uses_thumbprints,
         hub.now(),
     );
-    if !has_level(hub, Level::V0_4) {
+    if hub.client().level() < Level::V0_4 {
         return Ok(authentication);
     }
     match (&mut authentication, proof) {

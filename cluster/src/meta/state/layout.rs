@@ -74,7 +74,7 @@ impl Decode<Version> for MetaState {
             nodes: Decode::decode(decoder)?,
             retired: Decode::decode(decoder)?,
             units: Decode::decode(decoder)?,
-            level: decode_since(Level(2), decoder)?,
+            level: decode_since(Level::UPGRADES, decoder)?,
             last_unit: decode_since(Level::HUBS, decoder)?,
             revision: decode_since(Level::HUBS, decoder)?,
             cluster_key: decode_since(Level::HUBS, decoder)?,

@@ -150,38 +150,32 @@ fn decode_value<T: Decode<()>>(bytes: &[u8]) -> Result<T, PartitionError> {
     decoded.map_err(|error| PartitionError::row("entry", error))
 }
 
-/// Returns whether a row is an entry that nodes below level 8 cannot decode.
-pub(crate) fn needs_level_8(suffix: &[u8], row: &[u8]) -> Result<bool, PartitionError> {
+/// Implements [`BackupRow::level`](crate::BackupRow::level) for the rows of this table.
+pub(crate) fn level(suffix: &[u8], row: &[u8]) -> Result<Level, PartitionError> {
     if suffix.first() != Some(&TAG) {
-        return Ok(false);
+        return Ok(Level::FIRST);
     }
     let key = parse_suffix(suffix)?;
-    if key.keyspace == Keyspace::Alarm {
-        return Ok(AlarmRecord::level_of(&decode(key, row)?) >= Level::V0_5);
-    }
-    Ok(key.keyspace >= Keyspace::PendingModule)
-}
-
-/// Returns whether a row is an entry that nodes below level 9 cannot decode.
-pub(crate) fn needs_level_9(suffix: &[u8], row: &[u8]) -> Result<bool, PartitionError> {
-    if suffix.first() != Some(&TAG) {
-        return Ok(false);
-    }
-    let key = parse_suffix(suffix)?;
-    Ok(match key.keyspace {
+    let of_keyspace = match key.keyspace {
+        keyspace if keyspace >= Keyspace::Certificate => Level::V0_6,
+        keyspace if keyspace >= Keyspace::PendingModule => Level::V0_5,
+        _ => Level::FIRST,
+    };
+    let of_value = match key.keyspace {
         Keyspace::Enrollment | Keyspace::Registration => {
-            codec::version(&decode(key, row)?.value) > Some(1)
+            (codec::version(&decode(key, row)?.value) > Some(1)).then_some(Level::V0_6)
         }
-        Keyspace::Alarm | Keyspace::PendingAlarm => {
-            AlarmRecord::level_of(&decode(key, row)?) >= Level::V0_6
-        }
+        Keyspace::Alarm | Keyspace::PendingAlarm => Some(AlarmRecord::level_of(&decode(key, row)?)),
         Keyspace::PastAlarm => {
             let past = decode_internal::<PastAlarm>(row)?;
-            past.alarm.level() >= Level::V0_6 || past.reason == ClearReason::Expired
+            let of_reason = (past.reason == ClearReason::Expired).then_some(Level::V0_6);
+            of_reason.max(Some(past.alarm.level()))
         }
-        Keyspace::Partition => key == Gaps::key(),
-        other => other >= Keyspace::Certificate,
-    })
+        Keyspace::Partition if key == Gaps::key() => Some(Level::V0_6),
+        _ => None,
+    };
+    let of_value = of_value.filter(|level| *level >= Level::V0_5);
+    Ok(of_keyspace.max(of_value.unwrap_or_default()))
 }
 
 /// Checks that a backup row decodes as the type that the state machine expects.

@@ -74,7 +74,7 @@ fn transactions_and_rows_of_groups_need_level_9_and_only_commits_are_decoded() {
         let suffix = entry::suffix(&key);
         assert_eq!(suffix, [entry::TAG, tag, b'g']);
         assert_eq!(entry::check(&suffix, &row).is_ok(), is_valid);
-        let is_new = entry::needs_level_9(&suffix, &row).unwrap();
+        let is_new = entry::level(&suffix, &row).unwrap() == Level::V0_6;
         assert_eq!(is_new, level == Level::V0_6);
         for transaction in [
             Transaction::default().expect(key.clone(), None),

@@ -162,7 +162,7 @@ fn a_backup_needs_level_8_once_an_alarm_is_acknowledged_or_past() {
         while let Some(chunk) = export.next_chunk().unwrap() {
             rows.extend(backup.read_rows(chunk).unwrap());
         }
-        rows.iter().any(|row| row.needs_level_8().unwrap())
+        rows.iter().any(|row| row.level().unwrap() == Level::V0_5)
     };
     let mut leader = Leader::new(&["a"]);
     leader.save(&AlarmRuleSpec {

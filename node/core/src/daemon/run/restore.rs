@@ -10,7 +10,6 @@ use roost_cluster::{Cluster, HubAdminError, HubRecord};
 use roost_http::{AdminError, RestoreOptions, RestoredHub};
 use roost_model::Level;
 use roost_model::document::RestoreGrace;
-use roost_partition::BackupRow;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
@@ -109,10 +108,7 @@ pub(super) fn receive(
                 storage.claim(cluster, started.unit())?;
                 restore = Some(started);
             }
-            (Found::Rows(id, rows), Some(restore)) => {
-                check_level(cluster, &rows)?;
-                restore.write(id, &rows)?;
-            }
+            (Found::Rows(id, rows), Some(restore)) => restore.write(id, &rows)?,
             (Found::Discard(id), Some(restore)) => restore.discard(id)?,
             (Found::File(id, piece), Some(restore)) => files.write(restore.unit(), id, piece)?,
             (_, None) => anyhow::bail!("the backup has rows before its hub"),
@@ -121,19 +117,6 @@ pub(super) fn receive(
     };
     let backup = read_frames(input, "cannot use the backup", drop, visit)?;
     Ok((restore.context("the backup holds no hub")?, backup))
-}
-
-/// Refuses rows of level 9, such as issued certificates and Kafka groups, below that level. The hub's record does not
-/// show that they follow.
-fn check_level(cluster: &Cluster, rows: &[BackupRow]) -> Result<(), RecoveryError> {
-    if cluster.meta_state().level < Level::V0_6 {
-        for row in rows {
-            if row.needs_level_9()? {
-                return Err(HubAdminError::UpgradeUnfinished.into());
-            }
-        }
-    }
-    Ok(())
 }
 
 /// Checks and applies the restore options.
