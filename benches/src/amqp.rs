@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
-use roost_chaos::harness::amqp::Peer;
-use roost_chaos::harness::{DevFile, Trust};
+use roost_harness::amqp::Peer;
+use roost_harness::{DevFile, Trust};
 use rustls::ClientConfig;
 
 use crate::targets::Targets;

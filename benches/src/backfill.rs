@@ -1,12 +1,17 @@
 //! The past readings of a steady fleet: stored in a stopped cluster, or printed for other systems.
 
+mod fleet;
+mod store;
+mod writer;
+
 use std::io::{BufWriter, Write as _, stdout};
 use std::num::{NonZeroU32, NonZeroUsize};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use roost_chaos::backfill::SteadyFleet;
+
+use fleet::SteadyFleet;
 
 #[derive(Debug, Args)]
 pub(crate) struct Backfill {
@@ -42,7 +47,7 @@ impl Readings {
 
 pub(crate) fn run(options: &Backfill) -> anyhow::Result<()> {
     let fleet = options.fleet.generate();
-    roost_chaos::backfill::run(&options.data, fleet, options.row_readings)
+    store::run(&options.data, fleet, options.row_readings)
 }
 
 pub(crate) fn print(options: &Readings) -> anyhow::Result<()> {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
 use reqwest::Method;
-use roost_chaos::harness::{DevFile, DevNode, Probes, ServiceClient, Signal, Timeout, until};
+use roost_harness::{DevFile, DevNode, Probes, ServiceClient, Signal, Timeout, until};
 use rustix::process::{Pid, kill_process};
 use serde_json::Value;
 use tokio::process::Command;

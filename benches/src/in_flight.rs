@@ -2,11 +2,11 @@ use std::collections::VecDeque;
 use std::time::Instant;
 
 use futures::FutureExt;
-use roost_chaos::sensor::Sensor;
 use roost_mqtt::client::{Ack, ClientError, QoS};
 
 use crate::connect::Connection;
 use crate::measurement::Recorder;
+use crate::sensor::Sensor;
 
 /// Messages of one connection that wait for their acknowledgement. Brokers acknowledge in the order of
 /// receipt, so only the oldest needs to be awaited.

@@ -10,8 +10,7 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 use anyhow::{Context, ensure};
-use roost_chaos::harness::now;
-use roost_chaos::sensor::Sensor;
+use roost_harness::now;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -21,6 +20,7 @@ use crate::closed_loop::DRAIN_TIMEOUT;
 use crate::measurement::{Measurement, Phases, Recorder};
 use crate::options::Kafka;
 use crate::report::Report;
+use crate::sensor::Sensor;
 use response::Partition;
 
 /// A larger response means that the server does not speak Kafka's protocol.

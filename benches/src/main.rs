@@ -33,6 +33,7 @@ mod refusals;
 mod register;
 mod report;
 mod seat;
+mod sensor;
 mod service_twins;
 mod shares;
 mod soak;

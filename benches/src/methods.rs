@@ -2,7 +2,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::{Context, ensure};
-use roost_chaos::harness::{DevFile, ServiceClient};
+use roost_harness::{DevFile, ServiceClient};
 use roost_mqtt::client::{Client, ClientError, Message, QoS};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use anyhow::Context;
-use roost_chaos::harness::{DevFile, DeviceCredential, ServiceClient};
+use roost_harness::{DevFile, DeviceCredential, ServiceClient};
 use roost_model::DeviceId;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;

@@ -1,7 +1,6 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use roost_chaos::sensor::Sensor;
 use tokio::task::JoinSet;
 
 use crate::connect::{Connection, connect_all};
@@ -10,6 +9,7 @@ use crate::options::Publish;
 use crate::pacer::Pacer;
 use crate::report::Report;
 use crate::seat::ClientSpec;
+use crate::sensor::Sensor;
 use crate::subscriber::Subscriber;
 use crate::{closed_loop, open_loop, visits};
 

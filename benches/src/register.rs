@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, anyhow, bail, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use reqwest::Method;
-use roost_chaos::harness::{DevFile, DevNode, ServiceClient, Trust, from_now};
+use roost_harness::{DevFile, DevNode, ServiceClient, Trust, from_now};
 use roost_model::{SymmetricKey, sign};
 use roost_mqtt::client::{Client, ConnectOptions, QoS, Tls};
 use rustls::client::Resumption;

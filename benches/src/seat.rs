@@ -1,7 +1,7 @@
 use std::net::SocketAddr;
 
 use anyhow::{Context, anyhow};
-use roost_chaos::harness::{DevFile, Trust};
+use roost_harness::{DevFile, Trust};
 use roost_mqtt::client::{ConnectOptions, Tls};
 
 use crate::options::Broker;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use reqwest::Method;
-use roost_chaos::harness::ServiceClient;
+use roost_harness::ServiceClient;
 use serde::de::IgnoredAny;
 use serde_json::json;
 use tokio::task::JoinSet;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use reqwest::{Method, StatusCode};
-use roost_chaos::harness::{ServiceClient, Signal};
+use roost_harness::{ServiceClient, Signal};
 use tokio::task::JoinSet;
 
 use crate::cluster::{Cluster, device_name};

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, ensure};
-use roost_chaos::harness::{DevFile, Probes, ServiceClient, Trust};
+use roost_harness::{DevFile, Probes, ServiceClient, Trust};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 

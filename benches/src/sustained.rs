@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use roost_chaos::sensor::{READING_BYTES, Sensor, identify_reading};
 use roost_mqtt::client::{Client, QoS};
 use serde::Serialize;
 use serde_json::json;
@@ -16,6 +15,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use crate::connect::connect_all;
 use crate::options::Sustained;
 use crate::seat::ClientSpec;
+use crate::sensor::{READING_BYTES, Sensor, identify_reading};
 
 /// How long the last acknowledgements may take after the end of the load.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(120);

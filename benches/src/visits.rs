@@ -1,13 +1,13 @@
 use std::time::Instant;
 
 use anyhow::Context;
-use roost_chaos::sensor::Sensor;
 use roost_mqtt::client::{Client, QoS};
 use tokio::time::timeout;
 
 use crate::closed_loop::DRAIN_TIMEOUT;
 use crate::measurement::{Measurement, Phases, Recorder};
 use crate::seat::ClientSpec;
+use crate::sensor::Sensor;
 
 /// Simulates a device that sleeps between messages: each visit connects, sends one message and disconnects. Latency is
 /// measured from the first packet to the acknowledgement.

@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 use std::process::Command;
 
-use roost_chaos::harness::{DevCluster, scratch};
+use roost_harness::{DevCluster, scratch};
 
 #[test]
 fn gateways_reconnect_after_a_node_is_killed_and_no_acknowledged_message_is_lost() {

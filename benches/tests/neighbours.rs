@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 use std::process::Command;
 
-use roost_chaos::harness::{DevCluster, DevFile, scratch};
+use roost_harness::{DevCluster, DevFile, scratch};
 use serde_json::{Value, json};
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::net::Ipv4Addr;
 
-use roost_chaos::harness::{DevCluster, DevFile, Probes, Timeout, roost_binary, scratch, until};
+use roost_harness::{DevCluster, DevFile, Probes, Timeout, roost_binary, scratch, until};
 use tokio::process::Command;
 
 #[tokio::test]

@@ -7,10 +7,8 @@
 
 #![doc(hidden)]
 
-pub mod backfill;
 #[cfg(test)]
 mod entropy;
-pub mod harness;
 pub mod kill;
 pub mod load;
 pub mod membership;
@@ -18,9 +16,9 @@ pub mod mixed;
 pub mod nemesis;
 mod publish;
 pub mod routes;
-pub mod sensor;
 pub mod sim;
 pub mod upgrade;
 mod uploads;
 
 pub use publish::publish;
+pub use roost_harness as harness;

@@ -1,7 +1,7 @@
 """Deletes the data of tests that have passed, and keeps their logs.
 
 A node takes about 80 MB of disk however little it stores, and the tests start hundreds. A test cannot tell whether it
-will pass, so `scratch` in chaos/src/harness only records its folders, and the verdict is read from the output.
+will pass, so `scratch` in chaos/harness only records its folders, and the verdict is read from the output.
 
 As a program, this runs the command in its arguments, and does the same for the tests of that command.
 """

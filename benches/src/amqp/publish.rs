@@ -8,15 +8,15 @@ use roost_amqp::codec::delivery_state::DeliveryState;
 use roost_amqp::codec::message::{Body, Message};
 use roost_amqp::codec::performative::Performative;
 use roost_amqp::codec::{Encode as _, Role};
-use roost_chaos::harness::DeviceCredential;
-use roost_chaos::harness::amqp::{Peer, frames};
-use roost_chaos::sensor::Sensor;
+use roost_harness::DeviceCredential;
+use roost_harness::amqp::{Peer, frames};
 
 use super::Hub;
 use crate::measurement::{Measurement, Phases, Recorder};
 use crate::options::AmqpPublish;
 use crate::provision;
 use crate::report::Report;
+use crate::sensor::Sensor;
 
 /// The handle of a device's telemetry link.
 const LINK: u32 = 7;

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 use roost_amqp::codec::Role;
 use roost_amqp::codec::performative::Performative;
-use roost_chaos::harness::amqp::{Peer, frames};
-use roost_chaos::harness::{ServiceClient, from_now};
+use roost_harness::amqp::{Peer, frames};
+use roost_harness::{ServiceClient, from_now};
 use serde::Serialize;
 
 use super::Hub;

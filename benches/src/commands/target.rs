@@ -3,7 +3,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::{Context, anyhow, ensure};
-use roost_chaos::harness::{DevFile, DeviceCredential, ServiceClient, Trust};
+use roost_harness::{DevFile, DeviceCredential, ServiceClient, Trust};
 use roost_model::DeviceId;
 use roost_mqtt::azure;
 use roost_mqtt::client::{Client, QoS};

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{bail, ensure};
-use roost_chaos::harness::{Signal, now};
+use roost_harness::{Signal, now};
 use tokio::time::sleep;
 
 use super::goals::Goals;

@@ -6,7 +6,7 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use roost_chaos::harness::from_now;
+use roost_harness::from_now;
 use tokio::time::sleep;
 
 use super::goals::Goals;

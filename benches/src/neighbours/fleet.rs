@@ -2,7 +2,7 @@ use std::fmt::Write as _;
 use std::ops::Range;
 
 use reqwest::Method;
-use roost_chaos::harness::{Timeout, until};
+use roost_harness::{Timeout, until};
 use serde_json::json;
 
 use super::https::Https;

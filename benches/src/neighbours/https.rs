@@ -2,7 +2,7 @@ use anyhow::ensure;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use reqwest::Method;
-use roost_chaos::harness::ServiceClient;
+use roost_harness::ServiceClient;
 use serde_json::Value;
 
 use super::node::{Node, TIMEOUT};

@@ -4,10 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
 use roost_amqp::codec::Role;
-use roost_chaos::harness::amqp::{Peer, frames};
-use roost_chaos::harness::{
-    DevFile, DevNode, DeviceCredential, ServiceClient, Timeout, Trust, from_now,
-};
+use roost_harness::amqp::{Peer, frames};
+use roost_harness::{DevFile, DevNode, DeviceCredential, ServiceClient, Timeout, Trust, from_now};
 use roost_mqtt::azure;
 use roost_mqtt::client::{Client, ConnectOptions, Tls};
 use rustls::ClientConfig;

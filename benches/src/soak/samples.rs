@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use roost_chaos::harness::Probes;
+use roost_harness::Probes;
 
 const MIB: f64 = 1024.0 * 1024.0;
 /// The number of rows in the table. Each has the means of its samples.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use reqwest::Method;
-use roost_chaos::harness::{DeviceCredential, ServiceClient, Trust};
+use roost_harness::{DeviceCredential, ServiceClient, Trust};
 use roost_model::DeviceId;
 use roost_mqtt::azure;
 use roost_mqtt::client::{Client, Message, QoS};

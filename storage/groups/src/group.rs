@@ -258,8 +258,6 @@ impl Group {
 impl Membership {
     const VERSION: u8 = 1;
 
-    // Runs for every request. Inlining compiles it in the caller, which the development build optimizes.
-    #[inline]
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, CodecError> {
         codec::decode(Self::VERSION, bytes).map(|(_, members)| members)
     }

@@ -28,7 +28,7 @@ mod twin;
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
-use roost_chaos::harness::roost_binary;
+use roost_harness::roost_binary;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 

@@ -5,7 +5,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use roost_chaos::harness::roost_binary;
+use roost_harness::roost_binary;
 
 use crate::fixture::scratch;
 

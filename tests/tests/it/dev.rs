@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::Stdio;
 
-use roost_chaos::harness::{DevFile, ServiceClient, Timeout, roost_binary, until};
+use roost_harness::{DevFile, ServiceClient, Timeout, roost_binary, until};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 

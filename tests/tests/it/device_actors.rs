@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use reqwest::Method;
-use roost_chaos::harness::amqp::Peer;
-use roost_chaos::harness::{Timeout, until};
+use roost_harness::amqp::Peer;
+use roost_harness::{Timeout, until};
 use serde_json::{Value, json};
 
 use crate::amqp::gateway::{attach_all, bulk, send_all};

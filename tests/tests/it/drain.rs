@@ -3,7 +3,7 @@
 use std::net::TcpStream;
 
 use reqwest::Method;
-use roost_chaos::harness::until;
+use roost_harness::until;
 use serde_json::{Value, json};
 
 use crate::fixture::{ACCEPTED, TestCluster, WAIT_TIMEOUT};

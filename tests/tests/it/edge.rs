@@ -6,7 +6,7 @@ mod gateways;
 mod logins;
 
 use reqwest::Method;
-use roost_chaos::harness::{Timeout, until};
+use roost_harness::{Timeout, until};
 use serde_json::Value;
 
 use crate::fixture::{ACCEPTED, Connect, Publish, RawMqtt, TestCluster};

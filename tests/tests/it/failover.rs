@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use reqwest::Method;
-use roost_chaos::harness::{ServiceClient, Timeout, from_now, until};
+use roost_harness::{ServiceClient, Timeout, from_now, until};
 use roost_model::{SymmetricKey, encode_resource, sign};
 use serde_json::{Value, json};
 

@@ -12,7 +12,7 @@ mod sdk;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use reqwest::{Method, RequestBuilder, Response};
-use roost_chaos::harness::ServiceClient;
+use roost_harness::ServiceClient;
 use roost_model::file::FileName;
 use serde_json::{Value, json};
 

@@ -16,9 +16,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::LazyLock;
 
-use roost_chaos::harness::{
-    DevCluster, DevFile, DevNode, ServiceClient, Timeout, Trust, roost_binary,
-};
+use roost_harness::{DevCluster, DevFile, DevNode, ServiceClient, Timeout, Trust, roost_binary};
 
 pub(crate) use dev_cluster::TestHub;
 pub(crate) use device::{
@@ -74,7 +72,7 @@ static CLUSTER: LazyLock<DevCluster> = LazyLock::new(|| {
 /// Returns the path of `name` in the tests' temporary folder. No other test may use the same name, because the data in
 /// it is deleted when this one has passed.
 pub(crate) fn scratch(name: &str) -> PathBuf {
-    roost_chaos::harness::scratch(env!("CARGO_TARGET_TMPDIR"), name)
+    roost_harness::scratch(env!("CARGO_TARGET_TMPDIR"), name)
 }
 
 pub(crate) fn cluster() -> &'static DevCluster {

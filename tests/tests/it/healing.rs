@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use reqwest::Method;
-use roost_chaos::harness::{
-    DeviceCredential, Fleet, FleetPlan, Logs, ServiceClient, Timeout, until,
-};
+use roost_harness::{DeviceCredential, Fleet, FleetPlan, Logs, ServiceClient, Timeout, until};
 use roost_model::{DeviceId, partition_of};
 use serde_json::{Value, json};
 

@@ -15,7 +15,7 @@ mod streams;
 
 use std::sync::LazyLock;
 
-use roost_chaos::harness::DevCluster;
+use roost_harness::DevCluster;
 
 use crate::fixture::{TestCluster, TestHub};
 

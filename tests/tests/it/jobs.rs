@@ -10,7 +10,7 @@ mod sdk;
 mod transfers;
 
 use reqwest::Method;
-use roost_chaos::harness::{Timeout, until};
+use roost_harness::{Timeout, until};
 use serde_json::{Value, json};
 
 use crate::fixture::{TestDevice, owner};

@@ -7,7 +7,7 @@ use std::thread::JoinHandle;
 
 use futures::StreamExt as _;
 use reqwest::{Method, StatusCode};
-use roost_chaos::harness::{Fleet, FleetPlan, Logs, ServiceClient, Timeout, roost_binary, until};
+use roost_harness::{Fleet, FleetPlan, Logs, ServiceClient, Timeout, roost_binary, until};
 use roost_mqtt::client::{Client, QoS};
 use serde_json::Value;
 

@@ -6,7 +6,7 @@ mod node_settings;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
-use roost_chaos::harness::roost_binary;
+use roost_harness::roost_binary;
 
 use crate::house::tree;
 

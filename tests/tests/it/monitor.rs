@@ -13,7 +13,7 @@ mod telemetry;
 mod throttling;
 
 use reqwest::{Method, Response};
-use roost_chaos::harness::{ServiceClient, until};
+use roost_harness::{ServiceClient, until};
 use serde_json::{Value, json};
 
 use crate::fixture::{ACCEPTED, RawMqtt, TestCluster, TestDevice, WAIT_TIMEOUT};

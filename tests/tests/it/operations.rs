@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use roost_chaos::harness::{Timeout, until};
+use roost_harness::{Timeout, until};
 use roost_mqtt::client::{Client, QoS};
 
 use crate::fixture::{TestCluster, file, node, owner};

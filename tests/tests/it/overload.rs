@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use reqwest::Method;
-use roost_chaos::harness::amqp::Peer;
-use roost_chaos::harness::{Timeout, until};
+use roost_harness::amqp::Peer;
+use roost_harness::{Timeout, until};
 
 use crate::amqp::gateway::{attach_all, bulk, send_all};
 use crate::fixture::TestCluster;

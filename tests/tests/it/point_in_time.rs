@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use roost_chaos::harness::roost_binary;
+use roost_harness::roost_binary;
 
 use crate::fixture::scratch;
 use crate::sdk::python;

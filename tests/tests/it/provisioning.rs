@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use roost_chaos::harness::roost_binary;
+use roost_harness::roost_binary;
 
 use crate::fixture::{TestCa, TestCertificate, TestCluster, cluster, file, scratch};
 use crate::sdk::{node_js, python};

@@ -21,7 +21,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use reqwest::Method;
-use roost_chaos::harness::{Target, Timeout, until};
+use roost_harness::{Target, Timeout, until};
 use roost_mqtt::client::{Client, QoS};
 use serde_json::{Value, json};
 

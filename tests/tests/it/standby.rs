@@ -2,7 +2,7 @@
 //!
 //! To run selected scenarios: `$(scripts/python-env.sh) SCRIPT BINARY FOLDER FIRST_ADDRESS SCENARIO…`.
 
-use roost_chaos::harness::roost_binary;
+use roost_harness::roost_binary;
 
 use crate::fixture::scratch;
 use crate::sdk::python;

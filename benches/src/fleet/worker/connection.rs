@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::bail;
-use roost_chaos::harness::from_now;
+use roost_harness::from_now;
 use roost_model::{ConnectionString, ConnectionSubject, SymmetricKey, Timestamp};
 use tokio::sync::SemaphorePermit;
 

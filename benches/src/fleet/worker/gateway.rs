@@ -10,7 +10,7 @@ use anyhow::ensure;
 use bytes::BytesMut;
 use roost_amqp::codec::Decode as _;
 use roost_amqp::codec::sasl::{SaslCode, SaslInit, SaslOutcome};
-use roost_chaos::harness::amqp::{AMQP_HEADER, SASL_HEADER};
+use roost_harness::amqp::{AMQP_HEADER, SASL_HEADER};
 use roost_model::{encode_resource, sign};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::anyhow;
-use roost_chaos::harness::{DevFile, DevNode, Trust};
+use roost_harness::{DevFile, DevNode, Trust};
 use roost_model::{ConnectionString, SymmetricKey};
 use rustls::ClientConfig;
 use rustls::client::Resumption;

@@ -7,7 +7,6 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use roost_chaos::sensor::Sensor;
 use roost_model::{Identity, encode_resource, sign};
 use roost_mqtt::azure;
 use roost_mqtt::client::{Client, ConnectOptions, QoS, Tls};
@@ -18,6 +17,7 @@ use super::connection::Connection;
 use super::shared::{Offer, Shared, SlotState};
 use crate::cluster::device_name;
 use crate::fleet::protocol::Temporary;
+use crate::sensor::Sensor;
 
 /// The maximum number of unacknowledged messages per device.
 const WINDOW: usize = 16;

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use roost_amqp::codec::Encode as _;
 use roost_amqp::codec::message::{Message, Properties};
-use roost_chaos::harness::amqp::frames;
-use roost_chaos::harness::from_now;
+use roost_harness::amqp::frames;
+use roost_harness::from_now;
 use tokio::task::block_in_place;
 
 use self::batches::{attach_senders, detach_links, put_tokens, receive_unsettled, send_copies};

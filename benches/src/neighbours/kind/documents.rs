@@ -1,7 +1,7 @@
 //! Maximum-size requests for digital twins, configurations, enrollments and files.
 
 use reqwest::Method;
-use roost_chaos::harness::until;
+use roost_harness::until;
 use serde_json::{Value, json};
 
 use super::registry::section;

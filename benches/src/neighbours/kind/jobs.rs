@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use futures::future::BoxFuture;
 use reqwest::Method;
-use roost_chaos::harness::ServiceClient;
+use roost_harness::ServiceClient;
 use roost_model::Limits;
 use roost_model::limits::MAX_JOB_DEVICE_IDS;
 use serde_json::{Value, json};

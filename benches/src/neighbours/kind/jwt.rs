@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use reqwest::Method;
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
-use roost_chaos::harness::{ServiceClient, from_now};
+use roost_harness::{ServiceClient, from_now};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::json;

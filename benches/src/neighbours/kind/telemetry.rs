@@ -9,7 +9,7 @@ use reqwest::Method;
 use roost_amqp::codec::delivery_state::DeliveryState;
 use roost_amqp::codec::message::Message;
 use roost_amqp::codec::{Encode as _, Map};
-use roost_chaos::harness::amqp::Peer;
+use roost_harness::amqp::Peer;
 use roost_model::Limits;
 use roost_mqtt::client::{Client, QoS};
 use serde_json::{Value, json};

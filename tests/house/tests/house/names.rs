@@ -26,13 +26,13 @@ const RETIRED: &[(&str, &str, &[&str])] = &[
     (
         "Patience",
         "Timeout",
-        &["chaos/src/harness.rs", "chaos/src/harness/watch.rs"],
+        &["chaos/harness/src/lib.rs", "chaos/harness/src/watch.rs"],
     ),
     ("patience", "timeout", &[]),
     (
         "set_patience",
         "set_timeout",
-        &["chaos/src/harness/amqp/wire.rs"],
+        &["chaos/harness/src/amqp/wire.rs"],
     ),
 ];
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use roost_amqp::codec::message::{Body, Message};
 use roost_amqp::codec::performative::{Open, Performative};
 use roost_amqp::codec::{Map, Role, Value};
-use roost_chaos::harness::amqp::{Peer, frames};
-use roost_chaos::harness::{DevNode, from_now, now};
+use roost_harness::amqp::{Peer, frames};
+use roost_harness::{DevNode, from_now, now};
 use roost_model::Timestamp;
 
 use super::Canary;

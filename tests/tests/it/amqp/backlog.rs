@@ -7,7 +7,7 @@ use roost_amqp::codec::delivery_state::DeliveryState;
 use roost_amqp::codec::message::Message;
 use roost_amqp::codec::performative::{Disposition, Performative};
 use roost_amqp::codec::{Encode as _, Role};
-use roost_chaos::harness::amqp::{Peer, frames};
+use roost_harness::amqp::{Peer, frames};
 use roost_model::{DeviceId, PartitionId, partition_of};
 
 use crate::fixture::{TestCluster, TestDevice, telemetry_address};

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use roost_amqp::codec::message::{Body, Message};
 use roost_amqp::codec::{Encode as _, Map, Role, Value};
-use roost_chaos::harness::amqp::frames;
-use roost_chaos::harness::{from_now, now};
+use roost_harness::amqp::frames;
+use roost_harness::{from_now, now};
 use roost_model::{SymmetricKey, Timestamp};
 use roost_mqtt::azure;
 

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use roost_amqp::codec::message::Message;
 use roost_amqp::codec::performative::{Attach, Performative, Transfer};
 use roost_amqp::codec::{Encode as _, Map, Role, SenderSettleMode};
-use roost_chaos::harness::amqp::{Peer, frames};
-use roost_chaos::harness::until;
+use roost_harness::amqp::{Peer, frames};
+use roost_harness::until;
 
 use super::outages::{await_frame, token_status};
 use super::twin::{next_body, request, set_interval};

@@ -2,8 +2,8 @@ use std::time::Duration;
 
 use roost_amqp::codec::Role;
 use roost_amqp::codec::performative::Performative;
-use roost_chaos::harness::amqp::{Peer, frames};
-use roost_chaos::harness::from_now;
+use roost_harness::amqp::{Peer, frames};
+use roost_harness::from_now;
 
 use crate::fixture::{RawAmqp, TestCluster, TestDevice, send_telemetry};
 

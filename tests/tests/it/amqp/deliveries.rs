@@ -7,8 +7,8 @@ use roost_amqp::codec::delivery_state::DeliveryState;
 use roost_amqp::codec::message::{Message, Properties};
 use roost_amqp::codec::performative::{Attach, Disposition, Performative};
 use roost_amqp::codec::{Encode as _, ReceiverSettleMode, Role, SenderSettleMode, SequenceNo};
-use roost_chaos::harness::amqp::{Peer, Said, frames};
-use roost_chaos::harness::{from_now, until};
+use roost_harness::amqp::{Peer, Said, frames};
+use roost_harness::{from_now, until};
 use roost_model::{ErrorCode, Limits, LockToken};
 use serde_json::{Value, json};
 

@@ -5,7 +5,7 @@ use roost_amqp::codec::message::Message;
 use roost_amqp::codec::performative::{End, Performative};
 use roost_amqp::codec::{Encode as _, Map, Role};
 use roost_amqp::limits::MAX_UNPROVEN_LINKS;
-use roost_chaos::harness::amqp::{Peer, frames};
+use roost_harness::amqp::{Peer, frames};
 use roost_model::SymmetricKey;
 use serde_json::json;
 

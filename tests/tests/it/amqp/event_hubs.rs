@@ -14,8 +14,8 @@ use roost_amqp::codec::message::{Body, Message, MessageId, Properties};
 use roost_amqp::codec::performative::{Attach, Performative, Transfer};
 use roost_amqp::codec::terminus::Source;
 use roost_amqp::codec::{Encode as _, Map, Role, SenderSettleMode, Value};
-use roost_chaos::harness::amqp::{Peer, frames};
-use roost_chaos::harness::from_now;
+use roost_harness::amqp::{Peer, frames};
+use roost_harness::from_now;
 use roost_model::{SymmetricKey, sign};
 
 use crate::fixture::{RawAmqp, event_stream, file, node};

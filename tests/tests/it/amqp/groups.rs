@@ -3,7 +3,7 @@
 use roost_amqp::codec::Role;
 use roost_amqp::codec::performative::{Flow, Performative};
 use roost_amqp::limits::MAX_UNPROVEN_SESSIONS;
-use roost_chaos::harness::amqp::{Peer, frames};
+use roost_harness::amqp::{Peer, frames};
 
 use crate::fixture::{
     RawAmqp, TELEMETRY, TestCluster, TestDevice, assert_ended_with, node, send_telemetry,

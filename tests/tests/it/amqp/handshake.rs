@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use roost_amqp::codec::sasl::{SaslCode, SaslInit, SaslMechanisms, SaslOutcome};
-use roost_chaos::harness::DevNode;
-use roost_chaos::harness::amqp::{AMQP_HEADER, Heard, SASL_HEADER, Wire, frames};
+use roost_harness::DevNode;
+use roost_harness::amqp::{AMQP_HEADER, Heard, SASL_HEADER, Wire, frames};
 use roost_model::SymmetricKey;
 
 use super::Canary;

@@ -5,7 +5,7 @@ use roost_amqp::codec::delivery_state::DeliveryState;
 use roost_amqp::codec::message::{Body, Message};
 use roost_amqp::codec::performative::{Detach, Performative};
 use roost_amqp::codec::{Encode as _, Role};
-use roost_chaos::harness::amqp::{Peer, frames};
+use roost_harness::amqp::{Peer, frames};
 use roost_model::Limits;
 
 use super::Canary;

@@ -3,7 +3,7 @@
 use bytes::BufMut;
 use roost_amqp::codec::message::Message;
 use roost_amqp::codec::{Encode, Map, Role};
-use roost_chaos::harness::amqp::{AMQP_HEADER, Peer, Raw, frames};
+use roost_harness::amqp::{AMQP_HEADER, Peer, Raw, frames};
 
 use super::Canary;
 use crate::fixture::{

@@ -9,8 +9,8 @@ use roost_amqp::codec::message::{Message, Properties};
 use roost_amqp::codec::performative::{Attach, Disposition, Performative};
 use roost_amqp::codec::terminus::Source;
 use roost_amqp::codec::{Described, Encode as _, Map, Role, SequenceNo, Timestamp, Value};
-use roost_chaos::harness::amqp::{Peer, frames};
-use roost_chaos::harness::from_now;
+use roost_harness::amqp::{Peer, frames};
+use roost_harness::from_now;
 
 use crate::c2d::back_end::{dead_letters, enqueue, list};
 use crate::fixture::{

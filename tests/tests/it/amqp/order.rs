@@ -3,7 +3,7 @@
 use roost_amqp::codec::performative::{Attach, Begin, Detach, Disposition, Open, Performative};
 use roost_amqp::codec::terminus::TargetArchetype;
 use roost_amqp::codec::{Encode, Role, SequenceNo};
-use roost_chaos::harness::amqp::{AMQP_HEADER, Peer, frames};
+use roost_harness::amqp::{AMQP_HEADER, Peer, frames};
 
 use super::Canary;
 use crate::fixture::{
@@ -108,7 +108,7 @@ async fn handles_without_a_link_end_the_session_and_not_the_connection() {
     {
         let channel = u16::try_from(number).unwrap() + 1;
         assert_usable(&mut peer, channel);
-        let raw = roost_chaos::harness::amqp::Raw(body.to_vec());
+        let raw = roost_harness::amqp::Raw(body.to_vec());
         peer.wire.queue_frame(channel, &raw, b"");
         peer.wire.flush().unwrap();
         assert_ended_with(&mut peer, "unattached", "end", UNATTACHED);

@@ -5,8 +5,8 @@ use std::time::Duration;
 use roost_amqp::codec::message::Message;
 use roost_amqp::codec::performative::{Attach, Performative};
 use roost_amqp::codec::{Map, Role};
-use roost_chaos::harness::amqp::{Peer, frames};
-use roost_chaos::harness::{from_now, now, until};
+use roost_harness::amqp::{Peer, frames};
+use roost_harness::{from_now, now, until};
 
 use super::csharp::token_request;
 use super::twin::{attach_twin, next_body, queue, set_interval};

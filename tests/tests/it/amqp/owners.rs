@@ -3,8 +3,8 @@
 use reqwest::Method;
 use roost_amqp::codec::performative::Attach;
 use roost_amqp::codec::{Map, Role};
-use roost_chaos::harness::amqp::{Farewell, Peer, frames};
-use roost_chaos::harness::{now, until};
+use roost_harness::amqp::{Farewell, Peer, frames};
+use roost_harness::{now, until};
 use roost_model::Timestamp;
 use serde_json::{Value, json};
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use roost_amqp::codec::Role;
 use roost_amqp::codec::sasl::{SaslCode, SaslInit};
-use roost_chaos::harness::amqp::{Peer, Wire, frames};
-use roost_chaos::harness::{DevNode, from_now};
+use roost_harness::amqp::{Peer, Wire, frames};
+use roost_harness::{DevNode, from_now};
 use roost_model::Identity;
 
 use super::Canary;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use roost_amqp::codec::delivery_state::DeliveryState;
 use roost_amqp::codec::message::Message;
 use roost_amqp::codec::{Encode as _, Role};
-use roost_chaos::harness::amqp::{Peer, frames};
-use roost_chaos::harness::{ServiceClient, from_now};
+use roost_harness::amqp::{Peer, frames};
+use roost_harness::{ServiceClient, from_now};
 
 use crate::fixture::{
     RawAmqp, TELEMETRY, TestDevice, assert_ended_with, file, node, owner, send_telemetry,

@@ -7,8 +7,8 @@ use roost_amqp::codec::delivery_state::DeliveryState;
 use roost_amqp::codec::message::{Body, Message};
 use roost_amqp::codec::sasl::SaslCode;
 use roost_amqp::codec::{Encode as _, Map, Role};
-use roost_chaos::harness::amqp::{Peer, frames};
-use roost_chaos::harness::from_now;
+use roost_harness::amqp::{Peer, frames};
+use roost_harness::from_now;
 use roost_model::SymmetricKey;
 use serde_json::{Value, json};
 

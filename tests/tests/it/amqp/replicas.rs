@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use roost_amqp::codec::performative::{Attach, Performative};
 use roost_amqp::codec::{Map, Role};
-use roost_chaos::harness::amqp::{Peer, frames};
-use roost_chaos::harness::{DevCluster, DevFile, ServiceClient, Timeout, now, until};
+use roost_harness::amqp::{Peer, frames};
+use roost_harness::{DevCluster, DevFile, ServiceClient, Timeout, now, until};
 use roost_model::{DeviceId, PartitionId, Timestamp, partition_of};
 use roost_mqtt::client::{Client, QoS};
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use roost_amqp::codec::performative::{Attach, Performative};
 use roost_amqp::codec::{Role, SenderSettleMode};
-use roost_chaos::harness::amqp::{Peer, frames};
-use roost_chaos::harness::from_now;
+use roost_harness::amqp::{Peer, frames};
+use roost_harness::from_now;
 
 use crate::fixture::{RawAmqp, TestDevice, create_consumer_group, node, owner, send_telemetry};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use roost_chaos::harness::amqp::Peer;
+use roost_harness::amqp::Peer;
 
 use crate::fixture::TestCluster;
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use roost_amqp::codec::performative::{Attach, Open};
 use roost_amqp::codec::terminus::Source;
 use roost_amqp::codec::{Described, Map, Role, Symbol, Value};
-use roost_chaos::harness::amqp::{Farewell, Peer, frames};
-use roost_chaos::harness::from_now;
+use roost_harness::amqp::{Farewell, Peer, frames};
+use roost_harness::from_now;
 
 use crate::fixture::{
     RawAmqp, TestDevice, create_consumer_group, event_stream, file, node, owner, send_telemetry,

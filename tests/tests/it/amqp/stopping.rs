@@ -6,7 +6,7 @@ use std::net::{IpAddr, TcpStream};
 use bytes::{BufMut as _, BytesMut};
 use roost_amqp::codec::performative::Close;
 use roost_amqp::codec::{Encode, Role};
-use roost_chaos::harness::amqp::{AMQP_HEADER, Heard, Peer, Wire, frames};
+use roost_harness::amqp::{AMQP_HEADER, Heard, Peer, Wire, frames};
 use rustls::{ClientConnection, StreamOwned};
 use tokio_tungstenite::tungstenite::{self, Message, WebSocket, protocol};
 

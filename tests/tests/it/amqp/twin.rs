@@ -6,8 +6,8 @@ use reqwest::Method;
 use roost_amqp::codec::message::{Body, Message};
 use roost_amqp::codec::performative::{Attach, Performative};
 use roost_amqp::codec::{Encode as _, Map, Role};
-use roost_chaos::harness::ServiceClient;
-use roost_chaos::harness::amqp::{Peer, frames};
+use roost_harness::ServiceClient;
+use roost_harness::amqp::{Peer, frames};
 use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
 

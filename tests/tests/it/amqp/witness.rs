@@ -4,7 +4,7 @@ use std::sync::mpsc::{self, RecvTimeoutError, SyncSender};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use roost_chaos::harness::until;
+use roost_harness::until;
 
 use crate::fixture::{RawAmqp, TestDevice, WAIT_TIMEOUT, cluster, node, send_telemetry};
 

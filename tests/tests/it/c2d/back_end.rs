@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use reqwest::{Method, Response};
-use roost_chaos::harness::until;
+use roost_harness::until;
 use serde_json::Value;
 
 use crate::fixture::{RawMqtt, TestDevice, WAIT_TIMEOUT, assert_error, owner};
@@ -160,5 +160,5 @@ pub(crate) async fn blocking<T: Send + 'static>(
 
 /// Returns the time `after` from now, formatted as a message expiry.
 pub(crate) fn expiry(after: Duration) -> String {
-    roost_chaos::harness::from_now(after).to_iso()
+    roost_harness::from_now(after).to_iso()
 }

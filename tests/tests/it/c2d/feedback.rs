@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use reqwest::{Method, Response};
-use roost_chaos::harness::{Timeout, until};
+use roost_harness::{Timeout, until};
 use serde_json::Value;
 
 use crate::c2d::back_end::{assert_refused, complete, enqueue, expiry, receive, settle};

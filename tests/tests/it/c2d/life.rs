@@ -123,7 +123,7 @@ async fn an_expired_lock_is_lost_and_does_not_count_as_a_delivery() {
     let first = receive(0, &device, "?iothub-messagelocktimeout=1")
         .await
         .unwrap();
-    let again = roost_chaos::harness::until(
+    let again = roost_harness::until(
         "the next delivery",
         crate::fixture::WAIT_TIMEOUT,
         async || {

@@ -1,7 +1,7 @@
 //! Invalid and unauthorized cloud-to-device requests.
 
 use reqwest::Method;
-use roost_chaos::harness::ServiceClient;
+use roost_harness::ServiceClient;
 
 use crate::c2d::back_end::{assert_refused, enqueue, receive, send, settle};
 use crate::fixture::{TestDevice, assert_error, file, node, owner};

@@ -1,7 +1,7 @@
 //! Sensors, notes, mutes and the fleet's table. The hub is not shared, because `--all` and a restore affect all of it.
 
 use reqwest::Method;
-use roost_chaos::harness::until;
+use roost_harness::until;
 use serde_json::{Value, json};
 
 use super::path_in;

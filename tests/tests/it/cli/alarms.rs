@@ -1,7 +1,7 @@
 //! Alarms on values: rules, warnings, acknowledgement, history and the dry run.
 
 use reqwest::Method;
-use roost_chaos::harness::{from_now, until};
+use roost_harness::{from_now, until};
 use roost_model::{ErrorCode, Timestamp};
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! Commands that remove something ask first on a terminal, and say what they removed.
 
 use reqwest::Method;
-use roost_chaos::harness::roost_binary;
+use roost_harness::roost_binary;
 use serde_json::{Value, json};
 use tokio::process::Command;
 

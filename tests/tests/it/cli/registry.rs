@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 
-use roost_chaos::harness::roost_binary;
+use roost_harness::roost_binary;
 use serde_json::{Value, json};
 use tokio::process::Command;
 

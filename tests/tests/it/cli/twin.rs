@@ -1,5 +1,5 @@
 use reqwest::Method;
-use roost_chaos::harness::roost_binary;
+use roost_harness::roost_binary;
 use serde_json::{Value, json};
 
 use super::{assert_refused, command, folder, roost, roost_with_input};

@@ -1,7 +1,7 @@
 //! Deployments, with the commands and the manifests of the guide.
 
 use reqwest::Method;
-use roost_chaos::harness::DeviceCredential;
+use roost_harness::DeviceCredential;
 use roost_model::{ErrorCode, HubName, SymmetricKey};
 use serde_json::{Value, json};
 

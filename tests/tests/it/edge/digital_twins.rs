@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use reqwest::Method;
-use roost_chaos::harness::until;
+use roost_harness::until;
 use serde_json::{Value, json};
 
 use super::{TIMEOUT, connect, report};

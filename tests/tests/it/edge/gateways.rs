@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use roost_chaos::harness::{ServiceClient, from_now};
+use roost_harness::{ServiceClient, from_now};
 
 use crate::fixture::{TestCluster, file, owner};
 use crate::sdk::node_js;

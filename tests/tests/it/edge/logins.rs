@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use reqwest::Method;
-use roost_chaos::harness::amqp::Peer;
-use roost_chaos::harness::{from_now, until};
+use roost_harness::amqp::Peer;
+use roost_harness::{from_now, until};
 use roost_model::sas::encode_resource;
 use roost_model::{SymmetricKey, sign};
 use serde_json::json;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use roost_amqp::codec::performative::Attach;
 use roost_amqp::codec::{Map, Role};
-use roost_chaos::harness::amqp::{Farewell, Peer, frames};
-use roost_chaos::harness::from_now;
+use roost_harness::amqp::{Farewell, Peer, frames};
+use roost_harness::from_now;
 use roost_model::ErrorCode;
 
 use crate::fixture::{

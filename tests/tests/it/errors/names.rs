@@ -1,7 +1,7 @@
 //! Clients that address an unknown hub.
 
 use reqwest::Method;
-use roost_chaos::harness::until;
+use roost_harness::until;
 use roost_model::ErrorCode;
 
 use crate::fixture::{

@@ -4,7 +4,7 @@ use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use reqwest::{Method, Response};
-use roost_chaos::harness::{ServiceClient, Timeout, until};
+use roost_harness::{ServiceClient, Timeout, until};
 use roost_model::ErrorCode;
 use serde_json::json;
 

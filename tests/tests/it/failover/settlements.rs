@@ -7,8 +7,8 @@ use roost_amqp::codec::Role;
 use roost_amqp::codec::delivery_state::{DeliveryState, Rejected};
 use roost_amqp::codec::message::{Body, Message};
 use roost_amqp::codec::performative::{Disposition, Performative};
-use roost_chaos::harness::amqp::frames;
-use roost_chaos::harness::{ServiceClient, until};
+use roost_harness::amqp::frames;
+use roost_harness::{ServiceClient, until};
 use roost_model::Settlement;
 use serde_json::Value;
 

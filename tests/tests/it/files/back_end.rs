@@ -1,6 +1,6 @@
 //! A back end with a service policy: notifications over HTTPS, and the files themselves.
 
-use roost_chaos::harness::until;
+use roost_harness::until;
 use roost_model::ErrorCode;
 
 use super::*;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use roost_chaos::harness::until;
+use roost_harness::until;
 use roost_model::ErrorCode;
 
 use super::*;

@@ -1,6 +1,6 @@
 //! Files that are moved to an object store, and routes that write to the hub's own files.
 
-use roost_chaos::harness::{Target, Timeout, until};
+use roost_harness::{Target, Timeout, until};
 
 use super::*;
 use crate::fixture::TestCluster;

@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
 use reqwest::Method;
-use roost_chaos::harness::{Probes, until};
+use roost_harness::{Probes, until};
 use rustls::{ClientConnection, StreamOwned};
 
 use crate::fixture::{TestCluster, WAIT_TIMEOUT, cluster, node, trust};

@@ -6,7 +6,7 @@ use futures::StreamExt as _;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use reqwest::{Method, RequestBuilder};
-use roost_chaos::harness::{ServiceClient, from_now, until};
+use roost_harness::{ServiceClient, from_now, until};
 use roost_model::{ErrorCode, SasToken};
 use serde_json::json;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use reqwest::{Method, RequestBuilder};
-use roost_chaos::harness::from_now;
+use roost_harness::from_now;
 use roost_model::{Limits, SymmetricKey};
 use serde_json::{Value, json};
 

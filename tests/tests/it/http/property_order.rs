@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use reqwest::Method;
-use roost_chaos::harness::from_now;
+use roost_harness::from_now;
 
 use super::connections::exchange_tls;
 use crate::cli::roost;

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use reqwest::Method;
-use roost_chaos::harness::{Event, EventPage, from_now};
+use roost_harness::{Event, EventPage, from_now};
 use roost_mqtt::client::QoS;
 use serde_json::{Value, json};
 

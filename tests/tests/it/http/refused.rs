@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use reqwest::{Method, RequestBuilder};
-use roost_chaos::harness::{ServiceClient, from_now};
+use roost_harness::{ServiceClient, from_now};
 use roost_model::SymmetricKey;
 use serde_json::Value;
 

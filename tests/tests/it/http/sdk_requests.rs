@@ -1,7 +1,7 @@
 //! Requests in the form in which the C# and Java SDKs send them.
 
 use reqwest::{Method, RequestBuilder, Response};
-use roost_chaos::harness::ServiceClient;
+use roost_harness::ServiceClient;
 use roost_model::ErrorCode;
 use serde_json::{Value, json};
 

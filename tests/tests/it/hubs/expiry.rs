@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use roost_chaos::harness::{DevCluster, until};
+use roost_harness::{DevCluster, until};
 
 use crate::fixture::{TestCluster, WAIT_TIMEOUT};
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 use reqwest::Method;
-use roost_chaos::harness::{DevCluster, ServiceClient, Timeout, until};
+use roost_harness::{DevCluster, ServiceClient, Timeout, until};
 use roost_model::ErrorCode;
 use serde_json::Value;
 

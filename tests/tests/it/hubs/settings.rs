@@ -2,7 +2,7 @@
 
 use std::net::{SocketAddr, TcpStream};
 
-use roost_chaos::harness::until;
+use roost_harness::until;
 use rustls::ClientConnection;
 
 use super::{CLUSTER, FIRST, SECOND, both_hubs};

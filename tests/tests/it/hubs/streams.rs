@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use futures::SinkExt as _;
 use futures::future::join_all;
-use roost_chaos::harness::{DevCluster, ServiceClient, Trust, until};
+use roost_harness::{DevCluster, ServiceClient, Trust, until};
 use roost_model::ErrorCode;
 use roost_model::limits::STREAM_HANDSHAKE_SECONDS;
 use serde_json::Value;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use reqwest::Method;
-use roost_chaos::harness::amqp::Peer;
-use roost_chaos::harness::until;
+use roost_harness::amqp::Peer;
+use roost_harness::until;
 use serde_json::{Value, json};
 
 use super::{TIMEOUT, twin_job};

@@ -1,7 +1,7 @@
 //! Input that is too large fails with its cause, and other work continues.
 
 use reqwest::Method;
-use roost_chaos::harness::until;
+use roost_harness::until;
 use roost_mqtt::client::{Client, ConnectOptions, QoS};
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! Limits, retention, events and names that change while the hub serves.
 
 use reqwest::{Method, RequestBuilder};
-use roost_chaos::harness::until;
+use roost_harness::until;
 use roost_model::{ErrorCode, Limits};
 use serde_json::{Value, json};
 

@@ -2,8 +2,8 @@
 
 use reqwest::{Method, RequestBuilder};
 use roost_amqp::codec::Role;
-use roost_chaos::harness::amqp::{Peer, frames};
-use roost_chaos::harness::from_now;
+use roost_harness::amqp::{Peer, frames};
+use roost_harness::from_now;
 use roost_model::limits::MAX_CONSUMER_GROUP_CHARS;
 use roost_model::{ErrorCode, Limits};
 use serde_json::Value;

@@ -1,7 +1,7 @@
 //! How many paths of twins are indexed.
 
 use reqwest::Method;
-use roost_chaos::harness::until;
+use roost_harness::until;
 use roost_model::Limits;
 use serde_json::json;
 

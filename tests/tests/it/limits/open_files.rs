@@ -3,7 +3,7 @@
 use std::io::{Read as _, Write as _};
 use std::net::{IpAddr, TcpStream};
 
-use roost_chaos::harness::{DevNode, until};
+use roost_harness::{DevNode, until};
 use roost_mqtt::client::{Client, QoS};
 use rustls::{ClientConnection, StreamOwned};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use reqwest::{Method, Response};
-use roost_chaos::harness::until;
+use roost_harness::until;
 use roost_model::{ErrorCode, Limits};
 use serde_json::Value;
 

@@ -5,8 +5,8 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_chaos::harness::amqp::Peer;
-use roost_chaos::harness::{DevNode, from_now, until};
+use roost_harness::amqp::Peer;
+use roost_harness::{DevNode, from_now, until};
 use roost_model::ErrorCode;
 use rustls::{ClientConnection, StreamOwned};
 

@@ -4,7 +4,7 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
-use roost_chaos::harness::until;
+use roost_harness::until;
 use serde_json::{Value, json};
 
 use super::attach;

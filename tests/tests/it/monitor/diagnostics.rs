@@ -1,7 +1,7 @@
 //! Diagnostics for closed connections, subscriptions, limits and problems.
 
 use reqwest::Method;
-use roost_chaos::harness::amqp::frames;
+use roost_harness::amqp::frames;
 use serde_json::json;
 
 use super::{attach, column, get, get_when, roost};

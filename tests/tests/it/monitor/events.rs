@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use reqwest::{Method, Response};
-use roost_chaos::harness::ServiceClient;
+use roost_harness::ServiceClient;
 use serde_json::Value;
 
 const EVENT_TIMEOUT: Duration = Duration::from_secs(90);

@@ -1,8 +1,8 @@
 //! `GET /admin/events` and `roost events`.
 
 use reqwest::Method;
-use roost_chaos::harness::ServiceClient;
-use roost_chaos::harness::amqp::Peer;
+use roost_harness::ServiceClient;
+use roost_harness::amqp::Peer;
 use roost_model::ErrorCode;
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! Consumer lag by route, command and metric.
 
 use reqwest::Method;
-use roost_chaos::harness::until;
+use roost_harness::until;
 use serde_json::{Value, json};
 
 use super::events::EventStream;

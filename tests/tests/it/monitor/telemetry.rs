@@ -1,7 +1,7 @@
 //! `GET /messages/events/merged` and `roost monitor-events`.
 
 use reqwest::Method;
-use roost_chaos::harness::ServiceClient;
+use roost_harness::ServiceClient;
 
 use super::events::EventStream;
 use super::{attach, column, get, roost, send};

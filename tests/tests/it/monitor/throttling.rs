@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use futures::future::join_all;
 use reqwest::{Method, Response};
-use roost_chaos::harness::{ServiceClient, until};
+use roost_harness::{ServiceClient, until};
 use serde_json::{Value, json};
 
 use super::{

@@ -5,7 +5,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use reqwest::Method;
-use roost_chaos::harness::{DevCluster, ServiceClient, from_now, until};
+use roost_harness::{DevCluster, ServiceClient, from_now, until};
 use roost_model::SymmetricKey;
 use serde_json::{Value, json};
 

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use roost_chaos::harness::{DeviceCredential, until};
+use roost_harness::{DeviceCredential, until};
 use roost_mqtt::client::{Client, QoS};
 
 use crate::fixture::{ACCEPTED, Connect, RawMqtt, TestCluster, TestDevice, WAIT_TIMEOUT};

@@ -6,8 +6,8 @@ use reqwest::Method;
 use roost_amqp::codec::delivery_state::DeliveryState;
 use roost_amqp::codec::message::{Message, Properties};
 use roost_amqp::codec::{Encode as _, Role};
-use roost_chaos::harness::amqp::frames;
-use roost_chaos::harness::from_now;
+use roost_harness::amqp::frames;
+use roost_harness::from_now;
 use serde_json::{Value, json};
 
 use crate::c2d::back_end::{enqueue, filter, list, wait_until_empty};

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use reqwest::Method;
-use roost_chaos::harness::ServiceRefusal;
+use roost_harness::ServiceRefusal;
 use roost_model::{ErrorCode, Limits};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 
-use roost_chaos::harness::until;
+use roost_harness::until;
 
 use crate::c2d::back_end::{enqueue, wait_until_empty};
 use crate::fixture::{TestDevice, WAIT_TIMEOUT, file, node, scratch};

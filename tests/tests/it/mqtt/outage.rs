@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use reqwest::Method;
-use roost_chaos::harness::{from_now, now, until};
+use roost_harness::{from_now, now, until};
 use roost_model::ErrorCode;
 use serde_json::{Value, json};
 

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use roost_chaos::harness::until;
+use roost_harness::until;
 
 use crate::fixture::{Connect, Publish, TestDevice, WAIT_TIMEOUT, node, owner};
 

@@ -2,7 +2,7 @@
 
 use anyhow::anyhow;
 use reqwest::Method;
-use roost_chaos::harness::until;
+use roost_harness::until;
 use roost_model::limits::MAX_MODEL_ID_CHARS;
 use roost_mqtt::client::QoS;
 use serde_json::{Value, json};

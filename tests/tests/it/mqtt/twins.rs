@@ -1,7 +1,7 @@
 //! Twins over raw MQTT: exact topics, statuses and bodies, and boundary tests of the limits.
 
 use reqwest::Method;
-use roost_chaos::harness::until;
+use roost_harness::until;
 use roost_model::Limits;
 use serde_json::{Value, json};
 

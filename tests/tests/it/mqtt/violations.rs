@@ -1,7 +1,7 @@
 //! A violation of the protocol closes its connection, and the device shows why. For plain MQTT, see `standard.py`.
 
 use reqwest::Method;
-use roost_chaos::harness::until;
+use roost_harness::until;
 use serde_json::Value;
 
 use crate::fixture::{Publish, TestDevice, WAIT_TIMEOUT, node, owner};

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use reqwest::Method;
-use roost_chaos::harness::{DeviceCredential, until};
+use roost_harness::{DeviceCredential, until};
 use roost_model::SymmetricKey;
 use serde_json::{Value, json};
 

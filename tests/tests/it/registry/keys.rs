@@ -1,5 +1,5 @@
 use reqwest::Method;
-use roost_chaos::harness::DeviceCredential;
+use roost_harness::DeviceCredential;
 use roost_model::SymmetricKey;
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! An import changes only the fields that its lines name.
 
 use reqwest::Method;
-use roost_chaos::harness::ServiceClient;
+use roost_harness::ServiceClient;
 use serde_json::{Value, json};
 
 use crate::fixture::owner;

@@ -1,7 +1,7 @@
 //! Consistency of query results across nodes.
 
 use reqwest::Method;
-use roost_chaos::harness::until;
+use roost_harness::until;
 use serde_json::{Value, json};
 
 use super::json_request;

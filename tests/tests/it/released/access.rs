@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::Context;
 use reqwest::Method;
-use roost_chaos::harness::{DevFile, ServiceClient};
+use roost_harness::{DevFile, ServiceClient};
 use serde_json::{Value, json};
 use tokio::task::block_in_place;
 

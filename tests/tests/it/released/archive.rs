@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use roost_chaos::harness::{DevCluster, ServiceClient};
+use roost_harness::{DevCluster, ServiceClient};
 use serde_json::Value;
 use tokio::task::block_in_place;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use roost_chaos::harness::roost_binary;
+use roost_harness::roost_binary;
 
 /// Adds a command with its options, and those below it.
 pub(super) fn list(words: &mut Vec<String>, offered: &mut BTreeSet<String>) {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use reqwest::Method;
 use ring::digest::{SHA256, digest};
-use roost_chaos::harness::{DevFile, ServiceClient, Trust, from_now, until};
+use roost_harness::{DevFile, ServiceClient, Trust, from_now, until};
 use roost_model::SymmetricKey;
 use serde_json::{Map, Value, json};
 use tokio::task::block_in_place;

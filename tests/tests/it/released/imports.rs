@@ -1,7 +1,7 @@
 //! Imports into a cluster whose upgrade from release 0.4 is not finished.
 
 use reqwest::Method;
-use roost_chaos::harness::{DevCluster, ServiceClient};
+use roost_harness::{DevCluster, ServiceClient};
 use serde_json::{Value, json};
 use tokio::task::block_in_place;
 

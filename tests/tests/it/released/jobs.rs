@@ -2,7 +2,7 @@
 
 use anyhow::ensure;
 use reqwest::Method;
-use roost_chaos::harness::{ServiceClient, Timeout, until};
+use roost_harness::{ServiceClient, Timeout, until};
 use serde_json::Value;
 
 const TIMEOUT: Timeout = Timeout::seconds(180);

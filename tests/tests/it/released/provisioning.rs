@@ -1,7 +1,7 @@
 //! Provisioning settings across the upgrade from release 0.4, which changes their layout.
 
 use reqwest::Method;
-use roost_chaos::harness::{DevCluster, ServiceClient};
+use roost_harness::{DevCluster, ServiceClient};
 use serde_json::{Value, json};
 use tokio::task::block_in_place;
 

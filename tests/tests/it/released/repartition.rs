@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use reqwest::Method;
-use roost_chaos::harness::{DevCluster, ServiceClient};
+use roost_harness::{DevCluster, ServiceClient};
 use serde_json::Value;
 use tokio::task::block_in_place;
 

@@ -6,7 +6,7 @@
 use std::net::Ipv4Addr;
 use std::path::Path;
 
-use roost_chaos::harness::ServiceClient;
+use roost_harness::ServiceClient;
 use serde_json::json;
 use tokio::process::Command;
 

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::{fs, io};
 
 use reqwest::Method;
-use roost_chaos::harness::{DevCluster, ServiceClient, ServiceRefusal, roost_binary};
+use roost_harness::{DevCluster, ServiceClient, ServiceRefusal, roost_binary};
 use serde_json::{Map, Value, json};
 
 use super::{RELEASES, access, fleet, folder, jobs, sensors};

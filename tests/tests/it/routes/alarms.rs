@@ -2,7 +2,7 @@
 
 use anyhow::Context as _;
 use reqwest::Method;
-use roost_chaos::harness::{ServiceClient, until};
+use roost_harness::{ServiceClient, until};
 use roost_model::Timestamp;
 use serde_json::{Value, json};
 

@@ -1,6 +1,6 @@
 //! Alarms through Debian's Alertmanager. The stories are in `tests/python/alertmanager.py`.
 
-use roost_chaos::harness::roost_binary;
+use roost_harness::roost_binary;
 
 use crate::fixture::scratch;
 use crate::sdk::python;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use reqwest::Method;
-use roost_chaos::harness::Target;
+use roost_harness::Target;
 use serde_json::json;
 
 use super::commands::run;

@@ -1,6 +1,6 @@
 //! An operator skips a message, lists the dead letters and has them sent again.
 
-use roost_chaos::harness::until;
+use roost_harness::until;
 use serde_json::{Value, json};
 
 use super::commands::{assert_fails, assert_prints, run};

@@ -2,7 +2,7 @@
 
 use futures::future::join_all;
 use reqwest::Method;
-use roost_chaos::harness::{Target, until};
+use roost_harness::{Target, until};
 use serde_json::{Value, json};
 
 use super::commands::{assert_fails, assert_prints, run};

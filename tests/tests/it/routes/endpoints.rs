@@ -1,7 +1,7 @@
 //! Every kind of endpoint against its real server.
 
 use reqwest::Method;
-use roost_chaos::harness::{Target, until};
+use roost_harness::{Target, until};
 use serde_json::{Value, json};
 
 use super::endpoint_test::check_tests;

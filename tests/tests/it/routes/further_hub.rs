@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use roost_chaos::harness::until;
+use roost_harness::until;
 
 use super::commands::run;
 use super::{TIMEOUT, hub};

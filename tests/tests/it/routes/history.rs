@@ -1,7 +1,7 @@
 //! A device's history, compared with the same events in PostgreSQL.
 
 use reqwest::Method;
-use roost_chaos::harness::{Target, until};
+use roost_harness::{Target, until};
 use serde_json::{Value, json};
 
 use super::{TIMEOUT, hub, route_all_to, send, target, until_caught_up};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use reqwest::Method;
-use roost_chaos::harness::{Target, until};
+use roost_harness::{Target, until};
 use serde_json::{Value, json};
 
 use super::commands::{assert_fails, assert_prints, run};

@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use reqwest::Method;
-use roost_chaos::harness::Target;
+use roost_harness::Target;
 use serde_json::{Value, json};
 
 use super::kafka::{records_to, set};

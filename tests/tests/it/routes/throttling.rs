@@ -1,6 +1,6 @@
 //! Endpoints that take ten messages a second.
 
-use roost_chaos::harness::{Timeout, until};
+use roost_harness::{Timeout, until};
 
 use super::{has_all_servers, hub, numbered, numbers_at, route_all_to, send, target};
 

@@ -1,7 +1,7 @@
 //! Conditions that are neither true nor false for a message.
 
 use reqwest::Method;
-use roost_chaos::harness::until;
+use roost_harness::until;
 use serde_json::json;
 
 use super::{TIMEOUT, hub, send};

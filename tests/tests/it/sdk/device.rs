@@ -1,4 +1,4 @@
-use roost_chaos::harness::Event;
+use roost_harness::Event;
 
 use super::python;
 use crate::fixture::{TestDevice, file, node};

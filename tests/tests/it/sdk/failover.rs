@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use roost_chaos::harness::{DevCluster, ServiceClient, Timeout, until};
+use roost_harness::{DevCluster, ServiceClient, Timeout, until};
 use roost_model::DeviceId;
 use roost_mqtt::client::{Client, QoS};
 

@@ -1,7 +1,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::bail;
-use roost_chaos::harness::{python as interpreter, roost_binary};
+use roost_harness::{python as interpreter, roost_binary};
 use tokio::process::Command;
 use tokio::sync::OnceCell;
 use tokio::task::spawn_blocking;

@@ -1,7 +1,7 @@
 //! The audit log.
 
 use reqwest::Method;
-use roost_chaos::harness::until;
+use roost_harness::until;
 use serde_json::json;
 
 use super::tools::{expect, expect_error, upload};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use reqwest::Method;
-use roost_chaos::harness::{DeviceCredential, from_now};
+use roost_harness::{DeviceCredential, from_now};
 use roost_model::{ConnectionString, ConnectionSubject, HubName, Identity, SymmetricKey};
 use serde_json::{Value, json};
 

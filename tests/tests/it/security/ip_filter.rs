@@ -1,6 +1,6 @@
 //! The allow lists of the section `access`, with clients at several loopback addresses.
 
-use roost_chaos::harness::roost_binary;
+use roost_harness::roost_binary;
 
 use crate::fixture::TestCluster;
 use crate::sdk::python;

@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 
 use reqwest::{Method, RequestBuilder};
-use roost_chaos::harness::until;
+use roost_harness::until;
 use roost_model::{SymmetricKey, Timestamp, sign};
 use serde_json::{Value, json};
 

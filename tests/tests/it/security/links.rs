@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use roost_amqp::codec::message::{Message, MessageId, Properties};
 use roost_amqp::codec::performative::Performative;
 use roost_amqp::codec::{Encode as _, Map, Role, Value};
-use roost_chaos::harness::amqp::{Peer, frames};
+use roost_harness::amqp::{Peer, frames};
 
 use super::callers::{Caller, fill, identities, policies, unauthenticated};
 use crate::fixture::{FEEDBACK, RawAmqp, event_stream, node};

@@ -1,6 +1,6 @@
 //! The log names the packet for which the hub has ended a session.
 
-use roost_chaos::harness::until;
+use roost_harness::until;
 
 use crate::fixture::{TestDevice, WAIT_TIMEOUT, cluster, node};
 

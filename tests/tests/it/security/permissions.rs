@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use reqwest::{Method, Response};
-use roost_chaos::harness::from_now;
+use roost_harness::from_now;
 use serde_json::Value;
 
 use super::callers::{fill, identities, policies, rows, unauthenticated};

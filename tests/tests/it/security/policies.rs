@@ -1,7 +1,7 @@
 //! Shared access policies that change while the hub serves.
 
 use reqwest::Method;
-use roost_chaos::harness::{ServiceClient, from_now};
+use roost_harness::{ServiceClient, from_now};
 use roost_model::Limits;
 use roost_model::limits::MAX_SERVICE_POLICIES;
 use serde_json::{Value, json};

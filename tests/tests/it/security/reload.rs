@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
-use roost_chaos::harness::{DevNode, until};
+use roost_harness::{DevNode, until};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::{ClientConfig, RootCertStore};
@@ -18,7 +18,7 @@ fn folder() -> PathBuf {
 
 /// Replaces the server certificate using the command line.
 fn issue_again() {
-    let mut command = Command::new(roost_chaos::harness::roost_binary().unwrap());
+    let mut command = Command::new(roost_harness::roost_binary().unwrap());
     command
         .args(["pki", "issue", "server", "--dns", "localhost"])
         .args(["--dns", "roost.local", "--pki"])

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use roost_chaos::harness::until;
+use roost_harness::until;
 use serde_json::Value;
 
 use crate::fixture::{
@@ -38,8 +38,7 @@ async fn the_sdk_sends_through_renewals_and_nothing_is_lost_and_no_will_is_fired
     assert!(output["renewals"].as_u64().unwrap() >= RENEWALS, "{output}");
 
     let events = device.events().await;
-    let will =
-        |event: &&roost_chaos::harness::Event| event.property("iothub-MessageType").is_some();
+    let will = |event: &&roost_harness::Event| event.property("iothub-MessageType").is_some();
     assert_eq!(events.iter().filter(will).count(), 0, "a will was fired");
     let numbers: BTreeSet<u64> = events
         .iter()

@@ -5,8 +5,8 @@ use std::time::Duration;
 use reqwest::Method;
 use roost_amqp::codec::performative::Attach;
 use roost_amqp::codec::{Map, Role as LinkRole};
-use roost_chaos::harness::amqp::{Peer, frames};
-use roost_chaos::harness::from_now;
+use roost_harness::amqp::{Peer, frames};
+use roost_harness::from_now;
 use roost_model::{ConnectionString, HubName, Role, SymmetricKey, encode_resource, sign};
 use serde_json::{Value, json};
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use reqwest::Method;
 use roost_amqp::codec::Role;
-use roost_chaos::harness::amqp::frames;
-use roost_chaos::harness::{from_now, now};
+use roost_harness::amqp::frames;
+use roost_harness::{from_now, now};
 use roost_model::{Timestamp, encode_resource, sign};
 use serde_json::json;
 

@@ -1,5 +1,5 @@
 use reqwest::{Method, RequestBuilder};
-use roost_chaos::harness::{DevNode, ServiceClient, until};
+use roost_harness::{DevNode, ServiceClient, until};
 use roost_model::{HubName, Identity};
 use roost_mqtt::azure;
 use rustls::version::{TLS12, TLS13};

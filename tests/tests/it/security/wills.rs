@@ -1,7 +1,7 @@
 //! A plain MQTT will is checked against the profile that its device has when it is due.
 
 use reqwest::Method;
-use roost_chaos::harness::until;
+use roost_harness::until;
 use serde_json::{Value, json};
 
 use crate::fixture::{Connect, TestDevice, WAIT_TIMEOUT, node, owner};

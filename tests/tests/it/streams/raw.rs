@@ -2,7 +2,7 @@
 
 use futures::{SinkExt as _, StreamExt as _};
 use reqwest::{Method, RequestBuilder, Response, Upgraded};
-use roost_chaos::harness::ServiceClient;
+use roost_harness::ServiceClient;
 use roost_mqtt::client::{Client, ConnectOptions, QoS};
 use roost_tunnel::HandshakeError;
 use tokio::time::timeout;

@@ -63,7 +63,7 @@ async fn a_stream_ends_with_the_key_of_its_policy() {
     let host = &file().hostname;
     let key = policy["primaryKey"].as_str().unwrap();
     let text = format!("HostName={host};SharedAccessKeyName=streams;SharedAccessKey={key}");
-    let service = roost_chaos::harness::ServiceClient::new(file(), node(1), &text).unwrap();
+    let service = roost_harness::ServiceClient::new(file(), node(1), &text).unwrap();
     let mut ends = device.stream(&service, &owner(2)).await;
     roost(&["policy", "rotate-key", "streams", "secondary"]).await;
     assert_relays(&mut ends).await;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use futures::future::join_all;
-use roost_chaos::harness::roost_binary;
+use roost_harness::roost_binary;
 use tokio::process::Command;
 
 use super::commands::{agent_of, roost};

@@ -11,14 +11,14 @@ use roost_amqp::codec::delivery_state::DeliveryState;
 use roost_amqp::codec::message::{Message, MessageId, Properties};
 use roost_amqp::codec::performative::{AmqpError, Attach, Detach, Disposition, Flow, Performative};
 use roost_amqp::codec::{Decode as _, Encode, Map, Reader, Role, SenderSettleMode, SequenceNo};
-use roost_chaos::harness::amqp::frames;
-use roost_chaos::sensor::Sensor;
+use roost_harness::amqp::frames;
 use tokio::time::Instant;
 
 use super::frame;
 use crate::cluster::device_name;
 use crate::fleet::worker::connection::Connection;
 use crate::fleet::worker::shared::Offer;
+use crate::sensor::Sensor;
 
 const LINKS_PER_DEVICE: u32 = 3;
 const TELEMETRY: u32 = 0;

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use roost_amqp::codec::message::Message;
 use roost_amqp::codec::performative::{Detach, Performative};
 use roost_amqp::codec::{Role, Value};
-use roost_chaos::harness::amqp::{Peer, Said, frames};
+use roost_harness::amqp::{Peer, Said, frames};
 
 /// The number of links or messages per batch.
 const BATCH: usize = 100;

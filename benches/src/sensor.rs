@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
+use roost_harness::now;
 use roost_model::Timestamp;
 
-use crate::harness::now;
-
-pub const READING_BYTES: usize = 256;
+pub(crate) const READING_BYTES: usize = 256;
 const PREFIX: &str = r#"{"deviceId":"sensor-"#;
 /// Positions in a reading. All numbers have a fixed width, so that the next reading only overwrites digits.
 const NUMBER: Range<usize> = 20..27;
@@ -31,7 +30,7 @@ const FIELDS: [(&str, Range<u64>); 6] = [
 ];
 
 #[derive(Debug)]
-pub struct Sensor {
+pub(crate) struct Sensor {
     random: SmallRng,
     pub(crate) sequence: u64,
     clock: Timestamp,
@@ -52,7 +51,7 @@ struct Value {
 
 impl Sensor {
     /// Creates a sensor whose bodies have `size` bytes. Its `number` has at most seven digits.
-    pub fn new(number: usize, size: usize) -> Self {
+    pub(crate) fn new(number: usize, size: usize) -> Self {
         let mut random = SmallRng::seed_from_u64(number as u64);
         let (site, patch) = (random.random_range(10..50), random.random_range(0..3));
         let mut text = format!(r#"{PREFIX}{number:07}","seq":100000000,"#);
@@ -79,7 +78,7 @@ impl Sensor {
     }
 
     /// Returns the next reading or, for a size other than [`READING_BYTES`], readings that are cut off at that size.
-    pub fn next_body(&mut self) -> Vec<u8> {
+    pub(crate) fn next_body(&mut self) -> Vec<u8> {
         let mut body = Vec::with_capacity(self.size.next_multiple_of(READING_BYTES));
         while body.len() < self.size {
             self.clock.0 += self.random.random_range(9_990..=10_010_u64);
@@ -124,7 +123,7 @@ fn write_digits(text: &mut [u8], digits: &Range<usize>, mut number: u64) {
 }
 
 /// If `bytes` end with a reading, returns its sensor's number, and how many readings that sensor made before it.
-pub fn identify_reading(bytes: &[u8]) -> Option<(usize, usize)> {
+pub(crate) fn identify_reading(bytes: &[u8]) -> Option<(usize, usize)> {
     let reading = str::from_utf8(bytes.last_chunk::<READING_BYTES>()?).ok()?;
     let number = |digits: Range<usize>| reading.get(digits)?.parse().ok();
     let numbers = (number(NUMBER)?, number(SEQUENCE)?);

@@ -124,7 +124,7 @@ fn seconds(launcher: &[String]) -> anyhow::Result<i64> {
 }
 
 /// Removes shared memory left by dead processes.
-pub(crate) fn sweep() {
+pub fn sweep() {
     let Ok(entries) = fs::read_dir(SHARED_FOLDER) else {
         return;
     };

@@ -11,7 +11,7 @@ mod release_36eda4f {
 
     use crate::helpers::*;
 
-    include!("../../released/36eda4f/surface.rs.in");
+    include!("../../36eda4f/surface.rs.in");
 }
 
 mod release_1d6d079 {
@@ -19,7 +19,7 @@ mod release_1d6d079 {
 
     use crate::helpers::*;
 
-    include!("../../released/1d6d079/surface.rs.in");
+    include!("../../1d6d079/surface.rs.in");
 }
 
 mod release_483524f {
@@ -27,7 +27,7 @@ mod release_483524f {
 
     use crate::helpers::*;
 
-    include!("../../released/483524f/surface.rs.in");
+    include!("../../483524f/surface.rs.in");
 }
 
 #[test]

@@ -12,12 +12,12 @@ const SPARE_HUB: &str = "spare.example.com";
 
 impl Fleet {
     /// Returns the name of the first hub.
-    pub(crate) fn hub(&self) -> &'static str {
+    pub fn hub(&self) -> &'static str {
         self.hub
     }
 
     /// Returns two folders of a second site, each with a CA and a server certificate for both sites. The nodes use the first.
-    pub(crate) fn pki_folders(&self) -> [PathBuf; 2] {
+    pub fn pki_folders(&self) -> [PathBuf; 2] {
         [self.folder().to_owned(), self.folder().join("other-pki")]
     }
 
@@ -26,7 +26,7 @@ impl Fleet {
     ///
     /// # Errors
     /// As for [`Fleet::prepare`].
-    pub(crate) async fn prepare_second_site(&mut self, plan: FleetPlan) -> anyhow::Result<Self> {
+    pub async fn prepare_second_site(&mut self, plan: FleetPlan) -> anyhow::Result<Self> {
         let mut second = plan.prepare().await?;
         second.hub = SPARE_HUB;
         second.owner = second.owner.replace(HUB, SPARE_HUB);
@@ -66,7 +66,7 @@ impl Fleet {
     ///
     /// # Errors
     /// The addresses cannot be reserved.
-    pub(crate) fn through(&self, first_address: Ipv4Addr) -> anyhow::Result<Self> {
+    pub fn through(&self, first_address: Ipv4Addr) -> anyhow::Result<Self> {
         Ok(Self {
             plan: FleetPlan {
                 first_address,

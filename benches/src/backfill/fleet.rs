@@ -6,14 +6,14 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom as _;
 use rand::{Rng as _, SeedableRng as _};
+use roost_harness::now;
 use roost_model::Timestamp;
 
-use crate::harness::now;
 use crate::sensor::{READING_BYTES, Sensor};
 
 /// The order of devices, their counters and the times are irregular, because regular ones compress too well.
 #[derive(Debug)]
-pub struct SteadyFleet {
+pub(super) struct SteadyFleet {
     pub(super) begin: Timestamp,
     pub(super) end: Timestamp,
     /// With their numbers, in the order in which they report.
@@ -25,7 +25,7 @@ pub struct SteadyFleet {
 
 impl SteadyFleet {
     /// Spreads `readings` over the `period` that ends now.
-    pub fn new(devices: NonZeroUsize, readings: usize, period: Duration) -> Self {
+    pub(super) fn new(devices: NonZeroUsize, readings: usize, period: Duration) -> Self {
         let mut random = SmallRng::seed_from_u64(0);
         let mut sensors = Vec::new();
         for number in 0..devices.get() {
@@ -50,7 +50,7 @@ impl SteadyFleet {
     }
 
     /// Returns the number of the next device that reports, the time of arrival, and the body.
-    pub fn next_reading(&mut self) -> Option<(usize, Timestamp, &[u8])> {
+    pub(super) fn next_reading(&mut self) -> Option<(usize, Timestamp, &[u8])> {
         if self.sent == self.readings {
             return None;
         }

@@ -108,7 +108,7 @@ impl Target {
     pub async fn start(name: &str, host: &str, pki: &Path) -> anyhow::Result<Result<Self, String>> {
         let mut process = Command::new(python()?)
             .arg("-B")
-            .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/targets"))
+            .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../targets"))
             .args([name, host])
             .arg(pki)
             .stdin(Stdio::piped())

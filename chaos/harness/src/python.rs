@@ -12,7 +12,7 @@ pub fn python() -> anyhow::Result<PathBuf> {
     if let Some(path) = std::env::var_os("ROOST_PYTHON") {
         return Ok(path.into());
     }
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/python-env.sh");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/python-env.sh");
     let output = Command::new(&script)
         .output()
         .context("scripts/python-env.sh")?;

@@ -9,11 +9,11 @@ use tokio::process::Command;
 /// Runs `roost` commands against one node.
 #[derive(Debug, Clone)]
 pub struct Operator {
-    pub(super) binary: PathBuf,
-    pub(super) connection_string: String,
-    pub(super) ca: PathBuf,
+    pub(crate) binary: PathBuf,
+    pub(crate) connection_string: String,
+    pub(crate) ca: PathBuf,
     /// The node that receives the commands.
-    pub(super) via: SocketAddr,
+    pub(crate) via: SocketAddr,
 }
 
 impl Operator {
@@ -83,7 +83,7 @@ impl Operator {
     }
 
     /// Returns the environment variables that direct a command to the hub.
-    pub(crate) fn environment(&self) -> [(&'static str, &OsStr); 2] {
+    pub fn environment(&self) -> [(&'static str, &OsStr); 2] {
         [
             (
                 "ROOST_CONNECTION_STRING",
@@ -94,7 +94,7 @@ impl Operator {
     }
 
     /// Builds a command whose process is killed on drop.
-    pub(crate) fn command(&self, arguments: &[&str]) -> Command {
+    pub fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(&self.binary);
         command
             .args(arguments)

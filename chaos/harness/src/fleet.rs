@@ -374,7 +374,7 @@ impl Fleet {
     }
 
     /// Uses this connection string for all later CLI commands and `/admin/cluster` requests.
-    pub(crate) fn use_cluster_key(&mut self, connection_string: &str) {
+    pub fn use_cluster_key(&mut self, connection_string: &str) {
         self.cluster_key = Some(connection_string.to_owned());
     }
 

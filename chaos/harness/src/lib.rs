@@ -1,6 +1,8 @@
 //! A harness for black-box tests of real clusters on loopback: node processes, a service API client and device
 //! credentials.
 
+#![doc(hidden)]
+
 pub mod amqp;
 mod binary;
 mod clocks;
@@ -26,7 +28,7 @@ mod wall_clock;
 mod watch;
 
 pub use binary::roost_binary;
-pub use clocks::Clocks;
+pub use clocks::{Clocks, sweep as sweep_clocks};
 pub use cluster_status::{ClusterStatus, NodeStatus, PartitionStatus};
 pub use credential::DeviceCredential;
 pub use dev_cluster::DevCluster;
@@ -46,5 +48,3 @@ pub use target::{Arrival, Target, TargetFacts, TargetFault};
 pub use trust::Trust;
 pub use wall_clock::{from_now, now};
 pub use watch::{Patience, Timeout, until};
-
-pub(crate) use clocks::sweep as sweep_clocks;

@@ -36,7 +36,7 @@ pub struct ServiceClient {
     policy: String,
     key: SymmetricKey,
     /// The client that signs cluster requests, once a cluster key exists.
-    pub(super) operator: Option<Box<ServiceClient>>,
+    pub(crate) operator: Option<Box<ServiceClient>>,
 }
 
 /// A non-2xx response.
@@ -245,7 +245,7 @@ impl ServiceClient {
 }
 
 /// Path of a device's identity.
-pub(super) fn device_path(device: &DeviceId) -> String {
+pub(crate) fn device_path(device: &DeviceId) -> String {
     format!(
         "/devices/{}",
         utf8_percent_encode(device.as_str(), RESERVED)
@@ -258,7 +258,7 @@ fn is_conflict(error: &anyhow::Error) -> bool {
         .is_some_and(|refusal| refusal.status == 409)
 }
 
-pub(super) async fn accepted(response: Response) -> anyhow::Result<Response> {
+pub(crate) async fn accepted(response: Response) -> anyhow::Result<Response> {
     if response.status().is_success() {
         return Ok(response);
     }

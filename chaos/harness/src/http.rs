@@ -1,7 +1,7 @@
 use reqwest::ClientBuilder;
 
 /// Returns a client builder that ignores proxies. Installs the TLS crypto provider if necessary.
-pub(super) fn builder() -> ClientBuilder {
+pub(crate) fn builder() -> ClientBuilder {
     // Another library may have installed the same provider before.
     let _ = rustls::crypto::ring::default_provider().install_default();
     reqwest::Client::builder().no_proxy()

@@ -1,5 +1,4 @@
-//! Stores days of readings in a stopped cluster of `roost dev`, without Raft or a network. The benchmarks use it; it is
-//! in this crate because development builds optimize it.
+//! Stores days of readings in a stopped cluster of `roost dev`, without Raft or a network.
 //!
 //! ```text
 //! fleet ─► log entries ─► the partitions of node 1 ─► hard links ─► nodes 2 and 3, each with its own meta table
@@ -7,9 +6,6 @@
 //!
 //! The logs are not touched. A node that starts finds its tables ahead of them, as after a crash during the
 //! installation of a snapshot, and continues from the tables.
-
-mod fleet;
-mod writer;
 
 use std::fs;
 use std::num::NonZeroU32;
@@ -21,8 +17,8 @@ use roost_engine::{Batch, Row, StateOptions, StateStore};
 use roost_model::{DeviceId, PartitionId, partition_of};
 use roost_partition::META_TABLE;
 
-pub use fleet::SteadyFleet;
-use writer::Writer;
+use super::fleet::SteadyFleet;
+use super::writer::Writer;
 
 /// With more nodes, the first would lack some partitions.
 const MAX_NODES: usize = 3;
@@ -36,7 +32,11 @@ const PROGRESS_READINGS: u64 = 5_000_000;
 /// # Errors
 /// `folder` has no stopped cluster of at most three nodes, the hub has events, or a database fails. A cluster that was
 /// filled in part cannot be used.
-pub fn run(folder: &Path, fleet: SteadyFleet, row_readings: NonZeroU32) -> anyhow::Result<()> {
+pub(super) fn run(
+    folder: &Path,
+    fleet: SteadyFleet,
+    row_readings: NonZeroU32,
+) -> anyhow::Result<()> {
     let paths: Vec<PathBuf> = (1..=MAX_NODES + 1)
         .map(|id| folder.join(format!("node-{id}/state")))
         .take_while(|path| path.exists())
