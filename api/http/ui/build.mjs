@@ -3,12 +3,13 @@
 import { createHash } from "node:crypto";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { gzipSync } from "node:zlib";
 import { buildSync } from "esbuild";
 import { declarations } from "./schemas.mjs";
 import { settings } from "./settings.mjs";
 
-/** Bytes of script and styles together, not compressed. */
-const SIZE_LIMIT = 250_000;
+/** Bytes of script and styles together, with gzip, as they are served. */
+const SIZE_LIMIT = 200_000;
 
 /** @type {(path: string) => string} */
 const read = (path) => readFileSync(path, "utf8");
@@ -45,10 +46,10 @@ for (const name of ["app.js", "app.css"]) {
   const content = readFileSync(`dist/${name}`);
   const hash = createHash("sha256").update(content).digest("hex").slice(0, 16);
   page = page.replace(`/ui/${name}`, `/ui/${name}?v=${hash}`);
-  size += content.length;
+  size += gzipSync(content).length;
 }
 writeFileSync("dist/index.html", page);
 writeFileSync("dist/notices.txt", `The dashboard contains Preact.\n\n${read("node_modules/preact/LICENSE")}`);
 
-console.log(`script and styles: ${size} of at most ${SIZE_LIMIT} bytes`);
+console.log(`script and styles with gzip: ${size} of at most ${SIZE_LIMIT} bytes`);
 if (size > SIZE_LIMIT) process.exit(1);
