@@ -148,6 +148,11 @@ impl Cluster {
         self.shared.storage.start.incarnation
     }
 
+    /// Returns the setting `node.standby_check_timeout`.
+    pub fn standby_check_timeout(&self) -> Option<Duration> {
+        self.shared.standby_check_timeout
+    }
+
     /// Returns the cluster clock, which follows the majority of the nodes' clocks.
     pub fn clock(&self) -> &Arc<dyn Clock> {
         &self.shared.time
@@ -347,6 +352,7 @@ impl Shared {
                 zone: options.zone,
                 stores: Stores::new(options.disk_timeouts),
                 placement_reserve_bytes: options.placement_reserve_bytes,
+                standby_check_timeout: options.standby_check_timeout,
                 consensus: options.runtime,
                 lateness: Lateness::default(),
                 serving,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -74,6 +75,8 @@ pub(crate) struct Shared {
     pub(crate) config: ClusterSettings,
     /// The zone in this node's configuration.
     pub(crate) zone: Option<Zone>,
+    /// The setting `node.standby_check_timeout`.
+    pub(crate) standby_check_timeout: Option<Duration>,
     /// The setting `node.placement_reserve_bytes`.
     pub(crate) placement_reserve_bytes: Option<u64>,
     pub(crate) started: Instant,

@@ -16,6 +16,7 @@ pub struct LaunchOptions {
     pub(super) placement_reserve_bytes: Option<u64>,
     pub(super) background_yield_latency: Option<Duration>,
     pub(super) disk_reserve_bytes: Option<u64>,
+    pub(super) standby_check_timeout: Option<Duration>,
 }
 
 impl LaunchOptions {
@@ -46,6 +47,13 @@ impl LaunchOptions {
     #[must_use]
     pub fn placement_reserve_bytes(mut self, bytes: Option<u64>) -> LaunchOptions {
         self.placement_reserve_bytes = bytes;
+        self
+    }
+
+    /// Sets [`NodeSettings::standby_check_timeout`].
+    #[must_use]
+    pub fn standby_check_timeout(mut self, timeout: Option<Duration>) -> LaunchOptions {
+        self.standby_check_timeout = timeout;
         self
     }
 

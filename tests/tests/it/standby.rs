@@ -13,7 +13,6 @@ async fn a_standby_follows_and_takes_over_in_planned_and_forced_failovers() {
 }
 
 #[tokio::test]
-#[ignore = "the other site must answer within a second; `make chaos` runs it"]
 async fn a_former_primary_that_returns_acknowledges_nothing() {
     run("standby_return.py", "it-standby-return", "127.0.59.101").await;
 }

@@ -5,13 +5,15 @@ python standby_return.py ROOST FOLDER FIRST_ADDRESS
 
 import contextlib
 import http.client
+import os
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
 from plain.harness import equal, until
 from standby.sites import two_sites
 
-ROUND_TRIP = 0.1
+# A request with its TLS handshake takes longer than the default of `node.standby_check_timeout`.
+ROUND_TRIP = 0.6
 
 
 def restart(site):
@@ -48,7 +50,12 @@ def main():
         pair.fail_over("--force", "--yes")
         for link in home.links + away.links:
             link.round_trip = ROUND_TRIP
-        restart(home)
+        os.environ["ROOST_NODE__STANDBY_CHECK_TIMEOUT"] = "10m"
+        with pair.link_cut():
+            restart(home)
+            for node in range(len(home.nodes)):
+                home.await_ready(node)
+            equal(until("an answer", lambda: send(home)), 503)
         with ThreadPoolExecutor(1) as pool:
             demotion = pool.submit(home.wait_for_status, "the demotion", lambda status: status["role"] == "demoted")
             statuses = set()

@@ -197,6 +197,7 @@ async fn start_cluster(config: &NodeConfig) -> anyhow::Result<Cluster> {
             .runtime(runtime)
             .disk_timeouts(&config.node)
             .background_yield_latency(config.node.background_yield_latency)
+            .standby_check_timeout(config.node.standby_check_timeout)
             .zone(config.node.zone.clone())
             .disk_reserve_bytes(config.node.disk_reserve_bytes)
             .placement_reserve_bytes(config.node.placement_reserve_bytes),
