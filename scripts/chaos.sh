@@ -16,7 +16,7 @@ chaos=${CARGO_TARGET_DIR:-${ROOST_CACHE:-$HOME/.cache/roost}/target}/release/roo
 "$chaos" kill
 "$chaos" membership
 "$chaos" standby
-scripts/it.sh it --ignored standby::
+REMOVED_FILES=all scripts/it.sh recovery removed_files
 scripts/cargo.sh test --release --ignore-rust-version --workspace --lib -- --ignored stories::restores
 # The development build has the debug assertions that check the core's invariants.
 ALL_SEEDS=1 scripts/dev-cargo.sh test --lib -- sim::stories

@@ -15,6 +15,7 @@ use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use reqwest::Method;
 use roost_chaos::harness::until;
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::files::files_below;
 use crate::hub::{Hub, WAIT_TIMEOUT, get};
@@ -22,6 +23,8 @@ use crate::removed_logs::Damage;
 use crate::shell::Shell;
 
 const CASES_PER_SUBJECT: usize = 3;
+/// The kind of an archive's newest segment, to which no other segment refers. Every sample includes its cases.
+const LAST_SEGMENT: &str = "last segment";
 const UPLOAD: &str = "uploaded.bin";
 const UPLOAD_BYTES: usize = 100_000;
 
@@ -85,6 +88,12 @@ fn files_by_kind(folder: &Path) -> BTreeMap<String, Vec<PathBuf>> {
         });
         kinds.entry(words.collect()).or_default().push(file);
     }
+    if let Some(last) = kinds
+        .get("*/log-*")
+        .and_then(|segments| segments.iter().max())
+    {
+        kinds.insert(LAST_SEGMENT.to_owned(), vec![last.clone()]);
+    }
     kinds
 }
 
@@ -97,17 +106,22 @@ async fn record_originals(hub: &mut Hub) -> anyhow::Result<()> {
     let mut follower = shell.follow("archive")?;
     shell.until_logged("archive.log", "stored base").await?;
     hub.add_device(1).await?;
-    // An archive without its newest segment is an intact, earlier archive. So that segment gets nothing that is checked.
-    for marker in ["first-marker", "second-marker"] {
-        hub.fleet
-            .service(1)?
-            .create_device(&marker.parse()?)
-            .await?;
-        shell
-            .until_printed("restore archive --at latest --out -", marker)
-            .await?;
-    }
-    follower.kill().await?;
+    let marker = "marker";
+    hub.fleet
+        .service(1)?
+        .create_device(&marker.parse()?)
+        .await?;
+    shell
+        .until_printed("restore archive --at latest --out -", marker)
+        .await?;
+    // Only a follower that stops cleanly records which segment is its last.
+    let pid = follower.id().and_then(|id| Pid::from_raw(id.cast_signed()));
+    kill_process(pid.context("the follower has exited")?, Signal::TERM)?;
+    ensure!(
+        follower.wait().await?.success(),
+        "{}",
+        shell.read("archive.log")
+    );
     fs::create_dir(Subject::Backup.original(hub))?;
     shell.run("backup backup/hub.backup").await?;
     hub.fleet.kill(1)?;
@@ -206,6 +220,7 @@ async fn run_case(
         start_and_check(hub).await
     };
     let Err(error) = outcome.await else {
+        ensure!(kind != LAST_SEGMENT, "the restore did not notice it");
         return Ok("all data is there".to_owned());
     };
     // The harness puts the command's arguments before its output.
@@ -230,6 +245,7 @@ async fn a_removed_file_loses_nothing_or_is_named_by_an_error() -> anyhow::Resul
     let mut rng = StdRng::seed_from_u64(seed);
     let mut hub = Hub::small("removed-files", 1).await?;
     record_originals(&mut hub).await?;
+    ensure!(files_by_kind(&Subject::Archive.original(&hub)).contains_key(LAST_SEGMENT));
     let devices = hub.devices.len();
     let (mut passed, mut failures) = (0, Vec::new());
     for subject in Subject::ALL {
@@ -247,7 +263,8 @@ async fn a_removed_file_loses_nothing_or_is_named_by_an_error() -> anyhow::Resul
             cases.retain(|(name, ..)| filter == "all" || name.contains(filter));
         } else {
             cases.shuffle(&mut rng);
-            cases.truncate(CASES_PER_SUBJECT);
+            let rest = cases.split_off(CASES_PER_SUBJECT.min(cases.len()));
+            cases.extend(rest.into_iter().filter(|(_, kind, _)| kind == LAST_SEGMENT));
         }
         for (name, kind, damage) in cases {
             // A case chooses the same file when it is run alone.
