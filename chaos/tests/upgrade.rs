@@ -1,7 +1,7 @@
 //! A cluster is upgraded node by node from each earlier release, with real processes of both: nothing acknowledged is
 //! lost during the upgrade, the rollback and the second upgrade, and replicas stay equal.
 //!
-//! The tests need the released binaries (see [`Release::released`]), so they run only with `--ignored`. `make test`
+//! The tests need the released binaries (see [`Release::released`]), so they run only with `--ignored`. `make test-all`
 //! selects `newest_release`, and `make chaos` selects `older_release`.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests fail as tests do")]
@@ -112,8 +112,18 @@ fn an_archive_begins_after_the_upgrade_from_older_release_0_3() {
 #[test]
 #[ignore = "needs the binary of release 0.5"]
 fn two_sites_are_upgraded_from_an_older_release_in_either_order() {
+    upgrade_two_sites("483524f");
+}
+
+#[test]
+#[ignore = "needs the binary of release 0.6"]
+fn two_sites_are_upgraded_from_the_newest_release_in_either_order() {
+    upgrade_two_sites("650049c");
+}
+
+fn upgrade_two_sites(commit: &str) {
     for story in ["standby_first", "primary_first", "forced_failovers"] {
-        run_story("standby_upgrade.py", "upgrade-sites", "483524f", story);
+        run_story("standby_upgrade.py", "upgrade-sites", commit, story);
     }
 }
 

@@ -19,7 +19,8 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from kafka_readers.transitions import check_only_groups_await_the_upgrade, enable_listener
+from kafka_readers.transitions import check_only_groups_await_the_upgrade, enable_listener, has_listener
+from kafka_readers.wire import connect as connect_kafka
 from plain.harness import REPOSITORY, TIMEOUT, Hub, background, equal, run_stories, until
 
 sys.path += [str(REPOSITORY / "chaos" / folder) for folder in ("archive", "targets")]
@@ -412,10 +413,19 @@ def an_archive_continues_across_the_upgrade(hub):
     hub.binary = hub.next_binary
     with follow(hub, "upgraded", target=earlier.target) as follower:
         catch_up(follower)
-        enable_listener(hub)
-        restart_all(hub)
-        kafka = check_only_groups_await_the_upgrade(hub, b"before the upgrade")
-        finish_upgrade(hub)
+        if has_listener(hub):
+            kafka = connect_kafka(hub)
+            offset = kafka.beginning()
+            equal(kafka.commit("kept", offset), 0)
+            restart_all(hub)
+            kafka = connect_kafka(hub)
+            finish_upgrade(hub)
+            equal(kafka.committed("kept"), {0: offset})
+        else:
+            enable_listener(hub)
+            restart_all(hub)
+            kafka = check_only_groups_await_the_upgrade(hub, b"before the upgrade")
+            finish_upgrade(hub)
         until("a Kafka commit", lambda: kafka.commit("early", 0) == 0)
         hub.run("import", "-", "--keep-generations", stdin='{"id": "imported", "generationId": "7"}')
         send(hub, "after the upgrade")

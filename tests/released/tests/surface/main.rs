@@ -30,5 +30,13 @@ mod release_483524f {
     include!("../../483524f/surface.rs.in");
 }
 
+mod release_650049c {
+    #![allow(warnings, clippy::all, reason = "generated code")]
+
+    use crate::helpers::*;
+
+    include!("../../650049c/surface.rs.in");
+}
+
 #[test]
 fn code_written_against_a_release_still_compiles() {}

@@ -51,6 +51,10 @@ class GroupAcrossFailover:
             equal(self.client.fetch(offset).error, 1)
 
 
+def has_listener(hub):
+    return accepts(hub.nodes[0], PORT)
+
+
 def enable_listener(hub):
     """Takes effect when the first node restarts."""
     with open(hub.folder / "node-1.toml", "a") as config:
