@@ -122,10 +122,18 @@ impl HubClient {
         partition: PartitionId,
         range: Range<SequenceNumber>,
     ) -> Result<bool, HubError> {
+        Ok(self.recorded_gaps(partition).await?.contains(&range))
+    }
+
+    /// Returns the latest ranges of event numbers that were skipped at level 9 or above.
+    pub async fn recorded_gaps(&self, partition: PartitionId) -> Result<Gaps, HubError> {
+        if self.level() < Level::V0_6 {
+            return Ok(Gaps::default());
+        }
         let mut entries = self.read_entries(partition, vec![Gaps::key()]).await?;
         match entries.pop().flatten() {
-            Some(entry) => Ok(decode::<Gaps>(&entry)?.contains(&range)),
-            None => Ok(false),
+            Some(entry) => Ok(decode::<Gaps>(&entry)?),
+            None => Ok(Gaps::default()),
         }
     }
 

@@ -28,6 +28,7 @@ mod window;
 mod worker;
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -178,10 +179,19 @@ impl ServeAtLeader for ReadRouteWorkers {
 
 fn backlog(leadership: &Leadership, cursor: SequenceNumber) -> u64 {
     let bounds = leadership.reader().bounds();
-    bounds
-        .next
-        .get()
-        .saturating_sub(cursor.max(bounds.begin).get())
+    count_events(leadership, cursor.max(bounds.begin)..bounds.next)
+}
+
+/// Returns the length of `range` without the numbers that a restore has skipped, or with them if they cannot be read.
+fn count_events(leadership: &Leadership, range: Range<SequenceNumber>) -> u64 {
+    if range.is_empty() {
+        return 0;
+    }
+    leadership
+        .reader()
+        .gaps()
+        .unwrap_or_default()
+        .count_events(range)
 }
 
 /// Returns the sequence number and enqueue time of the first event at or after `from`.

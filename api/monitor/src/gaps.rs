@@ -1,6 +1,7 @@
 //! Finds the sequence numbers that a restore or rescue skipped.
 //!
-//! Nodes do not report gaps, but a read that starts inside a gap returns the first event after the gap.
+//! From level 9, a partition records its latest gaps, and its leader returns them. Older gaps, and those of a partition
+//! without a leader, need a search: a read that starts inside a gap returns the first event after the gap.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use roost_actors::{HubClient, ReadFrom};
 use roost_model::{PartitionId, SequenceNumber};
 
 /// The minimum length of a range that is searched for gaps, so that ordinary consumer lag causes no reads.
-pub(crate) const MIN_RANGE: u64 = 100_000;
+const MIN_RANGE: u64 = 100_000;
 
 /// Returns the gaps in a range of a partition, or `None` if a read fails.
 pub(crate) async fn find(
@@ -22,31 +23,28 @@ pub(crate) async fn find(
     Some((partition, search(range, read).await?))
 }
 
-/// Returns the longest gap that starts at one of the sorted `positions` and ends at `begin`, the oldest kept event.
-/// Reads cannot find such a gap, so the leader is asked.
-pub(crate) async fn find_expired(
+/// Returns the gaps that a partition has recorded, or `None` if the request fails. They include those that [`find`]
+/// misses: short ones, and those before the oldest kept event.
+pub(crate) async fn recorded(
     hub: HubClient,
     partition: PartitionId,
-    positions: Vec<SequenceNumber>,
-    begin: SequenceNumber,
-) -> Option<(PartitionId, Range<u64>)> {
-    let mut low = 0;
-    let mut high = positions.len();
-    while low < high {
-        let middle = low + (high - low) / 2;
-        if hub
-            .is_gap(partition, positions[middle]..begin)
-            .boxed()
-            .await
-            .ok()?
-        {
-            high = middle;
-        } else {
-            low = middle + 1;
+) -> Option<(PartitionId, Vec<Range<u64>>)> {
+    let gaps = hub.recorded_gaps(partition).boxed().await.ok()?;
+    let ranges = gaps.ranges().iter();
+    let ranges = Vec::from_iter(ranges.map(|gap| gap.start.get()..gap.end.get()));
+    Some((partition, ranges))
+}
+
+/// Adds `more` to `gaps`, and joins the ranges that overlap.
+pub(crate) fn merge(gaps: &mut Vec<Range<u64>>, mut more: Vec<Range<u64>>) {
+    more.append(gaps);
+    more.sort_unstable_by_key(|gap| gap.start);
+    for gap in more {
+        match gaps.last_mut() {
+            Some(last) if gap.start <= last.end => last.end = last.end.max(gap.end),
+            _ => gaps.push(gap),
         }
     }
-    let gap = positions.get(low)?.get()..begin.get();
-    Some((partition, gap))
 }
 
 /// Returns how many numbers of `range` are in none of the disjoint `gaps`.
@@ -135,6 +133,14 @@ mod tests {
             assert_eq!(count_events(range.clone(), &gaps), events, "{range:?}");
             assert_eq!(count_events(range, &skipped), events);
         }
+    }
+
+    #[test]
+    fn a_gap_that_is_both_found_and_recorded_is_subtracted_once() {
+        let mut gaps = vec![50..60, 10..30, 2..5];
+        merge(&mut gaps, vec![20..30, 40..70, 80..90]);
+        assert_eq!(gaps, [2..5, 10..30, 40..70, 80..90]);
+        assert_eq!(count_events(0..100, &gaps), 37);
     }
 
     #[tokio::test]

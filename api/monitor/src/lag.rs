@@ -57,8 +57,8 @@ impl LagCache {
 pub(crate) async fn with_gaps(hub: &HubClient, mut survey: Survey, timeout: Duration) -> Survey {
     let deadline = Instant::now() + timeout;
     let mut searches = Vec::new();
-    let mut expired = Vec::new();
-    for (partition, mut positions) in positions_by_partition(hub, &survey) {
+    let mut lookups = Vec::new();
+    for (partition, positions) in positions_by_partition(hub, &survey) {
         let (Some((_, replica)), Some(&slowest)) = (survey.partition(partition), positions.first())
         else {
             continue;
@@ -66,24 +66,18 @@ pub(crate) async fn with_gaps(hub: &HubClient, mut survey: Survey, timeout: Dura
         let begin = replica.begin_sequence;
         let unread = slowest.max(begin).get()..replica.next_sequence.get();
         searches.push(gaps::find(hub.clone(), partition, unread));
-        positions.retain(|next| begin.get().saturating_sub(next.get()) >= gaps::MIN_RANGE);
-        if replica.leads && !positions.is_empty() {
-            expired.push(gaps::find_expired(
-                hub.clone(),
-                partition,
-                Vec::from_iter(positions),
-                begin,
-            ));
+        if replica.leads && slowest < replica.next_sequence {
+            lookups.push(gaps::recorded(hub.clone(), partition));
         }
     }
     let mut searches = stream::iter(searches).buffer_unordered(CONCURRENT_READS);
     while let Ok(Some(found)) = timeout_at(deadline, searches.next()).await {
         survey.gaps.extend(found);
     }
-    let mut expired = stream::iter(expired).buffer_unordered(CONCURRENT_READS);
-    while let Ok(Some(found)) = timeout_at(deadline, expired.next()).await {
-        if let Some((partition, gap)) = found {
-            survey.gaps.entry(partition).or_default().push(gap);
+    let mut lookups = stream::iter(lookups).buffer_unordered(CONCURRENT_READS);
+    while let Ok(Some(found)) = timeout_at(deadline, lookups.next()).await {
+        if let Some((partition, recorded)) = found {
+            gaps::merge(survey.gaps.entry(partition).or_default(), recorded);
         }
     }
     survey

@@ -15,7 +15,7 @@ pub(crate) struct Survey {
     pub(crate) time: Timestamp,
     /// The report of each node, or `None` if it did not respond.
     pub(crate) nodes: BTreeMap<NodeId, Option<NodeReport>>,
-    /// The sequence numbers that a restore skipped, within the consumer groups' unread ranges. This and the next
+    /// The sequence numbers that a restore skipped, in the partitions where a group is behind. This and the next
     /// two fields are filled in only for consumer lag.
     pub(crate) gaps: BTreeMap<PartitionId, Vec<Range<u64>>>,
     pub(crate) kafka_groups: Vec<Arc<GroupSummary>>,

@@ -6,13 +6,14 @@ use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::future::{try_join, try_join_all};
 use roost_actors::{HubClient, ReadFrom, StoredEvent};
 use roost_admin::monitor::StreamPosition;
 use roost_model::document::FormerPartitions;
 use roost_model::event::EventKind;
 use roost_model::telemetry::EventQuery;
 use roost_model::{ByteSize, DeviceId, MessageSource, PartitionId, RecordError, SequenceNumber};
+use roost_partition::Gaps;
 
 use crate::error::MonitorError;
 use crate::merge::{
@@ -58,6 +59,8 @@ pub(crate) struct Partition {
     id: PartitionId,
     /// The reader's devices in this partition. Empty if the index is not used.
     devices: Vec<DeviceId>,
+    /// The skipped sequence numbers. Empty if the reader resumed while the partition had no leader.
+    gaps: Arc<Gaps>,
 }
 
 /// A stored event, with lazily computed forms that all readers share.
@@ -99,7 +102,13 @@ impl TelemetryReader {
                 })
                 .cloned()
                 .collect();
-            Partition { hub, id, devices }.source_start(start)
+            Partition {
+                hub,
+                id,
+                devices,
+                gaps: Arc::default(),
+            }
+            .source_start(start)
         });
         let source_starts = try_join_all(source_starts).await?;
         filter.text = filter.text.map(|text| text.to_lowercase());
@@ -230,9 +239,13 @@ impl Event {
 impl Partition {
     /// Resolves the start position. The end offset is read from the leader, so that the reader gets every event
     /// acknowledged so far.
-    async fn source_start(self, start: &Start) -> Result<SourceStart<Partition>, MonitorError> {
-        let info = match (self.hub.partition_info(self.id).await, start) {
-            (Ok(info), _) => info,
+    async fn source_start(mut self, start: &Start) -> Result<SourceStart<Partition>, MonitorError> {
+        let lookups = try_join(
+            self.hub.partition_info(self.id),
+            self.hub.recorded_gaps(self.id),
+        );
+        let (info, gaps) = match (Box::pin(lookups).await, start) {
+            (Ok(found), _) => found,
             // Resuming needs no leader, so one leaderless partition does not block the others.
             (Err(error), Start::Cursor(cursor)) if error.is_transient() => {
                 let position = self.position_in(cursor, u64::MAX)?;
@@ -245,6 +258,7 @@ impl Partition {
             }
             (Err(error), _) => return Err(error.into()),
         };
+        self.gaps = Arc::new(gaps);
         let begin = info.begin_sequence.get();
         let end = info.next_sequence.get();
         let position = match start {
@@ -261,9 +275,9 @@ impl Partition {
             Start::Cursor(cursor) => self.position_in(cursor, end)?,
         };
         Ok(SourceStart {
+            floor: begin.max(self.rewind(end, LOOK_BACK_EVENTS)),
             source: self,
             position,
-            floor: begin.max(end.saturating_sub(LOOK_BACK_EVENTS)),
             end: Ok(end),
         })
     }
@@ -306,6 +320,15 @@ impl Source for Partition {
 
     fn label(&self) -> String {
         format!("partition {}", self.id)
+    }
+
+    fn distance(&self, from: u64, to: u64) -> u64 {
+        self.gaps
+            .count_events(SequenceNumber(from)..SequenceNumber(to))
+    }
+
+    fn rewind(&self, end: u64, count: u64) -> u64 {
+        self.gaps.rewind(SequenceNumber(end), count).get()
     }
 
     fn search(&self, range: Range<u64>, newest_first: bool, limit: usize) -> Option<Search<Event>> {

@@ -395,12 +395,12 @@ impl RouteWorker {
 
     /// Advances the cursor to `begin` if retention has removed events that were not yet routed.
     pub(super) fn skip_lost(&mut self, begin: SequenceNumber) {
-        let lost = begin.get().saturating_sub(self.cursor().get());
-        if lost > 0 {
+        if self.cursor() < begin {
+            let lost = super::count_events(&self.leadership, self.cursor()..begin);
             let now = self.leadership.now();
-            self.update(|record| record.skip_to(begin, now));
+            self.update(|record| record.skip_events(begin, lost, now));
             self.metrics.lost.increment(lost);
-            if self.may_log(LogKind::Lost) {
+            if lost > 0 && self.may_log(LogKind::Lost) {
                 tracing::error!(
                     lost,
                     "retention deleted events before they were routed to the endpoint"

@@ -98,7 +98,7 @@ impl<S: Source> Input<S> {
             (ring.first, ring.error.clone())
         };
         let mut skipped = 0;
-        let lag = self.tail.source.distance(self.scanned, first);
+        let lag = self.source.distance(self.scanned, first);
         if may_skip && lag > MAX_RATE_LIMITED_LAG {
             skipped = lag;
             self.scanned = first;
@@ -111,7 +111,9 @@ impl<S: Source> Input<S> {
         } else if Instant::now() >= self.retry_at
             && let Some(chunk) = self.read_source(self.scanned, catch_up).await
         {
-            skipped += chunk.missed;
+            skipped += self
+                .source
+                .distance(self.scanned, self.scanned + chunk.missed);
             self.accept(chunk.entries, chunk.next, filter);
         }
         skipped
@@ -154,7 +156,7 @@ impl<S: Source> Input<S> {
             limit = CHUNK_ENTRIES;
         }
         while before > floor && self.buffer.len() < count && max_bytes > 0 {
-            let start = before.saturating_sub(CHUNK_ENTRIES as u64).max(floor);
+            let start = self.source.rewind(before, CHUNK_ENTRIES as u64).max(floor);
             let mut from = start;
             let mut found = Vec::new();
             while from < before {

@@ -48,6 +48,11 @@ pub(crate) trait Source: Debug + Clone + Send + Sync + 'static {
     fn distance(&self, from: u64, to: u64) -> u64 {
         to.saturating_sub(from)
     }
+
+    /// Returns the position that lies `count` entries before `end`.
+    fn rewind(&self, end: u64, count: u64) -> u64 {
+        end.saturating_sub(count)
+    }
 }
 
 /// One entry, shared by all its readers.
@@ -68,7 +73,7 @@ pub(crate) struct Chunk<T> {
     pub(crate) next: u64,
     /// The position of the next entry to be appended.
     pub(crate) end: u64,
-    /// The number of requested entries that are no longer retained.
+    /// The number of requested positions that are no longer retained.
     pub(crate) missed: u64,
 }
 

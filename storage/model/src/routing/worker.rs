@@ -146,9 +146,16 @@ impl LaneRecord {
     /// Advances to `begin` if retention has deleted unread events, counting them as lost.
     pub fn skip_to(&mut self, begin: SequenceNumber, now: Timestamp) {
         let lost = begin.get().saturating_sub(self.next.get());
-        if lost > 0 {
+        self.skip_events(begin, lost, now);
+    }
+
+    /// Like [`Self::skip_to`], where only `lost` of the numbers before `begin` were events.
+    pub fn skip_events(&mut self, begin: SequenceNumber, lost: u64, now: Timestamp) {
+        if self.next < begin {
             self.next = begin;
-            self.last_lost_at = now;
+            if lost > 0 {
+                self.last_lost_at = now;
+            }
             self.lost_count += lost;
             // The file for the range in `seal` may already exist in full; a partial one must not overwrite it.
             self.seal = None;

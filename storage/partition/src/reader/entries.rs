@@ -12,6 +12,7 @@ use crate::error::PartitionError;
 use crate::history;
 use crate::table::PARTITION;
 use crate::table::entry::{self, ChildIndex, RefusedRecords};
+use crate::table::gaps::Gaps;
 
 /// A page ends with the entry that reaches this size.
 const PAGE_BYTES: usize = 1 << 20;
@@ -28,6 +29,11 @@ impl Reader {
         device: &DeviceId,
     ) -> Result<Option<DeviceCertificates>, PartitionError> {
         self.internal_entry(&DeviceCertificates::key(device))
+    }
+
+    /// Returns the latest ranges of event numbers that were skipped at level 9 or above.
+    pub fn gaps(&self) -> Result<Gaps, PartitionError> {
+        Ok(self.internal_entry(&Gaps::key())?.unwrap_or_default())
     }
 
     /// Returns the entry of each key, in order, until they fill a page.

@@ -20,11 +20,39 @@ impl Gaps {
         Key::new(Keyspace::Partition, "gaps")
     }
 
+    /// Returns the skipped ranges, which are disjoint and ascending.
+    pub fn ranges(&self) -> &[Range<SequenceNumber>] {
+        &self.0
+    }
+
     /// Returns whether all numbers in `range` were skipped.
     pub fn contains(&self, range: &Range<SequenceNumber>) -> bool {
         self.0
             .iter()
             .any(|gap| gap.start <= range.start && range.end <= gap.end)
+    }
+
+    /// Returns how many numbers in `range` were not skipped.
+    pub fn count_events(&self, range: Range<SequenceNumber>) -> u64 {
+        let length =
+            |start: SequenceNumber, end: SequenceNumber| end.get().saturating_sub(start.get());
+        let overlaps = self
+            .0
+            .iter()
+            .map(|gap| length(gap.start.max(range.start), gap.end.min(range.end)));
+        length(range.start, range.end).saturating_sub(overlaps.sum())
+    }
+
+    /// Returns the number that lies `count` events before `end`, or 0 if there is none.
+    pub fn rewind(&self, end: SequenceNumber, count: u64) -> SequenceNumber {
+        let mut start = end.get().saturating_sub(count);
+        for gap in self.0.iter().rev().filter(|gap| gap.start < end) {
+            let gap_end = gap.end.min(end).get();
+            if start < gap_end {
+                start = start.saturating_sub(gap_end.saturating_sub(gap.start.get()));
+            }
+        }
+        SequenceNumber(start)
     }
 
     /// Appends a gap, or extends the last one if no event lies between them.
@@ -35,6 +63,29 @@ impl Gaps {
         }
         if self.0.len() > MAX_GAPS {
             self.0.remove(0);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counting_and_rewinding_pass_over_gaps() {
+        let gaps =
+            Gaps(Vec::from([(3, 10), (12, 20)].map(|(start, end)| {
+                SequenceNumber(start)..SequenceNumber(end)
+            })));
+        let events = [0, 1, 2, 10, 11, 20, 21].map(SequenceNumber);
+        for end in (0..=22).map(SequenceNumber) {
+            for (count, &start) in (1..).zip(events.iter().rev().filter(|event| **event < end)) {
+                assert_eq!(gaps.rewind(end, count), start);
+                assert_eq!(gaps.count_events(start..end), count);
+                assert_eq!(gaps.count_events(end..start), 0);
+            }
+            assert_eq!(gaps.rewind(end, 0), end);
+            assert_eq!(gaps.rewind(end, 8), SequenceNumber(0));
         }
     }
 }

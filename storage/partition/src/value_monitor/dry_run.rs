@@ -50,9 +50,10 @@ impl AlarmDryRun {
         result.from = times.start;
         let mut first = reader.sequence_at_or_after(times.start)?;
         let next = reader.bounds().next;
-        let available = next.get().saturating_sub(first.get());
+        let gaps = reader.gaps()?;
+        let available = gaps.count_events(first..next);
         if available > max_events {
-            first = SequenceNumber(next.get() - max_events);
+            first = gaps.rewind(next, max_events);
             let oldest = reader.events(first, 1, 1)?.pop();
             result.from = oldest.map_or(times.end, |batch| batch.header.enqueued_at);
             result.is_truncated = true;
@@ -70,8 +71,7 @@ impl AlarmDryRun {
         })
     }
 
-    /// Returns the number of events within the run's times, including those that `max_events` leaves out. Numbers that
-    /// a restore has skipped count as events.
+    /// Returns the number of events within the run's times, including those that `max_events` leaves out.
     pub fn available(&self) -> u64 {
         self.available
     }

@@ -33,6 +33,12 @@ def restore(cluster, hub, *options):
     return connect(hub)
 
 
+def check_merged_stream(hub, cursor, expected):
+    for start in ("from=earliest&rate=100", "last=10", f"cursor={cursor}", f"cursor={cursor}&rate=100"):
+        page = hub.rest("GET", f"/messages/events/merged?{start}")
+        equal((start, [event["sequenceNumber"] for event in page["events"]], page["skipped"]), (start, expected, 0))
+
+
 def a_restore_keeps_commits_and_clients_pass_its_gap(cluster):
     """Takes the node's address from the first hub, because real clients dial the host of their connection string."""
     cluster.run("hub", "set", "aliases=roost.local", "--force")
@@ -42,6 +48,7 @@ def a_restore_keeps_commits_and_clients_pass_its_gap(cluster):
     before = connect(hub)
     ids = (before.topic.id, before.metadata().cluster)
     *saved, lost = range(before.beginning(), before.beginning() + 4)
+    cursor = hub.rest("GET", "/messages/events/merged?from=earliest")["cursor"]
     for _ in saved:
         hub.send(b"saved")
     member = {"member": "first", "epoch": before.join_consumer("billing", "first").epoch}
@@ -65,7 +72,9 @@ def a_restore_keeps_commits_and_clients_pass_its_gap(cluster):
         found = until("a batch", lambda offset=offset: batches(client.fetch(offset, wait=0)))
         equal(found, [(end - 1, end - 1, 0)])
     hub.await_feed("maxOffsetsPerTrigger")
+    check_merged_stream(hub, cursor, saved)
     hub.send(b"after the gap")
+    check_merged_stream(hub, cursor, [*saved, end])
     equal(hub.kcat_offsets("beginning", topic="restored"), [*saved, end])
     for group, expected in [("billing", [saved[-1], end]), ("in-the-gap", [end])]:
         with closing(hub.consumer(group)) as consumer:
@@ -75,6 +84,11 @@ def a_restore_keeps_commits_and_clients_pass_its_gap(cluster):
             )
         [lag] = hub.rest("GET", f"/messages/events/lag?consumerGroup=kafka:{group}")["consumerGroups"]
         equal(lag["events"], len(expected))
+    # The gap's length depends on the time since the hub's creation. These commits always leave only a short part of it.
+    equal(client.commit("near-the-end", end - 10), 0)
+    equal(client.commit("near-the-end", client.offsets(EARLIEST)[1] - 10, partition=1), 0)
+    [lag] = hub.rest("GET", "/messages/events/lag?consumerGroup=kafka:near-the-end")["consumerGroups"]
+    equal([(each["events"], each["expiredEvents"]) for each in lag["partitions"]], [(1, 0), (0, 0)])
 
     client = restore(cluster, hub, "--partitions", 4)
     hub.send_to_all(b"in more partitions")

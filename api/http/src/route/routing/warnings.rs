@@ -103,7 +103,9 @@ async fn events_before(
     partition: PartitionId,
     end: SequenceNumber,
 ) -> Option<Vec<Message>> {
-    let from = ReadFrom::Sequence(SequenceNumber(end.get().saturating_sub(MAX_EVENTS.into())));
+    let lookup = Box::pin(hub.recorded_gaps(partition));
+    let gaps = timeout(READ_TIMEOUT, lookup).await.ok()?.ok()?;
+    let from = ReadFrom::Sequence(gaps.rewind(end, MAX_EVENTS.into()));
     let read = Box::pin(hub.read_events(partition, from, MAX_EVENTS.into(), Duration::ZERO));
     let page = timeout(READ_TIMEOUT, read).await.ok()?.ok()?;
     let messages = page.events.iter().filter_map(|event| {
