@@ -162,7 +162,8 @@ impl Conditions {
             zones: false,
             initial_level: match kind {
                 10..20 => Level::FIRST,
-                20..35 => Level(Level::NEWEST.0 - 1),
+                20..28 => Level::V0_5,
+                28..35 => Level(Level::NEWEST.0 - 1),
                 _ => Level::NEWEST,
             },
         }
