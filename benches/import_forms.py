@@ -19,7 +19,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from results import MISSED_GOAL
+from results import MISSED_GOAL, build_of
 
 BUDGET = 1.2
 CLEAN, PIPE, FAULTY = "clean", "pipe", "a fault in every line"
@@ -60,6 +60,7 @@ def new_hub(arguments):
     with tempfile.TemporaryDirectory() as folder, open(Path(folder, "log"), "w") as log:
         data = Path(folder, "data")
         place = ["--nodes", str(arguments.nodes), "--first-address", arguments.first_address, "--data", data]
+        build_of(arguments.roost)
         with subprocess.Popen([arguments.roost, "dev", *place], stdout=log, stderr=log) as hub:
             try:
                 while not (data / "dev.json").exists():

@@ -90,6 +90,8 @@ PARTS = {
 }
 # These do not use the full hub, so they run for the first size only.
 ONCE = {"slow", "archive-log", "nats", "kafka"}
+# The entry of the saved figures that names the build of each part.
+BUILDS = "builds"
 
 
 def measure(bench: Bench, part: str, run: Callable[[Bench], None]) -> bool:
@@ -97,6 +99,7 @@ def measure(bench: Bench, part: str, run: Callable[[Bench], None]) -> bool:
     shutil.rmtree(bench.work, ignore_errors=True)
     bench.work.mkdir(parents=True)
     bench.part, bench.figures[part] = part, {}
+    bench.figures.setdefault(BUILDS, {})[part] = results.build_of(bench.binaries / "roost")
     bench.save()
     os.sync()
     logs = bench.folder / "logs" / part
@@ -148,7 +151,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--missed", type=int, default=1_000_000, help="readings that the returning node misses, at least")
     add("--first-address", type=IPv4Address, default=Roost.first_address, help="must stay the same for a kept hub")
     add("--write", action="store_true", help="write the table into README.md, and derive the sizing page")
-    add("--note", default="", help="a sentence above the written table, for example about the build")
+    add("--note", default="", help="a sentence above the written table")
     options = parser.parse_args()
     options.folder = options.folder.resolve()
     options.binaries = options.binaries and options.binaries.resolve()
@@ -168,7 +171,15 @@ def main() -> None:
         raise SystemExit(f"{options.folder} has no figures for these sizes")
     print(table(benches))
     if options.write:
-        note = f"{results.machine_note(results.README)} {options.note}".strip()
+        builds = {
+            bench.figures.get(BUILDS, {}).get(part, "an unknown build")
+            for bench in benches
+            for part in PARTS
+            if bench.figures.get(part)
+        }
+        for build in builds:
+            results.require_publishable(build)
+        note = f"{'; '.join(sorted(builds))}. {results.machine_note(results.README)} {options.note}".strip()
         results.write(results.README, "month", f"{note}\n\n{table(benches)}")
         sizing.main()
     raise SystemExit(not all(outcomes))

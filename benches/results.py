@@ -2,6 +2,9 @@
 
 import os
 import platform
+import subprocess
+import sys
+from functools import cache
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -20,6 +23,22 @@ def machine_note(page: Path) -> str:
     """Names this machine, unless the page's introduction does."""
     introduction = page.read_text(encoding="utf-8").partition("<!--")[0]
     return "" if machine() in introduction else f"Measured on {machine()}."
+
+
+@cache
+def build_of(binary: Path) -> str:
+    """Returns the version and the build profile of a `roost`, and prints them once. Releases before 0.7 report none."""
+    version = subprocess.check_output([binary, "--version"], text=True).split()[-1]
+    profile = subprocess.run([binary, "--build-profile"], capture_output=True, text=True).stdout.strip()
+    build = f"Roost {version}, {profile or 'unknown'} build"
+    print(f"measuring {binary}: {build}", file=sys.stderr, flush=True)
+    return build
+
+
+def require_publishable(build: str) -> None:
+    """Exits unless `build`, a result of `build_of`, is known to be as fast as what users run."""
+    if not build.endswith(("packaged build", "optimized build")):
+        raise SystemExit(f"figures of {build} are not published: use `make build`, or run without writing results")
 
 
 def split(page: Path, part: str) -> tuple[str, str, str]:

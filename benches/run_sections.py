@@ -120,7 +120,8 @@ def measure(section: Section, options: argparse.Namespace, further: list[str]) -
     if outcome in (OK, MISSED) and text and not options.dry_run:
         # A text that does not begin with a table or a chart begins with the section's settings.
         separator = "\n\n" if text.startswith(("|", "![")) else " "
-        results.write(results.README, section.name, results.machine_note(results.README) + separator + text)
+        note = f"{options.build}. {results.machine_note(results.README)}".strip()
+        results.write(results.README, section.name, note + separator + text)
     return outcome
 
 
@@ -130,6 +131,9 @@ def main() -> None:
     for section in chosen:
         results.split(results.README, section.name)
     options.binaries = (options.binaries or build()).resolve()
+    options.build = results.build_of(options.binaries / "roost")
+    if not options.dry_run:
+        results.require_publishable(options.build)
     options.output.mkdir(parents=True, exist_ok=True)
     outcomes = []
     for section in chosen:

@@ -17,7 +17,7 @@ from itertools import pairwise
 from pathlib import Path
 
 from dev_hub import DevHub, new_hub, print_head, print_row
-from results import MISSED_GOAL
+from results import MISSED_GOAL, build_of, require_publishable
 from side_by_side.drawing import MARKERS, PANEL_WIDTH, document, label, series
 from side_by_side.processes import resident_bytes
 from side_by_side.systems import DATA, Roost
@@ -209,6 +209,8 @@ def main() -> None:
     options = parse_arguments()
     runs = [Run.read(file) for file in options.runs]
     if options.binaries:
+        if options.chart:
+            require_publishable(build_of(options.binaries.resolve() / "roost"))
         options.save.parent.mkdir(parents=True, exist_ok=True)
         Roost.first_address = options.first_address
         with new_hub(options.binaries.resolve()) as hub:

@@ -16,7 +16,8 @@ dist=${CARGO_TARGET_DIR:-$ROOST_CACHE/target}/dist-build
 target=$(rustc -vV | sed -n 's/^host: //p')
 
 build() { # name, rustc's flags as TOML, Cargo's arguments…
-  CARGO_TARGET_DIR=$dist/$1 scripts/cargo.sh build --profile dist --target "$target" --ignore-rust-version --workspace \
+  ROOST_BUILD_PROFILE=packaged CARGO_TARGET_DIR=$dist/$1 \
+    scripts/cargo.sh build --profile dist --target "$target" --ignore-rust-version --workspace \
     --features roost-engine/no-seeded-bugs --bin roost --bin roost-load \
     --config "target.\"cfg(all())\".rustflags=[$2]" "${@:3}" >&2
 }

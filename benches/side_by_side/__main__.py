@@ -9,6 +9,8 @@ import resource
 import sys
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parent.parent))
+
 import chart
 import conversation
 import jvm_peers
@@ -17,11 +19,9 @@ import query
 import stream
 import table
 from measure import Throughput, idle_bytes, throughput, visits
+from results import MISSED_GOAL, build_of, require_publishable
 from rounds import alternate, logged, note, running
 from systems import HERE, System, all_systems
-
-sys.path.append(str(HERE))
-from results import MISSED_GOAL  # noqa: E402
 
 CHART = HERE / "latency.svg"
 
@@ -126,6 +126,8 @@ def latencies(options: argparse.Namespace) -> list[str]:
     load = options.binaries / "roost-load"
     systems = [s for s in chosen_systems(options) if s.transport == "TLS" or not s.name.startswith("mosquitto")]
     rates = sorted(set(options.rates))
+    if not options.dry_run:
+        require_publishable(build_of(options.binaries / "roost"))
     curves = latency.measure(load, systems, rates, options.rounds, options.seconds, options.size)
     if not options.dry_run:
         CHART.write_text(chart.svg(curves, rates), encoding="utf-8")

@@ -8,6 +8,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from results import build_of
+
 HERE = Path(__file__).resolve().parent.parent
 CACHE = Path(os.environ.get("ROOST_CACHE", Path.home() / ".cache/roost"))
 DATA = CACHE / "bench"
@@ -69,6 +71,7 @@ class Roost(System):
         self.run([])
 
     def run(self, more: list[str]) -> None:
+        build_of(self.binary)
         self.folder.parent.mkdir(parents=True, exist_ok=True)
         self.file.unlink(missing_ok=True)
         command = [self.binary, "dev", "--nodes", str(self.nodes), "--first-address", self.first_address]

@@ -49,7 +49,11 @@ use options::{Action, Options};
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    match Options::parse().action {
+    let action = Options::parse().action;
+    if cfg!(debug_assertions) && !matches!(action, Action::FleetWorker) {
+        eprintln!("warning: this is a development build; measure with `make build`");
+    }
+    match action {
         Action::Publish(options) => publish::run(&options).await,
         Action::Sustained(options) => sustained::run(&options).await,
         Action::Backfill(options) => backfill::run(&options),
