@@ -11,19 +11,24 @@ DEMO ?=
 MINUTES ?= 10
 FAULTS ?=
 OLD ?=
+P ?=
 T ?=
+OPTIMIZED ?=
 SUITE ?= it
 SECONDS_EACH ?= 300
 SKIP ?=
+ONLY ?=
+WITH ?=
 SITE ?=
 CARGO := scripts/dev-cargo.sh
 SETUP := scripts/setup.sh
 PREFLIGHT := scripts/preflight.py
 TEST := python3 -B scripts/test_runner
+QUICK = $(if $(filter-out 0,$(OPTIMIZED)),,RUSTC_WORKSPACE_WRAPPER="$(CURDIR)/scripts/rustc-quick.sh")
 CLUSTER = $(if $(NODES),--nodes $(NODES)) $(if $(ADDRESS),--first-address $(ADDRESS)) --data "$(patsubst ~/%,$(HOME)/%,$(DATA))"
 
 .DEFAULT_GOAL := help
-.PHONY: help setup build dev check unit it test test-unprivileged test-clients test-endpoints chaos package test-install test-containers fuzz advisories bench fmt lint doc docs clean-data
+.PHONY: help setup build dev check unit it test test-all test-unprivileged test-clients test-endpoints chaos package test-install test-containers fuzz advisories bench fmt lint doc docs clean-data
 
 help: ## list the commands
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -31,7 +36,7 @@ help: ## list the commands
 setup: ## install all that is missing on this machine; the other commands install what they need
 	@$(SETUP) build nodes tests servers faults
 
-build: ## build an optimized ./roost
+build: ## build an optimized ./roost and ./roost-load, to measure with
 	@$(SETUP) build
 	@$(PREFLIGHT) release
 	@scripts/build.sh
@@ -47,24 +52,27 @@ check: ## format, house rules, clippy and unit tests
 	@$(PREFLIGHT) test
 	@$(TEST) quick --skip sim::stories
 
-unit: ## unit tests whose names contain T=FILTER
+unit: ## unit tests of P=CRATE, or of all crates, whose names contain T=FILTER
 	@$(SETUP) build
 	@$(PREFLIGHT) test
-	@$(CARGO) test --lib --bins --no-fail-fast -- $(T)
+	@$(QUICK) scripts/unit.sh "$(P)" $(T)
 
-it: ## integration tests whose names contain T=FILTER (SUITE=it)
+it: ## integration tests whose names contain T=FILTER (SUITE=it; OPTIMIZED=1 uses the build of `make test`)
 	@$(SETUP) build nodes tests servers
 	@$(PREFLIGHT) test
-	@scripts/it.sh $(SUITE) $(T)
+	@$(QUICK) scripts/it.sh $(SUITE) $(T)
 
-test: setup ## everything: format, lints, unit and integration tests with real processes and SDKs (SKIP="NAME…")
+test: setup ## lints, and the tests of data, rights and compatibility (WITH="GROUP…" ONLY="STEP…" SKIP="NAME…")
 	@$(PREFLIGHT) test --all-tests
-	@$(TEST) --skip $(SKIP)
+	@$(TEST) --with $(WITH) --only $(ONLY) --skip $(SKIP)
 
-test-unprivileged: ## the part of `make test` that needs neither port 443 nor test packages
+test-all: WITH = all
+test-all: test ## `make test` with all the groups that it leaves out
+
+test-unprivileged: ## the part of `make test-all` that needs neither port 443 nor test packages
 	@$(SETUP) build
 	@$(PREFLIGHT) test
-	@$(TEST) unprivileged --skip $(SKIP)
+	@$(TEST) unprivileged --with all --skip $(SKIP)
 
 test-clients: ## clients that take too long to install for `make test` (T=NAME… selects some)
 	@scripts/test-clients.sh $(T)

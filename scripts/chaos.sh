@@ -27,10 +27,4 @@ if [ "$(id -u)" -eq 0 ]; then
 else
   echo "NOT RUN  moves: needs root"
 fi
-ROOST_RELEASED=$(realpath --canonicalize-missing "${ROOST_RELEASED:-../shared/released}")
-if [ -d "$ROOST_RELEASED" ] && [ "$(uname -m)" = x86_64 ]; then
-  export ROOST_RELEASED
-  scripts/cargo.sh test --release --ignore-rust-version --workspace --test upgrade -- --ignored older_release
-else
-  echo "NOT RUN  upgrades: need x86-64, and ROOST_RELEASED naming the folder of the released binaries"
-fi
+scripts/cargo.sh test --release --ignore-rust-version --workspace --test upgrade -- --ignored older_release

@@ -7,9 +7,15 @@ cd "$(dirname "$0")/.."
 suite=$1
 shift
 if [ -z "${ROOST_BINARY:-}" ]; then
-  scripts/build.sh --dev --test "$suite" >/dev/null
-  export ROOST_BINARY=$PWD/roost
+  scripts/dev-cargo.sh build --bin roost --test "$suite"
+  # Not ./roost, which may be the result of `make build`. The link survives another build of debug/roost.
+  target=${CARGO_TARGET_DIR:-${ROOST_CACHE:-$HOME/.cache/roost}/target}
+  export ROOST_BINARY=$target/it/roost
+  mkdir -p "$target/it"
+  ln -f "$target/debug/roost" "$ROOST_BINARY"
 fi
+# These tests are ignored by default, because they may have to build a release first.
+[[ $suite != upgrade || $* == *-ignored* ]] || set -- --include-ignored "${@:-newest_release}"
 ROOST_PYTHON=$(scripts/python-env.sh)
 ROOST_NODE_PATH=$(scripts/node-env.sh)
 export ROOST_PYTHON ROOST_NODE_PATH

@@ -12,6 +12,7 @@ if [ ! -x "$servers/conda/bin/minio" ] || [ ! -x "$servers/conda/bin/rabbitmq-se
 fi
 scripts/kafka-env.sh >/dev/null
 
+[ -n "${ROOST_BINARY:-}" ] || scripts/build.sh --dev
 export ROOST_TARGETS=${ROOST_TARGETS:-all} PATH=$PATH:$servers/conda/bin
 scripts/it.sh it --nocapture routes:: routed_ files::object_store point_in_time:: archive_store::
 scripts/it.sh it --nocapture --ignored routes::alertmanager::

@@ -32,6 +32,8 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          # The upgrade tests build earlier releases from their commits.
+          fetch-depth: 0
       - uses: ./.github/actions/prepare
       - name: Install a JDK and Maven for Apache Kafka
         if: matrix.target == 'test-endpoints'

@@ -4,6 +4,8 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 1 * * *"
   workflow_call:
 
 permissions:
@@ -39,14 +41,22 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          # The upgrade tests build earlier releases from their commits.
+          fetch-depth: 0
       - uses: ./.github/actions/prepare
       - uses: actions/cache@v4
         with:
           path: /var/cache/roost/rocksdb
           key: rocksdb-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'scripts/*-rocksdb.*') }}
           restore-keys: rocksdb-${{ runner.arch }}-
-      # The repository has no binaries of earlier releases, so this leaves out the upgrade tests, and says so.
+      - uses: actions/cache@v4
+        with:
+          path: /var/cache/roost/released
+          key: released-${{ runner.arch }}-${{ hashFiles('tests/released/*/data.tar.gz') }}
       - run: .ci/run 2>&1 | tee "$RUNNER_TEMP/output"
+        env:
+          CI_BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
+          WITH: ${{ (github.event_name == 'schedule' || github.ref_type == 'tag') && 'all' || '' }}
       - name: List what was not run
         if: ${{ !cancelled() }}
         run: sed -n 's/^NOT RUN  /- NOT RUN /p' "$RUNNER_TEMP/output" | sort -u >>"$GITHUB_STEP_SUMMARY"

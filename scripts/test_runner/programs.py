@@ -3,10 +3,12 @@
 import json
 import math
 import os
-import platform
+import subprocess
 import tomllib
+from dataclasses import replace
 from pathlib import Path
 
+import groups
 from job import ROOT, Job
 from schedule import Queue
 
@@ -31,17 +33,15 @@ NEED_ROOT = ["moves", "nemesis"]
 # The names that `--skip` takes for steps, and therefore not for parts of test names.
 STEPS = [
     *["format", "runner", "scripts", "dashboard", "dependencies", "workflows"],
-    *["clippy", "rustdoc", "build", "doc", "fuzz"],
+    *["clippy", "rustdoc", "build", "warnings", "release", "generated", "doc", "fuzz"],
 ]
-RELEASED = Path(os.environ.get("ROOST_RELEASED", ROOT / "../shared/released")).resolve()
+# The tests of `it` that check generated files. They are quick and fail often, so they run first, as a step of their own.
+GENERATED = ("manual::", "released::offered::", "limits::coverage::")
 
 
 def unavailable() -> dict[str, str]:
-    """Returns the programs and tests that cannot run on this machine, each with the reason."""
-    reasons = {} if os.geteuid() == 0 else dict.fromkeys(NEED_ROOT, "needs root")
-    if not RELEASED.is_dir() or platform.machine() != "x86_64":
-        reasons["upgrade"] = "needs x86-64, and ROOST_RELEASED naming the folder of the released binaries"
-    return reasons
+    """Returns the programs that cannot run on this machine, each with the reason."""
+    return {} if os.geteuid() == 0 else dict.fromkeys(NEED_ROOT, "needs root")
 
 
 def is_self_contained(job: Job) -> bool:
@@ -51,7 +51,7 @@ def is_self_contained(job: Job) -> bool:
 def from_build(build: Job, environment: dict[str, str], skipped: list[str]) -> list[Job]:
     """Returns a job for each test program in the JSON output of `cargo build`."""
     # RUSTC_BOOTSTRAP lets a test program of a stable toolchain report the time of each test.
-    environment = environment | {"RUSTC_BOOTSTRAP": "1", "ROOST_RELEASED": str(RELEASED)}
+    environment = environment | {"RUSTC_BOOTSTRAP": "1"}
     cargo_environment = tomllib.loads((ROOT / ".cargo/config.toml").read_text())["env"]
     environment |= {name: value for name, value in cargo_environment.items() if name not in os.environ}
     jobs = []
@@ -73,6 +73,21 @@ def from_build(build: Job, environment: dict[str, str], skipped: list[str]) -> l
     return jobs
 
 
+def list_tests(job: Job) -> list[str]:
+    listed = subprocess.check_output([*job.command, "--list"], env=os.environ | job.environment, text=True)
+    return [line.removesuffix(": test") for line in listed.splitlines() if line.endswith(": test")]
+
+
+def split(job: Job, tests: list[str], left_out: list[str]) -> list[Job]:
+    """Returns the jobs that run those of a program's `tests` that are in none of the groups `left_out`."""
+    by_step: dict[str, list[str]] = {}
+    for test in tests:
+        if not groups.contains(left_out, f"{job.name}/{test}"):
+            step = "generated" if job.name == "it" and test.startswith(GENERATED) else job.name
+            by_step.setdefault(step, []).append(test)
+    return [replace(job, name=step, command=[*job.command, "--exact", *names]) for step, names in by_step.items()]
+
+
 def in_order(jobs: list[Job], first: list[str], last: list[str]) -> list[Job]:
     rank = {name: index - len(first) for index, name in enumerate([*first, "", *last])}
     return sorted(jobs, key=lambda job: (rank.get(job.name, 0), job.name))
@@ -80,7 +95,7 @@ def in_order(jobs: list[Job], first: list[str], last: list[str]) -> list[Job]:
 
 def queues(jobs: list[Job], cores: int) -> list[Queue]:
     """Returns one queue for the programs that start hubs, and one for the others."""
-    with_hub = in_order([job for job in jobs if not is_self_contained(job)], LIGHT, START_LAST)
+    with_hub = in_order([job for job in jobs if not is_self_contained(job)], ["generated", *LIGHT], START_LAST)
     others = in_order([job for job in jobs if is_self_contained(job)], [], BACKGROUND)
     for job in with_hub:
         job.weight = 1 if job.name in LIGHT else HEAVY_CORES

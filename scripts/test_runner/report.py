@@ -3,15 +3,28 @@
 import re
 
 from job import FAILED_TEST, LOGS, Job
+from scratch import PASSED_COUNT
 
 SLOWEST_SHOWN = 20
 TIMED_TEST = re.compile(r"^test (\S+).* \.\.\. \w+ <([\d.]+)s>", re.MULTILINE)
 # A step reports in this way what it had to leave out.
 LEFT_OUT = re.compile(r"^NOT RUN  .*", re.MULTILINE)
-PASSED_COUNT = re.compile(r"^test result: \w+\. (\d+) passed", re.MULTILINE)
+# scripts/rustc.sh writes this file.
+COMPILE_TIMES = LOGS / "compile-times.txt"
+
+
+def print_compile_times() -> None:
+    if not COMPILE_TIMES.exists():
+        return
+    lines = (line.strip().split(" ", 1) for line in COMPILE_TIMES.read_text().splitlines())
+    times = sorted(((int(seconds), crate) for seconds, crate in lines), reverse=True)
+    print(f"\n== slowest of {len(times)} compilations, which took {sum(time for time, _ in times)} s together")
+    for time, crate in times[:SLOWEST_SHOWN]:
+        print(f"{time:6} s  {crate}")
 
 
 def summarize(jobs: list[Job], excluded: dict[str, str], wall: float) -> None:
+    print_compile_times()
     times = [(float(time), job.name, test) for job in jobs for test, time in TIMED_TEST.findall(job.output)]
     print("\n== slowest tests")
     for time, program, test in sorted(times, reverse=True)[:SLOWEST_SHOWN]:

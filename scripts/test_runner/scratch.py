@@ -3,7 +3,8 @@
 A node takes about 80 MB of disk however little it stores, and the tests start hundreds. A test cannot tell whether it
 will pass, so `scratch` in chaos/harness only records its folders, and the verdict is read from the output.
 
-As a program, this runs the command in its arguments, and does the same for the tests of that command.
+As a program, this runs the command in its arguments, and does the same for the tests of that command. It fails
+if the command has run no test, which usually means a mistyped filter.
 """
 
 import contextlib
@@ -19,6 +20,7 @@ from pathlib import Path
 
 RECORD_VARIABLE = "ROOST_SCRATCH_RECORD"
 PASSED_TEST = re.compile(r"test (\S+) \.\.\. ok\b")
+PASSED_COUNT = re.compile(r"^test result: \w+\. (\d+) passed", re.MULTILINE)
 # RocksDB's write-ahead logs have a number as their name. Without dev.toml, the next `roost dev --fresh` would refuse
 # the folder, because it could not tell that the logs are its own.
 KEPT = re.compile(r"(?!\d+\.).+\.log(\.before)?|dev\.toml")
@@ -91,8 +93,10 @@ def remove_recorded(record: Path) -> None:
         remove(folder, keeps_logs=True)
 
 
-def echoed(lines: Iterable[str]) -> Iterator[str]:
+def echoed(lines: Iterable[str], counts: list[int]) -> Iterator[str]:
+    """Prints and yields the lines, and appends each program's number of passed tests to `counts`."""
     for line in lines:
+        counts += map(int, PASSED_COUNT.findall(line))
         print(line, end="", flush=True)
         yield line
 
@@ -102,12 +106,16 @@ def run(command: list[str]) -> int:
         record = Path(file.name)
         environment = os.environ | {RECORD_VARIABLE: file.name}
         process = subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True, errors="replace")
-        reader = threading.Thread(target=remove_as_tests_pass, args=(record, echoed(process.stdout or [])), daemon=True)
+        counts: list[int] = []
+        output = echoed(process.stdout or [], counts)
+        reader = threading.Thread(target=remove_as_tests_pass, args=(record, output), daemon=True)
         reader.start()
         status = process.wait()
         reader.join(OUTPUT_TIMEOUT)
         if status == 0:
             remove_recorded(record)
+            if counts and not any(counts):
+                sys.exit("error: no test has run; check the filter")
         return status
 
 

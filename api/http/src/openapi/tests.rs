@@ -8,7 +8,7 @@ use super::generate::generate;
 use crate::bounds::{Quota, Rate, Size};
 use crate::route::{self, Access};
 
-const UPDATE: &str = "ROOST_UPDATE=1 make unit T=openapi";
+const UPDATE: &str = "ROOST_UPDATE=1 make unit P=http T=openapi";
 
 fn document() -> Value {
     serde_json::from_str(&generate()).unwrap()
