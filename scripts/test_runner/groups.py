@@ -24,6 +24,7 @@ class Group:
 
 
 GROUPS = {
+    "browser": Group("the dashboard in Chromium", "it/dashboard::*", "api/http/ui/"),
     "rustdoc": Group("the Rust docs and their examples", "clippy rustdoc doc", "scripts/doc scripts/clippy.sh"),
     "fuzz": Group("the fuzzers of the AMQP and Kafka decoders", "fuzz", "api/amqp/ api/kafka/ scripts/fuzz.sh"),
 }

@@ -35,7 +35,7 @@ STEPS = [
     *["format", "runner", "scripts", "dashboard", "dependencies", "workflows"],
     *["clippy", "rustdoc", "build", "warnings", "release", "generated", "doc", "fuzz"],
 ]
-# The tests of `it` that check generated files. They are quick and fail often, so they run first, as a step of their own.
+# The tests of `it` that check generated files. They are quick and fail often, so they run first.
 GENERATED = ("manual::", "released::offered::", "limits::coverage::")
 
 

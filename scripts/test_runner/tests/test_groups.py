@@ -1,0 +1,49 @@
+import subprocess
+import tempfile
+import unittest
+from fnmatch import filter as matching
+
+import groups
+import programs
+from groups import GROUPS
+from job import ROOT, Job
+
+
+def steps(program, tests, left_out):
+    return {job.name: job.command[2:] for job in programs.split(Job(program, [program]), tests, left_out)}
+
+
+class Groups(unittest.TestCase):
+    def test_a_group_takes_only_its_own_tests_out_of_a_program(self):
+        tests = ["dashboard::a", "manual::b", "security::dashboard::c"]
+        self.assertEqual(steps("it", tests, ["browser"]), {"generated": tests[1:2], "it": tests[2:]})
+        self.assertEqual(steps("it", tests, []), {"generated": tests[1:2], "it": tests[::2]})
+
+    def test_a_program_does_not_run_if_all_its_tests_are_left_out(self):
+        self.assertEqual(steps("it", ["dashboard::a"], ["browser"]), {})
+
+    def test_ci_adds_the_changed_groups_and_each_other_one_in_turn(self):
+        runs = [groups.select(["api/http/ui/src/main.tsx"], turn) for turn in range(len(GROUPS) - 1)]
+        self.assertCountEqual(runs, [["browser", name] for name in GROUPS if name != "browser"])
+
+    def test_ci_runs_all_groups_if_it_cannot_tell_what_changed(self):
+        self.assertEqual(groups.for_ci("0" * 40), list(GROUPS))
+
+    def test_every_path_of_a_group_exists(self):
+        files = groups.git("ls-files").splitlines()
+        paths = [path for group in GROUPS.values() for path in group.paths.split()]
+        self.assertEqual([path for path in paths if not matching(files, f"{path}*")], [])
+
+
+class Warnings(unittest.TestCase):
+    def test_a_lint_in_a_test_program_is_reported_without_stopping_its_build(self):
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        command = [ROOT / "scripts/rustc.sh", "rustc", "-", "--test", "--emit=metadata", "--out-dir", folder]
+        code = "#![deny(clippy::todo)] pub fn unfinished() { todo!() }"
+        compiled = subprocess.run(command, input=code, capture_output=True, text=True, check=True)
+        self.assertIn("warning: `todo` should not be present", compiled.stderr)
+
+    def test_a_build_with_warnings_fails_the_check(self):
+        for log, status in [("warning: `roost-model` (lib test) generated 1 warning", 1), ("    Finished", 0)]:
+            command = [ROOT / "scripts/check-warnings.sh", "/dev/stdin"]
+            self.assertEqual(subprocess.run(command, input=log, capture_output=True, text=True).returncode, status)
