@@ -50,7 +50,11 @@ use options::{Action, Options};
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let action = Options::parse().action;
-    if cfg!(debug_assertions) && !matches!(action, Action::FleetWorker) {
+    let prints_figures = !matches!(
+        action,
+        Action::Backfill(_) | Action::Readings(_) | Action::FleetWorker
+    );
+    if cfg!(debug_assertions) && prints_figures {
         eprintln!("warning: this is a development build; measure with `make build`");
     }
     match action {
