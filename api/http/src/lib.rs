@@ -68,6 +68,7 @@ pub use export::{export_lines, export_lines_with_logins};
 pub use openapi::openapi;
 pub use probes::serve_node_probes;
 pub use probes::{Probes, serve_probes, serve_probes_within};
+pub use route::backup::LEVEL_HEADER;
 pub use server::{ServerHandle, StartError, serve};
 pub use state::HttpState;
 pub use transfer_jobs::{run_audited_transfer_jobs, run_transfer_jobs};

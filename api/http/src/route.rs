@@ -7,7 +7,7 @@
 mod admin;
 mod alarm;
 mod authority;
-mod backup;
+pub(crate) mod backup;
 mod blob;
 mod bridge;
 mod bulk;

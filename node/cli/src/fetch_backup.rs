@@ -19,7 +19,7 @@ use roost::output::Bar;
 use roost_admin::slot::ZSTD_CHUNKS_HEADER;
 use roost_cluster::rpc::MAX_PAYLOAD;
 use roost_model::file::FileContent;
-use roost_model::{ByteSize, ErrorCode, PartitionId, SequenceNumber};
+use roost_model::{ByteSize, ErrorCode, Level, PartitionId, SequenceNumber};
 use roost_partition::PartitionBackup;
 use roost_partition::compression::decompress;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -384,6 +384,15 @@ impl Chunks {
     /// Returns whether the chunks are sent compressed, which shows that the hub has level 9.
     pub(crate) fn is_compressed(&self) -> bool {
         self.response.headers().contains_key(ZSTD_CHUNKS_HEADER.0)
+    }
+
+    /// Returns the level of the sending cluster. Nodes before 0.7 report none, but compress only at level 9.
+    pub(crate) fn level(&self) -> Option<Level> {
+        let header = self.response.headers().get(roost_http::LEVEL_HEADER);
+        let reported = header.and_then(|value| value.to_str().ok()?.parse().ok());
+        reported
+            .map(Level)
+            .or(self.is_compressed().then_some(Level::V0_6))
     }
 
     /// Returns the next chunk, or `None` at the end marker.

@@ -20,6 +20,8 @@ use crate::call::Call;
 use crate::error::ApiError;
 use crate::respond::HandlerResult;
 
+/// The response header with the level of the cluster that sends a part of a backup.
+pub const LEVEL_HEADER: &str = "roost-level";
 const OCTET_STREAM: &str = "application/octet-stream";
 const MAX_HOLD_SECONDS: u64 = 600;
 
@@ -27,7 +29,7 @@ const MAX_HOLD_SECONDS: u64 = 600;
 ///
 /// The body is a sequence of chunks, each prefixed with its length (32 bits, little-endian). An empty chunk marks it as
 /// complete. From level 9, if the request has `roost-chunk-encoding: zstd`, so has the response, and each chunk but
-/// the empty one is a zstd frame.
+/// the empty one is a zstd frame. The response header `roost-level` has the cluster's level.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/hub", operation_id = "backUpHub",
     responses((status = 200, content_type = OCTET_STREAM), (status = 409), (status = 503))))]
 pub(crate) async fn hub(call: Call) -> HandlerResult {
@@ -206,6 +208,7 @@ fn stream_chunks(
     is_bulk: bool,
 ) -> HttpResponse {
     let mut response = HttpResponse::Ok();
+    response.insert_header((LEVEL_HEADER, call.hub().level().to_string()));
     let (name, zstd) = ZSTD_CHUNKS_HEADER;
     if call.headers().get(name).is_some_and(|value| value == zstd)
         && call.hub().level() >= Level::V0_6

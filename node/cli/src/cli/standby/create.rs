@@ -19,7 +19,7 @@ use roost::output::{Paint, outln};
 use roost_admin::ClusterStatus;
 use roost_admin::standby::{NewStandby, PrimarySite, SiteRole, StandbyCopy, StandbyStatus};
 use roost_cluster::CLUSTER_KEY_NAME;
-use roost_model::{HubName, Level};
+use roost_model::HubName;
 
 use self::primary::Primary;
 use super::peer;
@@ -171,7 +171,7 @@ impl Args {
     ) -> anyhow::Result<(NewStandby, StandbyCopy)> {
         let status: ClusterStatus = client.get(&["admin", "cluster"], &[]).await?.json().await?;
         ensure!(
-            !primary.has_level_9 || status.level >= Level::V0_6.0,
+            status.level >= primary.level.0,
             "the primary's cluster has a higher level, so this one could not follow it: upgrade this cluster's nodes, \
              and run `roost cluster upgrade` here"
         );

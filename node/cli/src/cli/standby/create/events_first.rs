@@ -10,8 +10,8 @@ use anyhow::{Context as _, ensure};
 use indicatif::HumanBytes;
 use roost::backup::{Backup, Output};
 use roost_admin::standby::{CopyStep, NewStandby, PrimarySite, SiteRole, StandbyCopy};
-use roost_model::PartitionId;
 use roost_model::document::SiteRecord;
+use roost_model::{Level, PartitionId};
 use roost_partition::CopySize;
 use tokio::time::{Instant, sleep};
 
@@ -52,7 +52,9 @@ struct Rounds {
 
 /// Returns whether the hub is copied by [`copy`].
 pub(super) fn applies(primary: &Primary, planned: &StandbyCopy) -> bool {
-    primary.has_level_9 && planned.can_stage_events && primary.event_bytes >= MIN_EVENT_BYTES
+    primary.level >= Level::V0_6
+        && planned.can_stage_events
+        && primary.event_bytes >= MIN_EVENT_BYTES
 }
 
 /// Copies the hub, and returns the summary of its base. The primary must have accepted `registration` once, so that its

@@ -7,7 +7,7 @@ use indicatif::HumanBytes;
 use roost_admin::standby::{PrimarySite, RegisteredStandby};
 use roost_cluster::HubRecord;
 use roost_model::document::{PeerSite, SiteRecord};
-use roost_model::{HubName, PartitionId};
+use roost_model::{HubName, Level, PartitionId};
 use roost_partition::PartitionBackup;
 
 use crate::cli::input;
@@ -24,7 +24,7 @@ pub(super) struct Primary {
     pub(super) record: HubRecord,
     /// The uncompressed size of its events.
     pub(super) event_bytes: u64,
-    pub(super) has_level_9: bool,
+    pub(super) level: Level,
     addresses: Vec<String>,
     /// The CAs of its certificate, in PEM.
     ca: Option<String>,
@@ -78,7 +78,7 @@ impl Primary {
             addresses: listed.addresses,
             ca,
             event_bytes: 0,
-            has_level_9: false,
+            level: Level::V0_5,
         };
         for id in (0..primary.record.unit.partitions).map(PartitionId) {
             let measured = Box::pin(primary.measure(id)).await;
@@ -135,7 +135,7 @@ impl Primary {
             partition.read_rows(chunk)?;
         }
         self.event_bytes += partition.event_bytes();
-        self.has_level_9 = chunks.is_compressed();
+        self.level = self.level.max(chunks.level().unwrap_or_default());
         Ok(())
     }
 }
