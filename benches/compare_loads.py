@@ -163,6 +163,7 @@ LOADS = {
     ),
     "tunnel": Load(STEADY, beside=tunnel),
     "50x16": Load(["publish", "-c", "50", "-w", "16"]),
+    "500x16": Load(["publish", "-c", "500", "-w", "16"]),
     "delivered": Load(DELIVERED, prepare=create_plain_devices),
     "upload": Load(STEADY, beside=upload),
     "job": Load(STEADY, beside=job),

@@ -160,6 +160,8 @@ def parse_arguments() -> argparse.Namespace:
 
 def main() -> None:
     options = parse_arguments()
+    if options.write and options.binaries:
+        results.require_publishable(results.build_of(options.binaries / "roost"))
     Roost.first_address, SecondRoost.first_address = str(options.first_address), str(options.first_address + 100)
     benches = [Bench(options, readings) for readings in sorted(options.readings)]
     outcomes = []

@@ -38,7 +38,8 @@ def build_of(binary: Path) -> str:
 def require_publishable(build: str) -> None:
     """Exits unless `build`, a result of `build_of`, is known to be as fast as what users run."""
     if not build.endswith(("packaged build", "optimized build")):
-        raise SystemExit(f"figures of {build} are not published: use `make build`, or run without writing results")
+        advice = "use `make build`, or only print them, as `run.sh --dry-run` does"
+        raise SystemExit(f"figures of {build} are not published: {advice}")
 
 
 def split(page: Path, part: str) -> tuple[str, str, str]:

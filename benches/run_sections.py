@@ -53,7 +53,7 @@ def parse_arguments() -> tuple[argparse.Namespace, list[str]]:
     options.dry_run |= options.quick
     for program in ("roost", "roost-load") if options.binaries else ():
         if not os.access(options.binaries / program, os.X_OK):
-            parser.error(f"--binaries: {options.binaries / program} is not a program")
+            parser.error(f"--binaries: {options.binaries / program} is not a program; `make build` makes it")
     return options, further
 
 

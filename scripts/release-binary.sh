@@ -5,11 +5,12 @@
 # The binary is kept in the cache. It is unpacked from COMMIT/roost-MACHINE.xz in the folder ROOST_RELEASED if that file
 # exists, and is otherwise built from the commit, by the commit's own scripts.
 set -euo pipefail
-commit=${1:?usage: scripts/release-binary.sh COMMIT}
+commit=${1:-}
+commit=${commit:0:7}
 cd "$(dirname "$0")/.."
 
 if [ ! -f "tests/released/$commit/data.tar.gz" ]; then
-  echo "error: $commit is not a release; tests/released/README.md lists their commits" >&2
+  echo "error: '$commit' is not the commit of a release; tests/released/README.md lists them" >&2
   exit 2
 fi
 folder=${ROOST_CACHE:-$HOME/.cache/roost}/released
