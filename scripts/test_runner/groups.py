@@ -12,6 +12,8 @@ from job import ROOT
 
 # If CI does not name the commit before a push, the push is assumed to span at most this many seconds.
 PUSH_SPAN = 6 * 3600
+# CI runs at most this many changed groups, because a first build and all groups would exceed its 90 minutes.
+MAX_CHANGED = 3
 
 
 @dataclass(frozen=True)
@@ -24,9 +26,62 @@ class Group:
 
 
 GROUPS = {
-    "browser": Group("the dashboard in Chromium", "it/dashboard::*", "api/http/ui/"),
-    "rustdoc": Group("the Rust docs and their examples", "clippy rustdoc doc", "scripts/doc scripts/clippy.sh"),
-    "fuzz": Group("the fuzzers of the AMQP and Kafka decoders", "fuzz", "api/amqp/ api/kafka/ scripts/fuzz.sh"),
+    "browser": Group(
+        "the dashboard in Chromium, except its main test of single sign-on",
+        "it/dashboard::the_* it/dashboard::a_first_* it/dashboard::single_sign_on_*",
+        "api/http/ui/ api/http/src/dashboard tests/tests/browser/ tests/tests/it/dashboard",
+    ),
+    "guides": Group(
+        "the guides, the examples and the demo",
+        "it/examples::* it/dev::the_demo_*",
+        "docs/guides/ docs/start/ docs/operations/ examples/ tests/tests/python/*guides.py tests/tests/it/examples",
+    ),
+    "package": Group(
+        "the Debian package and its alerts",
+        "it/package::*",
+        "node/package/ scripts/package.sh scripts/third_party/ tests/tests/it/package",
+    ),
+    "sdks": Group(
+        "further combinations of SDKs, transports and credentials, and mosquitto's bridges",
+        "it/sdk::device::*_with_a_token_* it/sdk::device::*_web_sockets_* it/sdk::amqp::*_steals_* "
+        "it/files::sdk::node_* it/jobs::sdk::node_* it/plain::mosquitto_bridges_*",
+        "api/mqtt/ api/amqp/ scripts/python-requirements.txt tests/tests/node/ tests/tests/it/*sdk",
+    ),
+    "endpoints": Group(
+        "routes to Alertmanager, and the errors and transports of other endpoints",
+        "it/routes::alertmanager::* it/routes::endpoints::* it/routes::kafka::*_its_test_*",
+        "api/sinks/ chaos/targets/ tests/tests/python/alertmanager.py tests/tests/it/routes",
+    ),
+    "load": Group(
+        "the load generator, and tests with a thousand clients or large uploads",
+        "fleet neighbours soak it/device_actors::* it/*a_thousand_* it/files::clients::*_250_mb_*",
+        "benches/src/ benches/tests/",
+    ),
+    "moves": Group(
+        "moves of hubs with floating IPs; the simulated moves always run",
+        "moves",
+        "chaos/*moves cluster/src/control/moves cluster/src/*address node/core/src/daemon/address_daemon",
+    ),
+    "sites": Group(
+        "the upgrade of a primary and its standby, in either order",
+        "upgrade/two_sites_*",
+        "storage/model/src/level.rs cluster/src/site actors/src/*/site */src/*standby tests/tests/python/standby",
+    ),
+    "seeded-bugs": Group(
+        "whether the simulation finds planted bugs",
+        "seeded_bugs",
+        "chaos/src/sim chaos/tests/seeded_bugs.rs storage/engine/src/seeded.rs",
+    ),
+    "fuzz": Group(
+        "the fuzzers of the AMQP and Kafka decoders",
+        "fuzz",
+        "api/amqp/ api/kafka/ scripts/fuzz.sh",
+    ),
+    "rustdoc": Group(
+        "the Rust docs and their examples, and clippy on the libraries without their tests",
+        "clippy rustdoc doc",
+        "scripts/doc scripts/clippy.sh",
+    ),
 }
 
 
@@ -42,8 +97,12 @@ def select(changed: list[str], turn: int) -> list[str]:
         for name, group in GROUPS.items()
         if any(fnmatchcase(file, f"{path}*") for file in changed for path in group.paths.split())
     ]
-    others = [name for name in GROUPS if name not in affected]
-    return [*affected, others[turn % len(others)]] if others else affected
+    chosen = take_in_turn(affected, turn, MAX_CHANGED)
+    return chosen + take_in_turn([name for name in GROUPS if name not in chosen], turn, 1)
+
+
+def take_in_turn(names: list[str], turn: int, count: int) -> list[str]:
+    return [names[(turn + index) % len(names)] for index in range(min(count, len(names)))]
 
 
 def git(*arguments: str) -> str:
@@ -51,14 +110,14 @@ def git(*arguments: str) -> str:
 
 
 def for_ci(base: str) -> list[str]:
-    """Returns the groups to run for the commits after `base`, or all groups if the history does not reach it."""
+    """Returns the groups for the commits after `base`. If the history does not reach it, all files count as changed."""
+    committed = int(git("log", "-1", "--format=%ct"))
+    base = base or git("rev-list", "-1", f"--before={committed - PUSH_SPAN}", "HEAD")
     try:
-        pushed_after = int(git("log", "-1", "--format=%ct")) - PUSH_SPAN
-        base = base or git("rev-list", "-1", f"--before={pushed_after}", "HEAD")
-        changed = git("diff", "--name-only", "--no-renames", base, "HEAD").splitlines()
-        return select(changed, int(git("rev-list", "--count", "HEAD")))
+        changed = git("diff", "--name-only", "--no-renames", base, "HEAD")
     except subprocess.CalledProcessError:
-        return list(GROUPS)
+        changed = git("ls-files")
+    return select(changed.splitlines(), int(git("rev-list", "--count", "HEAD")))
 
 
 if __name__ == "__main__":

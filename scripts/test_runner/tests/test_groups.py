@@ -15,19 +15,19 @@ def steps(program, tests, left_out):
 
 class Groups(unittest.TestCase):
     def test_a_group_takes_only_its_own_tests_out_of_a_program(self):
-        tests = ["dashboard::a", "manual::b", "security::dashboard::c"]
+        tests = ["dashboard::the_a", "manual::b", "security::dashboard::the_c"]
         self.assertEqual(steps("it", tests, ["browser"]), {"generated": tests[1:2], "it": tests[2:]})
         self.assertEqual(steps("it", tests, []), {"generated": tests[1:2], "it": tests[::2]})
 
     def test_a_program_does_not_run_if_all_its_tests_are_left_out(self):
-        self.assertEqual(steps("it", ["dashboard::a"], ["browser"]), {})
+        self.assertEqual(steps("it", ["dashboard::the_a"], ["browser"]), {})
 
     def test_ci_adds_the_changed_groups_and_each_other_one_in_turn(self):
         runs = [groups.select(["api/http/ui/src/main.tsx"], turn) for turn in range(len(GROUPS) - 1)]
         self.assertCountEqual(runs, [["browser", name] for name in GROUPS if name != "browser"])
 
-    def test_ci_runs_all_groups_if_it_cannot_tell_what_changed(self):
-        self.assertEqual(groups.for_ci("0" * 40), list(GROUPS))
+    def test_ci_runs_as_many_groups_as_it_may_if_it_cannot_tell_what_changed(self):
+        self.assertEqual(len(set(groups.for_ci("0" * 40))), groups.MAX_CHANGED + 1)
 
     def test_every_path_of_a_group_exists(self):
         files = groups.git("ls-files").splitlines()
