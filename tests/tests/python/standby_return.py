@@ -56,6 +56,8 @@ def main():
             for node in range(len(home.nodes)):
                 home.await_ready(node)
             equal(until("an answer", lambda: send(home)), 503)
+            logs = list(home.folder.glob("restarted-*.log"))
+            until("a warning", lambda: any("node.standby_check_timeout" in log.read_text() for log in logs))
         with ThreadPoolExecutor(1) as pool:
             demotion = pool.submit(home.wait_for_status, "the demotion", lambda status: status["role"] == "demoted")
             statuses = set()

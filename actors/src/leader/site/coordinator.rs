@@ -44,17 +44,30 @@ pub(crate) async fn confirm_role_after_start(context: &Context, started_at: Inst
 async fn ask_standby(context: &Context, limit: Duration) -> Option<SiteSummary> {
     let start = Instant::now();
     let remaining = || limit.saturating_sub(start.elapsed());
+    let mut has_warned = false;
     loop {
         let site = context.hub.site();
-        if site.role != SiteRole::Primary {
+        if site.role != SiteRole::Primary || site.peer.is_none() {
             return None;
         }
-        let peer = Peer::of(context, &site).ok()?;
-        match timeout(remaining(), peer.exchange()).await.ok()? {
+        // A site that may not connect to its standby waits too, because the standby can call and demote it.
+        let exchange = async { Peer::of(context, &site)?.exchange().await };
+        let error = match timeout(remaining(), exchange).await.ok()? {
             Ok(summary) => return Some(summary),
-            Err(_) if remaining() > EXCHANGE_INTERVAL => sleep(EXCHANGE_INTERVAL).await,
-            Err(_) => return None,
+            Err(error) => error,
+        };
+        if remaining() <= EXCHANGE_INTERVAL {
+            return None;
         }
+        if !std::mem::replace(&mut has_warned, true) {
+            tracing::warn!(
+                hub = context.hub.label(),
+                %error,
+                ?limit,
+                "a partition serves no requests until the standby answers or node.standby_check_timeout expires"
+            );
+        }
+        sleep(EXCHANGE_INTERVAL).await;
     }
 }
 
