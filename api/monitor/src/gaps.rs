@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use roost_actors::{HubClient, ReadFrom};
 use roost_model::{PartitionId, SequenceNumber};
+use roost_partition::Gaps;
 
 /// The minimum length of a range that is searched for gaps, so that ordinary consumer lag causes no reads.
 const MIN_RANGE: u64 = 100_000;
@@ -18,7 +19,7 @@ pub(crate) async fn find(
     hub: HubClient,
     partition: PartitionId,
     range: Range<u64>,
-) -> Option<(PartitionId, Vec<Range<u64>>)> {
+) -> Option<(PartitionId, Gaps)> {
     let read = move |from: u64| first_event(hub.clone(), partition, from);
     Some((partition, search(range, read).await?))
 }
@@ -28,34 +29,22 @@ pub(crate) async fn find(
 pub(crate) async fn recorded(
     hub: HubClient,
     partition: PartitionId,
-) -> Option<(PartitionId, Vec<Range<u64>>)> {
+) -> Option<(PartitionId, Gaps)> {
     let gaps = hub.recorded_gaps(partition).boxed().await.ok()?;
-    let ranges = gaps.ranges().iter();
-    let ranges = Vec::from_iter(ranges.map(|gap| gap.start.get()..gap.end.get()));
-    Some((partition, ranges))
+    Some((partition, gaps))
 }
 
-/// Adds `more` to `gaps`, and joins the ranges that overlap.
-pub(crate) fn merge(gaps: &mut Vec<Range<u64>>, mut more: Vec<Range<u64>>) {
-    more.append(gaps);
-    more.sort_unstable_by_key(|gap| gap.start);
-    for gap in more {
-        match gaps.last_mut() {
-            Some(last) if gap.start <= last.end => last.end = last.end.max(gap.end),
-            _ => gaps.push(gap),
-        }
-    }
-}
-
-/// Returns how many numbers of `range` are in none of the disjoint `gaps`.
-pub(crate) fn count_events(range: Range<u64>, gaps: &[Range<u64>]) -> u64 {
-    let mut events = range.end.saturating_sub(range.start);
-    for gap in gaps {
-        let start = gap.start.max(range.start);
-        let end = gap.end.min(range.end);
-        events = events.saturating_sub(end.saturating_sub(start));
-    }
-    events
+/// Adds to `gaps` the unrecorded ones that would end a look back over `count` events from the end of `range`. Without
+/// any, this costs at most one read. Returns `None` if a read fails.
+pub(crate) async fn find_before_end(
+    hub: &HubClient,
+    partition: PartitionId,
+    range: Range<u64>,
+    count: u64,
+    gaps: &mut Gaps,
+) -> Option<()> {
+    let read = |from: u64| first_event(hub.clone(), partition, from);
+    search_before_end(range, count, gaps, read).await
 }
 
 /// Returns the number of the first event at or after `from`, or the end of the stream.
@@ -75,34 +64,60 @@ async fn first_event(hub: HubClient, partition: PartitionId, from: u64) -> Optio
 async fn search<F: Future<Output = Option<u64>>>(
     range: Range<u64>,
     read: impl Fn(u64) -> F,
-) -> Option<Vec<Range<u64>>> {
-    let mut gaps = Vec::new();
+) -> Option<Gaps> {
+    let mut gaps = Gaps::default();
     let mut pending = Vec::from([range]);
     while let Some(Range { start, end }) = pending.pop() {
         if end.saturating_sub(start) < MIN_RANGE {
             continue;
         }
-        let middle = start + (end - start) / 2;
-        let gap_end = read(middle).await?.min(end);
-        if gap_end <= middle {
-            continue;
+        let gap = gap_at(start + (end - start) / 2, start..end, &read).await?;
+        if !gap.is_empty() {
+            pending.extend([start..gap.start.get(), gap.end.get()..end]);
+            gaps.merge(&[gap]);
         }
-        // Exponential search, because the gap usually begins near the start and reads inside it are the slow ones.
-        let mut low = start;
-        let mut high = middle;
-        while low < high {
-            let at = low + (low - start).min((high - low) / 2);
-            if read(at).await? >= gap_end {
-                high = at;
-            } else {
-                low = at + 1;
-            }
-        }
-        gaps.push(low..gap_end);
-        pending.push(start..low);
-        pending.push(gap_end..end);
     }
     Some(gaps)
+}
+
+async fn search_before_end<F: Future<Output = Option<u64>>>(
+    range: Range<u64>,
+    count: u64,
+    gaps: &mut Gaps,
+    read: impl Fn(u64) -> F,
+) -> Option<()> {
+    loop {
+        let oldest = gaps.rewind(SequenceNumber(range.end), count).get();
+        if oldest <= range.start {
+            return Some(());
+        }
+        let gap = gap_at(oldest, range.clone(), &read).await?;
+        if gap.is_empty() {
+            return Some(());
+        }
+        gaps.merge(&[gap]);
+    }
+}
+
+/// Returns the part of `range` that is a gap around `number`. It is empty if an event has that number.
+async fn gap_at<F: Future<Output = Option<u64>>>(
+    number: u64,
+    Range { start, end }: Range<u64>,
+    read: &impl Fn(u64) -> F,
+) -> Option<Range<SequenceNumber>> {
+    let gap_end = read(number).await?.min(end);
+    // Exponential search, because the gap usually begins near the start and reads inside it are the slow ones.
+    let mut low = if gap_end > number { start } else { number };
+    let mut high = number;
+    while low < high {
+        let at = low + (low - start).min((high - low) / 2);
+        if read(at).await? >= gap_end {
+            high = at;
+        } else {
+            low = at + 1;
+        }
+    }
+    Some(SequenceNumber(low)..SequenceNumber(gap_end))
 }
 
 #[cfg(test)]
@@ -130,17 +145,16 @@ mod tests {
             (0..SECOND + 3, 1010),
         ] {
             let gaps = search(range.clone(), read).await.unwrap();
-            assert_eq!(count_events(range.clone(), &gaps), events, "{range:?}");
-            assert_eq!(count_events(range, &skipped), events);
+            let numbers = SequenceNumber(range.start)..SequenceNumber(range.end);
+            assert_eq!(gaps.count_events(numbers), events, "{range:?}");
         }
-    }
-
-    #[test]
-    fn a_gap_that_is_both_found_and_recorded_is_subtracted_once() {
-        let mut gaps = vec![50..60, 10..30, 2..5];
-        merge(&mut gaps, vec![20..30, 40..70, 80..90]);
-        assert_eq!(gaps, [2..5, 10..30, 40..70, 80..90]);
-        assert_eq!(count_events(0..100, &gaps), 37);
+        for (count, oldest) in [(3, SECOND), (10, FIRST), (110, 900), (5000, 0)] {
+            let (mut gaps, end) = (Gaps::default(), SECOND + 3);
+            search_before_end(0..end, count, &mut gaps, read)
+                .await
+                .unwrap();
+            assert_eq!(gaps.rewind(SequenceNumber(end), count).get(), oldest);
+        }
     }
 
     #[tokio::test]
@@ -151,7 +165,7 @@ mod tests {
                 reads.set(reads.get() + 1);
                 ready(Some(from))
             };
-            assert!(search(0..end, read).await.unwrap().is_empty());
+            assert!(search(0..end, read).await.unwrap().ranges().is_empty());
             assert_eq!(reads.get(), expected);
         }
     }

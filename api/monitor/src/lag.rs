@@ -77,7 +77,11 @@ pub(crate) async fn with_gaps(hub: &HubClient, mut survey: Survey, timeout: Dura
     let mut lookups = stream::iter(lookups).buffer_unordered(CONCURRENT_READS);
     while let Ok(Some(found)) = timeout_at(deadline, lookups.next()).await {
         if let Some((partition, recorded)) = found {
-            gaps::merge(survey.gaps.entry(partition).or_default(), recorded);
+            survey
+                .gaps
+                .entry(partition)
+                .or_default()
+                .merge(recorded.ranges());
         }
     }
     survey
@@ -219,17 +223,20 @@ fn group_position(survey: &Survey, replica: &ReplicaReport, group: &str) -> Opti
 fn partition_lag(survey: &Survey, position: &Position) -> Option<PartitionLag> {
     let (_, replica) = survey.partition(position.partition)?;
     let Position { basis, next, .. } = *position;
-    let first_unread = next.max(replica.begin_sequence).get();
-    let skipped = survey.gaps.get(&replica.partition);
-    let skipped = skipped.map(Vec::as_slice).unwrap_or_default();
+    let first_unread = next.max(replica.begin_sequence);
+    let gaps = survey
+        .gaps
+        .get(&replica.partition)
+        .cloned()
+        .unwrap_or_default();
     Some(PartitionLag {
         partition: replica.partition.get(),
         basis,
-        next_sequence_number: first_unread,
-        events: gaps::count_events(first_unread..replica.next_sequence.get(), skipped),
+        next_sequence_number: first_unread.get(),
+        events: gaps.count_events(first_unread..replica.next_sequence),
         age_seconds: Some(0.0),
         expired_events: if basis == LagBasis::Checkpoint {
-            gaps::count_events(next.get()..first_unread, skipped)
+            gaps.count_events(next..first_unread)
         } else {
             0
         },

@@ -25,8 +25,8 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::error::MonitorError;
 pub use cursor::Cursor;
-pub(crate) use input::Filter;
 use input::Input;
+pub(crate) use input::{Filter, MAX_RATE_LIMITED_LAG};
 pub(crate) use source::{CHUNK_ENTRIES, Chunk, Entry, Search, Source};
 pub(crate) use tail::Tails;
 

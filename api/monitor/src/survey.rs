@@ -1,7 +1,6 @@
 //! A snapshot of all nodes' reports about one hub.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +8,7 @@ use futures::future::join_all;
 use roost_actors::{HubClient, NodeReport, ReaderPosition, ReplicaReport};
 use roost_groups::GroupSummary;
 use roost_model::{NodeId, PartitionId, Timestamp};
+use roost_partition::Gaps;
 
 #[derive(Debug)]
 pub(crate) struct Survey {
@@ -17,7 +17,7 @@ pub(crate) struct Survey {
     pub(crate) nodes: BTreeMap<NodeId, Option<NodeReport>>,
     /// The sequence numbers that a restore skipped, in the partitions where a group is behind. This and the next
     /// two fields are filled in only for consumer lag.
-    pub(crate) gaps: BTreeMap<PartitionId, Vec<Range<u64>>>,
+    pub(crate) gaps: BTreeMap<PartitionId, Gaps>,
     pub(crate) kafka_groups: Vec<Arc<GroupSummary>>,
     /// The partitions that did not report their Kafka groups.
     pub(crate) unavailable_coordinators: Vec<u16>,

@@ -16,8 +16,10 @@ use roost_model::{ByteSize, DeviceId, MessageSource, PartitionId, RecordError, S
 use roost_partition::Gaps;
 
 use crate::error::MonitorError;
+use crate::gaps::find_before_end;
 use crate::merge::{
-    Batch, CHUNK_ENTRIES, Chunk, Cursor, Entry, Merge, Search, Source, SourceStart, Start, Tails,
+    Batch, CHUNK_ENTRIES, Chunk, Cursor, Entry, MAX_RATE_LIMITED_LAG, Merge, Search, Source,
+    SourceStart, Start, Tails,
 };
 use crate::viewers::ReaderPermit;
 
@@ -244,7 +246,7 @@ impl Partition {
             self.hub.partition_info(self.id),
             self.hub.recorded_gaps(self.id),
         );
-        let (info, gaps) = match (Box::pin(lookups).await, start) {
+        let (info, mut gaps) = match (Box::pin(lookups).await, start) {
             (Ok(found), _) => found,
             // Resuming needs no leader, so one leaderless partition does not block the others.
             (Err(error), Start::Cursor(cursor)) if error.is_transient() => {
@@ -258,7 +260,6 @@ impl Partition {
             }
             (Err(error), _) => return Err(error.into()),
         };
-        self.gaps = Arc::new(gaps);
         let begin = info.begin_sequence.get();
         let end = info.next_sequence.get();
         let position = match start {
@@ -274,6 +275,20 @@ impl Partition {
             }
             Start::Cursor(cursor) => self.position_in(cursor, end)?,
         };
+        // Gaps from below level 9 are not recorded. They matter where few events follow them.
+        let (oldest, count) = match start {
+            Start::Last(_) => (begin, LOOK_BACK_EVENTS),
+            _ => (position.max(begin), MAX_RATE_LIMITED_LAG),
+        };
+        Box::pin(find_before_end(
+            &self.hub,
+            self.id,
+            oldest..end,
+            count,
+            &mut gaps,
+        ))
+        .await;
+        self.gaps = Arc::new(gaps);
         Ok(SourceStart {
             floor: begin.max(self.rewind(end, LOOK_BACK_EVENTS)),
             source: self,

@@ -20,7 +20,7 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Backoff after a failed catch-up read.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// A rate-limited reader skips to the tail when it is more than this many entries behind.
-const MAX_RATE_LIMITED_LAG: u64 = 2000;
+pub(crate) const MAX_RATE_LIMITED_LAG: u64 = 2000;
 
 /// Decides which entries a reader gets.
 pub(crate) type Filter<T> = dyn Fn(&Entry<T>) -> bool + Send + Sync;
@@ -41,6 +41,8 @@ pub(super) struct Input<S: Source> {
     /// Why the source cannot be read at the moment.
     pub(super) error: Option<MonitorError>,
     retry_at: Instant,
+    /// Whether the distance to the tail is known. A source that could not be read at the start does not know its gaps.
+    knows_lag: bool,
 }
 
 impl<S: Source> Input<S> {
@@ -62,6 +64,7 @@ impl<S: Source> Input<S> {
             buffered_bytes: 0,
             scanned: position,
             end,
+            knows_lag: error.is_none(),
             error,
             retry_at: Instant::now() + delay,
         }
@@ -99,11 +102,12 @@ impl<S: Source> Input<S> {
         };
         let mut skipped = 0;
         let lag = self.source.distance(self.scanned, first);
-        if may_skip && lag > MAX_RATE_LIMITED_LAG {
+        if may_skip && self.knows_lag && lag > MAX_RATE_LIMITED_LAG {
             skipped = lag;
             self.scanned = first;
         }
         if let Some((entries, next)) = self.read_tail() {
+            self.knows_lag |= !entries.is_empty();
             self.accept(entries, next, filter);
             self.error = tail_error;
         } else if tail_error.is_some() {

@@ -12,7 +12,7 @@ use roost_model::kv::{Key, Keyspace};
 const MAX_GAPS: usize = 32;
 
 /// A partition's latest gaps, the oldest first.
-#[derive(Debug, Default, Encode, Decode)]
+#[derive(Debug, Clone, Default, Encode, Decode)]
 pub struct Gaps(Vec<Range<SequenceNumber>>);
 
 impl Gaps {
@@ -55,6 +55,18 @@ impl Gaps {
         SequenceNumber(start)
     }
 
+    /// Adds gaps in any order, and joins those that overlap.
+    pub fn merge(&mut self, more: &[Range<SequenceNumber>]) {
+        let mut all = [&std::mem::take(&mut self.0), more].concat();
+        all.sort_unstable_by_key(|gap| gap.start);
+        for gap in all {
+            match self.0.last_mut() {
+                Some(last) if gap.start <= last.end => last.end = last.end.max(gap.end),
+                _ => self.0.push(gap),
+            }
+        }
+    }
+
     /// Appends a gap, or extends the last one if no event lies between them.
     pub(crate) fn push(&mut self, gap: Range<SequenceNumber>) {
         match self.0.last_mut() {
@@ -70,6 +82,16 @@ impl Gaps {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn overlapping_gaps_are_merged() {
+        let range = |range: Range<u64>| SequenceNumber(range.start)..SequenceNumber(range.end);
+        let mut gaps = Gaps::default();
+        gaps.merge(&[50..60, 10..30, 2..5].map(range));
+        gaps.merge(&[20..30, 40..70, 80..90].map(range));
+        assert_eq!(gaps.ranges(), [2..5, 10..30, 40..70, 80..90].map(range));
+        assert_eq!(gaps.count_events(range(0..100)), 37);
+    }
 
     #[test]
     fn counting_and_rewinding_pass_over_gaps() {
