@@ -76,7 +76,7 @@ impl HubClient {
             name: name.to_owned(),
             precondition,
         };
-        let Some((_, etag)) = self.document::<Issuance>(name)? else {
+        let Some((issuance, etag)) = self.document::<Issuance>(name)? else {
             return self.change_access(change).await;
         };
         let precondition = match self.change_access(change).await {
@@ -86,7 +86,47 @@ impl HubClient {
             Err(error) => return Err(error),
         };
         let deleted = self.update_document::<Issuance>(name, precondition, |_| Ok(None));
-        Box::pin(deleted).await.map(drop)
+        Box::pin(deleted).await?;
+        Box::pin(self.pass_on_predecessors(name, issuance.renews)).await
+    }
+
+    /// Makes the successor of a deleted CA renew the issuing CAs that it had replaced, whose names may be in the EST
+    /// paths of devices.
+    async fn pass_on_predecessors(
+        &self,
+        deleted: &str,
+        mut names: Vec<String>,
+    ) -> Result<(), HubError> {
+        let Some(successor) = self.successor_of(deleted)? else {
+            return Ok(());
+        };
+        names.retain(|name| *name != successor && !self.is_foreign_authority(name));
+        if names.is_empty() {
+            return Ok(());
+        }
+        let add = |stored: Option<Issuance>| {
+            Ok(stored.map(|mut issuance| {
+                issuance.renews.extend_from_slice(&names);
+                issuance.renews.sort();
+                issuance.renews.dedup();
+                issuance
+            }))
+        };
+        self.update_document(&successor, Precondition::None, add)
+            .await
+            .map(drop)
+    }
+
+    /// Returns the issuing CA whose `renews` lists `name`.
+    pub fn successor_of(&self, name: &str) -> Result<Option<String>, HubError> {
+        let mut all = self.documents::<Issuance>()?.into_iter();
+        let found = all.find(|(_, issuance, _)| issuance.renews.iter().any(|other| other == name));
+        Ok(found.map(|(successor, ..)| successor))
+    }
+
+    /// Returns whether `name` is a registered CA whose key the hub does not hold.
+    pub fn is_foreign_authority(&self, name: &str) -> bool {
+        self.authority(name).is_ok() && matches!(self.document::<Issuance>(name), Ok(None))
     }
 
     /// Generates a verification code. The CA becomes unverified, and its devices' sessions close before this returns.

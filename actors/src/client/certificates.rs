@@ -4,10 +4,7 @@ use roost_cluster::AccessCommand;
 use roost_model::document::Issuance;
 use roost_model::issued::DeviceCertificates;
 use roost_model::kv::Transaction;
-use roost_model::x509::IssuedCertificate;
-use roost_model::{
-    CertificateAuthority, DeviceId, Grant, Identity, IdentityRecord, Precondition, Timestamp,
-};
+use roost_model::{CertificateAuthority, DeviceId, Grant, Identity, IdentityRecord, Precondition};
 use roost_partition::operation::{RecordCertificate, RevokeCertificates};
 
 use super::HubClient;
@@ -28,12 +25,22 @@ impl HubClient {
         self.change_access(change).await
     }
 
-    /// Returns the name and expiry of each issuing CA that has less than two lifetimes left.
-    pub fn expiring_authorities(&self) -> Vec<(String, Timestamp)> {
+    /// Returns the issuing CAs that have less than two lifetimes left, with their names.
+    pub fn expiring_authorities(&self) -> Vec<(String, Issuance)> {
         let all = self.documents::<Issuance>().unwrap_or_default().into_iter();
         all.filter(|(_, issuance, _)| issuance.is_expiring(self.now()))
-            .filter_map(|(name, issuance, _)| Some((name, issuance.expiry()?)))
+            .map(|(name, issuance, _)| (name, issuance))
             .collect()
+    }
+
+    /// Returns whether the hub has an issuing CA, which may be pending.
+    pub fn has_issuing_authority(&self) -> bool {
+        !self.document_versions::<Issuance>().is_empty()
+    }
+
+    /// Returns the ids by which certificates name the hub's issuing CAs.
+    pub fn certificate_issuers(&self) -> Vec<[u8; 16]> {
+        self.context.certificate_issuers().0
     }
 
     /// Authenticates a device, and returns the source of its authorization. Waits in the queue of new connections.
@@ -75,21 +82,12 @@ impl HubClient {
             let addition = Transaction::default().put(key, Vec::new());
             drop(self.check_bounds(&addition).await?);
         }
-        let now = self.now();
-        let mut request = RevokeCertificates {
+        let (issuers, last_expiry) = self.context.certificate_issuers();
+        let request = RevokeCertificates {
             device: device.clone(),
-            issuers: Vec::new(),
-            last_expiry: now,
+            issuers,
+            last_expiry,
         };
-        for (_, issuance, _) in self.documents::<Issuance>()? {
-            if let Some(certificate) = issuance.chain.first() {
-                request
-                    .issuers
-                    .extend(IssuedCertificate::issuer_id(certificate));
-                let expiry = now.saturating_add(issuance.lifetime);
-                request.last_expiry = request.last_expiry.max(expiry);
-            }
-        }
         self.ask(partition, request).await
     }
 }

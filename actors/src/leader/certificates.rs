@@ -1,14 +1,17 @@
 //! Serves the requests that issue and revoke device certificates.
 
-use roost_model::{ErrorCode, Identity};
-use roost_partition::operation::{RecordCertificate, RevokeCertificates};
+use roost_model::{DeviceId, ErrorCode, Identity, Level};
+use roost_partition::EndedSession;
+use roost_partition::operation::{
+    DeleteWithCertificates, Operation, RecordCertificate, RevokeCertificates, TypedOperation,
+};
 
 use super::credential::{request_credential, revalidate_device, session_credential};
 use super::device_stream::revalidate_streams;
 use super::gateway::{gateways_among, revoke_descendants};
 use super::{Leadership, ServeAtLeader};
 use crate::wire::credential::{ReadGrant, Requester};
-use crate::wire::error::{HubError, storage_error};
+use crate::wire::error::{HubError, Refused, storage_error};
 use crate::wire::request::Answer;
 use crate::wire::session::CloseReason;
 
@@ -36,19 +39,47 @@ impl ServeAtLeader for ReadGrant {
 
 impl ServeAtLeader for RecordCertificate {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        leadership.propose(self).await
+        propose_and_disconnect(leadership, self.device.clone(), self).await
     }
 }
 
-/// Connections and streams are closed before the response is sent. Uploads check their credential with each request.
 impl ServeAtLeader for RevokeCertificates {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        let identity = Identity::device(self.device.clone());
-        let gateways = gateways_among(leadership, [&identity])?;
-        let ended = leadership.propose(self).await?;
-        let reason = CloseReason::Revoked(ErrorCode::IotHubUnauthorized);
-        leadership.close_sessions(ended, reason).await;
-        revalidate_streams(leadership, vec![identity.device]).await;
-        revoke_descendants(leadership, gateways).await
+        propose_and_disconnect(leadership, self.device.clone(), self).await
+    }
+}
+
+/// Proposes an operation that may revoke certificates, and closes their connections and streams. Uploads check their
+/// credential with each request.
+async fn propose_and_disconnect(
+    leadership: &Leadership,
+    device: DeviceId,
+    operation: impl TypedOperation<Output: Into<Option<Vec<EndedSession>>>>,
+) -> Result<(), Refused> {
+    let identity = Identity::device(device);
+    let gateways = gateways_among(leadership, [&identity])?;
+    let Some(ended) = leadership.propose(operation).await?.into() else {
+        return Ok(());
+    };
+    let reason = CloseReason::Revoked(ErrorCode::IotHubUnauthorized);
+    leadership.close_sessions(ended, reason).await;
+    revalidate_streams(leadership, vec![identity.device]).await;
+    revoke_descendants(leadership, gateways).await
+}
+
+/// Returns a function that converts each deletion to a [`DeleteWithCertificates`], if the hub has an issuing CA.
+pub(super) fn deleting_certificates(
+    leadership: &Leadership,
+) -> impl Fn(Operation) -> Operation + use<> {
+    let context = &leadership.context;
+    let (issuers, last_expiry) = context.certificate_issuers();
+    let applies = !issuers.is_empty() && context.meta_state().level >= Level::V0_7;
+    move |operation| match operation {
+        Operation::DeleteIdentity(delete) if applies => Operation::from(DeleteWithCertificates {
+            delete: *delete,
+            issuers: issuers.clone(),
+            last_expiry,
+        }),
+        other => other,
     }
 }

@@ -1,12 +1,30 @@
 //! Revalidates [recorded credentials](roost_model::credential) against the hub's settings.
 
 use roost_model::credential::{DeviceCredential, ServiceCredential};
-use roost_model::{Actions, ErrorCode, Permissions};
+use roost_model::document::{DocumentKind, Issuance};
+use roost_model::x509::IssuedCertificate;
+use roost_model::{Actions, ErrorCode, Permissions, Timestamp};
 
 use super::Context;
 use crate::wire::error::HubError;
 
 impl Context {
+    /// Returns the ids of the issuing CAs, and the time by which a certificate that one of them signs now has expired.
+    pub(crate) fn certificate_issuers(&self) -> (Vec<[u8; 16]>, Timestamp) {
+        let (meta, now) = (self.meta_state(), self.cluster.clock().now());
+        let (mut issuers, mut last_expiry) = (Vec::new(), now);
+        let documents = meta.documents.get(&self.hub.id()).into_iter();
+        for (_, stored) in documents.flat_map(|all| all.of_kind(DocumentKind::Issuance)) {
+            if let Ok(issuance) = stored.read::<Issuance>()
+                && let Some(certificate) = issuance.chain.first()
+            {
+                issuers.extend(IssuedCertificate::issuer_id(certificate));
+                last_expiry = last_expiry.max(now.saturating_add(issuance.lifetime));
+            }
+        }
+        (issuers, last_expiry)
+    }
+
     /// Returns the credential's current permissions. Fails if it is revoked or has lost one of `needed`.
     pub(crate) fn revalidate_service(
         &self,

@@ -121,10 +121,14 @@ impl JobAudit {
         }
     }
 
+    pub(crate) fn edge_of(&self, hub: &HubClient) -> Option<Edge> {
+        let mut edges = self.edge.iter().flat_map(Edge::all_hubs);
+        edges.find(|edge| edge.unit().id() == hub.unit().id())
+    }
+
     /// Logs the items that a job has changed.
     pub(crate) fn write(&self, hub: &HubClient, job: &str, items: &[ChangedItem]) {
-        let mut edges = self.edge.iter().flat_map(Edge::all_hubs);
-        let edge = edges.find(|edge| edge.unit().id() == hub.unit().id());
+        let edge = self.edge_of(hub);
         let record = Record {
             action: "import job",
             name: String::new(),

@@ -6,7 +6,7 @@ mod site;
 
 use actix_web::http::{Method, header};
 use actix_web::{HttpMessage, HttpRequest, web};
-use roost_edge::client_exceptions::http::HttpClient;
+use roost_edge::client_exceptions::http::{EST_HEADERS, HttpClient};
 use roost_edge::{ClientKind, Edge, Protocol};
 use roost_model::{DeviceId, ErrorCode, Identity};
 
@@ -21,7 +21,7 @@ use crate::route::{Access, Route};
 use crate::router::{self, Match};
 use crate::state::Shared;
 use crate::throttle::{self, Admitted};
-use crate::transport::connection;
+use crate::transport::{HeaderCase, connection};
 use crate::{files, filter, headers, respond};
 use expiry::PresentedToken;
 use guard::{authorization, device_check, guard, identity, is_module_owner, revalidate_device};
@@ -38,6 +38,9 @@ pub(crate) async fn dispatch(request: HttpRequest, payload: web::Payload) -> Han
     let timer = RequestTimer::begin(&request, &found);
     let outcome = serve(request.clone(), payload, found).await;
     let outcome = outcome.map_err(|error| to_client_format(&request, route, error));
+    if route.access == Access::Est {
+        HeaderCase::set(&request, EST_HEADERS.map(str::to_owned).to_vec());
+    }
     if let Some(timer) = timer {
         timer.complete(&outcome);
     }

@@ -3,7 +3,7 @@
 //! Only a few chunks are buffered ahead of the socket. If the export fails, the connection is aborted, so that the
 //! client cannot mistake a partial export for a complete one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use actix_web::web::Bytes;
 use futures::{Stream, stream};
@@ -13,8 +13,9 @@ use roost_model::plain::{CLIENT_MODULE_OWNER, Login};
 use tokio::sync::mpsc;
 
 use crate::call::Caller;
-use crate::dto::{Contents, ExportLine};
+use crate::dto::{AuthenticationDocument, Contents, ExportLine};
 use crate::error::ApiError;
+use crate::key_guard::KeyGuard;
 use crate::{metrics, offload};
 
 /// The number of response chunks buffered ahead of the socket.
@@ -30,10 +31,11 @@ pub(crate) fn start(
     hub: &HubClient,
     caller: Caller,
     contents: Contents,
+    guard: KeyGuard,
 ) -> Result<impl Stream<Item = Result<Bytes, actix_web::Error>> + use<>, ApiError> {
     let exporter = hub.exporter()?;
     let (send, chunks) = mpsc::channel(BUFFERED_CHUNKS);
-    hub.spawn(run(hub.clone(), exporter, caller, contents, send));
+    hub.spawn(run(hub.clone(), exporter, caller, contents, guard, send));
     Ok(stream::unfold(chunks, |mut chunks| async move {
         let chunk = chunks.recv().await?;
         Some((chunk.map_err(actix_web::Error::from), chunks))
@@ -45,11 +47,12 @@ async fn run(
     mut exporter: Exporter,
     caller: Caller,
     contents: Contents,
+    guard: KeyGuard,
     chunks: mpsc::Sender<Result<Bytes, ApiError>>,
 ) {
     loop {
         let chunk = match caller.revalidate() {
-            Ok(()) => next(&hub, &mut exporter, contents).await,
+            Ok(()) => next(&hub, &mut exporter, contents, &guard).await,
             Err(refusal) => Err(refusal.into()),
         };
         let Some(chunk) = chunk.transpose() else {
@@ -71,6 +74,7 @@ pub(crate) async fn next(
     hub: &HubClient,
     exporter: &mut Exporter,
     contents: Contents,
+    guard: &KeyGuard,
 ) -> Result<Option<Bytes>, ApiError> {
     let Some(identities) = exporter.next().await? else {
         return Ok(None);
@@ -79,13 +83,16 @@ pub(crate) async fn next(
         .iter()
         .map(|exported| exported.record.identity.device.clone());
     let logins = roost_broker::read_logins(hub, devices.collect()).await?;
+    let records = identities.iter().map(|exported| &exported.record);
+    let records = records.filter(|_| contents.keys).collect();
+    let hidden = guard.hidden(records).await?;
     metrics::exported(identities.len());
     let twins = identities
         .iter()
         .filter_map(|exported| exported.twin.bytes());
     let size = twins.map(Bytes::len).sum::<usize>() + identities.len() * RECORD_BYTES;
     let lines = move || {
-        lines(identities, logins, contents)
+        lines(identities, logins, contents, &hidden)
             .map(Bytes::from)
             .map_err(ApiError::internal)
     };
@@ -115,6 +122,7 @@ pub fn export_lines_with_logins(
             keys: true,
             twins: true,
         },
+        &BTreeSet::new(),
     )
 }
 
@@ -122,6 +130,7 @@ fn lines(
     identities: Vec<ExportedIdentity>,
     mut logins: BTreeMap<DeviceId, Login>,
     contents: Contents,
+    hidden_keys: &BTreeSet<DeviceId>,
 ) -> Result<Vec<u8>, serde_json::Error> {
     let mut text = Vec::new();
     for identity in identities {
@@ -133,7 +142,15 @@ fn lines(
         let login = logins
             .remove(&record.identity.device)
             .filter(|_| !record.identity.is_module());
-        ExportLine::new(identity, login, contents).write_to(&mut text)?;
+        let is_hidden =
+            !record.identity.is_module() && hidden_keys.contains(&record.identity.device);
+        let replacement =
+            is_hidden.then(|| AuthenticationDocument::without_secrets(&record.authentication));
+        let mut line = ExportLine::new(identity, login, contents);
+        if let Some(authentication) = replacement {
+            line.authentication = authentication;
+        }
+        line.write_to(&mut text)?;
     }
     Ok(text)
 }

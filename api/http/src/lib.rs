@@ -33,6 +33,7 @@ mod group;
 mod headers;
 mod import;
 mod json;
+mod key_guard;
 mod login_guard;
 mod message;
 pub mod metrics;

@@ -21,6 +21,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::audit::JobAudit;
 use crate::dto::Contents;
 use crate::export;
+use crate::key_guard::KeyGuard;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const DEVICES_BLOB: &str = "devices.txt";
@@ -137,7 +138,7 @@ async fn run(hub: &HubClient, job: &mut TransferJob, audit: &JobAudit) -> Result
     save(hub, job).await?;
     match job.spec.kind {
         TransferKind::Import => import::run(hub, job, audit).await,
-        TransferKind::Export => export_registry(hub, job).await,
+        TransferKind::Export => export_registry(hub, job, audit).await,
     }
 }
 
@@ -149,17 +150,27 @@ async fn save(hub: &HubClient, job: &mut TransferJob) -> Result<(), JobError> {
 }
 
 /// Exports the registry. An interrupted export starts over, and its file appears only when complete.
-async fn export_registry(hub: &HubClient, job: &TransferJob) -> Result<(), JobError> {
-    let contents = Contents {
+async fn export_registry(
+    hub: &HubClient,
+    job: &TransferJob,
+    audit: &JobAudit,
+) -> Result<(), JobError> {
+    let mut contents = Contents {
         keys: !job.spec.exclude_keys,
         twins: job.spec.has_twins,
     };
+    let mut guard = KeyGuard(None);
+    if hub.export_omits_enrollment_keys(job) {
+        guard.0 = audit.edge_of(hub);
+        // Without an edge, those keys cannot be told from the others.
+        contents.keys &= guard.0.is_some() || !hub.has_issuing_authority();
+    }
     let lines = stream::try_unfold(
-        (hub.clone(), hub.exporter()?),
-        move |(hub, mut exporter)| async move {
-            let lines = export::next(&hub, &mut exporter, contents).await;
+        (hub.clone(), hub.exporter()?, guard),
+        move |(hub, mut exporter, guard)| async move {
+            let lines = export::next(&hub, &mut exporter, contents, &guard).await;
             let lines = lines.map_err(|error| io::Error::other(error.to_string()))?;
-            Ok(lines.map(|lines| (lines, (hub, exporter))))
+            Ok(lines.map(|lines| (lines, (hub, exporter, guard))))
         },
     );
     let name = job.spec.output_blob.as_deref();

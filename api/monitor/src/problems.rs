@@ -11,6 +11,7 @@ use roost_admin::monitor::{
 };
 use roost_cluster::SlotStatus;
 use roost_model::alarm::Severity;
+use roost_model::document::Issuance;
 use roost_model::job::{Job, RolloutState};
 use roost_model::routing::Health;
 use roost_model::{Level, Timestamp};
@@ -118,11 +119,10 @@ impl Cached {
     }
 }
 
-fn authority_problem((name, expiry): (String, Timestamp)) -> Problem {
+fn authority_problem((name, issuance): (String, Issuance)) -> Problem {
+    let expiry = issuance.expiry().unwrap_or_default();
     let title = format!("Issuing CA {name} is valid only until {expiry}");
-    let remedy = format!(
-        "Run `roost ca create NEW --renews {name}`, and name the new CA in the enrollments."
-    );
+    let remedy = format!("Run {}.", issuance.expiry_remedy(&name));
     Problem::warning(ProblemKind::Cluster, title)
         .with_subject(name)
         .with_detail(remedy)

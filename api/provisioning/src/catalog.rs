@@ -11,6 +11,7 @@ use roost_model::{ErrorCode, HubId, TrustStore};
 use crate::enrollment::{Attestation, Certificate, Enrollment};
 use crate::error::Error;
 use crate::id::excerpt;
+use crate::issuance::KeyCache;
 use crate::settings::{GroupOptions, Settings};
 
 #[derive(Debug)]
@@ -24,6 +25,7 @@ pub(crate) struct Catalog {
     pub(crate) groups: BTreeMap<String, Arc<Enrollment>>,
     pub(crate) trust: TrustStore,
     pub(crate) authorities: BTreeMap<String, Certificate>,
+    pub(crate) keys: KeyCache,
 }
 
 /// The newest catalog of each hub.
@@ -75,6 +77,7 @@ impl Catalog {
             groups,
             trust: TrustStore::new(hub.authorities.values()),
             authorities: authorities.collect(),
+            keys: KeyCache::default(),
         });
         let mut cached = cache.0.lock();
         cached.retain(|hub, _| meta.units.contains_key(hub));

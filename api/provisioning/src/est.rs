@@ -22,7 +22,7 @@ use crate::applicant::Applicant;
 use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::id::{Id, excerpt};
-use crate::issuance::{IssueError, Signer, decode_csr, device_of};
+use crate::issuance::{IssueError, Signer, authorities_of_path, decode_csr, device_of};
 use crate::renewal::{Renewal, report_refusal};
 
 /// Content types of RFC 5652.
@@ -52,12 +52,13 @@ pub fn check_access(hub: &Edge) -> Result<(), IssueError> {
     Ok(hub.check_primary().map_err(Error::from)?)
 }
 
-/// Serves `cacerts`: the chain of `ca`, or those of all CAs that can sign. Fails with 404 if there is none.
+/// Serves `cacerts`: the chains of `ca` and its successors, or of all CAs that can sign. Fails with 404 if there is none.
 pub fn ca_certificates(hub: &Edge, ca: Option<&str>) -> Result<String, IssueError> {
     check_access(hub)?;
     let mut certificates: Vec<Vec<u8>> = Vec::new();
+    let selected = ca.map(|ca| authorities_of_path(hub, ca)).transpose()?;
     for (name, _) in hub.client().document_versions::<Issuance>() {
-        if ca.is_none_or(|ca| ca == name)
+        if selected.as_ref().is_none_or(|names| names.contains(&name))
             && let Ok(signer) = Signer::open(hub, &name)
         {
             // A shared root goes after the last CA that it has signed.

@@ -6,6 +6,8 @@
 //!
 //! A revocation changes both, so a certificate is either recorded before it and revoked, or never released.
 
+mod chain;
+mod enrollment_keys;
 mod error;
 mod request;
 mod signer;
@@ -25,12 +27,16 @@ use roost_model::issued::{
 use roost_model::kv::Transaction;
 use roost_model::x509::IssuedCertificate;
 use roost_model::{
-    CertificateChain, CertificateError, CertificateFacts, DeviceId, ETag, ErrorCode,
+    CertificateChain, CertificateError, CertificateFacts, DeviceId, ETag, ErrorCode, Identity,
     IdentityRecord, Level, Timestamp, feed,
 };
 
+pub(crate) use self::chain::{chain_warnings, check_chain_order};
+pub use self::enrollment_keys::devices_with_enrollment_keys;
+pub(crate) use self::enrollment_keys::{KeyCache, cached_keys_of, version_key};
 pub use self::error::IssueError;
 pub(crate) use self::request::{SigningRequest, decode_csr};
+use self::signer::signed_at;
 pub(crate) use self::signer::{Signer, generate_authority, is_registered};
 pub use self::sweep::sweep_certificates;
 use crate::error::Error;
@@ -39,6 +45,8 @@ use crate::metrics;
 
 /// The number of certificates that a device's record lists.
 const RECENT_CERTIFICATES: usize = 8;
+/// The length of a chain in JSON. Azure's embedded C SDK has room for three certificates, and does not check.
+const MAX_SENT_CERTIFICATES: usize = 3;
 const RATE_WINDOW: Duration = Duration::from_secs(3600);
 /// How long a renewal with an unchanged key counts as a retry. Some clients renew without changing their key.
 const RENEWAL_RETRY_WINDOW: Duration = Duration::from_secs(600);
@@ -84,6 +92,33 @@ impl StoredCertificates {
         registrant.filter(|registrant| registrant.generation == identity.generation)
     }
 
+    /// Replaces the record, unless it is unchanged. Fails with 412001 if `identity` or the stored record has changed.
+    pub(crate) async fn replace(
+        &self,
+        hub: &Edge,
+        identity: &IdentityRecord,
+        record: &DeviceCertificates,
+    ) -> Result<(), Error> {
+        if *record == self.record {
+            return Ok(());
+        }
+        let key = DeviceCertificates::key(&identity.identity.device);
+        let transaction = Transaction::default()
+            .expect(key.clone(), self.etag)
+            .put(key, record.to_bytes());
+        hub.client()
+            .record_certificate(identity, transaction)
+            .await?;
+        if record.revoked_before != self.record.revoked_before {
+            report_revocation(
+                hub,
+                &identity.identity,
+                "a registration has replaced the credential",
+            );
+        }
+        Ok(())
+    }
+
     pub(crate) fn check_not_revoked(&self, certificate: &IssuedCertificate) -> Result<(), Error> {
         if self.record.is_revoked(certificate) {
             let cause = CertificateError::Revoked(certificate.serial_text());
@@ -93,7 +128,8 @@ impl StoredCertificates {
     }
 }
 
-/// Returns a certificate for the order, in DER, once its record is committed. `registrant` is `None` for a renewal.
+/// Returns a certificate for the order, in DER, once its record is committed. A registration passes the record
+/// with its own changes in `registered`, which is `None` for a renewal.
 ///
 /// Fails with 412001 if `identity` or `stored` has changed.
 pub(crate) async fn issue(
@@ -101,7 +137,7 @@ pub(crate) async fn issue(
     identity: &IdentityRecord,
     stored: StoredCertificates,
     order: &Order,
-    registrant: Option<Registrant>,
+    registered: Option<DeviceCertificates>,
 ) -> Result<Vec<u8>, IssueError> {
     let device = &identity.identity.device;
     if let Some(presented) = &order.presented {
@@ -111,37 +147,24 @@ pub(crate) async fn issue(
         return Err(Error::new(ErrorCode::DeviceDisabled, format!("{device} is disabled")).into());
     }
     let signer = Signer::open(hub, &order.ca)?;
-    let mut record = stored.record.clone();
+    let is_renewal = registered.is_none();
+    let mut record = registered.unwrap_or_else(|| stored.record.clone());
+    // The registration of a deleted identity has not obtained this one's certificates.
+    if is_renewal
+        && stored.registrant_of(identity).is_none()
+        && !record.has_certificate_since_deletion()
+    {
+        record.registrant = None;
+    }
     let (subject, copy, now) = (device.clone(), order.clone(), hub.now());
     let record = run_blocking(move || {
-        // Another device has taken the id of a deleted one.
-        if let (Some(old), Some(new)) = (&record.registrant, &registrant)
-            && old.generation != new.generation
-            && !new
-                .fingerprints
-                .iter()
-                .any(|it| old.fingerprints.contains(it))
-        {
-            record.revoke(Vec::new(), now);
-        }
-        if !is_repeated(&record, &signer, &copy, registrant.is_none(), now) {
+        if !is_repeated(&record, &signer, &copy, is_renewal, now) {
             add_certificate(&mut record, &signer, &subject, &copy, now)?;
-        }
-        if registrant.is_some() {
-            record.registrant = registrant;
         }
         Ok(record)
     })
     .await?;
-    if record != stored.record {
-        let key = DeviceCertificates::key(device);
-        let transaction = Transaction::default()
-            .expect(key.clone(), stored.etag)
-            .put(key, record.to_bytes());
-        hub.client()
-            .record_certificate(identity, transaction)
-            .await?;
-    }
+    stored.replace(hub, identity, &record).await?;
     if record.newest != stored.record.newest
         && let Some(summary) = record.recent.first()
     {
@@ -158,9 +181,13 @@ fn is_repeated(
     is_renewal: bool,
     now: Timestamp,
 ) -> bool {
+    let Ok(facts) = CertificateFacts::read(&record.newest) else {
+        return false;
+    };
     record.recent.first().is_some_and(|newest| {
-        let age = now.since(newest.issued_at);
-        age < newest.expires_at.since(now)
+        let age = now.since(signed_at(&facts));
+        facts.check_validity(now).is_ok()
+            && age < newest.expires_at.since(now)
             && (!is_renewal || age < RENEWAL_RETRY_WINDOW)
             && !record.is_revoked(&newest.id)
             && order.request.has_key_of(&record.newest)
@@ -222,16 +249,24 @@ fn report(hub: &Edge, identity: &IdentityRecord, order: &Order, summary: &Certif
     metrics::certificate_issued(hub, order.protocol.name());
 }
 
+/// Records in the log and the feed that a device's certificates were revoked.
+pub(crate) fn report_revocation(hub: &Edge, id: &Identity, cause: &str) {
+    tracing::info!(hub = hub.hub_label(), %id, cause, "certificates revoked");
+    let operation = feed::Operation::new(feed::Category::Provisioning, "revokeCertificates");
+    hub.client().record(operation.of(id).with("cause", cause));
+}
+
 pub(crate) fn feed_operation(protocol: IssuanceProtocol) -> feed::Operation {
     feed::Operation::new(feed::Category::Provisioning, "issueCertificate").via(protocol.name(), "")
 }
 
-/// Returns `leaf`, followed by the chain of the CA.
+/// Returns `leaf`, followed by the start of the CA's chain.
 pub(crate) fn with_chain(hub: &Edge, ca: &str, leaf: Vec<u8>) -> Result<Vec<Vec<u8>>, Error> {
     let mut chain = vec![leaf];
     if let Some((issuance, _)) = hub.client().document::<Issuance>(ca)? {
         chain.extend(issuance.chain);
     }
+    chain.truncate(MAX_SENT_CERTIFICATES);
     Ok(chain)
 }
 
@@ -241,15 +276,34 @@ pub(crate) fn device_of(chain: &CertificateChain) -> Option<DeviceId> {
     DeviceId::parse(&name).ok()
 }
 
-/// Fails if the client requires another CA than `ca`, which would sign.
-pub(crate) fn check_required_ca(required: Option<&str>, ca: &str) -> Result<(), IssueError> {
-    match required.filter(|required| *required != ca) {
-        Some(other) => Err(IssueError::Forbidden(format!(
-            "the request names the CA {:?}, but {ca} signs for this device",
-            excerpt(other)
-        ))),
-        None => Ok(()),
+/// Returns the CAs that serve the EST path of the CA `name`: that CA, which may be deleted, and its successors.
+pub(crate) fn authorities_of_path(hub: &Edge, name: &str) -> Result<Vec<String>, Error> {
+    let mut names = Vec::new();
+    let mut next = (!hub.client().is_foreign_authority(name)).then(|| name.to_owned());
+    while let Some(name) = next.filter(|name| !names.contains(name)) {
+        next = hub.client().successor_of(&name)?;
+        names.push(name);
     }
+    Ok(names)
+}
+
+/// Fails if `ca`, which would sign, does not serve the path of the `required` CA.
+pub(crate) fn check_required_ca(
+    hub: &Edge,
+    required: Option<&str>,
+    ca: &str,
+) -> Result<(), IssueError> {
+    if let Some(other) = required.filter(|required| *required != ca)
+        && !authorities_of_path(hub, other)?
+            .iter()
+            .any(|name| name == ca)
+    {
+        return Err(IssueError::Forbidden(format!(
+            "the request names the CA {:?}, but {ca} signs for this device, and is not its successor",
+            excerpt(other)
+        )));
+    }
+    Ok(())
 }
 
 /// Runs public-key operations on a blocking thread.

@@ -53,7 +53,7 @@ pub use attest::derive_key;
 pub use enrollment::EnrollmentKind;
 pub use error::Error;
 pub use id::{DeviceAddress, check_registration_id, is_provisioning_name};
-pub use issuance::{IssueError, sweep_certificates};
+pub use issuance::{IssueError, devices_with_enrollment_keys, sweep_certificates};
 pub use operation::{is_reserved_status_reason, resume_registrations};
 pub use reply::Reply;
 pub use service::with_configured_aliases;

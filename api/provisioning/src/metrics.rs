@@ -48,7 +48,7 @@ pub fn describe() {
     describe_gauge!(
         EXPIRING,
         Unit::Count,
-        "devices in the last tenth of their certificate's lifetime, in the partitions that this node leads"
+        "enabled devices whose certificate has expired or has a tenth of its lifetime left, in the partitions that this node leads"
     );
     describe_gauge!(
         EXPIRING_AUTHORITIES,

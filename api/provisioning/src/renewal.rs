@@ -140,7 +140,7 @@ impl Renewal<'_> {
             grant = self.authenticate().await?;
         }
         let ca = Signer::for_renewal(hub, &grant.authority)?.authority.name;
-        check_required_ca(self.required_ca, &ca)?;
+        check_required_ca(hub, self.required_ca, &ca)?;
         let record = hub.client().identity(self.identity).await?.record;
         if record.authentication != Authentication::CertificateAuthority {
             return Err(IssueError::forbidden(NEEDS_CERTIFICATE));

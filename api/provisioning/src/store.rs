@@ -82,7 +82,7 @@ impl Store<'_> {
             .collect()
     }
 
-    async fn read(
+    pub(crate) async fn read(
         self,
         partition: PartitionId,
         keys: Vec<Key>,
@@ -201,7 +201,7 @@ impl Store<'_> {
         Ok((batches, None))
     }
 
-    async fn list_partition(
+    pub(crate) async fn list_partition(
         self,
         partition: PartitionId,
         keyspace: Keyspace,

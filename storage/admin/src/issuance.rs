@@ -36,6 +36,9 @@ pub struct Issuance {
     /// The expiry of the CA's certificate.
     pub expiry: Option<String>,
     pub etag: String,
+    /// Problems that do not keep the CA from signing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A `pending` CA has no registered certificate, and signs nothing.

@@ -95,6 +95,9 @@ pub enum Keyspace {
     KafkaMembers,
     /// The committed offsets of each Kafka consumer group, by group id. Written only from level 9.
     KafkaCommits,
+    /// One empty entry, whose entity tag tells nodes when to read the partition's enrollments again. Written only from
+    /// level 10.
+    EnrollmentVersion,
 }
 
 /// The name of an entry within its partition. Entries are ordered by keyspace and bytes.
@@ -189,7 +192,8 @@ impl Key {
         // Only a Kafka group's id can contain either separator.
         let mut parts = text.split(['\0', '/']);
         let name = match self.keyspace {
-            Keyspace::Partition
+            Keyspace::EnrollmentVersion
+            | Keyspace::Partition
             | Keyspace::PastAlarm
             | Keyspace::PastAlarmIndex
             | Keyspace::ProfileUse
@@ -252,15 +256,15 @@ impl Transaction {
         self
     }
 
-    /// Returns the lowest cluster level at which the transaction may be sent or proposed. For keyspaces other than
+    /// Returns the lowest cluster level at which the transaction may be sent or proposed. For keyspaces before
     /// Kafka's, the writer checks the level.
     pub fn level(&self) -> Level {
         let conditions = self.conditions.iter().map(|(key, _)| key);
-        let mut keys = conditions.chain(self.writes.iter().map(|(key, _)| key));
-        if keys.any(|key| key.keyspace >= Keyspace::KafkaMembers) {
-            Level::V0_6
-        } else {
-            Level::DOCUMENTS
+        let keys = conditions.chain(self.writes.iter().map(|(key, _)| key));
+        match keys.map(|key| key.keyspace).max() {
+            Some(newest) if newest >= Keyspace::EnrollmentVersion => Level::V0_7,
+            Some(newest) if newest >= Keyspace::KafkaMembers => Level::V0_6,
+            _ => Level::DOCUMENTS,
         }
     }
 

@@ -108,7 +108,7 @@ impl Keyspace {
             Self::Alarm | Self::PendingAlarm => {
                 (SMALL_ROW, None, Quota::Setting("alarms.max_rules"))
             }
-            Self::PastAlarm => (SMALL_ROW, None, Quota::Fixed),
+            Self::EnrollmentVersion | Self::PastAlarm => (SMALL_ROW, None, Quota::Fixed),
             Self::PastAlarmIndex => (SMALL_ROW, None, Quota::IndexOf(Self::PastAlarm)),
             Self::Audit => (LOG_ENTRY, None, Quota::Fixed),
             Self::Intermediates => (2 * MAX_CHAIN_BYTES, Some(Connect), identities),

@@ -24,7 +24,7 @@ pub use authority::revocation::{InvalidRevocationList, RevocationList};
 pub use authority::{CertificateAuthority, InvalidAuthority, is_within_authority};
 pub use chain::{CertificateChain, InvalidChain};
 pub use error::CertificateError;
-pub use facts::{CertificateFacts, certificate_version, thumbprints};
+pub use facts::{CertificateFacts, attribute_text, certificate_version, thumbprints};
 pub use pem::certificate_to_pem;
 pub use pem::{InvalidPem, certificate_from, certificates_from, crl_from};
 pub use subject_key::SubjectKey;

@@ -53,7 +53,7 @@ pub use announce_stream::AnnounceStream;
 pub use append_events::{AppendEvents, Appended};
 pub use attach::{Attach, Attached};
 pub use build_index::{BuildIndex, IndexStep};
-pub use certificates::{RecordCertificate, RevokeCertificates};
+pub use certificates::{DeleteWithCertificates, RecordCertificate, RevokeCertificates};
 pub use connect::Connect;
 pub use create_identity::{CreateIdentity, NewIdentity, RegistryLimits};
 pub use delete_checkpoint::DeleteCheckpoint;

@@ -49,8 +49,9 @@ macros::operations! {
     IndexChildren [25, 3] -> (), Level::DOCUMENTS;
     RestoreIdentity [25, 8] -> IdentityPut, Level::V0_5, it.put.size_hint();
     MergeIdentity [25, 9] -> IdentityPut, Level::V0_5, it.size_hint();
-    RecordCertificate [26] -> (), Level::V0_6, it.transaction.size();
+    RecordCertificate [26] -> Option<Vec<EndedSession>>, Level::V0_6, it.transaction.size();
     RevokeCertificates [27] -> Vec<EndedSession>, Level::V0_6;
+    DeleteWithCertificates [29] -> Box<op::Deleted>, Level::V0_7;
 
     Attach [3] -> op::Attached, Level::FIRST, it.size_hint();
     Detach [4] -> op::Detached, Level::FIRST;

@@ -119,13 +119,27 @@ async fn the_clients_for_csharp_java_and_iot_edge_get_the_answers_that_they_rely
 /// The script's trial restore uses the address after the cluster's.
 #[tokio::test]
 async fn the_hub_issues_renews_and_revokes_device_certificates() {
+    run_with_issuing_hub("issued_certificates", [127, 0, 43, 31]).await;
+}
+
+#[tokio::test]
+async fn a_certificate_needs_an_enrollment_credential_and_ends_with_its_identity() {
+    run_with_issuing_hub("certificate_rights", [127, 0, 43, 35]).await;
+}
+
+#[tokio::test]
+async fn devices_keep_obtaining_certificates_when_their_ca_changes() {
+    run_with_issuing_hub("certificate_authorities", [127, 0, 43, 36]).await;
+}
+
+async fn run_with_issuing_hub(script: &str, address: [u8; 4]) {
     let roost = roost_binary().unwrap();
-    let cluster = TestCluster::dev("provisioning-certificates", 1, [127, 0, 43, 31]);
+    let cluster = TestCluster::dev(script, 1, address);
     let arguments = [
         format!("--folder={}", cluster.folder().display()),
         format!("--roost={}", roost.display()),
     ];
-    python::run_with(&cluster.file().ca, "issued_certificates.py", &arguments)
+    python::run_with(&cluster.file().ca, &format!("{script}.py"), &arguments)
         .await
         .unwrap();
 }

@@ -122,6 +122,8 @@ class Device:
     password: str | None = None
     certificate: x509.Certificate | None = None
     key: object = None
+    # The certificates that it sends after its own.
+    issuers: tuple = ()
 
     def obtain(self, protocol, key=None):
         """Returns this device with a new certificate as its only credential."""
@@ -132,7 +134,7 @@ class Device:
         context = ssl.create_default_context(cafile=self.trust)
         if self.certificate:
             with tempfile.NamedTemporaryFile(buffering=0) as file:
-                file.write(self.certificate.public_bytes(Encoding.PEM))
+                file.writelines(one.public_bytes(Encoding.PEM) for one in (self.certificate, *self.issuers))
                 file.write(self.key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
                 context.load_cert_chain(file.name)
         return context

@@ -1,6 +1,5 @@
 """The hub as an issuing CA, on one node of its own. Outages are in tests/clients/renewal/fleet.py."""
 
-import argparse
 import base64
 import contextlib
 import ipaddress
@@ -9,14 +8,14 @@ import random
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 
 from certificate_client import Device, Refused, csr, encode, new_key, refused
 from cryptography import x509
-from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import rsa
-from cryptography.hazmat.primitives.serialization import Encoding, load_pem_private_key
-from dev_cluster import DevCluster, sign, token, until
+from cryptography.hazmat.primitives.serialization import Encoding
+from dev_cluster import token, until
+from issuing_hub import IssuingHub, certify, read_ca
 from plain.harness import equal
 from provisioning_client import Hub
 from restore_checks import running
@@ -24,53 +23,7 @@ from restore_checks import running
 CA_TRUE = x509.BasicConstraints(True, None)
 
 
-def read_ca(folder):
-    certificate = x509.load_pem_x509_certificate((folder / "ca.pem").read_bytes())
-    return certificate, load_pem_private_key((folder / "ca-key.pem").read_bytes(), None)
-
-
-def certify(ca, name, public_key, is_ca=False, seconds=86_400):
-    now, subject = datetime.now(UTC), x509.Name.from_rfc4514_string(f"CN={name}")
-    validity = now - timedelta(days=1), now + timedelta(seconds=seconds)
-    builder = x509.CertificateBuilder(ca[0].subject, subject, public_key, x509.random_serial_number(), *validity)
-    return builder.add_extension(x509.BasicConstraints(is_ca, None), True).sign(ca[1], hashes.SHA256())
-
-
-class Story:
-    def __init__(self, binary, folder):
-        self.cluster = DevCluster(binary, folder)
-        self.roost, self.folder = self.cluster.run, self.cluster.folder
-        self.hub = Hub(self.cluster.owner, self.cluster.nodes[0])
-        self.scope = self.hub.call("GET", "/admin/provisioning")["idScope"]
-        self.roost("pki", "device-ca", "--pki", self.folder / "factory", "--name", "Factory")
-        self.roost("ca", "add", "factory", self.folder / "factory/ca.pem")
-        self.roost("ca", "verify", "factory", "--pki", self.folder / "factory")
-        self.factory = read_ca(self.folder / "factory")
-        self.roost("ca", "create", "fleet")
-        self.ca = x509.load_pem_x509_certificate(self.roost("ca", "show", "fleet", "--pem").encode())
-        self.member = self.group("line")
-
-    def device(self, name, **credential):
-        return Device(self.hub.via, self.cluster.ca, self.hub.name, self.scope, name, **credential)
-
-    def enroll(self, path, ca="fleet", **fields):
-        stored = self.hub.call("PUT", f"{path}?api-version=2026-11-01", {"certificateAuthorityName": ca, **fields})
-        return stored["attestation"]["symmetricKey"]["primaryKey"]
-
-    def group(self, group, **fields):
-        key = self.enroll(f"/enrollmentGroups/{group}", **fields)
-        return lambda name: self.device(name, password=sign(key, name))
-
-    def from_factory(self, name, **options):
-        key = new_key()
-        return self.device(name, certificate=certify(self.factory, name, key.public_key(), **options), key=key)
-
-    def create_ca_device(self, name):
-        self.hub.call("PUT", f"/devices/{name}", {"deviceId": name, "authentication": {"type": "certificateAuthority"}})
-
-    def issued(self, name):
-        return self.hub.call("GET", f"/devices/{name}/certificates")
-
+class Story(IssuingHub):
     def test_each_protocol_issues_and_older_certificates_stay_valid(self):
         member = self.member("meter")
         held = [member.obtain(protocol) for protocol in (Device.register, Device.register_over_mqtt, Device.est)]
@@ -208,19 +161,6 @@ class Story:
         without_login.obtain(Device.est).check_connects()
         self.roost("hub", "set", "access.least_privilege=false")
 
-    def test_only_another_credential_revokes_the_certificates_of_a_deleted_device(self):
-        def register_again(member):
-            self.hub.call("DELETE", "/devices/reused", If_Match="*")
-            member.obtain(Device.est).check_connects()
-
-        old = self.member("reused").obtain(Device.register)
-        register_again(self.member("reused"))
-        old.check_connects()
-        register_again(self.device("reused", password=self.enroll("/enrollments/reused")))
-        refused(5, old.connect)
-        refused(401, old.est, csr("reused"))
-        equal([row["revoked"] for row in self.issued("reused")], [False, True, True])
-
     def test_only_an_active_ca_signs(self):
         def activate(root, key, fails=True, **options):
             chain = [certify(root, "external", key, **options), root[0]]
@@ -318,12 +258,4 @@ class Story:
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--roost", required=True)
-    parser.add_argument("--folder", required=True)
-    given = parser.parse_args()
-    story = Story(given.roost, given.folder)
-    for name in vars(Story):
-        if name.startswith("test_"):
-            print(name, flush=True)
-            getattr(story, name)()
+    Story.main()

@@ -75,11 +75,24 @@ impl HubClient {
             chunk
         });
         let headers = match job.spec.kind {
+            TransferKind::Export if self.export_omits_enrollment_keys(job) => {
+                FileHeaders::of_export(!job.spec.exclude_keys).without_enrollment_keys()
+            }
             TransferKind::Export => FileHeaders::of_export(!job.spec.exclude_keys),
             TransferKind::Import => FileHeaders::default(),
         };
         self.store_output(url, name, bytes.boxed(), headers, is_confined)
             .await
+    }
+
+    /// Returns whether an export must leave out the keys that could obtain a certificate.
+    pub fn export_omits_enrollment_keys(&self, job: &TransferJob) -> bool {
+        let needed = Action::WriteEnrollments.into();
+        self.context.access().least_privilege
+            && job.origin().unwrap_or_default().is_some_and(|origin| {
+                self.revalidate_credential(&origin.credential, needed)
+                    .is_err()
+            })
     }
 
     /// Records the current version of an input file, unless it is in a Blob container that does not report it in time.

@@ -14,6 +14,7 @@ use roost_partition::{
 
 use super::identity::{edge_keys, new_identity};
 use super::{close_revoked, with_code};
+use crate::leader::certificates::deleting_certificates;
 use crate::leader::desired::notify_desired;
 use crate::leader::device_stream::revalidate_streams;
 use crate::leader::gateway::{gateways_among, revoke_descendants};
@@ -183,6 +184,7 @@ async fn apply_entry(
         .into_iter()
         .zip(&items)
         .map(|(command, (index, _))| kept.add_to(command, *index))
+        .map(deleting_certificates(leadership))
         .collect();
     let outcomes = leadership.propose_many(proposals).await?;
     let mut ended = Vec::new();
@@ -211,7 +213,7 @@ async fn apply_entry(
             Ok(Output::UpdateTwin(updated)) => {
                 notify_if_changed(leadership, updated.record.identity, updated.desired);
             }
-            Ok(Output::DeleteIdentity(deleted)) => {
+            Ok(Output::DeleteIdentity(deleted) | Output::DeleteWithCertificates(deleted)) => {
                 ended.extend(with_code(deleted.ended, ErrorCode::DeviceNotFound));
             }
             Ok(_) => return Err(Refused::Unknown),

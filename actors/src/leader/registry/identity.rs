@@ -1,10 +1,12 @@
 //! Registry operations on one identity.
 
 use roost_model::{Authentication, ErrorCode, Status};
+use roost_partition::operation::Output;
 use roost_partition::{CreateIdentity, DeleteIdentity, EdgeKeys, NewIdentity, UpdateIdentity};
 
 use super::{close_revoked, identity_view, with_code};
 use crate::leader::Leadership;
+use crate::leader::certificates::deleting_certificates;
 use crate::leader::device_stream::revalidate_streams;
 use crate::leader::gateway::{gateways_among, revoke_descendants};
 use crate::leader::identity_quota::remaining_quota;
@@ -92,7 +94,12 @@ pub(crate) async fn delete_identity(
         identity,
         precondition,
     };
-    let deleted = leadership.propose(command).await?;
+    let operation = deleting_certificates(&leadership)(command.into());
+    let (Output::DeleteIdentity(deleted) | Output::DeleteWithCertificates(deleted)) =
+        leadership.propose(operation).await?
+    else {
+        return Err(Refused::Unknown);
+    };
     close_revoked(
         &leadership,
         with_code(deleted.ended, ErrorCode::DeviceNotFound),

@@ -10,6 +10,24 @@ pub const JAVA_REJECT_PARAMETER: &str = "?reject";
 /// Evidence: `Azure/azure-iot-sdk-csharp`, `HttpClientHelper.cs`, `ExecuteAsync`.
 pub const USER_AGENT_HEADERS: [&str; 2] = ["user-agent", "useragent"];
 
+/// The headers of EST responses, in the letter case that Cisco's libest requires. All clients get them this way.
+///
+/// Evidence: `cisco/libest`, `est_locl.h`, `EST_HTTP_HDR_CT` and the constants after it.
+pub const EST_HEADERS: [&str; 5] = [
+    "Content-Type",
+    "Content-Transfer-Encoding",
+    "Content-Length",
+    "WWW-Authenticate",
+    "Retry-After",
+];
+
+/// Returns whether an EST client needs base64 in lines. libest does, whereas strongSwan fails on any line break.
+///
+/// Evidence: `cisco/libest`, `est_client.c`, `b64_decode_cacerts`.
+pub fn needs_base64_lines(user_agent: &str) -> bool {
+    user_agent.starts_with("libest")
+}
+
 /// A client of the HTTPS API that some exception applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]

@@ -25,7 +25,7 @@ pub(crate) struct ExportLine {
     status: &'static str,
     status_reason: Option<String>,
     /// With `excludeKeys`, keys and thumbprints are null.
-    authentication: AuthenticationDocument,
+    pub(crate) authentication: AuthenticationDocument,
     /// Modules have it too, because programs that use the C# SDK read it on every line.
     capabilities: Capabilities,
     /// Only for devices. Null if there is none, so that importing the line removes a parent that was set since.

@@ -23,6 +23,12 @@ pub(crate) async fn download(call: &Call, file: &StoredFile) -> Result<HttpRespo
             .enforces_least_privilege(principal.permissions, Action::ReadFiles)
     {
         call.require(action)?;
+        if file.may_have_enrollment_keys()
+            && call.edge().access().least_privilege
+            && call.hub().has_issuing_authority()
+        {
+            call.require(Action::WriteEnrollments)?;
+        }
     }
     let headers = call.headers();
     let size = file.content.size;

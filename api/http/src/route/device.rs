@@ -10,6 +10,7 @@ use crate::call::Call;
 use crate::dto::{AuthenticationRequest, DeviceDocument, DeviceFields, DeviceRequest};
 use crate::error::ApiError;
 use crate::headers::{CONTINUATION_HEADER, continuation, if_match, if_none_match};
+use crate::key_guard::KeyGuard;
 use crate::login_guard::LoginGuard;
 use crate::respond::HandlerResult;
 use crate::{credentials, respond, throttle};
@@ -40,14 +41,17 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     let last = views.last().filter(|_| views.len() == top);
     let last = last.map(|last| last.record.identity.device.clone());
     let with_keys = call.allows(Action::ReadKeys);
+    let records = views.iter().map(|view| &view.record).collect();
+    let hidden = KeyGuard::for_call(&call).hidden(records).await?;
     let ids = Vec::from_iter(views.iter().map(|view| view.record.identity.device.clone()));
     let times = call.hub().last_message_times(ids).await?;
     let documents = move || {
         Ok(views
             .iter()
             .map(|view| {
-                let last_message_at = times.get(&view.record.identity.device).copied();
-                DeviceDocument::new(view, with_keys).with_last_message(last_message_at)
+                let device = &view.record.identity.device;
+                DeviceDocument::new(view, with_keys && !hidden.contains(device))
+                    .with_last_message(times.get(device).copied())
             })
             .collect::<Vec<_>>())
     };
@@ -71,7 +75,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     if if_none_match(call.headers(), view.record.etag) {
         return respond::not_modified(&view.record.etag.to_string());
     }
-    device_response(&call, &view, last_message_time(&call, &view).await)
+    device_response(&call, &view, last_message_time(&call, &view).await).await
 }
 
 /// Creates a device, or updates one when the request has `If-Match`.
@@ -111,7 +115,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
         None => (call.hub().level() >= Level::V0_4).then_some(Timestamp::NEVER),
         Some(_) => last_message_time(&call, &view).await,
     };
-    device_response(&call, &view, last_message_at)
+    device_response(&call, &view, last_message_at).await
 }
 
 /// Deletes a device, its modules and its keys; its connections end.
@@ -174,12 +178,13 @@ async fn last_message_time(call: &Call, view: &IdentityView) -> Option<Timestamp
     times.into_values().next()
 }
 
-fn device_response(
+async fn device_response(
     call: &Call,
     view: &IdentityView,
     last_message_at: Option<Timestamp>,
 ) -> HandlerResult {
-    let document =
-        DeviceDocument::new(view, call.allows(Action::ReadKeys)).with_last_message(last_message_at);
+    let hidden = KeyGuard::for_call(call).hidden(vec![&view.record]).await?;
+    let with_keys = call.allows(Action::ReadKeys) && hidden.is_empty();
+    let document = DeviceDocument::new(view, with_keys).with_last_message(last_message_at);
     respond::tagged(StatusCode::OK, &document.etag, &document)
 }

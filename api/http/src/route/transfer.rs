@@ -9,6 +9,7 @@ use crate::call::Call;
 use crate::dto::Contents;
 #[cfg(test)]
 use crate::dto::{ExportLine, ImportReport, ImportRequest};
+use crate::key_guard::KeyGuard;
 use crate::respond::HandlerResult;
 use crate::{body, export, import};
 
@@ -40,7 +41,8 @@ pub(crate) async fn export(call: Call) -> HandlerResult {
     }
     let details = format!("keys={}; twins={}", contents.keys, contents.twins);
     Record::set_details(&call.request, &details);
-    let stream = export::start(call.hub(), call.caller(), contents)?;
+    let guard = KeyGuard::for_call(&call);
+    let stream = export::start(call.hub(), call.caller(), contents, guard)?;
     let mut response = HttpResponse::Ok();
     response.insert_header((CONTENT_TYPE, NDJSON));
     if !contents.twins {

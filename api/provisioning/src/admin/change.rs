@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use futures::future::join_all;
 use roost_admin::provisioning as api;
 use roost_model::kv::{Keyspace, Transaction};
-use roost_model::{Action, ErrorCode, PartitionId, Precondition};
+use roost_model::{Action, ErrorCode, Level, PartitionId, Precondition};
 
 use super::Administration;
 use crate::catalog::Catalog;
 use crate::enrollment::{AllocationPolicy, Enrollment, EnrollmentKind, Parser};
 use crate::error::Error;
 use crate::id::Id;
+use crate::issuance::{cached_keys_of, version_key};
 use crate::settings::Settings;
 use crate::store::{Store, key};
 
@@ -199,6 +200,7 @@ impl Administration {
         let mut outcomes = Vec::new();
         let mut enabled = Vec::new();
         let mut bytes = 0;
+        let mut changes_cached_keys = false;
         for ((change, key), row) in changes.iter().zip(keys).zip(rows) {
             if bytes >= TRANSACTION_BYTES {
                 break;
@@ -209,6 +211,8 @@ impl Administration {
                 if change.enables_unconditionally(stored, after.as_ref()) {
                     enabled.push(&change.id);
                 }
+                changes_cached_keys |=
+                    stored.and_then(cached_keys_of) != after.as_ref().and_then(cached_keys_of);
                 let value = after.as_ref().map(Enrollment::to_bytes);
                 bytes += value.as_ref().map_or(0, Vec::len);
                 transaction = transaction.expect(key.clone(), row.map(|row| row.etag));
@@ -218,6 +222,9 @@ impl Administration {
                 };
             }
             outcomes.push(outcome);
+        }
+        if changes_cached_keys && self.edge.client().level() >= Level::V0_7 {
+            transaction = transaction.put(version_key(), Vec::new());
         }
         if !transaction.writes.is_empty() {
             store.commit(partition, transaction).await?;

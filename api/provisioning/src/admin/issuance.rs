@@ -8,18 +8,17 @@ use std::collections::BTreeSet;
 use roost_admin::issuance as api;
 use roost_model::document::{Document as _, Issuance};
 use roost_model::limits::{MAX_AUTHORITIES, MAX_CHAIN_BYTES, MAX_CHAIN_CERTIFICATES};
-use roost_model::x509::{
-    certificate_to_pem, certificates_from, check_authority_name, is_within_authority,
-};
+use roost_model::x509::{certificate_to_pem, certificates_from, check_authority_name};
 use roost_model::{CertificateAuthority, ETag, ErrorCode, Level, Precondition, duration};
 
 use super::Administration;
 use crate::error::Error;
 use crate::id::excerpt;
-use crate::issuance::{Signer, generate_authority, is_registered};
+use crate::issuance::{
+    Signer, chain_warnings, check_chain_order, generate_authority, is_registered,
+};
 
 const RESOURCE: &str = "issuing CA";
-const DAY_SECONDS: u64 = 86_400;
 
 impl Administration {
     /// Returns all issuing CAs, including pending ones, sorted by name.
@@ -32,14 +31,10 @@ impl Administration {
     pub fn issuance(&self, name: &str) -> Result<api::Issuance, Error> {
         let (issuance, etag) = self.stored_issuance(name)?;
         let chain = String::from_iter(issuance.chain.iter().map(|der| certificate_to_pem(der)));
-        let seconds = issuance.lifetime.as_secs();
         Ok(api::Issuance {
             name: name.to_owned(),
-            lifetime: if seconds.is_multiple_of(DAY_SECONDS) {
-                format!("{}d", seconds / DAY_SECONDS)
-            } else {
-                duration::to_text(issuance.lifetime)
-            },
+            lifetime: issuance.lifetime_text(),
+            warnings: self.issuance_warnings(&issuance)?,
             state: if self.is_active(name, &issuance) {
                 api::IssuanceState::Active
             } else {
@@ -156,6 +151,29 @@ impl Administration {
             })
     }
 
+    /// Describes the faults of a CA's chain, and the restrictions of its predecessors that it lacks.
+    fn issuance_warnings(&self, issuance: &Issuance) -> Result<Vec<String>, Error> {
+        let mut warnings = chain_warnings(&issuance.chain, self.edge.now());
+        for name in &issuance.renews {
+            let Some((old, _)) = self.edge.client().document::<Issuance>(name)? else {
+                continue;
+            };
+            if old.csr.is_some() && issuance.csr.is_none() {
+                warnings.push(format!(
+                    "the devices of {name} leave its root when they renew, because this CA is self-signed"
+                ));
+            }
+            if old.lifetime < issuance.lifetime {
+                warnings.push(format!(
+                    "the certificates of {name} last {}, and their renewals will last {}",
+                    old.lifetime_text(),
+                    issuance.lifetime_text()
+                ));
+            }
+        }
+        Ok(warnings)
+    }
+
     fn is_active(&self, name: &str, issuance: &Issuance) -> bool {
         let authority = self.edge.client().authority(name);
         authority.is_ok_and(|authority| is_registered(issuance, &authority))
@@ -261,18 +279,10 @@ impl Administration {
                 "must have at most {max_count} certificates and {max_bytes} bytes"
             )));
         }
-        for (index, certificate) in chain.iter().enumerate() {
+        for certificate in &chain {
             self.edge.client().check_not_cluster_ca(certificate)?;
-            let next = index + 1;
-            if chain
-                .get(next)
-                .is_some_and(|issuer| !is_within_authority(certificate, issuer))
-            {
-                return Err(invalid(format!(
-                    "certificate {next} is not signed by the one after it: put the root last"
-                )));
-            }
         }
+        check_chain_order(&chain).map_err(invalid)?;
         Ok(chain)
     }
 }

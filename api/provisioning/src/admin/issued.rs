@@ -4,11 +4,11 @@ use roost_admin::issuance as api;
 use roost_model::issued::{CertificateSummary, DeviceCertificates};
 use roost_model::kv::Keyspace;
 use roost_model::x509::IssuedCertificate;
-use roost_model::{DeviceId, Identity, Level, Timestamp, feed};
+use roost_model::{DeviceId, Identity, Level, Timestamp};
 
 use super::Administration;
 use crate::error::Error;
-use crate::issuance::StoredCertificates;
+use crate::issuance::{StoredCertificates, report_revocation};
 use crate::store::{Cursor, Store};
 
 impl Administration {
@@ -79,11 +79,7 @@ impl Administration {
             .client()
             .require_level(Level::V0_6, "revoking a device's certificates")?;
         self.edge.client().revoke_certificates(device).await?;
-        tracing::info!(hub = self.edge.hub_label(), id = %device, "certificates revoked");
-        let operation = feed::Operation::new(feed::Category::Provisioning, "revokeCertificates");
-        self.edge
-            .client()
-            .record(operation.of(&Identity::device(device.clone())));
+        report_revocation(&self.edge, &Identity::device(device.clone()), "requested");
         Ok(())
     }
 }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use roost_edge::{Credential, Edge};
-use roost_model::document::Issuance;
 use roost_model::issued::{IssuanceProtocol, time_of_issue};
 use roost_model::x509::IssuedCertificate;
 
@@ -39,7 +38,7 @@ impl Claim {
                 let Ok(hub) = settings.open(&self.edge, &name) else {
                     continue;
                 };
-                if name == HubRef::Own || !hub.client().document_versions::<Issuance>().is_empty() {
+                if name == HubRef::Own || hub.client().has_issuing_authority() {
                     StoredCertificates::read(&hub, &device)
                         .await?
                         .check_not_revoked(&presented)?;
@@ -70,7 +69,7 @@ impl Claim {
                 "the enrollment names no issuing CA in certificateAuthorityName",
             ));
         };
-        check_required_ca(submission.required_ca.as_deref(), ca)?;
+        check_required_ca(&self.edge, submission.required_ca.as_deref(), ca)?;
 
         let settings = caller.catalog.settings()?;
         let current = caller

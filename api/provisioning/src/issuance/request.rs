@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use bincode::{Decode, Encode};
 use rcgen::{PublicKeyData as _, SubjectPublicKeyInfo};
 use roost_model::issued::MAX_CSR_BYTES;
+use roost_model::x509::attribute_text;
 use x509_parser::asn1_rs::FromDer as _;
 use x509_parser::certification_request::X509CertificationRequest;
 use x509_parser::extensions::ParsedExtension;
@@ -73,7 +74,8 @@ impl SigningRequest {
         let [name] = common_names.as_slice() else {
             return Err(invalid("its subject must have exactly one common name"));
         };
-        let name = name.as_str().unwrap_or_default();
+        let name = &attribute_text(name)
+            .ok_or_else(|| invalid("its common name is not a valid string"))?;
         if !names
             .iter()
             .any(|allowed| allowed.eq_ignore_ascii_case(name))

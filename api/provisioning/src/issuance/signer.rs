@@ -11,9 +11,12 @@ use roost_edge::Edge;
 use roost_model::document::Issuance;
 use roost_model::issued::serial_number;
 use roost_model::x509::is_within_authority;
-use roost_model::{CertificateAuthority, CertificateChain, Timestamp, TrustStore};
+use roost_model::{
+    CertificateAuthority, CertificateChain, CertificateFacts, Timestamp, TrustStore,
+};
 use time::OffsetDateTime;
 
+use super::chain::repeated_attribute;
 use super::error::IssueError;
 use super::request::has_key;
 use crate::error::Error;
@@ -64,15 +67,10 @@ impl Signer {
 
     /// Returns the CA that renews the certificates of the CA `name`: its successor if that can sign, or else itself.
     pub(crate) fn for_renewal(hub: &Edge, name: &str) -> Result<Self, IssueError> {
-        let all = hub.client().documents::<Issuance>()?;
-        let successor = all
-            .iter()
-            .find(|(_, issuance, _)| issuance.renews.iter().any(|other| other == name));
-        match successor {
-            Some((successor, ..)) => {
-                Self::open(hub, successor).or_else(|error| Self::open(hub, name).map_err(|_| error))
-            }
-            None if all.iter().any(|(other, ..)| other == name) => Self::open(hub, name),
+        match hub.client().successor_of(name)? {
+            Some(successor) => Self::open(hub, &successor)
+                .or_else(|error| Self::open(hub, name).map_err(|_| error)),
+            None if !hub.client().is_foreign_authority(name) => Self::open(hub, name),
             None => Err(IssueError::Forbidden(format!(
                 "no issuing CA renews the certificates of the CA {name}"
             ))),
@@ -129,6 +127,11 @@ impl Signer {
                 format!("the hub cannot sign with this subject or these constraints: {cause}"),
             )
         };
+        if let Some(attribute) = repeated_attribute(&self.authority.certificate) {
+            return Err(unusable(format!(
+                "the subject repeats the attribute {attribute}: have it signed with the subject of its request"
+            )));
+        }
         let leaf = self
             .sign(NAME, &key, now, now)
             .map_err(|error| unusable(error.to_string()))?;
@@ -187,6 +190,12 @@ pub(super) fn parameters(common_name: &str) -> CertificateParams {
         .distinguished_name
         .push(DnType::CommonName, common_name);
     params
+}
+
+/// Returns when the hub signed a certificate. Its time of issue may be later, because that never goes back with the
+/// clock.
+pub(super) fn signed_at(certificate: &CertificateFacts) -> Timestamp {
+    certificate.not_before.saturating_add(CLOCK_TOLERANCE)
 }
 
 fn set_validity(params: &mut CertificateParams, now: Timestamp, expiry: Timestamp) {

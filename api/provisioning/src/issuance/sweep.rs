@@ -1,14 +1,13 @@
-//! The task that deletes the expired records of deleted devices, and counts the certificates that expire soon.
+//! The task that deletes the expired records of deleted devices, and counts the devices that are late to renew.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
 use roost_edge::Edge;
-use roost_model::document::Issuance;
 use roost_model::issued::DeviceCertificates;
 use roost_model::kv::{Entry, Keyspace, Transaction};
-use roost_model::{DeviceId, ErrorCode, Identity, Level, PartitionId, Timestamp};
+use roost_model::{Authentication, DeviceId, ErrorCode, Identity, PartitionId, Timestamp};
 use tokio::time::sleep;
 
 use crate::error::Error;
@@ -20,32 +19,21 @@ const PAGE_ENTRIES: usize = 256;
 const PAGE_PAUSE: Duration = Duration::from_millis(100);
 const LOOKUP_PAUSE: Duration = Duration::from_millis(5);
 
-/// Sweeps the partitions that this node leads, in all hubs. Never returns.
+/// Sweeps the partitions that this node leads, in the hubs that have had an issuing CA since it started. Never returns.
 pub async fn sweep_certificates(node: Edge) {
-    // The hubs that have had an issuing CA. Others get no gauges.
     let mut issuing = BTreeSet::new();
     loop {
         sleep(SWEEP_INTERVAL).await;
-        if node.client().level() < Level::V0_6 {
-            continue;
-        }
-        let hubs = node.all_hubs();
-        let before = std::mem::take(&mut issuing);
-        let mut sweeps = Vec::new();
-        for hub in &hubs {
-            let id = hub.unit().id();
-            let has_gauges =
-                before.contains(&id) || !hub.client().document_versions::<Issuance>().is_empty();
-            if has_gauges {
-                issuing.insert(id);
-            }
-            sweeps.push(sweep_hub(hub, has_gauges));
-        }
-        join_all(sweeps).await;
+        let mut hubs = node.all_hubs();
+        hubs.retain(|hub| {
+            issuing.contains(&hub.unit().id()) || hub.client().has_issuing_authority()
+        });
+        issuing = hubs.iter().map(|hub| hub.unit().id()).collect();
+        join_all(hubs.iter().map(sweep_hub)).await;
     }
 }
 
-async fn sweep_hub(hub: &Edge, has_gauges: bool) {
+async fn sweep_hub(hub: &Edge) {
     let mut expiring = 0;
     for partition in (0..hub.client().partition_count()).map(PartitionId) {
         match sweep_partition(hub, partition).await {
@@ -55,12 +43,10 @@ async fn sweep_hub(hub: &Edge, has_gauges: bool) {
             }
         }
     }
-    if has_gauges {
-        metrics::expiring(hub, expiring, hub.client().expiring_authorities().len());
-    }
+    metrics::expiring(hub, expiring, hub.client().expiring_authorities().len());
 }
 
-/// Returns the number of devices whose certificate expires soon, or 0 if another node leads the partition.
+/// Returns the number of devices that are late to renew, or 0 if another node leads the partition.
 async fn sweep_partition(hub: &Edge, partition: PartitionId) -> Result<usize, Error> {
     let client = hub.client();
     let mut expiring = 0;
@@ -87,19 +73,24 @@ async fn sweep_partition(hub: &Edge, partition: PartitionId) -> Result<usize, Er
     Ok(0)
 }
 
-/// Deletes the entry if it is obsolete. Returns whether it belongs to a device whose certificate expires soon.
+/// Deletes the entry if it is obsolete. Returns whether it belongs to an enabled device that is late to renew.
 async fn sweep_entry(hub: &Edge, partition: PartitionId, entry: Entry) -> Result<bool, Error> {
     let record = DeviceCertificates::from_bytes(&entry.value)?;
     let now = hub.now();
     let has_expired = record.last_expiry.as_secs() < now.as_secs();
-    if !has_expired && !is_expiring(&record, now) {
+    let is_late = is_expiring(&record, now);
+    if !has_expired && !is_late {
         return Ok(false);
     }
     sleep(LOOKUP_PAUSE).await;
     let device =
         DeviceId::parse(&String::from_utf8_lossy(&entry.key.bytes)).map_err(Error::internal)?;
     match hub.client().identity(&Identity::device(device)).await {
-        Ok(_) => return Ok(!has_expired),
+        Ok(view) => {
+            let needs_certificate =
+                view.record.authentication == Authentication::CertificateAuthority;
+            return Ok(is_late && needs_certificate && view.record.is_enabled());
+        }
         Err(error) if error.code() == ErrorCode::DeviceNotFound => {}
         Err(error) => return Err(error.into()),
     }
@@ -112,11 +103,10 @@ async fn sweep_entry(hub: &Edge, partition: PartitionId, entry: Entry) -> Result
     Ok(false)
 }
 
-/// Returns whether the newest certificate is in the last tenth of its lifetime.
+/// Returns whether the newest certificate is in the last tenth of its lifetime, or has expired.
 pub(super) fn is_expiring(record: &DeviceCertificates, now: Timestamp) -> bool {
     record.recent.first().is_some_and(|newest| {
-        now <= newest.expires_at
-            && newest.expires_at.since(now) <= newest.expires_at.since(newest.issued_at) / 10
+        newest.expires_at.since(now) <= newest.expires_at.since(newest.issued_at) / 10
             && !record.is_revoked(&newest.id)
     })
 }

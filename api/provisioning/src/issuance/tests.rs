@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use rcgen::{BasicConstraints, CertificateParams, DnType, DnValue, IsCa, Issuer, KeyPair};
 use roost_model::issued::{DeviceCertificates, IssuanceProtocol, MAX_CSR_BYTES, time_of_issue};
 use roost_model::{
     CertificateAuthority, CertificateChain, CertificateFacts, DeviceId, Timestamp, TrustStore,
@@ -182,6 +182,35 @@ fn only_a_recent_valid_certificate_of_the_same_key_and_ca_is_returned_again() {
 }
 
 #[test]
+fn a_certificate_from_a_fast_clock_is_not_returned_again() {
+    let signer = new_signer();
+    let order = order_of(&csr(&parameters("pump")));
+    let mut record = DeviceCertificates::default();
+    add(&mut record, &signer, &order, later(30 * DAY)).unwrap();
+    assert!(!is_repeated(&record, &signer, &order, false, NOW));
+    add(&mut record, &signer, &order, NOW).unwrap();
+    assert!(is_repeated(&record, &signer, &order, true, later(599)));
+    assert!(!is_repeated(&record, &signer, &order, true, later(600)));
+}
+
+#[test]
+fn a_common_name_may_be_any_directory_string() {
+    for name in [
+        DnValue::BmpString("pump".try_into().unwrap()),
+        DnValue::UniversalString("pump".try_into().unwrap()),
+        DnValue::TeletexString("pump".try_into().unwrap()),
+        DnValue::PrintableString("pump".try_into().unwrap()),
+    ] {
+        let mut params = parameters("other");
+        params.distinguished_name.push(DnType::CommonName, name);
+        parse(&csr(&params)).unwrap();
+        let certificate = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
+        let facts = CertificateFacts::read(certificate.der()).unwrap();
+        assert_eq!(facts.common_name.as_deref(), Some("pump"));
+    }
+}
+
+#[test]
 fn a_device_gets_twenty_certificates_in_an_hour() {
     let signer = new_signer();
     let order = order_of(&csr(&parameters("pump")));
@@ -195,7 +224,7 @@ fn a_device_gets_twenty_certificates_in_an_hour() {
     assert_eq!(record.recent.len(), 8);
     assert_eq!(
         [80, 82, 91].map(|days| is_expiring(&record, later(days * DAY))),
-        [false, true, false]
+        [false, true, true]
     );
 }
 

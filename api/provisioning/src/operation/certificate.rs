@@ -1,14 +1,16 @@
-//! Issues the certificate of a registration.
+//! Issues the certificate of a registration, and revokes those of the credential that it replaces.
 //!
-//! This comes last, so that the device has been assigned by its enrollment's credential before anything is signed. That
+//! Issuing is last, so that the device has been assigned by its enrollment's credential before anything is signed. That
 //! credential is recorded with the certificate before the identity loses it, so an interrupted attempt can be repeated.
 
 use roost_edge::Edge;
-use roost_model::issued::Registrant;
+use roost_model::issued::{DeviceCertificates, Registrant, time_of_issue};
+use roost_model::x509::IssuedCertificate;
 use roost_model::{Authentication, ErrorCode, IdentityRecord};
 
 use super::identity::{Placement, draft_of, put};
 use crate::attest::Proof;
+use crate::catalog::Catalog;
 use crate::error::Error;
 use crate::issuance::{Signer, StoredCertificates, issue};
 use crate::registration::{CertificateState, PlacedIdentity};
@@ -40,12 +42,17 @@ impl Placement<'_> {
         let stored = StoredCertificates::read(&hub, device).await?;
         self.check_login_access(&hub, &record, &stored).await?;
         self.confirm_row().await?;
-        let registrant = Registrant {
-            id: self.id.key(),
-            generation: record.generation,
-            fingerprints: self.operation.proof.all_fingerprints(),
-        };
-        let leaf = Box::pin(issue(&hub, &record, stored, order, Some(registrant))).await?;
+        let proof = &self.operation.proof;
+        let mut registered = self.without_replaced(&hub, &record, &stored)?;
+        if stored.registrant_of(&record).is_none() || !is_issued(proof, &stored.record) {
+            let registrant = Registrant {
+                id: self.id.key(),
+                generation: record.generation,
+                fingerprints: proof.all_fingerprints(),
+            };
+            registered.set_registrant(registrant, proof.fingerprint(), hub.client().level());
+        }
+        let leaf = Box::pin(issue(&hub, &record, stored, order, Some(registered))).await?;
         if record.authentication != Authentication::CertificateAuthority {
             let mut draft = draft_of(&record);
             draft.authentication = Some(Authentication::CertificateAuthority);
@@ -56,6 +63,71 @@ impl Placement<'_> {
             ca: order.ca.clone(),
             leaf,
         }))
+    }
+
+    /// Revokes the certificates of the credential that a registration without a request replaces. `authentication` is
+    /// that of its own credential. Returns the identity as it is afterwards.
+    pub(super) async fn revoke_replaced(
+        &self,
+        hub: &Edge,
+        identity: &IdentityRecord,
+        authentication: &Authentication,
+    ) -> Result<IdentityRecord, Error> {
+        let accepts_issued = [&identity.authentication, authentication]
+            .contains(&&Authentication::CertificateAuthority);
+        if self.order.is_some() || !accepts_issued || !hub.client().has_issuing_authority() {
+            return Ok(identity.clone());
+        }
+        let device = &identity.identity.device;
+        let stored = StoredCertificates::read(hub, device).await?;
+        let record = self.without_replaced(hub, identity, &stored)?;
+        if record == stored.record {
+            return Ok(identity.clone());
+        }
+        self.confirm_row().await?;
+        stored.replace(hub, identity, &record).await?;
+        let current = self.read(hub).await?;
+        current
+            .filter(|current| current.generation == identity.generation)
+            .ok_or_else(|| Error::changed("identity", device.as_str()))
+    }
+
+    /// Returns the device's record, with its certificates revoked if this registration replaces their credential.
+    ///
+    /// | case | revoked |
+    /// |---|---|
+    /// | the registration presents one of them | no |
+    /// | they have ended with an earlier identity, which may still be restored | no |
+    /// | a registration obtained them | if its credential is no longer enrolled |
+    /// | they are renewals of another CA's certificate | unless the registration has such a certificate too |
+    fn without_replaced(
+        &self,
+        hub: &Edge,
+        identity: &IdentityRecord,
+        stored: &StoredCertificates,
+    ) -> Result<DeviceCertificates, Error> {
+        let proof = &self.operation.proof;
+        let mut record = stored.record.clone();
+        let have_ended = stored.registrant_of(identity).is_none()
+            && record.recent.iter().all(|it| record.is_revoked(&it.id));
+        if have_ended || is_issued(proof, &record) {
+            return Ok(record);
+        }
+        let is_replaced =
+            match record.is_credential_replaced(&proof.fingerprint(), &proof.all_fingerprints()) {
+                Some(is_replaced) => is_replaced,
+                None => !proof.authenticates(
+                    &identity.identity.device,
+                    &Authentication::CertificateAuthority,
+                    &Catalog::of(hub)?.trust,
+                    hub.now(),
+                ),
+            };
+        if is_replaced {
+            record.revoke(hub.client().certificate_issuers(), hub.now());
+            record.registrant = None;
+        }
+        Ok(record)
     }
 
     /// A certificate gives access to a device's plain MQTT login, and a key does not. Under `access.least_privilege`, a
@@ -83,4 +155,14 @@ impl Placement<'_> {
         );
         Err(Error::new(ErrorCode::GenericConflict, cause))
     }
+}
+
+/// Returns whether the credential is a certificate that the hub has issued to this device.
+fn is_issued(proof: &Proof, record: &DeviceCertificates) -> bool {
+    let Proof::Certificate { chain, .. } = proof else {
+        return false;
+    };
+    IssuedCertificate::of(chain.leaf()).is_ok_and(|leaf| {
+        time_of_issue(&leaf).is_some() && record.recent.iter().any(|it| it.id.issuer == leaf.issuer)
+    })
 }

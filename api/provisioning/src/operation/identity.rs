@@ -149,7 +149,12 @@ impl Placement<'_> {
         write(hub, vec![put(draft, None, Some(twin))]).await?;
         let created = self.read(hub).await?;
         let created = created.filter(|record| record.authentication == authentication);
-        created.ok_or_else(|| Error::changed("identity", device.as_str()))
+        let created = created.ok_or_else(|| Error::changed("identity", device.as_str()))?;
+        if !is_pending(&created) {
+            return Ok(created);
+        }
+        // A move to another hub may have left valid certificates under this id.
+        Box::pin(self.revoke_replaced(hub, &created, &authentication)).await
     }
 
     /// Sets an existing identity's credential to the device's. The identity keeps its parent, modules and status, and
@@ -183,7 +188,8 @@ impl Placement<'_> {
             self.write_lock(hub, record, None).await?;
         }
         let mut authentication = prepare_authentication(self.own_hub, hub, self.operation).await?;
-        // Issued certificates must keep working.
+        let record = &Box::pin(self.revoke_replaced(hub, record, &authentication)).await?;
+        // The certificates that this credential has obtained must keep working.
         if record.authentication == Authentication::CertificateAuthority
             && authentication != record.authentication
             && (self.order.is_some() || issued_registrant(hub, record).await?.is_some())

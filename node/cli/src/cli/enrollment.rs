@@ -1,6 +1,7 @@
 //! `roost enrollment …`
 
 mod create;
+mod replace_ca;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -72,6 +73,7 @@ enum EnrollmentCommand {
         #[command(flatten)]
         confirm: Confirm,
     },
+    ReplaceCa(replace_ca::ReplaceCaArgs),
     /// Create or update enrollments and groups from a file; fields that it omits keep their values
     Import {
         /// JSON documents of the service API, or CSV with a header such as registrationId,primaryKey,secondaryKey; `-` is standard input
@@ -117,6 +119,7 @@ impl EnrollmentArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         match self.command {
             EnrollmentCommand::Create(args) => args.execute().await,
+            EnrollmentCommand::ReplaceCa(args) => args.execute().await,
             EnrollmentCommand::List { group, common } => list(group, &common).await,
             EnrollmentCommand::Show { named, keys } => named.show(keys).await,
             EnrollmentCommand::Enable(named) => named.set_status("enabled").await,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 
 use super::{Document, DocumentKind, InvalidDocument};
+use crate::duration;
 use crate::issued::CERTIFICATE_LIFETIMES;
 use crate::time::Timestamp;
 use crate::x509::CertificateFacts;
@@ -35,6 +36,28 @@ impl Issuance {
     pub fn is_expiring(&self, now: Timestamp) -> bool {
         self.expiry()
             .is_some_and(|expiry| expiry.since(now) / 2 < self.lifetime)
+    }
+
+    /// Returns the lifetime as `--lifetime` takes it, in days if it is a whole number of them.
+    pub fn lifetime_text(&self) -> String {
+        const DAY_SECONDS: u64 = 86_400;
+        match self.lifetime.as_secs() {
+            seconds if seconds.is_multiple_of(DAY_SECONDS) => format!("{}d", seconds / DAY_SECONDS),
+            _ => duration::to_text(self.lifetime),
+        }
+    }
+
+    /// Returns the commands to run before the CA expires. They keep its root and its lifetime.
+    pub fn expiry_remedy(&self, name: &str) -> String {
+        match self.csr {
+            Some(_) => format!(
+                "`roost ca show {name} --csr`, have your root sign it again, and run `roost ca activate {name} CHAIN.pem`"
+            ),
+            None => format!(
+                "`roost ca create NEW --renews {name} --lifetime {}` and `roost enrollment replace-ca {name} NEW`",
+                self.lifetime_text()
+            ),
+        }
     }
 }
 

@@ -14,6 +14,8 @@ use crate::time::Timestamp;
 const MAX_KEY_BYTES: usize = 768;
 /// The metadata field that marks the output of an export job.
 const EXPORT_METADATA: &str = "roost_export";
+/// The metadata of an export that lacks the keys that could obtain a certificate.
+const ENROLLMENT_KEYS_METADATA: &str = "roost_enrollment_keys";
 
 /// A file of a hub.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -95,6 +97,12 @@ impl StoredFile {
         self.device.is_none().then_some(action)
     }
 
+    /// Returns whether this is an export that may contain keys that could obtain a certificate.
+    pub fn may_have_enrollment_keys(&self) -> bool {
+        self.export_action() == Some(Action::ReadKeys)
+            && !self.headers.metadata.contains_key(ENROLLMENT_KEYS_METADATA)
+    }
+
     /// Returns the object keys to try, since objects are never overwritten: the file name, if it is short enough, and a
     /// fallback unique to this content, such as `cam-1/log-{id}.txt`.
     pub fn object_keys(&self) -> (Option<String>, String) {
@@ -126,6 +134,14 @@ impl FileHeaders {
             metadata: BTreeMap::from([(EXPORT_METADATA.to_owned(), content.to_owned())]),
             ..Self::default()
         }
+    }
+
+    /// Records that an export lacks the keys that could obtain a certificate.
+    #[must_use]
+    pub fn without_enrollment_keys(mut self) -> Self {
+        self.metadata
+            .insert(ENROLLMENT_KEYS_METADATA.to_owned(), "omitted".to_owned());
+        self
     }
 
     /// Returns the total length of the strings, in bytes.

@@ -3,7 +3,9 @@
 use rustls_pki_types::CertificateDer;
 use thiserror::Error;
 
+use super::IssuedCertificate;
 use crate::codec;
+use crate::issued::time_of_issue;
 use crate::limits::{MAX_CHAIN_BYTES, MAX_CHAIN_CERTIFICATES};
 
 /// The layout version of stored intermediate certificates.
@@ -27,11 +29,20 @@ pub struct CertificateChain(Vec<Vec<u8>>);
 
 impl CertificateChain {
     /// Copies the certificates of a connection.
+    ///
+    /// If they exceed the limits, and the leaf has a serial number of the hub's format, only the leaf is kept. IoT Edge
+    /// appends the chains of all issuing CAs, which are not needed because each is a trust anchor.
     pub fn new<'a>(
         certificates: impl IntoIterator<Item = &'a CertificateDer<'a>>,
     ) -> Result<Self, InvalidChain> {
-        let certificates = certificates.into_iter();
-        Self::from_der(certificates.map(|der| der.as_ref().to_vec()).collect())
+        let mut certificates = certificates.into_iter().peekable();
+        let leaf = *certificates.peek().ok_or(InvalidChain::Empty)?;
+        Self::from_der(certificates.map(|der| der.to_vec()).collect()).or_else(|error| {
+            match IssuedCertificate::of(leaf) {
+                Ok(id) if time_of_issue(&id).is_some() => Self::from_der(vec![leaf.to_vec()]),
+                _ => Err(error),
+            }
+        })
     }
 
     /// Creates a chain from DER certificates. The peer's own certificate must come first.

@@ -1,9 +1,10 @@
 //! Parses the fields of one certificate.
 
 use ring::digest;
-use x509_parser::asn1_rs::FromDer as _;
+use x509_parser::asn1_rs::{FromDer as _, Tag};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::time::ASN1Time;
+use x509_parser::x509::AttributeTypeAndValue;
 
 use super::CertificateError;
 use crate::time::Timestamp;
@@ -31,7 +32,7 @@ impl CertificateFacts {
         let certificate = parse(der)?;
         let mut names = certificate.subject().iter_common_name();
         let common_name = match (names.next(), names.next()) {
-            (Some(name), None) => name.as_str().ok().map(str::to_owned),
+            (Some(name), None) => attribute_text(name),
             _ => None,
         };
         Ok(Self {
@@ -55,6 +56,28 @@ impl CertificateFacts {
             Ok(())
         }
     }
+}
+
+/// Decodes an attribute of a name, which may be any kind of DirectoryString (RFC 5280 §4.1.2.4).
+pub fn attribute_text(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
+    let bytes_per_char = match attribute.attr_value().tag() {
+        // Read as Latin-1, as OpenSSL does.
+        Tag::TeletexString => 1,
+        Tag::BmpString => 2,
+        Tag::UniversalString => 4,
+        _ => return attribute.as_str().ok().map(str::to_owned),
+    };
+    let decode = |bytes: &[u8]| {
+        let code = bytes
+            .iter()
+            .fold(0, |sum, byte| (sum << 8) | u32::from(*byte));
+        char::from_u32(code).filter(|_| bytes.len() == bytes_per_char)
+    };
+    attribute
+        .as_slice()
+        .chunks(bytes_per_char)
+        .map(decode)
+        .collect()
 }
 
 /// Returns the SHA-1 and SHA-256 of a DER certificate, in upper-case hexadecimal.

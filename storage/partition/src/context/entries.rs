@@ -101,6 +101,14 @@ impl Context<'_> {
 
     /// Fails with [`Rejection::Moving`] if the identity's device has a [`MoveLock`].
     pub(crate) fn check_not_moving(&self, record: &IdentityRecord) -> Result<(), Stop> {
+        if self.is_moving(record)? {
+            return Err(Rejection::Moving.into());
+        }
+        Ok(())
+    }
+
+    /// Returns whether the identity's device has a [`MoveLock`].
+    pub(crate) fn is_moving(&self, record: &IdentityRecord) -> Result<bool, Stop> {
         let lock = if record.identity.is_module() {
             MoveLock::of(&self.existing(&Identity::device(record.identity.device.clone()))?)
         } else {
@@ -108,11 +116,10 @@ impl Context<'_> {
         };
         if let Some(MoveLock { key, value }) = lock
             && let Some(row) = self.tx.get(PARTITION, &entry::suffix(&key))?
-            && entry::decode(key, &row)?.value == value
         {
-            return Err(Rejection::Moving.into());
+            return Ok(entry::decode(key, &row)?.value == value);
         }
-        Ok(())
+        Ok(false)
     }
 
     /// Deletes the entries of an identity that is being deleted.

@@ -1,17 +1,23 @@
 //! Records and revokes the certificates that the hub issues to a device.
 
 use bincode::{Decode, Encode};
+use roost_model::identity::is_reserved_status_reason;
 use roost_model::issued::DeviceCertificates;
 use roost_model::kv::Transaction;
-use roost_model::{DetachReason, DeviceId, ETag, Grant, Identity, Timestamp, identity_key};
+use roost_model::{
+    Authentication, DetachReason, DeviceId, ETag, Generation, Grant, Identity, IdentityRecord,
+    Level, Timestamp, identity_key,
+};
 
+use super::delete_identity::{DeleteIdentity, Deleted};
 use super::detach::end_and_store;
 use super::entries::CommitEntries;
 use crate::context::{Context, Stop};
 use crate::rejection::Rejection;
 use crate::session::EndedSession;
 
-/// Writes a device's [`DeviceCertificates`], unless its identity has changed.
+/// Writes a device's [`DeviceCertificates`], unless its identity has changed. From level 10, it ends the sessions of
+/// the certificates that the new record revokes. Its output is `None` if that revokes none.
 ///
 /// Fails with [`Rejection::DeviceNotFound`] and [`Rejection::PreconditionFailed`], and as [`CommitEntries`] does.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -33,12 +39,32 @@ pub struct RevokeCertificates {
     pub last_expiry: Timestamp,
 }
 
+/// A [`DeleteIdentity`] in a hub with issuing CAs, which also ends the device's certificates. Since level 10.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct DeleteWithCertificates {
+    pub delete: DeleteIdentity,
+    /// As in [`RevokeCertificates`].
+    pub issuers: Vec<[u8; 16]>,
+    pub last_expiry: Timestamp,
+}
+
 impl RecordCertificate {
-    pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<(), Stop> {
-        if context.existing(&Identity::device(self.device))?.etag != self.identity_etag {
+    pub(crate) fn apply(
+        self,
+        context: &mut Context<'_>,
+    ) -> Result<Option<Vec<EndedSession>>, Stop> {
+        let key = DeviceCertificates::key(&self.device);
+        let device = context.existing(&Identity::device(self.device))?;
+        if device.etag != self.identity_etag {
             return Err(Rejection::PreconditionFailed.into());
         }
-        CommitEntries(self.transaction).apply(context).map(drop)
+        let before: DeviceCertificates = context.entry(&key)?.unwrap_or_default();
+        CommitEntries(self.transaction).apply(context)?;
+        let after: DeviceCertificates = context.entry(&key)?.unwrap_or_default();
+        if context.level < Level::V0_7 || after.revoked_before == before.revoked_before {
+            return Ok(None);
+        }
+        end_revoked_sessions(device, &after, context).map(Some)
     }
 }
 
@@ -54,22 +80,91 @@ impl RevokeCertificates {
         };
         record.revoke(self.issuers, context.at);
         record.last_expiry = record.last_expiry.max(self.last_expiry);
-        CommitEntries(Transaction::default().put(key, record.to_bytes())).apply(context)?;
-
-        let Some(mut device) = device else {
-            return Ok(Vec::new());
-        };
-        // Fences the connections whose certificate was checked before this entry.
-        device.etag = context.row.next_etag();
-        context.put_identity(&device);
-        let mut ended = Vec::new();
-        for holder in [vec![device], context.modules(&self.device)?].concat() {
-            if has_revoked_session(&holder.identity, &record, context) {
-                ended.extend(end_and_store(holder, DetachReason::Revoked, context)?);
-            }
-        }
-        Ok(ended)
+        store(&self.device, &record, context)?;
+        device.map_or(Ok(Vec::new()), |device| {
+            end_revoked_sessions(device, &record, context)
+        })
     }
+}
+
+impl DeleteWithCertificates {
+    pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<Deleted, Stop> {
+        let identity = context.existing(&self.delete.identity)?;
+        // A device that moves to another hub may be registering with one of its certificates.
+        let keeps_certificates = identity.identity.is_module() || context.is_moving(&identity)?;
+        let deleted = self.delete.apply(context)?;
+        let device = &identity.identity.device;
+        let stored = context.entry::<DeviceCertificates>(&DeviceCertificates::key(device))?;
+        let may_have_certificates =
+            stored.is_some() || identity.authentication == Authentication::CertificateAuthority;
+        if may_have_certificates && !keeps_certificates {
+            let mut record = stored.unwrap_or_default();
+            record.record_deletion(identity.generation, self.issuers, context.at);
+            record.last_expiry = record.last_expiry.max(self.last_expiry);
+            store(device, &record, context)?;
+        }
+        Ok(deleted)
+    }
+}
+
+/// Updates the record, if any, that an earlier identity has left under the id of a new one. `is_restored` means that
+/// the identity has been given its former generation.
+pub(super) fn record_creation(
+    identity: &IdentityRecord,
+    is_restored: bool,
+    context: &mut Context<'_>,
+) -> Result<(), Stop> {
+    if context.level < Level::V0_7 || identity.identity.is_module() {
+        return Ok(());
+    }
+    let device = &identity.identity.device;
+    let Some(mut record) = context.entry::<DeviceCertificates>(&DeviceCertificates::key(device))?
+    else {
+        return Ok(());
+    };
+    // No deletion is recorded below level 10, or for a move. A registration may be moving the device back, and
+    // compares its credential instead.
+    let is_registering = identity
+        .status_reason
+        .as_deref()
+        .is_some_and(is_reserved_status_reason);
+    if record.has_certificate_since_deletion() && !is_restored && !is_registering {
+        let former = record
+            .registrant
+            .as_ref()
+            .map_or(Generation(0), |it| it.generation);
+        record.record_deletion(former, Vec::new(), context.at);
+    }
+    record.set_identity(Some(identity.generation));
+    store(device, &record, context)
+}
+
+fn store(
+    device: &DeviceId,
+    record: &DeviceCertificates,
+    context: &mut Context<'_>,
+) -> Result<(), Stop> {
+    let transaction =
+        Transaction::default().put(DeviceCertificates::key(device), record.to_bytes());
+    CommitEntries(transaction).apply(context).map(drop)
+}
+
+fn end_revoked_sessions(
+    mut device: IdentityRecord,
+    record: &DeviceCertificates,
+    context: &mut Context<'_>,
+) -> Result<Vec<EndedSession>, Stop> {
+    // Fences the connections whose certificate was checked before this entry.
+    device.etag = context.row.next_etag();
+    context.put_identity(&device);
+    let modules = context.modules(&device.identity.device)?;
+    let mut ended = Vec::new();
+    for holder in [vec![device], modules].concat() {
+        if has_revoked_session(&holder.identity, record, context) {
+            ended.extend(end_and_store(holder, DetachReason::Revoked, context)?);
+        }
+    }
+    Ok(ended)
 }
 
 fn has_revoked_session(

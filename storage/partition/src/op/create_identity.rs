@@ -5,6 +5,7 @@ use roost_model::{
     Authentication, Generation, Identity, IdentityRecord, Limits, Status, Timestamp, TwinRef,
 };
 
+use super::certificates::record_creation;
 use super::edge::EdgeKeys;
 use super::scopes::Scopes;
 use crate::context::{Context, Stop};
@@ -82,6 +83,7 @@ impl CreateIdentity {
             context.row.disabled_devices += u64::from(!record.is_enabled());
         }
         context.put_identity(&record);
+        record_creation(&record, generation.is_some(), context)?;
         context.reparent(&record.identity.device, &[], &record.parent_scopes)?;
         context.record_change(&record.identity);
         context.announce_lifecycle(&record, true, twin)?;

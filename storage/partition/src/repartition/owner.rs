@@ -101,6 +101,7 @@ fn of_entry(suffix: &[u8], value: &[u8], count: u16) -> Result<Owner, PartitionE
             Owner::Source
         }
         Keyspace::PastAlarm | Keyspace::PastAlarmIndex => Owner::Source,
+        Keyspace::EnrollmentVersion => Owner::Source,
         Keyspace::PublishRules => Owner::All,
         Keyspace::ProfileUse => Owner::Rebuilt,
         Keyspace::Retained => Owner::Partition(partition_of(

@@ -157,6 +157,7 @@ pub(crate) fn level(suffix: &[u8], row: &[u8]) -> Result<Level, PartitionError> 
     }
     let key = parse_suffix(suffix)?;
     let of_keyspace = match key.keyspace {
+        keyspace if keyspace >= Keyspace::EnrollmentVersion => Level::V0_7,
         keyspace if keyspace >= Keyspace::Certificate => Level::V0_6,
         keyspace if keyspace >= Keyspace::PendingModule => Level::V0_5,
         _ => Level::FIRST,
@@ -171,6 +172,7 @@ pub(crate) fn level(suffix: &[u8], row: &[u8]) -> Result<Level, PartitionError> 
             let of_reason = (past.reason == ClearReason::Expired).then_some(Level::V0_6);
             of_reason.max(Some(past.alarm.level()))
         }
+        Keyspace::Certificate => Some(decode_internal::<DeviceCertificates>(row)?.level()),
         Keyspace::Partition if key == Gaps::key() => Some(Level::V0_6),
         _ => None,
     };

@@ -1,11 +1,15 @@
-use roost_model::issued::{DeviceCertificates, serial_number};
+use roost_model::issued::{
+    CertificateSummary, DeviceCertificates, IssuanceProtocol, serial_number,
+};
 use roost_model::kv::Transaction;
 use roost_model::x509::IssuedCertificate;
-use roost_model::{AuthorityGrant, ETag, Grant, Level, Timestamp, codec};
+use roost_model::{AuthorityGrant, ETag, Grant, Level, Precondition, Timestamp, codec};
 
 use super::support::{Replica, attach, id};
-use crate::Rejection;
-use crate::operation::{Operation, OperationError, RecordCertificate, RevokeCertificates};
+use crate::operation::{
+    DeleteWithCertificates, Operation, OperationError, RecordCertificate, RevokeCertificates,
+};
+use crate::{DeleteIdentity, Rejection};
 
 fn new_replica() -> Replica {
     let mut replica = Replica::new();
@@ -88,11 +92,61 @@ fn a_certificate_is_recorded_for_an_unchanged_identity() {
     assert_eq!(stored, Some(DeviceCertificates::default()));
 }
 
+fn delete() -> DeleteWithCertificates {
+    DeleteWithCertificates {
+        delete: DeleteIdentity {
+            identity: id("d"),
+            precondition: Precondition::None,
+        },
+        issuers: vec![[1; 16]],
+        last_expiry: Timestamp(5),
+    }
+}
+
+#[test]
+fn a_device_that_was_deleted_before_the_upgrade_passes_on_no_certificate() {
+    for (level, is_revoked) in [(Level::V0_6, false), (Level::V0_7, true)] {
+        let mut replica = new_replica();
+        let device = replica.create("d");
+        let leaf = IssuedCertificate {
+            issuer: [1; 16],
+            serial: serial_number(replica.now, [0; 13]),
+        };
+        let mut record = DeviceCertificates::default();
+        record.recent.push(CertificateSummary {
+            id: leaf.clone(),
+            ca: "ca".to_owned(),
+            issued_at: replica.now,
+            expires_at: replica.now,
+            protocol: IssuanceProtocol::Est,
+        });
+        let mut issue = first_record(device.etag);
+        issue.transaction.writes[0].1 = Some(record.to_bytes());
+        replica.execute(issue).unwrap();
+        replica.execute(delete().delete).unwrap();
+        replica.level = level;
+        replica.create("d");
+        let stored = replica
+            .reader()
+            .certificates(&id("d").device)
+            .unwrap()
+            .unwrap();
+        assert_eq!(
+            (stored.is_revoked(&leaf), stored.level()),
+            (is_revoked, level)
+        );
+    }
+}
+
 #[test]
 fn the_operations_keep_their_bytes() {
     assert_eq!(
         codec::encode(1, &Operation::from(revoke())),
         [vec![1, 27, 1, b'd', 1], vec![1; 16], vec![5]].concat()
+    );
+    assert_eq!(
+        codec::encode(1, &Operation::from(delete())),
+        [vec![1, 29, 1, b'd', 0, 0, 1], vec![1; 16], vec![5]].concat()
     );
     let record = RecordCertificate {
         transaction: Transaction::default(),

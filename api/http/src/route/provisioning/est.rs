@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use actix_web::http::StatusCode;
-use actix_web::http::header::{AUTHORIZATION, CONTENT_TYPE};
+use actix_web::http::header::{AUTHORIZATION, CONTENT_TYPE, USER_AGENT};
 use actix_web::{HttpMessage as _, HttpResponse};
+use roost_edge::client_exceptions::http::needs_base64_lines;
 use roost_model::ErrorCode;
 use roost_model::issued::MAX_CSR_BYTES;
 use roost_provisioning::IssueError;
@@ -17,16 +18,16 @@ use crate::{certificate, headers};
 
 /// The body is read before the client is authenticated, so its limit is low.
 const MAX_BODY_BYTES: usize = 4 * MAX_CSR_BYTES;
+/// The length of a line of base64, as in PEM.
+const LINE_BYTES: usize = 64;
 
 /// Reads the certificates of the issuing CAs. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/.well-known/est/cacerts",
     operation_id = "getEstCaCertificates",
     responses((status = 200, content((String = "application/pkcs7-mime"))), (status = 404), (status = 503))))]
 pub(crate) async fn cacerts(call: Call) -> HandlerResult {
-    Ok(certificates_response(est::ca_certificates(
-        call.edge(),
-        ca_name(&call),
-    )?))
+    let bundle = est::ca_certificates(call.edge(), ca_name(&call))?;
+    Ok(certificates_response(&call, bundle))
 }
 
 /// Serves `cacerts` for one CA. Roost extension.
@@ -77,9 +78,8 @@ pub(crate) async fn simpleenroll(mut call: Call) -> HandlerResult {
         body: body.to_vec(),
         peer: headers::peer(&call.request),
     };
-    Ok(certificates_response(
-        est::enroll(call.edge(), request).await?,
-    ))
+    let bundle = est::enroll(call.edge(), request).await?;
+    Ok(certificates_response(&call, bundle))
 }
 
 /// Serves `simpleenroll` for one CA. Roost extension.
@@ -110,14 +110,22 @@ fn ca_name(call: &Call) -> Option<&str> {
     Some(call.params.get("ca")).filter(|name| !name.is_empty())
 }
 
-fn certificates_response(base64: String) -> HttpResponse {
+fn certificates_response(call: &Call, base64: String) -> HttpResponse {
+    let mut body = base64.into_bytes();
+    let agent = call.headers().get(USER_AGENT);
+    if agent.is_some_and(|agent| agent.to_str().is_ok_and(needs_base64_lines)) {
+        body = body
+            .chunks(LINE_BYTES)
+            .flat_map(|line| [line, b"\n"].concat())
+            .collect();
+    }
     HttpResponse::Ok()
         .insert_header((
             CONTENT_TYPE,
             "application/pkcs7-mime; smime-type=certs-only",
         ))
         .insert_header(("content-transfer-encoding", "base64"))
-        .body(base64)
+        .body(body)
 }
 
 impl From<IssueError> for ApiError {

@@ -14,7 +14,9 @@ use crate::respond::{self, HandlerResult};
 use crate::{json, offload};
 
 /// The fields that only a response has. A request may repeat them, so that a CA can be read, edited and written.
-const READ_ONLY_FIELDS: [&str; 6] = ["name", "state", "csr", "chain", "expiry", "etag"];
+const READ_ONLY_FIELDS: [&str; 7] = [
+    "name", "state", "csr", "chain", "expiry", "etag", "warnings",
+];
 
 /// Lists the issuing CAs, including pending ones. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/issuances",

@@ -185,6 +185,7 @@ impl AuthorityArgs {
     }
 
     fn report(&self, verb: &str, issuance: &Received<Issuance>) -> anyhow::Result<()> {
+        issuance.warnings.iter().for_each(|text| input::warn(text));
         if self.json {
             outln!("{}", pretty_json(issuance)?);
             return Ok(());
@@ -201,6 +202,7 @@ impl AuthorityArgs {
     async fn show(&self, only_chain: bool, only_request: bool) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let issuance = read(&client, &self.name).await?;
+        issuance.warnings.iter().for_each(|text| input::warn(text));
         if only_chain {
             let chain = issuance.chain.as_deref();
             let chain = chain.context("the CA has no certificate until `roost ca activate`")?;

@@ -192,9 +192,9 @@ fn expiring_authority_notes(cluster: &Cluster) -> Vec<String> {
                 && let Some(hub) = meta.units.get(id)
             {
                 notes.push(format!(
-                    "the issuing CA {name} of {} is valid only until {expiry}: run `roost ca create NEW --renews {name}`, \
-                     and name the new CA in the enrollments",
-                    hub.settings.configuration.name
+                    "the issuing CA {name} of {} is valid only until {expiry}: run {}",
+                    hub.settings.configuration.name,
+                    issuance.expiry_remedy(name)
                 ));
             }
         }

@@ -193,7 +193,8 @@ impl Totals {
         {
             self.warn(&format!(
                 "the restored identities have new generation ids, because {cause}; IoT Edge modules among them cannot \
-                 connect until you delete their device and restore it that way"
+                 connect until you delete their device and restore it that way, nor can devices with certificates that \
+                 the hub has issued"
             ));
         }
     }
