@@ -9,6 +9,7 @@
 
 #[cfg(test)]
 mod entropy;
+mod issuance;
 pub mod kill;
 pub mod load;
 pub mod membership;

@@ -6,6 +6,7 @@
 //! readers: feedback, and in the end every change of every twin ────────────┘
 //! tunnels: connections through `roost tunnel` at each node to `roost agent`, with an invariant of their own
 //! alarms: a value that crosses a threshold with every message, with an invariant of its own
+//! certificates: devices that enroll and renew, and are then revoked, deleted or replaced
 //! archive: a continuous backup, which must restore the hub's final rows
 //! nemesis: find the busiest node, kill -9, wait for progress, restart it, wait for balanced leaders
 //! ```
@@ -18,6 +19,7 @@ mod alarms;
 mod archive;
 mod back_end;
 mod calm;
+mod certificates;
 mod coverage;
 mod crew;
 mod device;
@@ -57,6 +59,7 @@ use crate::harness::{Fleet, FleetPlan, Timeout};
 use crate::load::Pace;
 use alarms::Alarms;
 use archive::Archive;
+use certificates::Certificates;
 use nemesis::Nemesis;
 use tunnel::Tunnels;
 
@@ -99,6 +102,7 @@ pub async fn run_until(plan: &Plan, minimum: &Evidence, min_acked: u64) -> anyho
     let tunnels = Tunnels::start(&fleet, NODES).await?;
     tunnels.wait_for_progress(WAIT_TIMEOUT).await?;
     let alarms = Alarms::start(&fleet, NODES).await?;
+    let certificates = Certificates::start(&fleet, NODES).await?;
     let archive = Archive::start(&fleet).await?;
     let mut nemesis = Nemesis::new(fleet, plan.hasty);
     let mut hits = Vec::new();
@@ -111,9 +115,11 @@ pub async fn run_until(plan: &Plan, minimum: &Evidence, min_acked: u64) -> anyho
     }
     work.until_covered(minimum, min_acked).await?;
     let alarm_violation = alarms.finish().await?;
+    let certificate_violation = certificates.finish().await;
     let exemptions = hits.iter().map(Hit::exemption).collect();
     let mut done = work.finish(&nemesis.fleet, 1, hits, exemptions).await?;
     done.report.add_violations(alarm_violation);
+    done.report.add_violations(certificate_violation);
     tunnels.add_to(&mut done.report);
     archive.compare(&mut done.report).await?;
     for (number, hit) in (1..).zip(done.report.hits.clone()) {

@@ -31,6 +31,7 @@ const PAGE: u64 = 1000;
 #[derive(Debug, Clone)]
 pub struct ServiceClient {
     http: reqwest::Client,
+    trust: Certificate,
     base: String,
     hub: HubName,
     policy: String,
@@ -84,18 +85,39 @@ impl ServiceClient {
         };
         let trust = Certificate::from_pem(trust.as_bytes())?;
         let http = http::builder()
-            .tls_certs_only([trust])
+            .tls_certs_only([trust.clone()])
             .timeout(REQUEST_TIMEOUT)
             .build()?;
         let base = format!("https://{node}");
         Ok(Self {
             http,
+            trust,
             base,
             hub: parsed.host,
             policy,
             key: parsed.key,
             operator: None,
         })
+    }
+
+    /// Returns a client of the same node that presents a certificate. `pem` also has its private key.
+    ///
+    /// # Errors
+    /// The certificate or the key cannot be read.
+    pub fn with_certificate(&self, pem: &str) -> anyhow::Result<Self> {
+        let http = http::builder()
+            .tls_certs_only([self.trust.clone()])
+            .identity(reqwest::Identity::from_pem(pem.as_bytes())?)
+            .timeout(REQUEST_TIMEOUT)
+            .build()?;
+        Ok(Self {
+            http,
+            ..self.clone()
+        })
+    }
+
+    pub fn hub(&self) -> &HubName {
+        &self.hub
     }
 
     /// Builds a request without credentials. `path` must begin with a slash.

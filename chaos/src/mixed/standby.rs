@@ -26,6 +26,7 @@ use rand::rngs::StdRng;
 use tokio::time::{Instant, sleep};
 
 use super::alarms::Alarms;
+use super::certificates::Certificates;
 use super::hit::Exemption;
 use super::report::{Report, record_failure};
 use super::tunnel::Tunnels;
@@ -74,6 +75,7 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     let work = Box::pin(Work::start(&sites.name, size)).await?;
     let tunnels = Tunnels::start(&sites.name, NODES).await?;
     let mut alarms = Alarms::start(&sites.name, NODES).await?;
+    let certificates = Certificates::start(&sites.name, NODES).await?;
     sites.create_standby().await?;
     let probes = Probes::start(&sites).await?;
 
@@ -121,6 +123,7 @@ pub async fn run(plan: &Plan) -> anyhow::Result<Report> {
     record_failure("the failovers ended early", outcome, &mut violations);
 
     violations.extend(probes.finish(&sites, failovers).await?);
+    violations.extend(certificates.finish().await);
     alarms.stop_device().await;
     let done = Box::pin(work.finish(&sites.name, 1, Vec::new(), exemptions)).await?;
     let mut report = done.report;

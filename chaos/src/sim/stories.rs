@@ -2,6 +2,7 @@
 
 mod alarms;
 mod beginnings;
+mod certificates;
 mod copies;
 mod counters;
 mod device_actors;
