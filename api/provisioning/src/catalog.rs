@@ -1,17 +1,16 @@
 //! A hub's provisioning settings, groups and CAs, decoded and cached per revision.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use roost_edge::Edge;
 use roost_model::document::{DocumentKey, DocumentKind, SiteRole};
-use roost_model::{ErrorCode, HubId, TrustStore};
+use roost_model::{ETag, ErrorCode, HubId, KeyFingerprint, PartitionId, TrustStore};
 
 use crate::enrollment::{Attestation, Certificate, Enrollment};
 use crate::error::Error;
 use crate::id::excerpt;
-use crate::issuance::KeyCache;
 use crate::settings::{GroupOptions, Settings};
 
 #[derive(Debug)]
@@ -27,6 +26,10 @@ pub(crate) struct Catalog {
     pub(crate) authorities: BTreeMap<String, Certificate>,
     pub(crate) keys: KeyCache,
 }
+
+/// Keys of each partition's enrollments, with the version at which they were read. See [`crate::enrollment_keys`].
+pub(crate) type KeyCache =
+    tokio::sync::Mutex<BTreeMap<PartitionId, (Option<ETag>, BTreeSet<KeyFingerprint>)>>;
 
 /// The newest catalog of each hub.
 #[derive(Debug, Default)]

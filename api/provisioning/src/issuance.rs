@@ -7,7 +7,6 @@
 //! A revocation changes both, so a certificate is either recorded before it and revoked, or never released.
 
 mod chain;
-mod enrollment_keys;
 mod error;
 mod request;
 mod signer;
@@ -32,8 +31,6 @@ use roost_model::{
 };
 
 pub(crate) use self::chain::{chain_warnings, check_chain_order};
-pub use self::enrollment_keys::devices_with_enrollment_keys;
-pub(crate) use self::enrollment_keys::{KeyCache, cached_keys_of, version_key};
 pub use self::error::IssueError;
 pub(crate) use self::request::{SigningRequest, decode_csr};
 use self::signer::signed_at;
@@ -109,7 +106,7 @@ impl StoredCertificates {
         hub.client()
             .record_certificate(identity, transaction)
             .await?;
-        if record.revoked_before != self.record.revoked_before {
+        if record.revoked_before != self.record.revoked_before && !self.record.recent.is_empty() {
             report_revocation(
                 hub,
                 &identity.identity,

@@ -16,6 +16,7 @@
 //! | `allocation`, `webhook`, `site` | the choice of a hub |
 //! | `operation` | the idempotent steps of a registration, and the task that resumes them |
 //! | `issuance`, `renewal`, `est` | the signing of device certificates, and the requests for them besides registration |
+//! | `enrollment_keys` | the search for device keys that can obtain a certificate |
 //! | `admin` | the service API |
 //! | `enrollment`, `registration`, `settings` | the stored types |
 //! | `store`, `catalog` | their rows in partitions, and their documents in the meta group |
@@ -29,6 +30,7 @@ mod assignment;
 mod attest;
 mod catalog;
 mod enrollment;
+mod enrollment_keys;
 mod error;
 pub mod est;
 mod id;
@@ -51,9 +53,10 @@ pub use admin::{Administration, MAX_BULK_CHANGES, Page};
 pub use applicant::{Applicant, MAX_REQUEST_BYTES, RETRY_AFTER_SECONDS, SILENCE_TIMEOUT};
 pub use attest::derive_key;
 pub use enrollment::EnrollmentKind;
+pub use enrollment_keys::devices_with_enrollment_keys;
 pub use error::Error;
 pub use id::{DeviceAddress, check_registration_id, is_provisioning_name};
-pub use issuance::{IssueError, devices_with_enrollment_keys, sweep_certificates};
+pub use issuance::{IssueError, sweep_certificates};
 pub use operation::{is_reserved_status_reason, resume_registrations};
 pub use reply::Reply;
 pub use service::with_configured_aliases;

@@ -21,7 +21,7 @@ use crate::codec::{self, CodecError, Extension};
 use crate::id::{DeviceId, Generation};
 use crate::kv::{Key, Keyspace};
 use crate::level::Level;
-use crate::limits::MAX_AUTHORITIES;
+use crate::limits::{ISSUED_SERIAL_BYTES, MAX_AUTHORITIES};
 use crate::time::Timestamp;
 use crate::x509::IssuedCertificate;
 
@@ -37,7 +37,7 @@ const VERSION: u8 = 1;
 /// The deletions of one id that can be undone. The certificates of earlier identities are revoked permanently.
 const MAX_DELETIONS: usize = 8;
 const SERIAL_TIME_BYTES: usize = 6;
-const SERIAL_RANDOM_BYTES: usize = 13;
+const SERIAL_RANDOM_BYTES: usize = ISSUED_SERIAL_BYTES - SERIAL_TIME_BYTES;
 
 /// The value of a device's entry in [`Keyspace::Certificate`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
@@ -211,6 +211,15 @@ impl DeviceCertificates {
         self.extension.0.push(Field::Deletion(deletion));
         self.set_identity(None);
         self.add_issuers(issuers);
+    }
+
+    /// Records a deletion that was noticed only when a new identity took the id. Needs level 10.
+    pub fn record_earlier_deletion(&mut self, now: Timestamp) {
+        let former = self
+            .registrant
+            .as_ref()
+            .map_or(Generation(0), |it| it.generation);
+        self.record_deletion(former, Vec::new(), now);
     }
 
     /// Returns whether a certificate was issued after the last recorded deletion.

@@ -90,6 +90,8 @@ pub const MAX_CRL_BYTES: usize = 256 * 1024;
 pub const MAX_CHAIN_CERTIFICATES: usize = 10;
 /// Maximum DER size of a device's chain (the limit of one TLS message).
 pub const MAX_CHAIN_BYTES: usize = 64 * 1024;
+/// The length of the serial numbers of the certificates that the hub issues.
+pub const ISSUED_SERIAL_BYTES: usize = 19;
 
 // Events: developer guide, device-to-cloud messages and message format.
 

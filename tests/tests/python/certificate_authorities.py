@@ -39,14 +39,14 @@ class Story(IssuingHub):
         folder = self.folder / "timer"
         folder.mkdir()
         shutil.copy(self.cluster.ca, folder / "hub-ca.pem")
-        password = self.enroll("/enrollments/serial", deviceId="timer#1")
+        password = self.enroll("/enrollments/serial", deviceId="timer?1")
         (folder / "settings").write_text(f"HUB={self.hub.via}\nDEVICE=serial\nKEY={password}\n")
         equal([has_renewed(), has_renewed()], [True, False])
         (folder / "device.pem").chmod(0o640)
         for commands in [
-            ["device revoke-certificates timer#1"],
+            ["device revoke-certificates timer?1"],
             ["ca delete fleet --yes", "ca create fleet"],
-            ["device delete timer#1 --yes"],
+            ["device delete timer?1 --yes"],
         ]:
             for command in commands:
                 self.roost(*command.split())
@@ -97,6 +97,7 @@ class Story(IssuingHub):
             done = self.activate(name, *issuers, options=options)
             assert (done.returncode == 0) == is_active and cause in done.stderr, done
             assert cause or not done.stderr, done
+        assert "pending" in self.roost("enrollment", "replace-ca", "third", "repeating", fails=True)
         member = self.group("deep", ca="two-tiers")("deep-1")
         equal(len(member.register(csr("deep-1"))), 3)
         equal(len(member.obtain(Device.est).renew(csr("deep-1"))), 3)

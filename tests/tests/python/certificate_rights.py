@@ -124,6 +124,7 @@ class Story(IssuingHub):
             self.individual("board", *keys).register(None)
             self.individual("board", *keys).obtain(Device.est)
             old.check_connects()
+        self.individual("board", 3, 4).register(None)
         with old.connect() as connection, contextlib.suppress(ConnectionError):
             new = self.individual("board", 3, 4).obtain(Device.est)
             raise AssertionError(connection.next_of(connection.messages))
@@ -152,8 +153,24 @@ class Story(IssuingHub):
         refused(401002, second.register, None)
         refused(401, second.est, csr("circular"))
 
-    def test_a_linked_hub_hides_the_keys_too_and_a_move_ends_no_certificate(self):
+    def test_certificates_that_a_restored_hub_has_no_record_of_end_too(self):
+        members = [self.individual(name, 1, 2) for name in ("late-deleted", "late-replaced", "late-unknown")]
+        for member in members[:2]:
+            member.register(None)
+        self.roost("backup", self.folder / "early.backup")
+        held = [replace(member.obtain(Device.est), host="copy.local") for member in members]
         self.roost("cluster", "key")
+        self.roost("restore", self.folder / "early.backup", "--cluster", "--name", "copy.local")
+        original = self.hub
+        self.hub = Hub(original.connection_string.replace(original.name, "copy.local"), original.via)
+        self.delete("late-deleted")
+        self.create_ca_device("late-deleted")
+        for member in members[1:]:
+            self.individual(member.name, 3, 4).obtain(Device.est).check_connects()
+        check_ended(*held)
+        self.hub = original
+
+    def test_a_linked_hub_hides_the_keys_too_and_only_a_certificate_that_registers_survives_a_move(self):
         created = self.roost("hub", "create", "north.local", "--partitions", 1)
         owner = next(word for word in created.split() if "=iothubowner;" in word)
         moving = self.member("moving").obtain(Device.est)
@@ -169,6 +186,12 @@ class Story(IssuingHub):
             self.hub.call("PUT", "/enrollmentGroups/issued", {"iotHubs": [host]})
             moving.register(None)
             replace(moving, host=host).check_connects()
+        held = [
+            self.group("tour", iotHubs=[host])("touring").obtain(Device.register)
+            for host in (self.hub.name, "north.local", self.hub.name)
+        ]
+        check_ended(held[0])
+        held[2].check_connects()
 
 
 if __name__ == "__main__":

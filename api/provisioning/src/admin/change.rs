@@ -10,9 +10,9 @@ use roost_model::{Action, ErrorCode, Level, PartitionId, Precondition};
 use super::Administration;
 use crate::catalog::Catalog;
 use crate::enrollment::{AllocationPolicy, Enrollment, EnrollmentKind, Parser};
+use crate::enrollment_keys::{cached_keys_of, version_key};
 use crate::error::Error;
 use crate::id::Id;
-use crate::issuance::{cached_keys_of, version_key};
 use crate::settings::Settings;
 use crate::store::{Store, key};
 

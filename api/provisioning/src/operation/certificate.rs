@@ -6,7 +6,7 @@
 use roost_edge::Edge;
 use roost_model::issued::{DeviceCertificates, Registrant, time_of_issue};
 use roost_model::x509::IssuedCertificate;
-use roost_model::{Authentication, ErrorCode, IdentityRecord};
+use roost_model::{Authentication, ErrorCode, IdentityRecord, Level};
 
 use super::identity::{Placement, draft_of, put};
 use crate::attest::Proof;
@@ -44,6 +44,12 @@ impl Placement<'_> {
         self.confirm_row().await?;
         let proof = &self.operation.proof;
         let mut registered = self.without_replaced(&hub, &record, &stored)?;
+        // After a restore, CA authentication would also admit unrecorded certificates, of any credential.
+        if registered == DeviceCertificates::default()
+            && record.authentication != Authentication::CertificateAuthority
+        {
+            registered.revoke(hub.client().certificate_issuers(), hub.now());
+        }
         if stored.registrant_of(&record).is_none() || !is_issued(proof, &stored.record) {
             let registrant = Registrant {
                 id: self.id.key(),
@@ -63,6 +69,23 @@ impl Placement<'_> {
             ca: order.ca.clone(),
             leaf,
         }))
+    }
+
+    /// Ends the certificates that a move has left under the id of a new identity, unless the device returns with one.
+    pub(super) async fn end_earlier_certificates(
+        &self,
+        hub: &Edge,
+        created: &IdentityRecord,
+    ) -> Result<(), Error> {
+        if hub.client().level() < Level::V0_7 || !hub.client().has_issuing_authority() {
+            return Ok(());
+        }
+        let stored = StoredCertificates::read(hub, &created.identity.device).await?;
+        let mut record = stored.record.clone();
+        if record.has_certificate_since_deletion() && !is_issued(&self.operation.proof, &record) {
+            record.record_earlier_deletion(hub.now());
+        }
+        stored.replace(hub, created, &record).await
     }
 
     /// Revokes the certificates of the credential that a registration without a request replaces. `authentication` is
@@ -98,6 +121,7 @@ impl Placement<'_> {
     /// |---|---|
     /// | the registration presents one of them | no |
     /// | they have ended with an earlier identity, which may still be restored | no |
+    /// | it asks for no new one, and its own credential is unchanged | no |
     /// | a registration obtained them | if its credential is no longer enrolled |
     /// | they are renewals of another CA's certificate | unless the registration has such a certificate too |
     fn without_replaced(
@@ -110,7 +134,12 @@ impl Placement<'_> {
         let mut record = stored.record.clone();
         let have_ended = stored.registrant_of(identity).is_none()
             && record.recent.iter().all(|it| record.is_revoked(&it.id));
-        if have_ended || is_issued(proof, &record) {
+        let still_needs_them = self.order.is_none()
+            && record
+                .registrant
+                .as_ref()
+                .is_some_and(|it| it.fingerprints.contains(&proof.fingerprint()));
+        if have_ended || still_needs_them || is_issued(proof, &record) {
             return Ok(record);
         }
         let is_replaced =

@@ -149,12 +149,7 @@ impl Placement<'_> {
         write(hub, vec![put(draft, None, Some(twin))]).await?;
         let created = self.read(hub).await?;
         let created = created.filter(|record| record.authentication == authentication);
-        let created = created.ok_or_else(|| Error::changed("identity", device.as_str()))?;
-        if !is_pending(&created) {
-            return Ok(created);
-        }
-        // A move to another hub may have left valid certificates under this id.
-        Box::pin(self.revoke_replaced(hub, &created, &authentication)).await
+        created.ok_or_else(|| Error::changed("identity", device.as_str()))
     }
 
     /// Sets an existing identity's credential to the device's. The identity keeps its parent, modules and status, and

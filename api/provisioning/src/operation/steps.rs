@@ -158,6 +158,7 @@ async fn create(placement: Placement<'_>, number: u64) -> Result<Next, Error> {
                 .await?
         }
     };
+    Box::pin(placement.end_earlier_certificates(&target, &record)).await?;
     if let Some((hub, old)) = source {
         placement.copy_modules(hub, &old.identity, &target).await?;
     }

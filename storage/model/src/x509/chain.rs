@@ -3,10 +3,9 @@
 use rustls_pki_types::CertificateDer;
 use thiserror::Error;
 
-use super::IssuedCertificate;
+use super::facts::parse;
 use crate::codec;
-use crate::issued::time_of_issue;
-use crate::limits::{MAX_CHAIN_BYTES, MAX_CHAIN_CERTIFICATES};
+use crate::limits::{ISSUED_SERIAL_BYTES, MAX_CHAIN_BYTES, MAX_CHAIN_CERTIFICATES};
 
 /// The layout version of stored intermediate certificates.
 const INTERMEDIATES_VERSION: u8 = 1;
@@ -37,11 +36,13 @@ impl CertificateChain {
     ) -> Result<Self, InvalidChain> {
         let mut certificates = certificates.into_iter().peekable();
         let leaf = *certificates.peek().ok_or(InvalidChain::Empty)?;
-        Self::from_der(certificates.map(|der| der.to_vec()).collect()).or_else(|error| {
-            match IssuedCertificate::of(leaf) {
-                Ok(id) if time_of_issue(&id).is_some() => Self::from_der(vec![leaf.to_vec()]),
-                _ => Err(error),
+        Self::from_der(certificates.map(|der| der.to_vec()).collect()).or_else(|error| match parse(
+            leaf,
+        ) {
+            Ok(parsed) if parsed.raw_serial().len() == ISSUED_SERIAL_BYTES => {
+                Self::from_der(vec![leaf.to_vec()])
             }
+            _ => Err(error),
         })
     }
 

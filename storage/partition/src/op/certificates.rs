@@ -5,8 +5,8 @@ use roost_model::identity::is_reserved_status_reason;
 use roost_model::issued::DeviceCertificates;
 use roost_model::kv::Transaction;
 use roost_model::{
-    Authentication, DetachReason, DeviceId, ETag, Generation, Grant, Identity, IdentityRecord,
-    Level, Timestamp, identity_key,
+    Authentication, DetachReason, DeviceId, ETag, Grant, Identity, IdentityRecord, Level,
+    Timestamp, identity_key,
 };
 
 use super::delete_identity::{DeleteIdentity, Deleted};
@@ -17,7 +17,7 @@ use crate::rejection::Rejection;
 use crate::session::EndedSession;
 
 /// Writes a device's [`DeviceCertificates`], unless its identity has changed. From level 10, it ends the sessions of
-/// the certificates that the new record revokes. Its output is `None` if that revokes none.
+/// the certificates that the new record revokes. Its output is `None` if there can be no such session.
 ///
 /// Fails with [`Rejection::DeviceNotFound`] and [`Rejection::PreconditionFailed`], and as [`CommitEntries`] does.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -61,7 +61,10 @@ impl RecordCertificate {
         let before: DeviceCertificates = context.entry(&key)?.unwrap_or_default();
         CommitEntries(self.transaction).apply(context)?;
         let after: DeviceCertificates = context.entry(&key)?.unwrap_or_default();
-        if context.level < Level::V0_7 || after.revoked_before == before.revoked_before {
+        if context.level < Level::V0_7
+            || after.revoked_before == before.revoked_before
+            || device.authentication != Authentication::CertificateAuthority
+        {
             return Ok(None);
         }
         end_revoked_sessions(device, &after, context).map(Some)
@@ -94,10 +97,9 @@ impl DeleteWithCertificates {
         let keeps_certificates = identity.identity.is_module() || context.is_moving(&identity)?;
         let deleted = self.delete.apply(context)?;
         let device = &identity.identity.device;
-        let stored = context.entry::<DeviceCertificates>(&DeviceCertificates::key(device))?;
-        let may_have_certificates =
-            stored.is_some() || identity.authentication == Authentication::CertificateAuthority;
-        if may_have_certificates && !keeps_certificates {
+        if !keeps_certificates {
+            // Even a device without a record may have obtained a certificate after the backup of a restored hub.
+            let stored = context.entry::<DeviceCertificates>(&DeviceCertificates::key(device))?;
             let mut record = stored.unwrap_or_default();
             record.record_deletion(identity.generation, self.issuers, context.at);
             record.last_expiry = record.last_expiry.max(self.last_expiry);
@@ -122,18 +124,14 @@ pub(super) fn record_creation(
     else {
         return Ok(());
     };
-    // No deletion is recorded below level 10, or for a move. A registration may be moving the device back, and
-    // compares its credential instead.
+    // No deletion is recorded below level 10, or for a move. A registration records it itself, unless it presents
+    // one of the certificates.
     let is_registering = identity
         .status_reason
         .as_deref()
         .is_some_and(is_reserved_status_reason);
     if record.has_certificate_since_deletion() && !is_restored && !is_registering {
-        let former = record
-            .registrant
-            .as_ref()
-            .map_or(Generation(0), |it| it.generation);
-        record.record_deletion(former, Vec::new(), context.at);
+        record.record_earlier_deletion(context.at);
     }
     record.set_identity(Some(identity.generation));
     store(device, &record, context)

@@ -4,6 +4,7 @@ use anyhow::{Context as _, ensure};
 use clap::Args;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use reqwest::Method;
+use roost_admin::issuance::{Issuance, IssuanceState};
 use serde_json::json;
 
 use crate::cli::input;
@@ -28,6 +29,18 @@ impl ReplaceCaArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         ensure!(!self.new.is_empty(), "the name of the new CA is empty");
         let client = self.common.connect()?;
+        // Only an owner can read the CA, and it may be in a linked hub.
+        if let Ok(response) = client
+            .get(&["admin", "certificates", &self.new, "issuance"], &[])
+            .await
+        {
+            let is_active = response.json::<Issuance>().await?.state == IssuanceState::Active;
+            ensure!(
+                is_active,
+                "the CA {} is pending: run `roost ca activate` first",
+                self.new
+            );
+        }
         let mut found = Vec::new();
         for is_group in [true, false] {
             let select = |document: EnrollmentDocument| {

@@ -15,27 +15,21 @@ use futures::future::try_join_all;
 use roost_edge::Edge;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::{
-    Authentication, DeviceId, ETag, IdentityRecord, KeyFingerprint, Level, PartitionId,
-    SymmetricKeys,
+    Authentication, DeviceId, IdentityRecord, KeyFingerprint, Level, PartitionId, SymmetricKeys,
 };
-use tokio::sync::Mutex;
 
-use super::run_blocking;
 use crate::attest::derive_key;
-use crate::catalog::Catalog;
+use crate::catalog::{Catalog, KeyCache};
 use crate::enrollment::{Attestation, Enrollment};
 use crate::error::Error;
 use crate::id::Id;
+use crate::issuance::run_blocking;
 use crate::registration::Registration;
 use crate::store::{Store, decode, key};
 
 const PAGE_ENTRIES: usize = 1000;
 
 type Fingerprints = BTreeSet<KeyFingerprint>;
-
-/// The [`cached_keys_of`] each partition's enrollments, with the version of [`version_key`] at which they were read.
-#[derive(Debug, Default)]
-pub(crate) struct KeyCache(Mutex<BTreeMap<PartitionId, (Option<ETag>, Fingerprints)>>);
 
 /// Returns the entry that a transaction must write if it changes the [`cached_keys_of`] an enrollment.
 pub(crate) fn version_key() -> Key {
@@ -73,7 +67,7 @@ pub async fn devices_with_enrollment_keys(
         let may_issue = hub.client().has_issuing_authority() || !groups.is_empty();
         if assigns_here && may_issue && !devices.is_empty() {
             enrolled.extend(keys_by_id(&source, groups, &devices).await?);
-            enrolled.extend(catalog.keys.select(&source, &devices).await?);
+            enrolled.extend(keys_in_cache(&catalog.keys, &source, &devices).await?);
         }
     }
     let found = devices
@@ -122,37 +116,35 @@ async fn keys_by_id(
     Ok(run_blocking(derive).await?)
 }
 
-impl KeyCache {
-    /// Brings the cache up to date, and returns the keys of `devices` that it contains.
-    async fn select(
-        &self,
-        source: &Edge,
-        devices: &[(&DeviceId, &SymmetricKeys)],
-    ) -> Result<Fingerprints, Error> {
-        // Below level 10, the version is neither written nor readable, so nothing is cached.
-        let has_versions = source.client().level() >= Level::V0_7;
-        let partitions = Vec::from_iter(source.client().partitions());
-        let wanted = Vec::from_iter(has_versions.then(version_key));
-        let reads = partitions
-            .iter()
-            .map(|id| Store(source).read(*id, wanted.clone()));
-        let versions = try_join_all(reads).await?;
-        let held = Fingerprints::from_iter(devices.iter().flat_map(|(_, keys)| fingerprints(keys)));
-        let mut cache = self.0.lock().await;
-        let mut found = Fingerprints::new();
-        for (partition, mut entries) in partitions.into_iter().zip(versions) {
-            let version = entries.pop().flatten().map(|entry| entry.etag);
-            let keys = match cache.remove(&partition) {
-                Some((cached, keys)) if cached == version => keys,
-                _ => scan(source, partition).await?,
-            };
-            found.extend(keys.intersection(&held));
-            if has_versions {
-                cache.insert(partition, (version, keys));
-            }
+/// Brings the cache up to date, and returns the keys of `devices` that it contains.
+async fn keys_in_cache(
+    cache: &KeyCache,
+    source: &Edge,
+    devices: &[(&DeviceId, &SymmetricKeys)],
+) -> Result<Fingerprints, Error> {
+    // Below level 10, the version is neither written nor readable, so nothing is cached.
+    let has_versions = source.client().level() >= Level::V0_7;
+    let partitions = Vec::from_iter(source.client().partitions());
+    let wanted = Vec::from_iter(has_versions.then(version_key));
+    let reads = partitions
+        .iter()
+        .map(|id| Store(source).read(*id, wanted.clone()));
+    let versions = try_join_all(reads).await?;
+    let held = Fingerprints::from_iter(devices.iter().flat_map(|(_, keys)| fingerprints(keys)));
+    let mut cache = cache.lock().await;
+    let mut found = Fingerprints::new();
+    for (partition, mut entries) in partitions.into_iter().zip(versions) {
+        let version = entries.pop().flatten().map(|entry| entry.etag);
+        let keys = match cache.remove(&partition) {
+            Some((cached, keys)) if cached == version => keys,
+            _ => scan(source, partition).await?,
+        };
+        found.extend(keys.intersection(&held));
+        if has_versions {
+            cache.insert(partition, (version, keys));
         }
-        Ok(found)
     }
+    Ok(found)
 }
 
 async fn scan(source: &Edge, partition: PartitionId) -> Result<Fingerprints, Error> {
