@@ -390,6 +390,8 @@ impl Shared {
         self.spawn(disk_space::give_up_leaderships(self.clone()));
         self.spawn(event_files::enable_zstd(self.clone()));
         self.spawn(event_files::run(self.clone()));
+        self.spawn(event_files::compact(self.clone()));
+        self.spawn(crate::control::backlog::run(self.clone()));
         self.spawn_on(&self.serving, disks::run(self.clone()));
         missing_files::watch(self);
     }

@@ -2,6 +2,7 @@
 //! reports from other nodes on which these decisions are based.
 
 pub(crate) mod addresses;
+pub(crate) mod backlog;
 pub(crate) mod bootstrap;
 pub(crate) mod clock_sync;
 pub(crate) mod disk_probe;

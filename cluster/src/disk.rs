@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
@@ -17,6 +18,7 @@ use roost_model::NodeId;
 use tokio::time::Instant;
 
 use crate::ids::META_GROUP;
+use crate::pacer::Pacer;
 
 /// How long a peer's notice or a refused snapshot counts without being repeated.
 const NOTICE_LIFETIME: Duration = Duration::from_secs(5);
@@ -74,6 +76,7 @@ pub(crate) struct FileWarning {
 #[derive(Debug, Default)]
 pub(crate) struct Disks {
     pub(crate) own: RwLock<DiskSpace>,
+    pub(crate) pacer: Arc<Pacer>,
     /// The last notice of each peer.
     pub(crate) peers: Mutex<BTreeMap<NodeId, (DiskPressure, Instant)>>,
     /// The groups that have a quorum without this node, while its disk is full.

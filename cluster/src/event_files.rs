@@ -1,5 +1,5 @@
 //! Maintains the files of events: frees the space of trimmed ones with one flush for all partitions, and starts their
-//! compression and repair.
+//! compaction, compression and repair.
 
 mod repair;
 
@@ -7,26 +7,42 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_engine::{EngineError, StateStore};
+use roost_engine::{GroupId, StateStore};
 use roost_model::Level;
-use roost_partition::TrimmedRange;
+use roost_partition::{PartitionError, TrimmedRange};
 use tokio::time::sleep;
 
 use crate::blocking;
 use crate::disk::DiskPressure;
+use crate::ids::partition_of_group;
 use crate::replica::partition::PartitionHandle;
 use crate::shared::Shared;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
+const COMPACTION_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) async fn run(shared: Arc<Shared>) {
     shared.storage.state.tolerate_damaged_files();
     loop {
         sleep(CHECK_INTERVAL).await;
-        // In this task, because no compaction may run beside it.
         repair::repair_all(&shared).await;
         if let Err(error) = reclaim(&shared).await {
             tracing::warn!(%error, "cannot free the disk space of trimmed events");
+        }
+    }
+}
+
+/// Compacts the events of all hubs. It is a task of its own, so that it continues while a repair waits for a peer.
+pub(crate) async fn compact(shared: Arc<Shared>) {
+    loop {
+        let state = shared.storage.state.clone();
+        match blocking::run(move || state.compact_next()).await {
+            Ok(Ok(true)) => {}
+            Ok(Err(error)) => {
+                tracing::warn!(%error, "cannot compact the files of events");
+                sleep(CHECK_INTERVAL).await;
+            }
+            _ => sleep(COMPACTION_INTERVAL).await,
         }
     }
 }
@@ -52,7 +68,15 @@ async fn reclaim(shared: &Shared) -> io::Result<()> {
     // A replica that was erased and created again meanwhile would have new rows in these ranges.
     let hosting = shared.hosting.lock().await;
     let (state, partitions) = (shared.storage.state.clone(), shared.partitions());
-    let dropped = blocking::run(move || drop_files(&state, &partitions)).await?;
+    let meta = shared.meta_state();
+    let mut departed = shared.storage.log.groups();
+    departed.retain(|group| {
+        shared.group(*group).is_none()
+            && partition_of_group(*group).is_some_and(|(hub, id)| {
+                !meta.is_deleted(hub) && !meta.members(hub, id).contains(&shared.me)
+            })
+    });
+    let dropped = blocking::run(move || drop_files(&state, &partitions, &departed)).await?;
     drop(hosting);
     for range in dropped.map_err(io::Error::other)? {
         // Compacting a damaged block would stop the node.
@@ -70,8 +94,12 @@ async fn reclaim(shared: &Shared) -> io::Result<()> {
 fn drop_files(
     state: &StateStore,
     partitions: &[PartitionHandle],
-) -> Result<Vec<TrimmedRange>, EngineError> {
+    departed: &[GroupId],
+) -> Result<Vec<TrimmedRange>, PartitionError> {
     let mut due = Vec::new();
+    for group in departed {
+        due.extend(TrimmedRange::of_erased(state, *group)?);
+    }
     for partition in partitions {
         due.extend(partition.reader().trimmed_range()?);
     }

@@ -48,6 +48,7 @@ mod meta;
 mod metrics;
 mod net;
 mod observe;
+mod pacer;
 pub mod recovery;
 mod released;
 mod replica;

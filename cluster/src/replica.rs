@@ -2,6 +2,7 @@
 
 mod busy;
 pub(crate) mod confirm;
+pub(crate) mod elections;
 pub(crate) mod group;
 pub(crate) mod health;
 pub(crate) mod hosted_hub;

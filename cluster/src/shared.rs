@@ -29,6 +29,7 @@ use crate::meta::MetaState;
 use crate::net::restart_report::RestartCheck;
 use crate::net::rpc::{ClusterIdentity, Network};
 use crate::replica::confirm::{Confirmer, is_majority};
+use crate::replica::elections::log_wins;
 use crate::replica::group::{Group, Host};
 use crate::replica::hosted_hub::HostedHub;
 use crate::replica::partition::PartitionHandle;
@@ -243,6 +244,8 @@ impl Shared {
             group.prior_log_end,
             group.guard.clone(),
         );
+        let (server, network) = (self.server.clone(), self.network.clone());
+        log_wins(self.me, &group, server, network, self.meta_state.clone());
         Ok(group)
     }
 

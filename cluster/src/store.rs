@@ -12,6 +12,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use futures::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
+use roost_model::codec::Extension;
 use roost_model::{HubId, PartitionId};
 use tokio::sync::watch;
 
@@ -84,6 +85,7 @@ pub struct Defect {
 /// One store's report. Sizes are floats, whose encoding has a fixed length, to keep simulations deterministic.
 #[derive(Debug, Clone, Default, Encode, Decode)]
 pub(crate) struct StoreHealth {
+    pub(crate) extension: Extension<HealthField>,
     pub(crate) name: String,
     /// Whether Raft writes to it.
     pub(crate) is_database: bool,
@@ -97,6 +99,13 @@ pub(crate) struct StoreHealth {
     /// Why the last probe failed.
     pub(crate) error: Option<String>,
     pub(crate) defects: Vec<Defect>,
+}
+
+/// The fields of a report since level 10.
+#[derive(Debug, Clone, Copy, Encode, Decode)]
+pub(crate) enum HealthField {
+    /// Writes are being delayed, and this many bytes await compaction.
+    Backlog(u64),
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]

@@ -622,3 +622,16 @@ tests:
           - exp_labels: { severity: warning, hub: h }
             exp_annotations:
               summary: "3 devices of h have not renewed their expiring certificates; see `roost ca issued`"
+
+  - name: storage that stays behind is reported, and a burst is not
+    interval: 1m
+    input_series:
+      - { series: 'roost_storage_behind{instance="n1"}', values: 1x20 }
+      - { series: 'roost_storage_behind{instance="n2"}', values: 0x9 1x5 }
+    alert_rule_test:
+      - alertname: RoostStorageBehind
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: n1 }
+            exp_annotations:
+              summary: "n1 delays acknowledgements, because compaction cannot keep up with the writes"

@@ -241,6 +241,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "a write to the {{ $labels.store }} store of {{ $labels.instance }} hung: check its disk"
+      - alert: RoostStorageBehind
+        expr: roost_storage_behind > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} delays acknowledgements, because compaction cannot keep up with the writes"
       - alert: RoostDataLost
         expr: roost_store_lost_items > 0
         for: 1m

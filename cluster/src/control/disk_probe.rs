@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use futures::future::BoxFuture;
+use roost_engine::StateStore;
 use tokio::time::{sleep, timeout};
 
 use crate::blocking;
@@ -18,6 +19,8 @@ use crate::replica::storage::{LOG, STATE};
 use crate::shared::{Cluster, Shared};
 use crate::store::{MonitoredStore, Store};
 
+/// The name of the state database among the stores.
+pub(crate) const TABLES: &str = "tables";
 const PROBE_FILE: &str = "roost.probe";
 /// The prefix of the timestamp in the probe file.
 const PROBE_VERSION: &str = "1 ";
@@ -31,6 +34,7 @@ struct Database {
     name: &'static str,
     folder: PathBuf,
     log: Option<LogStore>,
+    state: Option<StateStore>,
 }
 
 impl Store for Database {
@@ -47,6 +51,14 @@ impl Store for Database {
             if let Some(log) = &self.log {
                 // A failed write makes the node exit through `watch_storage`.
                 let _ = log.next_write().await;
+            }
+            // RocksDB can stop writes on a disk that answers the probe.
+            if let Some(state) = &self.state
+                && let stalled @ Some(_) = state.stalled_after()
+            {
+                while state.stalled_after() == stalled {
+                    sleep(STALL_STEP).await;
+                }
             }
         })
     }
@@ -70,9 +82,18 @@ impl StorageConfig {
 
 pub(crate) fn monitor_databases(shared: &Arc<Shared>) {
     let log = shared.meta_group().map(|group| group.log.clone());
-    for (name, folder, log) in [("log", LOG, log), ("tables", STATE, None)] {
+    let state = Some(shared.storage.state.clone());
+    for (name, folder, log, state) in [("log", LOG, log, None), (TABLES, STATE, None, state)] {
         let folder = shared.storage.folder(folder);
-        monitor(shared, Box::new(Database { name, folder, log }));
+        monitor(
+            shared,
+            Box::new(Database {
+                name,
+                folder,
+                log,
+                state,
+            }),
+        );
     }
 }
 

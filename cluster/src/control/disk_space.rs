@@ -76,7 +76,7 @@ pub(crate) async fn give_up_leaderships(shared: Arc<Shared>) {
     loop {
         sleep(MAX_INTERVAL).await;
         if !shared.disks.paused.read().is_empty() {
-            hand_over_leaderships(&shared).await;
+            hand_over_leaderships(&shared, "the disk of this node is full").await;
         }
     }
 }

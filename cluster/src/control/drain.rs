@@ -143,7 +143,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         metrics::drained(true);
         while shared.is_drained(shared.me) {
             notify_peers(&shared, true).await;
-            hand_over_leaderships(&shared).await;
+            hand_over_leaderships(&shared, "this node is drained").await;
             sleep(NOTICE_INTERVAL).await;
         }
         tracing::info!("no longer drained");

@@ -217,6 +217,7 @@ async fn open(
         shared.meta_state.clone(),
         shared.budget.clone(),
         shared.network.lateness().clone(),
+        shared.disks.pacer.clone(),
     );
     spawn_boxed(initialize(shared.me, hosted.id, group.clone(), initial));
     let replica = PartitionReplica {

@@ -257,8 +257,10 @@ async fn transfer_to_preferred(
             && has_started(&meta, **node)
     });
     match successor {
-        Some(successor) => transfer(group, *successor).await,
-        None => false,
+        Some(to) if !shared.has_stalled_tables(*to).await => {
+            transfer(shared, group, *to, "the placement prefers that node").await
+        }
+        _ => false,
     }
 }
 
@@ -310,7 +312,9 @@ fn has_started(meta: &MetaState, node: NodeId) -> bool {
     meta.nodes.get(&node).is_some_and(NodeRecord::has_started)
 }
 
-async fn transfer(group: &Group, to: NodeId) -> bool {
+async fn transfer(shared: &Shared, group: &Group, to: NodeId, cause: &str) -> bool {
+    let name = shared.meta_state().group_name(group.id);
+    tracing::info!(%to, cause, "handing over the leadership of {name}");
     match group.hand_over(to).await {
         Ok(()) => true,
         Err(error) => {
@@ -323,20 +327,20 @@ async fn transfer(group: &Group, to: NodeId) -> bool {
 /// Transfers all leaderships before shutdown. Waits until the successors lead, since they may need this node's vote.
 pub(crate) async fn hand_over(shared: &Shared) {
     announce_leaving(shared).await;
-    if !hand_over_leaderships(shared).await {
+    if !hand_over_leaderships(shared, "this node is stopping").await {
         tracing::warn!("stopping before every leadership was transferred");
     }
 }
 
 /// Transfers each leadership that another voter can take. Returns `false` if that takes too long.
-pub(crate) async fn hand_over_leaderships(shared: &Shared) -> bool {
-    let handed_over = timeout(HAND_OVER_TIMEOUT, hand_over_sequentially(shared));
+pub(crate) async fn hand_over_leaderships(shared: &Shared, cause: &str) -> bool {
+    let handed_over = timeout(HAND_OVER_TIMEOUT, hand_over_sequentially(shared, cause));
     handed_over.await.is_ok()
 }
 
 /// Transfers one group at a time, as in [`run`], so that a partition's writes wait only for its own election. A group
 /// that exceeds its time slice is awaited after the others.
-async fn hand_over_sequentially(shared: &Shared) {
+async fn hand_over_sequentially(shared: &Shared, cause: &str) {
     let led: Vec<Group> = shared.groups().into_iter().filter(leads).collect();
     let time_slice = HAND_OVER_TIMEOUT / (led.len() as u32 + 1);
     let mut pending = Vec::new();
@@ -346,7 +350,7 @@ async fn hand_over_sequentially(shared: &Shared) {
             .into_iter()
             .find(|node| *node != shared.me && could_lead(shared, &group, *node));
         if let Some(successor) = successor
-            && transfer(&group, successor).await
+            && transfer(shared, &group, successor, cause).await
             && timeout(time_slice, wait_for_successor(&group))
                 .await
                 .is_err()

@@ -186,8 +186,8 @@ impl Shared {
     /// The groups that this node leads, confirmed by a majority of each.
     async fn local_leader_reports(&self) -> Vec<LeaderReport> {
         let reports = self.groups().into_iter().map(|group| async move {
-            let confirmed = timeout(CONFIRMATION_TIMEOUT, group.read_barrier()).await;
-            matches!(confirmed, Ok(Ok(()))).then(|| self.describe(&group))
+            let confirmed = timeout(CONFIRMATION_TIMEOUT, group.confirm_leadership()).await;
+            matches!(confirmed, Ok(true)).then(|| self.describe(&group))
         });
         join_all(reports).await.into_iter().flatten().collect()
     }

@@ -10,6 +10,7 @@ use futures::future::{BoxFuture, join_all};
 use roost_model::{HubId, Level, NodeId, PartitionId};
 use tokio::time::timeout;
 
+use crate::control::disk_probe::TABLES;
 use crate::net::message_kinds;
 use crate::net::peer_call::{self, PeerCall, PeerCallError};
 use crate::net::rpc::Refused;
@@ -106,6 +107,17 @@ impl Shared {
         })
     }
 
+    /// Returns whether a node reports a pending write to its tables. Its log is current even so.
+    pub(crate) async fn has_stalled_tables(&self, node: NodeId) -> bool {
+        let stores = self
+            .query_stores_of(node, Check::Known)
+            .await
+            .unwrap_or_default();
+        stores
+            .iter()
+            .any(|store| store.name == TABLES && !store.stall.is_zero())
+    }
+
     async fn query_stores_of(&self, node: NodeId, check: Check) -> Option<Vec<StoreHealth>> {
         if node == self.me {
             return Some(self.stores.health(check).await);
@@ -170,5 +182,11 @@ pub(crate) async fn handle_request(
     shared: &Shared,
     CheckStores(check): CheckStores,
 ) -> Result<Vec<StoreHealth>, Refused> {
-    Ok(shared.stores.health(check).await)
+    let mut stores = shared.stores.health(check).await;
+    if shared.meta_state().level < Level::V0_7 {
+        stores
+            .iter_mut()
+            .for_each(|store| store.extension.0.clear());
+    }
+    Ok(stores)
 }

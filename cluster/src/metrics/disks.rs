@@ -4,10 +4,20 @@ use std::time::Duration;
 
 use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
 use roost_admin::storage::EventStorage;
+use roost_engine::Backlog;
 
 use crate::disk::DiskSpace;
 
 pub(super) fn describe() {
+    describe_gauge!(
+        "roost_storage_backlog_bytes",
+        Unit::Bytes,
+        "flushed data that awaits compaction, by kind: events or tables"
+    );
+    describe_gauge!(
+        "roost_storage_behind",
+        "1 if writes were delayed in the last 30 s, because flushes or compactions are behind"
+    );
     describe_gauge!(
         "roost_storage_free_bytes",
         Unit::Bytes,
@@ -63,6 +73,12 @@ pub(super) fn describe() {
 pub(crate) fn space(space: DiskSpace) {
     gauge!("roost_storage_free_bytes").set(space.free as f64);
     gauge!("roost_storage_reserve_bytes").set(space.reserve as f64);
+}
+
+pub(crate) fn backlog(backlog: Backlog, is_behind: bool) {
+    gauge!("roost_storage_backlog_bytes", "kind" => "events").set(backlog.large_bytes as f64);
+    gauge!("roost_storage_backlog_bytes", "kind" => "tables").set(backlog.small_bytes as f64);
+    gauge!("roost_storage_behind").set(u8::from(is_behind));
 }
 
 pub(crate) fn time_until_full(time: Option<Duration>) {

@@ -219,6 +219,16 @@ impl Group {
         self.applied(position).await
     }
 
+    /// Returns whether this replica leads, and has committed an entry of its term. Unlike a read barrier, it does not
+    /// wait for an established leader's storage.
+    pub(crate) async fn confirm_leadership(&self) -> bool {
+        match self.leadership_view().await {
+            Some(view) if view.position.is_some() => self.is_confirmed(&view, None).await,
+            Some(_) => self.read_barrier().await.is_ok(),
+            None => false,
+        }
+    }
+
     /// Returns whether a majority of the voters confirms this leadership after the call.
     pub(crate) async fn is_confirmed(&self, view: &LeadershipView, peer: Option<NodeId>) -> bool {
         let claim = Claim {

@@ -33,6 +33,7 @@ use crate::clock::Clock;
 use crate::lateness::Lateness;
 use crate::meta::MetaState;
 use crate::metrics;
+use crate::pacer::Pacer;
 use crate::replica::busy::{BusyTime, Step};
 use crate::replica::group::{Group, Role};
 use crate::replica::pipeline::Pipeline;
@@ -51,6 +52,7 @@ const OUTCOME_GRACE: Duration = Duration::from_secs(1);
 pub(crate) struct Proposer {
     queue: mpsc::Sender<Item>,
     meta: watch::Receiver<Arc<MetaState>>,
+    pacer: Arc<Pacer>,
 }
 
 /// The replica that entries are proposed to.
@@ -71,6 +73,7 @@ impl Proposer {
         meta: watch::Receiver<Arc<MetaState>>,
         budget: BackgroundBudget,
         lateness: Lateness,
+        pacer: Arc<Pacer>,
     ) -> Proposer {
         let (queue, waiting) = mpsc::channel(QUEUE);
         let task = Box::pin(run(
@@ -87,7 +90,7 @@ impl Proposer {
             waiting,
         ));
         tokio::spawn(BusyTime::new(Step::Propose).measure_polls(task));
-        Proposer { queue, meta }
+        Proposer { queue, meta, pacer }
     }
 
     /// Proposes an operation, and returns its outcome once it is durable on a majority.
@@ -161,6 +164,9 @@ impl Proposer {
             let meta = self.meta.borrow().clone();
             meta.level
         })?;
+        if self.pacer.is_active() {
+            Box::pin(self.pacer.admit_proposal(operations, records)).await;
+        }
         self.queue
             .send(item)
             .await
@@ -332,7 +338,11 @@ mod tests {
     async fn an_empty_proposal_succeeds_without_being_queued() {
         let (queue, _) = mpsc::channel(1);
         let (_, meta) = watch::channel(Arc::new(MetaState::default()));
-        let proposer = Proposer { queue, meta };
+        let proposer = Proposer {
+            queue,
+            meta,
+            pacer: Arc::default(),
+        };
         let outcomes = proposer.propose_many(1, Vec::new()).await.unwrap();
         assert!(outcomes.is_empty());
         let append = AppendEvents {

@@ -10,7 +10,8 @@ use std::path::{Path, PathBuf};
 
 use bincode::{Decode, Encode};
 use roost_engine::{
-    Batch, EngineError, LogDrive, LogOptions, LogStore, MissingFile, StateOptions, StateStore,
+    Batch, Compaction, EngineError, LogDrive, LogOptions, LogStore, MissingFile, StateOptions,
+    StateStore,
 };
 use roost_model::{Incarnation, NodeId, codec};
 
@@ -150,7 +151,18 @@ impl Storage {
             cache_bytes: config.cache_bytes,
             ..options
         };
-        let state = StateStore::open(&dir.join(STATE), &roost_partition::tables(), options)?;
+        // A simulation does not run the tasks that depend on the real disk.
+        let compaction = if crate::blocking::is_simulated() {
+            Compaction::Automatic
+        } else {
+            Compaction::Scheduled
+        };
+        let state = StateStore::open_with(
+            &dir.join(STATE),
+            &roost_partition::tables(),
+            options,
+            compaction,
+        )?;
         // Short entries are applied on the runtime's threads. If all of them stalled, peers would consider the node
         // dead.
         state.wrap_stalled_writes(|write| crate::blocking::block_in_place(write));

@@ -26,8 +26,16 @@ const REFILL_PERIOD: Duration = Duration::from_millis(4);
 /// Compactions get priority over flushes once in this many times; RocksDB's default.
 const BACKGROUND_FAIRNESS: i32 = 10;
 
-/// The number of databases: log and state. Each runs one flush and one compaction at a time, on shared threads.
+/// The number of databases: log and state. Each runs one flush at a time, on shared threads.
 const DATABASES: i32 = 2;
+/// The state database runs two compactions at a time, so that the small tables never wait for that of events. The log
+/// runs one.
+const STATE_COMPACTIONS: i32 = 2;
+/// The threads among which a large compaction of flushed files is divided.
+const SUBCOMPACTIONS: u32 = 4;
+/// The flushed files of a small table at which RocksDB slows all writes, down to 16 KiB/s. The caller slows its own
+/// long before, by [`Backlog`](crate::Backlog).
+const TABLE_SLOWDOWN_FILES: i32 = 200;
 
 /// The format version of table files, the default of RocksDB 11.8. A node that is rolled back must be able to
 /// read them, so this is raised one release after the library is upgraded.
@@ -57,6 +65,15 @@ const TABLE_LEVEL_BYTES: u64 = 32 << 20;
 const EVENT_BLOCK_BYTES: usize = 32 << 10;
 /// The manifest is rewritten at this size, or at six times that of its live content. RocksDB's default is 1 GiB.
 const MANIFEST_BYTES: usize = 8 << 20;
+
+/// Who starts the compactions of tables with large values.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Compaction {
+    /// RocksDB does, which under lasting load rewrites the same rows many times.
+    Automatic,
+    /// The caller does, with [`StateStore::compact_next`](crate::StateStore::compact_next).
+    Scheduled,
+}
 
 /// Options of the log database. Sizes are in bytes.
 #[derive(Debug, Clone)]
@@ -151,6 +168,8 @@ impl StateOptions {
         let mut options = base(self.disposable)?;
         // Without a write-ahead log, atomic flushes keep the tables consistent after a crash.
         options.set_atomic_flush(true);
+        options.set_max_background_jobs(1 + STATE_COMPACTIONS);
+        options.set_max_subcompactions(SUBCOMPACTIONS);
         Ok(options)
     }
 
@@ -159,7 +178,7 @@ impl StateOptions {
         WriteBufferManager::new_write_buffer_manager(self.total_write_buffer_bytes, false)
     }
 
-    pub(crate) fn table(&self, spec: &TableSpec, cache: &Cache) -> Options {
+    pub(crate) fn table(&self, spec: &TableSpec, cache: &Cache, compaction: Compaction) -> Options {
         let mut blocks = BlockBasedOptions::default();
         blocks.set_format_version(TABLE_FORMAT);
         blocks.set_block_cache(cache);
@@ -171,10 +190,22 @@ impl StateOptions {
             blocks.set_block_size(EVENT_BLOCK_BYTES);
             // Releases up to 0.5 wrote blob files. Each is deleted once no row refers to it.
             options.set_blob_cache(cache);
+            if compaction == Compaction::Scheduled {
+                // This also lifts the table's limits on flushed files.
+                options.set_disable_auto_compactions(true);
+                options.set_target_file_size_base(EVENT_LEVEL_BYTES);
+                // From 4 MiB to 4 TiB, this leaves one level between level 0 and the last.
+                options.set_max_bytes_for_level_base(4 << 20);
+                options.set_max_bytes_for_level_multiplier(1e6);
+            }
         } else {
             blocks.set_bloom_filter(10.0, false);
             options.set_max_bytes_for_level_base(TABLE_LEVEL_BYTES);
             options.set_target_file_size_base(TABLE_LEVEL_BYTES / 2);
+            options.set_level_zero_slowdown_writes_trigger(TABLE_SLOWDOWN_FILES);
+            options.set_level_zero_stop_writes_trigger(2 * TABLE_SLOWDOWN_FILES);
+            // With a limit, RocksDB runs a second compaction only once the first is far behind.
+            options.set_soft_pending_compaction_bytes_limit(0);
         }
         options.set_block_based_table_factory(&blocks);
         options.set_write_buffer_size(self.write_buffer_bytes);
@@ -249,7 +280,7 @@ fn base(disposable: bool) -> Result<Options, rocksdb::Error> {
     // By default both databases share one flush thread and one compaction thread, so the state database would stall
     // while a long log is compacted.
     let mut threads = Env::new()?;
-    threads.set_background_threads(DATABASES);
+    threads.set_background_threads(1 + STATE_COMPACTIONS);
     threads.set_high_priority_background_threads(DATABASES);
     let open_files = open_files_per_database(getrlimit(Resource::Nofile).current);
     options.set_max_open_files(open_files.into());

@@ -5,7 +5,9 @@
 //! replay position with their rows. [`StateStore::ingest`], [`StateStore::drop_files_in_range`] and
 //! [`StateStore::drop_shard`] change files and so are durable at once.
 
+mod backlog;
 mod bulk;
+mod compaction;
 mod compression;
 mod cursor;
 mod families;
@@ -30,9 +32,10 @@ use crate::batch::{Batch, Change};
 use crate::error::EngineError;
 use crate::failure::{Failed, Failure};
 use crate::metrics;
-use crate::options::StateOptions;
+use crate::options::{Compaction, StateOptions};
 use crate::records;
 use crate::table::{TableId, TableSpec};
+pub use backlog::Backlog;
 pub use bulk::BulkWriter;
 pub use cursor::Cursor;
 use families::{Database, Families, Family};
@@ -66,6 +69,10 @@ struct Inner {
     /// Held exclusively while a shard is created or dropped; see [`StateStore::freeze_family_set`].
     family_set: RwLock<()>,
     options: StateOptions,
+    compaction: Compaction,
+    /// The [version](StateStore::file_version) in which no compaction was due. Locked during a scheduled compaction, and
+    /// while a damaged file is replaced.
+    compacted: Mutex<Option<u64>>,
     cache: Cache,
     failure: Arc<Failure>,
     views: Arc<Views>,
@@ -75,6 +82,8 @@ struct Inner {
     /// The value of `writes` that the last flush covered. Locked during a flush.
     flushed: Mutex<u64>,
     stall_wrapper: OnceLock<StallWrapper>,
+    /// The number of writes that RocksDB is delaying.
+    stalled_writes: AtomicU64,
     zstd_tables: Mutex<BTreeSet<TableId>>,
     damaged_files: Mutex<BTreeSet<DamagedFile>>,
 }
@@ -102,12 +111,24 @@ impl StateStore {
         tables: &[TableSpec],
         options: StateOptions,
     ) -> Result<StateStore, EngineError> {
+        Self::open_with(path, tables, options, Compaction::Automatic)
+    }
+
+    /// Like [`StateStore::open`], with a choice of who compacts.
+    pub fn open_with(
+        path: &Path,
+        tables: &[TableSpec],
+        options: StateOptions,
+        compaction: Compaction,
+    ) -> Result<StateStore, EngineError> {
         records::recover(path)?;
         let cache = block_cache(options.cache_bytes);
         let inner = Inner {
-            families: Arc::new(Families::open(path, tables, &options, &cache)?),
+            families: Arc::new(Families::open(path, tables, &options, &cache, compaction)?),
             family_set: RwLock::default(),
             options,
+            compaction,
+            compacted: Mutex::default(),
             cache,
             failure: Arc::default(),
             views: Arc::default(),
@@ -115,6 +136,7 @@ impl StateStore {
             written_bytes: metrics::state_bytes(),
             flushed: Mutex::new(0),
             stall_wrapper: OnceLock::new(),
+            stalled_writes: AtomicU64::new(0),
             zstd_tables: Mutex::default(),
             damaged_files: Mutex::default(),
         };
@@ -134,7 +156,9 @@ impl StateStore {
             Err(error) if error.kind() == ErrorKind::Incomplete => {
                 let mut written = Ok(Ok(()));
                 let wait = self.inner.stall_wrapper.get().copied();
+                self.inner.stalled_writes.fetch_add(1, Ordering::Relaxed);
                 wait.unwrap_or(|write| write())(&mut || written = self.write_rows(&batch, true));
+                self.inner.stalled_writes.fetch_sub(1, Ordering::Relaxed);
                 written?
             }
             written => written,
@@ -146,9 +170,15 @@ impl StateStore {
     }
 
     /// Runs writes that stall on flushes or compactions inside `wrapper`, which can first move its thread's other work
-    /// elsewhere. A stall takes seconds if the disk is slower than the clients. Only the first call has an effect.
+    /// elsewhere. Only the first call has an effect.
     pub fn wrap_stalled_writes(&self, wrapper: StallWrapper) {
         self.inner.stall_wrapper.get_or_init(|| wrapper);
+    }
+
+    /// Returns the number of finished writes, if another one is stalled. It stays the same while the store is stuck.
+    pub fn stalled_after(&self) -> Option<u64> {
+        let is_stalled = self.inner.stalled_writes.load(Ordering::Relaxed) > 0;
+        is_stalled.then(|| self.inner.writes.load(Ordering::Acquire))
     }
 
     /// Writes `batch`. Unless `may_wait` is set, a write that would be stalled changes nothing and fails as incomplete.

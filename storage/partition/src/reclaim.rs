@@ -1,11 +1,13 @@
-//! Frees the disk space of trimmed events. Automatic compaction does so late, and never in an idle hub.
+//! Frees the disk space of trimmed events. Other compactions leave old files alone.
 
 use std::sync::Arc;
 
-use roost_engine::{EngineError, StateStore};
+use roost_engine::{EngineError, GroupId, StateStore};
 
+use crate::error::PartitionError;
 use crate::shared::Shared;
 use crate::table::prefix::Prefix;
+use crate::table::rows::Rows;
 use crate::table::{self, EVENT};
 
 /// Less disk space than this is not worth a flush or a compaction.
@@ -15,7 +17,8 @@ const MIN_BYTES: u64 = 2 << 20;
 #[derive(Debug)]
 pub struct TrimmedRange {
     store: StateStore,
-    shared: Arc<Shared>,
+    /// `None` for an erased replica.
+    shared: Option<Arc<Shared>>,
     from: [u8; 8],
     /// The key of the oldest retained event.
     to: Vec<u8>,
@@ -36,7 +39,7 @@ impl TrimmedRange {
         let stream = published.prefix.stream();
         let range = Self {
             store: store.clone(),
-            shared: Arc::clone(shared),
+            shared: Some(Arc::clone(shared)),
             from: Prefix::new(stream.group(), 0).start(),
             to: stream.key(&table::event::suffix(published.row.begin)),
             retained_end: stream.end(),
@@ -45,16 +48,35 @@ impl TrimmedRange {
         Ok((has_grown && range.disk_bytes()? >= MIN_BYTES).then_some(range))
     }
 
+    /// Returns the events of an erased replica if they still take disk space, as they do if a view was open then.
+    ///
+    /// # Errors
+    /// Fails on a database error or corrupt rows.
+    pub fn of_erased(store: &StateStore, group: GroupId) -> Result<Option<Self>, PartitionError> {
+        let current = Rows::current(store, group)?.prefix.start();
+        let range = Self {
+            store: store.clone(),
+            shared: None,
+            from: Prefix::new(group, 0).start(),
+            to: current.to_vec(),
+            retained_end: current,
+        };
+        let is_due = range.disk_bytes()? >= MIN_BYTES
+            && store.first_from(EVENT, &range.from, &range.to)?.is_none();
+        Ok(is_due.then_some(range))
+    }
+
     /// Deletes the files that lie wholly in the range. Returns `false` if an open view prevents that.
     ///
-    /// The store must have been flushed since the range was found, and the replica must not have been erased.
+    /// The store must have been flushed since the range was found, and the replica must not have been erased or
+    /// opened meanwhile.
     ///
     /// # Errors
     /// Fails on a database error.
     pub fn drop_files(&self) -> Result<bool, EngineError> {
         let is_dropped = self.store.drop_range(EVENT, &self.from, &self.to)?;
-        if is_dropped {
-            self.shared.reclaimed_to.write().clone_from(&self.to);
+        if is_dropped && let Some(shared) = &self.shared {
+            shared.reclaimed_to.write().clone_from(&self.to);
         }
         Ok(is_dropped)
     }

@@ -7,7 +7,7 @@ use roost_model::{HubId, NodeId, PartitionId};
 use super::StoreReports;
 use crate::ids::partition_group;
 use crate::meta::MetaState;
-use crate::store::{Defect, Space, StoreHealth};
+use crate::store::{Defect, HealthField, Space, StoreHealth};
 
 impl StoreReports {
     /// Returns everything that makes a store unhealthy.
@@ -35,7 +35,14 @@ impl StoreReports {
             )),
             _ => None,
         };
-        self.all().filter_map(warning).collect()
+        let backlogs = self.all().filter_map(|(node, store)| {
+            let HealthField::Backlog(bytes) = store.extension.0.first()?;
+            Some(format!(
+                "the storage of node {node} is behind, so it delays acknowledgements: {} MiB await compaction",
+                bytes >> 20
+            ))
+        });
+        self.all().filter_map(warning).chain(backlogs).collect()
     }
 
     pub(super) fn describe_defects(&self, meta: &MetaState) -> Vec<String> {
@@ -193,6 +200,20 @@ mod tests {
                     .is_some()
             })
             .collect()
+    }
+
+    #[test]
+    fn a_backlog_is_a_warning_that_keeps_no_node_from_stopping() {
+        let behind = files(|store| store.extension.0.push(HealthField::Backlog(200 << 20)));
+        let healthy = files(|_| ());
+        let stores = [&healthy, &behind, &healthy];
+        assert_eq!(
+            reports(stores).warnings(),
+            [
+                "the storage of node 2 is behind, so it delays acknowledgements: 200 MiB await compaction"
+            ]
+        );
+        assert!(needed(stores).is_empty());
     }
 
     #[test]

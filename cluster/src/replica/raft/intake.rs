@@ -17,12 +17,15 @@ use super::log_store::LogStore;
 use super::throttle::Throttle;
 use super::types::{Entry, TypeConfig, proposal_bytes};
 use crate::disk::Disks;
+use crate::ids::META_GROUP;
 use crate::net::rpc::StreamReceiver;
 
 /// Smaller append requests count as live traffic and are not rate-limited.
 pub(super) const CATCH_UP_BYTES: usize = 64 << 10;
 /// After each step of this size, the entries that were committed one step earlier must have been applied.
 const APPLY_STEP_BYTES: usize = 2 << 20;
+/// A step also ends after this many entries. Once 1,024 commands wait to be applied, openraft answers no heartbeat.
+const APPLY_STEP_ENTRIES: usize = 256;
 /// How long a full node waits before it ends a stream, after which the leader sends the same entries again.
 const FULL_DISK_DELAY: Duration = Duration::from_secs(2);
 
@@ -42,6 +45,7 @@ pub(super) struct Intake<R> {
 #[derive(Default)]
 pub(super) struct ApplyStep {
     bytes: usize,
+    entries: usize,
     /// The last received entry that was committed when the step began.
     committed: Option<u64>,
 }
@@ -74,14 +78,20 @@ impl<R: Fn(GroupId) -> Option<u64>> Intake<R> {
                 .admit(message_bytes, rate, Instant::now())
                 .await;
         }
+        if self.disks.pacer.is_active() && self.group != META_GROUP {
+            let operations = Vec::from_iter(request.entries.iter().flat_map(operations));
+            Box::pin(self.disks.pacer.admit_replicated(&operations)).await;
+        }
         self.step.bytes += bytes;
-        if self.step.bytes >= APPLY_STEP_BYTES {
+        self.step.entries += request.entries.len();
+        if self.step.bytes >= APPLY_STEP_BYTES || self.step.entries >= APPLY_STEP_ENTRIES {
             let wait = self.raft.wait(None);
             let applied = wait.applied_index_at_least(self.step.committed, "back-pressure");
             Box::pin(applied).await.ok()?;
             let committed = request.leader_commit.min(request.last_log_id());
             self.step = ApplyStep {
                 bytes: 0,
+                entries: 0,
                 committed: committed.map(|id| id.index),
             };
         }

@@ -1,7 +1,7 @@
 //! The follower's side of Raft traffic: dispatches peers' requests to the local replicas.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
@@ -57,6 +57,8 @@ struct Replica {
     pacemaker: Pacemaker,
     /// Whether a leader has sent entries or a heartbeat since the replica was opened.
     has_heard_leader: Arc<AtomicBool>,
+    /// The last term whose leader has announced a transfer.
+    transferred_term: Arc<AtomicU64>,
 }
 
 impl std::fmt::Debug for RaftServer {
@@ -96,6 +98,7 @@ impl RaftServer {
                 guard,
                 pacemaker: Pacemaker::default(),
                 has_heard_leader: Arc::default(),
+                transferred_term: Arc::default(),
             },
         );
     }
@@ -108,6 +111,12 @@ impl RaftServer {
     pub(crate) fn has_heard_leader(&self, group: GroupId) -> bool {
         let replica = self.groups.get(&group);
         replica.is_some_and(|replica| replica.has_heard_leader.load(Ordering::Relaxed))
+    }
+
+    /// Returns whether the leader of the term before `term` has handed its leadership over.
+    pub(crate) fn follows_transfer(&self, group: GroupId, term: u64) -> bool {
+        let replica = self.groups.get(&group);
+        replica.is_some_and(|replica| replica.transferred_term.load(Ordering::Relaxed) + 1 == term)
     }
 
     pub(crate) fn remove(&self, group: GroupId) {
@@ -188,6 +197,9 @@ impl RaftServer {
             }
             message_kinds::TRANSFER_LEADER => {
                 let request = transfer_request_from(&mut message).map_err(malformed)?;
+                replica
+                    .transferred_term
+                    .store(request.from_leader().leader_id.term, Ordering::Relaxed);
                 raft.handle_transfer_leader(request)
                     .await
                     .map_err(stopped)?

@@ -6,13 +6,8 @@ use super::StateStore;
 use crate::error::EngineError;
 use crate::table::TableId;
 
-/// All levels use zstd, because RocksDB assumes a file's compression from its level when it moves the file down. The
-/// first level is rewritten often, so it shrinks with the rows.
-const ZSTD: [(&str, &str); 3] = [
-    ("compression", "kZSTD"),
-    ("compression_opts", "{level=1}"),
-    ("max_bytes_for_level_base", "33554432"),
-];
+/// All levels use zstd, because RocksDB assumes a file's compression from its level when it moves the file down.
+const ZSTD: [(&str, &str); 2] = [("compression", "kZSTD"), ("compression_opts", "{level=1}")];
 
 impl StateStore {
     /// Makes flushes, compactions and bulk writers use zstd for a table and its shards, until the store is closed.
@@ -33,9 +28,10 @@ impl StateStore {
     /// Returns the options for a new file or shard of a table.
     pub(super) fn table_options(&self, table: TableId) -> Result<Options, EngineError> {
         let inner = &*self.inner;
-        let mut options = inner
-            .options
-            .table(inner.families.spec(table)?, &inner.cache);
+        let mut options =
+            inner
+                .options
+                .table(inner.families.spec(table)?, &inner.cache, inner.compaction);
         if inner.zstd_tables.lock().contains(&table) {
             let text = ZSTD
                 .map(|(name, value)| format!("{name}={value}"))

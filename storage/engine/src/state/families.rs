@@ -17,7 +17,7 @@ use rocksdb::{
 use self_cell::self_cell;
 
 use crate::error::EngineError;
-use crate::options::{StateOptions, for_shard};
+use crate::options::{Compaction, StateOptions, for_shard};
 use crate::table::{Shard, TableId, TableSpec};
 
 /// A database whose column families can be created and dropped while it is shared.
@@ -58,6 +58,7 @@ impl Families {
         specs: &[TableSpec],
         options: &StateOptions,
         cache: &Cache,
+        compaction: Compaction,
     ) -> Result<Families, EngineError> {
         let write_buffers = options.write_buffers();
         let mut database = options.database()?;
@@ -72,13 +73,13 @@ impl Families {
                 .iter()
                 .filter_map(|name| Some((name, parse_shard_name(specs, name)?)))
         };
-        let table_families = specs
-            .iter()
-            .map(|spec| ColumnFamilyDescriptor::new(spec.name, options.table(spec, cache)));
+        let table_families = specs.iter().map(|spec| {
+            ColumnFamilyDescriptor::new(spec.name, options.table(spec, cache, compaction))
+        });
         let shard_families = shards().map(|(name, shard)| {
             ColumnFamilyDescriptor::new(
                 name,
-                for_shard(options.table(&specs[shard.table.0], cache)),
+                for_shard(options.table(&specs[shard.table.0], cache, compaction)),
             )
         });
         let db =
@@ -128,7 +129,7 @@ impl Families {
         }))
     }
 
-    /// The column families of all tables and shards.
+    /// The column families of all tables in their order, and then those of the shards.
     pub(super) fn all(&self) -> Vec<Family<'_>> {
         self.open.with_dependent(|_, handles| {
             let shards = handles.shards.read();
@@ -139,6 +140,15 @@ impl Families {
                 .cloned()
                 .collect::<Vec<_>>()
         })
+    }
+
+    /// Returns the table with large values to which a column family belongs.
+    pub(super) fn large_table(&self, family: &str) -> Option<TableId> {
+        let name = family.split('.').next()?;
+        let mut specs = self.specs.iter();
+        specs
+            .position(|spec| spec.large_values && spec.name == name)
+            .map(TableId)
     }
 
     pub(super) fn shards(&self) -> Vec<Shard> {

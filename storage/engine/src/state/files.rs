@@ -3,7 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use rocksdb::checkpoint::Checkpoint;
-use rocksdb::{CompactOptions, IngestExternalFileOptions, Range, properties};
+use rocksdb::{
+    BottommostLevelCompaction, CompactOptions, IngestExternalFileOptions, Range, properties,
+};
 
 use super::{BulkWriter, StateStore};
 use crate::batch::Batch;
@@ -11,7 +13,7 @@ use crate::error::EngineError;
 use crate::files::{self, MissingFile};
 use crate::table::TableId;
 
-const LIVE_BLOB_BYTES: &str = "rocksdb.live-blob-file-size";
+pub(super) const LIVE_BLOB_BYTES: &str = "rocksdb.live-blob-file-size";
 
 impl StateStore {
     /// Creates a writer of files for [`StateStore::ingest`]. `dir` should be on the database's file system, so that
@@ -93,9 +95,21 @@ impl StateStore {
     /// # Errors
     /// [`EngineError`] when there is no such table, or the store is out of service.
     pub fn compact(&self, table: TableId, from: &[u8], to: &[u8]) -> Result<(), EngineError> {
+        self.compact_range(table, from, to, BottommostLevelCompaction::Skip)
+    }
+
+    /// Takes the files with keys from `from` to `to`, inclusive, down through all levels.
+    pub(super) fn compact_range(
+        &self,
+        table: TableId,
+        from: &[u8],
+        to: &[u8],
+        last_level: BottommostLevelCompaction,
+    ) -> Result<(), EngineError> {
         self.inner.failure.check()?;
         let _family_set = self.freeze_family_set();
         let mut options = CompactOptions::default();
+        options.set_bottommost_level_compaction(last_level);
         options.set_exclusive_manual_compaction(false);
         let family = &self.family(table, from)?;
         self.db()

@@ -9,7 +9,7 @@ use super::StateStore;
 use super::bulk::OpenFile;
 use super::families::Families;
 use crate::error::EngineError;
-use crate::options::STATE_PREFIX_BYTES;
+use crate::options::{Compaction, STATE_PREFIX_BYTES};
 use crate::table::TableId;
 
 /// A file in which a read has found a damaged block. All its keys have the same prefix.
@@ -39,16 +39,14 @@ impl std::fmt::Debug for FileRepair {
 impl DamagedFile {
     /// Returns `None` for a file that cannot be replaced. RocksDB cannot drop files of level 0.
     fn of(families: &Families, file: LiveFile) -> Option<Self> {
-        let name = file.column_family_name.split('.').next()?;
-        let mut specs = families.specs().iter();
-        let table = specs.position(|spec| spec.large_values && spec.name == name)?;
+        let table = families.large_table(&file.column_family_name)?;
         let (first_key, last_key) = (file.start_key?, file.end_key?);
         let has_one_prefix = last_key.starts_with(first_key.get(..STATE_PREFIX_BYTES)?);
         (file.level > 0 && has_one_prefix).then(|| Self {
             path: families.db().path().join(file.name.trim_start_matches('/')),
             first_key,
             last_key,
-            table: TableId(table),
+            table,
         })
     }
 }
@@ -144,6 +142,7 @@ impl FileRepair {
             store.flush()?;
             self.is_finished = true;
         }
+        let _compacting = store.inner.compacted.lock();
         let _family_set = store.freeze_family_set();
         store.inner.views.run_if_none_open(|| {
             if store.damaged_files().contains(damaged) {
@@ -169,5 +168,8 @@ fn replace(store: &StateStore, damaged: &DamagedFile, new: &Path) -> Result<(), 
         let path = damaged.path.display();
         return Err(EngineError::damaged(format!("{path} cannot be replaced")));
     }
-    Ok(db.set_options_cf(family, &[("disable_auto_compactions", "false")])?)
+    if store.inner.compaction == Compaction::Automatic {
+        db.set_options_cf(family, &[("disable_auto_compactions", "false")])?;
+    }
+    Ok(())
 }

@@ -1,4 +1,5 @@
 mod blobs;
+mod compaction;
 mod crash;
 mod damage;
 mod files;

@@ -3,9 +3,9 @@ use std::time::Duration;
 use roost_model::{SequenceNumber, Timestamp};
 
 use super::support::disk::random_text;
-use super::support::{Replica, record};
+use super::support::{GROUP, Replica, record};
 use crate::retention::trim_point;
-use crate::{Outcome, TrimEvents};
+use crate::{Outcome, Partition, TrimEvents, TrimmedRange};
 
 /// Ten batches of three events, one second apart.
 fn ten_batches() -> Replica {
@@ -203,4 +203,37 @@ fn a_large_trim_frees_disk_space_without_more_writes() {
     flusher.flush().unwrap();
     assert!(!replica.reader().needs_compaction());
     replica.await_disk_bytes_below(full / 4);
+}
+
+#[test]
+fn the_events_of_a_replica_that_was_erased_beside_a_view_are_freed_later() {
+    let mut replica = Replica::new();
+    replica.create("dev");
+    let epoch = replica.attach("dev").epoch;
+    for sequence in 1..=60 {
+        replica.append(&[record(
+            "dev",
+            epoch,
+            sequence,
+            &random_text(sequence, 80_000),
+        )]);
+    }
+    let Replica {
+        partition,
+        store,
+        dir: _dir,
+        ..
+    } = replica;
+    drop(partition);
+    let erased = || TrimmedRange::of_erased(&store, GROUP).unwrap();
+    Partition::destroy_except_events(&store, GROUP, super::support::PARTITION).unwrap();
+    assert!(erased().is_none(), "staged events must stay");
+    let view = store.view();
+    Partition::destroy(&store, GROUP).unwrap();
+    let range = erased().unwrap();
+    assert!(!range.drop_files().unwrap());
+    drop(view);
+    assert!(range.drop_files().unwrap());
+    range.compact(false).unwrap();
+    assert!(erased().is_none() && store.file_bytes() < 1 << 20);
 }

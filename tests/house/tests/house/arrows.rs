@@ -37,6 +37,7 @@ const CLUSTER: Layers = &[
         "clock",
         "ids",
         "lateness",
+        "pacer",
         "runtime",
         "spawn",
         "storage_error",
