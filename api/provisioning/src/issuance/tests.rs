@@ -4,6 +4,7 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use rcgen::{BasicConstraints, CertificateParams, DnType, DnValue, IsCa, Issuer, KeyPair};
 use roost_model::issued::{DeviceCertificates, IssuanceProtocol, MAX_CSR_BYTES, time_of_issue};
+use roost_model::limits::{ISSUED_SERIAL_BYTES, MAX_CHAIN_CERTIFICATES};
 use roost_model::{
     CertificateAuthority, CertificateChain, CertificateFacts, DeviceId, Timestamp, TrustStore,
 };
@@ -191,6 +192,28 @@ fn a_certificate_from_a_fast_clock_is_not_returned_again() {
     add(&mut record, &signer, &order, NOW).unwrap();
     assert!(is_repeated(&record, &signer, &order, true, later(599)));
     assert!(!is_repeated(&record, &signer, &order, true, later(600)));
+}
+
+#[test]
+fn only_an_issued_certificate_may_be_followed_by_too_many_others() {
+    let signer = new_signer();
+    let mut record = DeviceCertificates::default();
+    add(
+        &mut record,
+        &signer,
+        &order_of(&csr(&parameters("pump"))),
+        NOW,
+    )
+    .unwrap();
+    assert_eq!(record.recent[0].id.serial.len(), ISSUED_SERIAL_BYTES);
+    let mut params = parameters("pump");
+    params.serial_number = Some(vec![1; ISSUED_SERIAL_BYTES + 1].into());
+    let other = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
+    let surplus = [other.der(); MAX_CHAIN_CERTIFICATES];
+    for (leaf, is_accepted) in [(&record.newest.into(), true), (other.der(), false)] {
+        let chain = CertificateChain::new(std::iter::once(leaf).chain(surplus));
+        assert_eq!(chain.is_ok(), is_accepted);
+    }
 }
 
 #[test]

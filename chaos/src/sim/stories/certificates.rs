@@ -28,7 +28,8 @@ impl FaultyCluster {
 
 impl Hub for FaultyCluster {
     async fn send(&mut self, node: u64, device: &str, request: Request) -> Option<(u16, String)> {
-        let node = &self.world.nodes[&NodeId(node)];
+        // A node that has lost its disk is replaced under a new id.
+        let node = self.world.nodes.values().nth(node as usize - 1)?;
         let edge = node.services()?.edge.all_hubs().pop()?;
         let result = done(
             node,
