@@ -111,7 +111,10 @@ class Bridge:
             config = replace(config, "mqttv311", self.version)
             config = replace(config, "topic # both 1", f"topic {self.root}/# both {self.qos}")
             config = replace(config, "remote_clientid mosquitto", f"remote_clientid {self.root}")
-        return (NO_DELAY if self.remote.ca else REFERENCE) + config
+        # After losing its session, mosquitto still counts the unreleased messages against its Receive Maximum, and
+        # refuses as many later ones.
+        leaks_quota = (self.version, self.qos) == ("mqttv50", 2)
+        return (NO_DELAY if self.remote.ca and not leaks_quota else REFERENCE) + config
 
     def await_bridge(self, marker):
         """Waits until a message has crossed in each direction. Earlier ones have then arrived, or never will."""
@@ -192,8 +195,8 @@ def bridges_carry_bursts_and_outlive_a_node_as_they_do_at_mosquitto(hub):
         results = {"mosquitto": at_mosquitto.result(), "the hub": at_hub}
     equal(at_hub.keys(), results["mosquitto"].keys())
     for broker, result in results.items():
-        for key, (found, sent) in result.items():
-            assert found == sent, f"{key} at {broker}: {len(found)} of {len(sent)}: {[text for text, _ in found]}"
+        wrong = {key: found for key, (found, sent) in result.items() if found != sent}
+        assert not wrong, f"at {broker}: {list(wrong)}: {wrong}"
 
 
 if __name__ == "__main__":
