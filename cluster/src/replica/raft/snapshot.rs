@@ -28,4 +28,6 @@ pub(crate) enum SnapshotData {
     Outgoing(Export),
     /// Staged on disk, ready to be adopted.
     Received(Import),
+    /// Only in the local tables, which are flushed up to the snapshot.
+    Flushed,
 }
