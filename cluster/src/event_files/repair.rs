@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use roost_engine::{DamagedFile, GroupId};
 use roost_model::NodeId;
+use roost_partition::EventRepair;
 use tokio::time::sleep;
 
 use crate::hub::Hub;
@@ -27,22 +28,19 @@ pub(super) async fn repair_all(shared: &Arc<Shared>) {
             continue;
         };
         let path = file.path.to_string_lossy();
-        for node in hub.other_replicas(replica.id()) {
-            match repair(&hub, &replica, &file, node).await {
-                Ok(()) => {
-                    tracing::warn!(%path, "a damaged file of events is repaired from node {node}: check the disk");
-                    metrics::disks::file_repaired();
-                    break;
-                }
-                Err(error) => {
-                    tracing::warn!(%path, %node, %error, "a damaged file of events was not repaired")
-                }
+        match repair(&hub, &replica, &file).await {
+            Ok(node) => {
+                tracing::warn!(%path, "a damaged file of events is repaired from node {node}: check the disk");
+                metrics::disks::file_repaired();
+            }
+            Err(error) => {
+                tracing::warn!(%path, %error, "a damaged file of events was not repaired")
             }
         }
     }
 }
 
-/// Returns the replica that has its events in a file, unless its history may differ from that of its peers.
+/// Returns the replica that has its events in a file, if it has peers and shares their history.
 fn owner(shared: &Arc<Shared>, file: &DamagedFile) -> Option<(Hub, PartitionHandle)> {
     let (hub, id) =
         partition_of_group(GroupId(u32::from_be_bytes(*file.first_key.first_chunk()?)))?;
@@ -51,36 +49,59 @@ fn owner(shared: &Arc<Shared>, file: &DamagedFile) -> Option<(Hub, PartitionHand
     }
     .hub(hub)?;
     let replica = hub.partition(id)?;
-    replica.inner.group.may_serve().then_some((hub, replica))
+    let has_peers = !hub.other_replicas(id).is_empty();
+    (has_peers && replica.inner.group.may_serve()).then_some((hub, replica))
 }
 
-async fn repair(
-    hub: &Hub,
-    replica: &PartitionHandle,
-    file: &DamagedFile,
-    node: NodeId,
-) -> io::Result<()> {
+/// Returns the node that has sent the last events.
+async fn repair(hub: &Hub, replica: &PartitionHandle, file: &DamagedFile) -> io::Result<NodeId> {
     let (reader, file) = (replica.reader().clone(), file.clone());
     let staging = hub.shared().storage.staging.clone();
     let repair = blocking::run(move || reader.repair_events(&file, &staging)).await?;
     let repair = repair.map_err(io::Error::other)?;
-    let mut repair =
+    let repair =
         repair.ok_or_else(|| io::Error::other("it has rows beyond the replica's events"))?;
-    let pages = hub.events_from(node, replica.id(), repair.missing()).await;
-    let mut pages = pages.ok_or_else(|| io::Error::other("that node cannot send the events"))?;
-    while let Some(page) = pages.recv().await {
-        let pushed = blocking::run_in_background(move || repair.push(page).map(|()| repair));
-        repair = pushed.await?.map_err(io::Error::other)?;
-    }
+    let (mut repair, node) = fetch(hub, replica, repair).await?;
     for _ in 0..INSTALL_ATTEMPTS {
         let installed;
         (installed, repair) = blocking::run(move || (repair.install(), repair)).await?;
         if installed.map_err(io::Error::other)? {
-            return Ok(());
+            return Ok(node);
         }
         sleep(INSTALL_INTERVAL).await;
     }
     Err(io::Error::other(
         "a snapshot, backup or verification is still reading the tables",
     ))
+}
+
+/// Asks the other replicas in turn for the events that are still missing, because each may have bad blocks of its own.
+async fn fetch(
+    hub: &Hub,
+    replica: &PartitionHandle,
+    mut repair: EventRepair,
+) -> io::Result<(EventRepair, NodeId)> {
+    loop {
+        let before = repair.missing();
+        for node in hub.other_replicas(replica.id()) {
+            let Some(mut pages) = hub.events_from(node, replica.id(), repair.missing()).await
+            else {
+                continue;
+            };
+            while let Some(page) = pages.recv().await {
+                let pushed =
+                    blocking::run_in_background(move || repair.push(page).map(|()| repair));
+                repair = pushed.await?.map_err(io::Error::other)?;
+            }
+            if repair.missing().is_empty() {
+                return Ok((repair, node));
+            }
+        }
+        if repair.missing() == before {
+            return Err(io::Error::other(format!(
+                "no other replica can send event {}",
+                before.start
+            )));
+        }
+    }
 }
