@@ -15,7 +15,7 @@ use bytes::Bytes;
 use roost_model::document::DocumentKind;
 use roost_model::lineage::HubLineage;
 use roost_model::{Level, NodeId, PartitionId, SequenceNumber, codec};
-use roost_partition::{Export, PartitionError, Reader, compression};
+use roost_partition::{Export, PartitionError, Reader, compression, page};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -163,6 +163,15 @@ impl Hub {
     /// Compresses a chunk, at a low priority if it `is_bulk`. The end marker stays empty.
     pub async fn compress_chunk(chunk: Bytes, is_bulk: bool) -> Option<Bytes> {
         convert(chunk, compression::compress, is_bulk).await
+    }
+
+    /// Converts a page of events for a command of a release before 0.7, and omits the batches from `end` on.
+    pub async fn unpack_page(chunk: Bytes, end: SequenceNumber) -> Option<Bytes> {
+        if page::packed_len(&chunk) == 0 {
+            return Some(chunk);
+        }
+        let plain = blocking::run_in_background(move || page::unpack(&chunk, end));
+        plain.await.ok()?.map_err(log_failure).ok()
     }
 
     /// Returns the hub's id and ancestry, or `None` once it is deleted.

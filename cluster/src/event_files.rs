@@ -66,7 +66,7 @@ pub(crate) async fn enable_zstd(shared: Arc<Shared>) {
 
 async fn reclaim(shared: &Shared) -> io::Result<()> {
     // A replica that was erased and created again meanwhile would have new rows in these ranges.
-    let hosting = shared.hosting.lock().await;
+    let hosting = shared.hosting.write().await;
     let (state, partitions) = (shared.storage.state.clone(), shared.partitions());
     let meta = shared.meta_state();
     let mut departed = shared.storage.log.groups();

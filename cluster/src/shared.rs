@@ -115,8 +115,8 @@ pub(crate) struct Shared {
     pub(crate) server_certificates: Mutex<Vec<(String, Timestamp)>>,
     pub(crate) restart_check: Arc<tokio::sync::Mutex<Option<RestartCheck>>>,
     pub(crate) addresses: LocalAddresses,
-    /// Held while replicas are opened or closed.
-    pub(crate) hosting: tokio::sync::Mutex<()>,
+    /// Held while replicas are opened or closed. Writers of staged events share it.
+    pub(crate) hosting: tokio::sync::RwLock<()>,
     /// Whether any peer has contacted this process, which shows that its address in the meta state is reachable.
     pub(crate) was_contacted: AtomicBool,
     /// Why this restored or rescued node does not serve, if it does not.

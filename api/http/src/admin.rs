@@ -102,6 +102,8 @@ pub struct StandbyOptions {
     pub is_dry_run: bool,
     /// `None` if the body holds the whole copy.
     pub step: Option<CopyStep>,
+    /// The number of partitions whose events are interleaved.
+    pub parallel: usize,
 }
 
 /// Options for restoring a hub from a backup.

@@ -67,7 +67,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     let mut stored = eraser::stored_hubs(&shared).await;
     loop {
         shared.update_peers();
-        let hosting = shared.hosting.lock().await;
+        let hosting = shared.hosting.write().await;
         // Read under the lock: an older state would reopen the replicas that its last holder has erased.
         let state = meta.borrow_and_update().clone();
         eraser.stop_deleted_hubs(&shared, &state).await;

@@ -137,11 +137,19 @@ async fn wait_for_next_flush(shared: &Shared) -> bool {
     let pressure = shared.disks.own().pressure;
     // A long scan keeps flushed memtables alive, so only their growth counts.
     let mut lowest = shared.storage.state.memtable_bytes();
+    // Packs take far less memory than their entries take in the log.
+    let event_bytes = || -> u64 {
+        let partitions = shared.partitions().into_iter();
+        partitions
+            .map(|partition| partition.reader().event_bytes_written())
+            .sum()
+    };
+    let events_due = event_bytes() + EARLY_FLUSH_BYTES as u64;
     loop {
         sleep_until(deadline.min(Instant::now() + POLL_INTERVAL)).await;
         let bytes = shared.storage.state.memtable_bytes();
         lowest = lowest.min(bytes);
-        let is_early = bytes - lowest >= EARLY_FLUSH_BYTES;
+        let is_early = bytes - lowest >= EARLY_FLUSH_BYTES || event_bytes() >= events_due;
         if is_early || Instant::now() >= deadline || shared.disks.own().pressure > pressure {
             return is_early;
         }

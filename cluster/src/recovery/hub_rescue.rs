@@ -248,7 +248,7 @@ async fn fork(shared: &Shared, request: ForkReplica) -> Result<(), RecoveryError
         last,
         voters,
     } = request;
-    let _hosting = shared.hosting.lock().await;
+    let _hosting = shared.hosting.write().await;
     let hosted = shared.hosted_hub(hub).ok_or(MetaRejection::UnknownUnit)?;
     if let Some(replica) = hosted.replica(id) {
         hosting::stop_replica(shared, &hosted, &replica).await;

@@ -20,8 +20,8 @@ use roost_admin::slot::ZSTD_CHUNKS_HEADER;
 use roost_cluster::rpc::MAX_PAYLOAD;
 use roost_model::file::FileContent;
 use roost_model::{ByteSize, ErrorCode, Level, PartitionId, SequenceNumber};
-use roost_partition::PartitionBackup;
 use roost_partition::compression::decompress;
+use roost_partition::{PartitionBackup, page};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::service::{ServiceClient, ServiceError, leave_node, next_chunk};
@@ -70,8 +70,8 @@ struct Fetch<'a> {
     output: &'a Output,
     destination: Destination<'a>,
     contents: Contents,
-    /// Whether the hub compresses its chunks, which it does from level 9.
-    has_level_9: bool,
+    /// The hub's level at the start, which decides the format.
+    level: Level,
     needs_event_index: bool,
     exact: bool,
     rate: Option<ByteSize>,
@@ -123,7 +123,7 @@ pub(crate) async fn fetch_to<'a>(
         output,
         destination,
         contents: Contents::default(),
-        has_level_9: false,
+        level: Level::FIRST,
         needs_event_index: options.events,
         exact: options.exact,
         rate: options.rate,
@@ -267,10 +267,10 @@ impl Fetch<'_> {
     async fn attempt(&mut self, kind: Kind, id: PartitionId) -> anyhow::Result<()> {
         for _ in 0..FILE_ATTEMPTS {
             let mut chunks = Chunks::open(self.request(kind, id)).await?;
-            if self.bytes == 0 && chunks.is_compressed() {
-                self.has_level_9 = true;
+            if self.bytes == 0 {
+                self.level = chunks.level().unwrap_or_default();
                 if self.destination.may_compress {
-                    self.output.compress();
+                    self.output.set_level(self.level);
                 }
             }
             while let Some(piece) = chunks.next().await? {
@@ -303,7 +303,7 @@ impl Fetch<'_> {
                     .download(&partition_path("rows"), &[("exact", "true")])
                     .await?
             }
-            Kind::Rows if self.has_level_9 && !self.needs_event_index => {
+            Kind::Rows if self.level >= Level::V0_6 && !self.needs_event_index => {
                 self.client
                     .download(&partition_path("rows"), &[("noEventIndex", "true")])
                     .await?
@@ -320,7 +320,7 @@ impl Fetch<'_> {
             Kind::Events => {
                 let missing = self.contents.partition(id)?.missing_events();
                 let start = missing.start.max(self.events.start);
-                request_events(self.client, id, start..self.events.end).await?
+                events::request(self.client, self.level, id, start..self.events.end).await?
             }
             _ => match request_record(self.client).await {
                 // The node runs release 0.2.
@@ -340,7 +340,10 @@ impl Fetch<'_> {
         partition: PartitionId,
         payload: Bytes,
     ) -> anyhow::Result<()> {
-        let length = payload.len();
+        let length = match kind {
+            Kind::Events => page::unpacked_len(&payload),
+            _ => payload.len(),
+        };
         let frame = Frame {
             kind,
             partition,
@@ -442,22 +445,6 @@ pub(crate) async fn request_record(client: &ServiceClient) -> Result<Response, S
             return response;
         }
     }
-}
-
-async fn request_events(
-    client: &ServiceClient,
-    id: PartitionId,
-    events: Range<SequenceNumber>,
-) -> Result<Response, ServiceError> {
-    let (number, from, to) = (
-        id.to_string(),
-        events.start.to_string(),
-        events.end.to_string(),
-    );
-    let path = ["admin", "backup", "partitions", &number, "events"];
-    client
-        .download(&path, &[("from", &from), ("to", &to)])
-        .await
 }
 
 /// Requests the bytes of at most [`FILES_PER_REQUEST`] files.

@@ -13,7 +13,7 @@ use roost::archive::{Archive, RestorePlan, RestoreTime, StoreArgs, is_archive};
 use roost::backup::{InputArgs, Output};
 use roost::output::Bar;
 use roost::replay::{Scope, replay};
-use roost_model::Timestamp;
+use roost_model::{Level, Timestamp};
 use tokio::runtime::Handle;
 
 pub(crate) use self::temp_folder::TempFolder;
@@ -129,7 +129,7 @@ pub(crate) async fn replay_into(
     let file = out.map_or_else(|| folder.path().join("replayed.backup"), Path::to_owned);
     let output = Output::open(&file, Vec::new())?;
     if plan.is_incremental() && !roost::files::is_standard(&file) {
-        output.compress();
+        output.set_level(Level::V0_6);
     }
     plan.skips_damaged_events |= !scope.events;
     let work = tempfile::tempdir_in(folder.path())?;
@@ -146,9 +146,18 @@ pub(crate) async fn replay_into(
     let key = input.key.clone();
     let runtime = Handle::current();
     let replaying = tokio::task::spawn_blocking(move || {
-        let replayed = replay(&plan, key.as_deref(), &scope, work.path(), |frame| {
-            runtime.block_on(output.write(frame))
-        });
+        let replayed = replay(
+            &plan,
+            key.as_deref(),
+            &scope,
+            work.path(),
+            |level, frame| {
+                if level >= Level::V0_7 {
+                    output.set_level(level);
+                }
+                runtime.block_on(output.write(frame))
+            },
+        );
         runtime.block_on(output.close()).and(replayed)
     });
     replaying.await?.context(error_context)?;

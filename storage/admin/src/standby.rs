@@ -165,12 +165,20 @@ pub struct StandbyCopy {
     pub has_unrelated_data: bool,
     /// Whether the cluster can take the events before the base, with `step`.
     pub can_stage_events: bool,
+    /// The highest value of `parallel` that the cluster accepts.
+    pub parallel_partitions: u16,
     /// For `step=events`: the events that each partition had before the request, in an internal format.
     pub held_events: Vec<Vec<u8>>,
 }
 
+/// The most partitions whose events a standby receives at once.
+pub const MAX_PARALLEL_PARTITIONS: u16 = 4;
+
 /// A request of a copy that sends the events first. Its body is a [`PrimarySite`] in one line, followed by parts that are
 /// framed like the response of a backup route.
+///
+/// With the parameter `parallel`, that many partitions take turns with one chunk each. When one has ended, the next takes
+/// its place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CopyStep {
     /// Gives the hub the role `replacing`. The only part is the hub's record.

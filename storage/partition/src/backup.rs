@@ -2,12 +2,15 @@
 //!
 //! ```text
 //!  rows     the chunks of an export without events and indexes: the partition at one entry of its log
-//!  events   pages of whole batches, laid out as the rows of a chunk, up to where the stream ended at that entry
+//!  events   pages of packs and batches, up to where the stream ended at that entry
 //!  files    the bytes of the files that the rows name; the caller reads and stores these
 //! ```
 //!
 //! Retention continues during a backup. A gap between pages means that the hub deleted all earlier events, so the
 //! restore drops them too.
+//!
+//! The rows of a base include the [tail](crate::table::tail), so that replaying the log yields the same packs as at the
+//! source. Its pages end where that tail starts.
 
 mod check;
 mod files;
@@ -21,17 +24,20 @@ use roost_engine::{Batch, GroupId, StateStore, TableId};
 use roost_model::file::StoredFile;
 use roost_model::kv::Keyspace;
 use roost_model::plain::Login;
-use roost_model::{DeviceId, Identity, IdentityRecord, Level, PartitionId, SequenceNumber, Twin};
+use roost_model::{
+    BatchHeader, DeviceId, Identity, IdentityRecord, Level, PartitionId, SequenceNumber, Twin,
+};
 
 pub use self::files::BackupFiles;
 pub use self::jobs::suspend_jobs;
 use crate::chunk::{self, Content, Sequence};
 use crate::error::{PartitionError, SnapshotError};
-use crate::hub;
 use crate::table::mark::{self, Mark};
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::rows::Rows;
+use crate::table::tail::{self, Tail};
 use crate::table::{self, EVENT, IDENTITY, PARTITION, TWIN, entry, event, window};
+use crate::{hub, pack, page};
 
 /// Validates one partition's part of a backup, and tracks how much of it has been read.
 #[derive(Debug)]
@@ -40,6 +46,7 @@ pub struct PartitionBackup {
     rows: u64,
     has_all_rows: bool,
     row: PartitionRow,
+    tail: Tail,
     /// The latest contiguous range of sequence numbers received; `events` counts the events in it.
     received: Range<SequenceNumber>,
     events: u64,
@@ -74,6 +81,7 @@ impl PartitionBackup {
             rows: 0,
             has_all_rows: false,
             row: PartitionRow::new(partition),
+            tail: Tail::default(),
             received: SequenceNumber::FIRST..SequenceNumber::FIRST,
             events: 0,
             files: BackupFiles::default(),
@@ -91,6 +99,7 @@ impl PartitionBackup {
         let rows = match self.sequence.open(chunk)? {
             Content::Rows(content) => BackupRow::split(content, &table::BASE_TABLES)?,
             Content::End { rows, .. } if rows == self.rows => {
+                self.tail.check(&self.row)?;
                 self.has_all_rows = true;
                 Vec::new()
             }
@@ -100,6 +109,10 @@ impl PartitionBackup {
         self.rows += rows.len() as u64;
         for row in rows.iter().filter(|row| row.table == PARTITION) {
             self.files.track_row(&row.suffix, &row.value)?;
+            if tail::is_row(row.table, &row.suffix) {
+                self.tail
+                    .add_row(&row.suffix, Bytes::copy_from_slice(&row.value))?;
+            }
         }
         let is_partition_row = |row: &&BackupRow| {
             row.table == PARTITION && row.suffix[..] == partition_row::KEY_SUFFIX
@@ -118,21 +131,31 @@ impl PartitionBackup {
     /// Fails if the page is corrupt, or has events that are not [missing](Self::missing_events).
     pub fn read_events(&mut self, page: Bytes) -> Result<Vec<BackupRow>, PartitionError> {
         self.require_all_rows()?;
-        let rows = BackupRow::split(page, &[EVENT])?;
+        let end = self.tail_start();
+        // The last pack may have been filled after the rows were read. Commands of release 0.6 also fetch the tail.
+        let has_surplus = |row: page::PageRow<'_>| {
+            row.header.next_sequence() > end && (row.is_pack() || end < self.row.next)
+        };
+        let surplus = page::rows(&page).skip_while(|row| !has_surplus(*row));
+        let (whole, last) =
+            page.split_at(page.len() - surplus.map(|row| row.bytes.len()).sum::<usize>());
+        let mut rows = BackupRow::split(page.slice_ref(whole), &[EVENT])?;
+        rows.extend(BackupRow::split(
+            page::unpack(&page.slice_ref(last), end)?,
+            &[EVENT],
+        )?);
         for (index, row) in rows.iter().enumerate() {
-            let batch = event::decode(&row.suffix, row.value.clone())?;
-            let base = batch.header.base_sequence;
-            let next = batch.header.next_sequence();
-            if index == 0 && base > self.received.end {
-                self.received = base..base;
+            let header = event::decode_header(&row.suffix, &row.value)?;
+            if index == 0 && header.base_sequence > self.received.end {
+                self.received = header.base_sequence..header.base_sequence;
                 self.events = 0;
             }
-            if base != self.received.end || next > self.row.next {
+            if header.next_sequence() > end {
                 return Err(PartitionError::EventMissing(self.received.end));
             }
-            self.received.end = next;
-            if !event::is_gap(&batch) {
-                self.events += u64::from(batch.header.count);
+            event::advance(&mut self.received.end, &row.suffix, &row.value)?;
+            if row.value.len() > BatchHeader::LEN {
+                self.events += u64::from(header.count);
             }
         }
         Ok(rows)
@@ -150,7 +173,11 @@ impl PartitionBackup {
 
     /// Returns the range of events that existed when the rows were exported and have not been received.
     pub fn missing_events(&self) -> Range<SequenceNumber> {
-        self.received.end..self.row.next
+        self.received.end..self.tail_start()
+    }
+
+    fn tail_start(&self) -> SequenceNumber {
+        self.tail.start_or(self.row.next)
     }
 
     /// Returns the position of the last log entry that the rows reflect.
@@ -163,7 +190,7 @@ impl PartitionBackup {
     pub fn is_exact(&self) -> bool {
         let needed = self.row.sessions_written_at;
         let has_events = self.missing_events().is_empty() && self.received.start <= needed;
-        self.has_all_rows && (needed == self.row.next || has_events)
+        self.has_all_rows && (needed == self.tail_start() || has_events)
     }
 
     /// Returns the files that the rows refer to, whose content the backup should contain.
@@ -188,6 +215,7 @@ impl PartitionBackup {
         counts.modules += self.row.modules;
         counts.messages += self.row.queued;
         counts.dead_letters += self.row.dead_letters;
+        counts.events += self.row.next.get().saturating_sub(self.tail_start().get());
         if self.missing_events().is_empty() {
             counts.events += self.events;
         }
@@ -221,8 +249,8 @@ impl PartitionBackup {
             let mark = Mark::at_or_before(&rows, row.begin)?;
             row.trimmed_bytes = row.trimmed_bytes.max(mark.map_or(0, |mark| mark.bytes));
         } else {
-            row.begin = row.next;
-            row.trimmed_bytes = row.appended_bytes;
+            row.begin = self.tail_start();
+            row.trimmed_bytes = row.appended_bytes.saturating_sub(self.tail.record_bytes());
         }
         if row.begin == self.row.begin {
             return Ok(());
@@ -358,6 +386,11 @@ impl BackupRow {
     /// # Errors
     /// Fails if the row is corrupt.
     pub fn level(&self) -> Result<Level, PartitionError> {
+        if (self.table == EVENT && pack::is_pack(&self.value))
+            || tail::is_row(self.table, &self.suffix)
+        {
+            return Ok(Level::V0_7);
+        }
         if self.table != PARTITION {
             return Ok(Level::FIRST);
         }

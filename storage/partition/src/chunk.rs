@@ -18,9 +18,9 @@
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
-use crate::compression;
 use crate::digest::Digest;
 use crate::error::SnapshotError;
+use crate::{compression, page};
 
 const VERSION: u8 = 1;
 const ROWS: u8 = 0;
@@ -138,9 +138,13 @@ impl Sequence {
 }
 
 pub(crate) fn compress(chunk: &[u8]) -> std::io::Result<Bytes> {
-    Ok([&[COMPRESSED_VERSION], &compression::compress(chunk)?[..]]
-        .concat()
-        .into())
+    let level = compression::level_for(chunk.get(HEADER..).unwrap_or_default());
+    Ok([
+        &[COMPRESSED_VERSION],
+        &compression::compress_at(level, chunk)?[..],
+    ]
+    .concat()
+    .into())
 }
 
 /// Reverses [`compress`], and returns any other chunk as it is.
@@ -151,12 +155,19 @@ pub(crate) fn decompress(chunk: Bytes) -> Result<Bytes, SnapshotError> {
     }
 }
 
-/// Returns the length that [`decompress`] would return, without decompressing.
-pub(crate) fn decompressed_len(chunk: &[u8]) -> Result<usize, SnapshotError> {
-    match chunk.strip_prefix(&[COMPRESSED_VERSION]) {
-        Some(frame) => compression::content_size(frame).map_err(|_| SnapshotError::Damaged),
-        None => Ok(chunk.len()),
-    }
+/// Returns the size of a chunk and its packs before any compression.
+pub(crate) fn uncompressed_len(chunk: &[u8]) -> Result<usize, SnapshotError> {
+    let with_packs =
+        |chunk: &[u8]| HEADER + page::unpacked_len(chunk.get(HEADER..).unwrap_or_default());
+    let Some(frame) = chunk.strip_prefix(&[COMPRESSED_VERSION]) else {
+        return Ok(with_packs(chunk));
+    };
+    let size = match compression::content_size(frame) {
+        // A chunk that has shrunk has few packs, and they are not worth decompressing it.
+        Ok(size) if frame.len() < size => Ok(size),
+        _ => compression::decompress(frame).map(|chunk| with_packs(&chunk)),
+    };
+    size.map_err(|_| SnapshotError::Damaged)
 }
 
 /// Appends a row to a chunk's content.

@@ -6,16 +6,32 @@ use bytes::Bytes;
 use zstd::bulk::Compressor;
 use zstd::zstd_safe::{CParameter, get_frame_content_size};
 
+use crate::page;
+
 /// zstd's fastest regular level.
 const LEVEL: i32 = 1;
+/// At this level zstd looks for no matches, and copies its input into the frame.
+pub const STORING_LEVEL: i32 = -(1 << 17);
 const MAX_BYTES: u64 = 64 << 20;
 
-/// Returns `bytes` as one zstd frame with a checksum.
+/// Returns `bytes` as one zstd frame with a checksum. A page of packs is not compressed again.
 ///
 /// # Errors
 /// Fails if zstd cannot allocate memory.
 pub fn compress(bytes: &[u8]) -> io::Result<Bytes> {
-    let mut compressor = Compressor::new(LEVEL)?;
+    compress_at(level_for(bytes), bytes)
+}
+
+pub(crate) fn level_for(bytes: &[u8]) -> i32 {
+    if page::packed_len(bytes) > bytes.len() / 2 {
+        STORING_LEVEL
+    } else {
+        LEVEL
+    }
+}
+
+pub(crate) fn compress_at(level: i32, bytes: &[u8]) -> io::Result<Bytes> {
+    let mut compressor = Compressor::new(level)?;
     compressor.set_parameter(CParameter::ChecksumFlag(true))?;
     Ok(compressor.compress(bytes)?.into())
 }

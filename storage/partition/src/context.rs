@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use parking_lot::RwLock;
-use roost_model::{Identity, Level, SequenceNumber, Timestamp};
+use roost_model::{Identity, Level, Timestamp};
 
 use crate::change_feed::Change;
 use crate::desired_change_buffer::BufferedChange;
@@ -31,10 +31,12 @@ use crate::metrics::Tally;
 use crate::rejection::{OperationError, Rejection};
 use crate::sessions::Sessions;
 use crate::settings::Cadence;
+use crate::shared::Shared;
 use crate::table::mark::Mark;
 use crate::table::partition_row::PartitionRow;
 use crate::table::rows::Rows;
 use crate::table::site::SiteMode;
+use crate::table::tail::TailWriter;
 use crate::table::window::OpenWindow;
 use crate::transaction::Transaction;
 
@@ -59,9 +61,8 @@ pub(crate) struct Context<'a> {
     /// Changes to publish to the open change feeds.
     pub(crate) changes: Vec<(Identity, Change)>,
     cadence: Cadence,
-    /// The first sequence number of each event batch that this apply call has not yet written, in ascending order.
-    /// `new_marks` likewise holds the unwritten marks, which record the stream's size at a sequence number.
-    new_batches: Vec<SequenceNumber>,
+    pub(crate) tail: TailWriter<'a>,
+    /// The marks that this apply call has not yet written. A mark records the stream's size at a sequence number.
     new_marks: Vec<Mark>,
     /// The hub's own events, encoded and buffered until [`Context::store_announcements`] stores them.
     announced: BytesMut,
@@ -82,8 +83,7 @@ impl<'a> Context<'a> {
         row: PartitionRow,
         site: SiteMode,
         rows: &'a Rows,
-        sessions: &'a RwLock<Sessions>,
-        open_window: &'a RwLock<OpenWindow>,
+        shared: &'a Shared,
         catalog: Arc<Catalog>,
         cadence: Cadence,
     ) -> Self {
@@ -94,14 +94,14 @@ impl<'a> Context<'a> {
             row,
             site,
             tx: Transaction::new(rows),
-            sessions,
-            open_window,
+            sessions: &shared.sessions,
+            open_window: &shared.open_window,
             tally: Tally::default(),
             catalog,
             desired_changes: Vec::new(),
             changes: Vec::new(),
             cadence,
-            new_batches: Vec::new(),
+            tail: TailWriter::new(rows, shared.tail()),
             new_marks: Vec::new(),
             announced: BytesMut::new(),
             announced_count: 0,

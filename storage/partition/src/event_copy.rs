@@ -10,7 +10,7 @@
 //! ```
 //!
 //! Received events are *staged*: stored durably, but invisible until the snapshot is adopted. They count as held, so an
-//! interrupted copy continues where it stopped.
+//! interrupted copy continues where it stopped. The [tail](crate::table::tail) travels with the other rows.
 
 mod held;
 mod receiver;

@@ -13,7 +13,7 @@ use crate::position::Applied;
 use crate::read_view::ReadView;
 use crate::shared::{ExportGuard, Shared};
 use crate::table::rows::Rows;
-use crate::table::{BASE_TABLES, is_site_row};
+use crate::table::{BASE_TABLES, is_site_row, tail};
 
 /// A chunk is closed once it has this many bytes.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -25,6 +25,7 @@ pub struct Export {
     view: ReadView,
     tables: &'static [TableId],
     includes_site_rows: bool,
+    includes_tail: bool,
     /// Whether the rows include the events and their index.
     includes_stream: bool,
     /// Sends the missing events before the rows.
@@ -90,6 +91,7 @@ impl Export {
             view,
             tables,
             includes_site_rows: true,
+            includes_tail: true,
             includes_stream: true,
             events: None,
             source: rows.clone(),
@@ -103,6 +105,11 @@ impl Export {
     /// Omits the rows that are valid only in this cluster.
     pub(crate) fn without_site_rows(mut self) -> Self {
         self.includes_site_rows = false;
+        self
+    }
+
+    pub(crate) fn without_tail(mut self) -> Self {
+        self.includes_tail = false;
         self
     }
 
@@ -150,7 +157,9 @@ impl Export {
                             next = suffix.to_vec();
                             return false;
                         }
-                        if !self.includes_site_rows && is_site_row(*table, suffix) {
+                        if (!self.includes_site_rows && is_site_row(*table, suffix))
+                            || (!self.includes_tail && tail::is_row(*table, suffix))
+                        {
                             return true;
                         }
                         chunk::put_row(&mut content, table.0, suffix, value);

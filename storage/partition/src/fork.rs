@@ -37,7 +37,8 @@ use crate::table::partition_row::{self, PartitionRow};
 use crate::table::pending_will::{self, PendingWill};
 use crate::table::rows::Rows;
 use crate::table::site::{self, ForkProgress, SiteMode};
-use crate::table::{self, IDENTITY, PARTITION, SESSION, entry, event, membership, slot};
+use crate::table::stream::Stream;
+use crate::table::{self, IDENTITY, PARTITION, SESSION, entry, membership, slot};
 
 /// When all floors were zero: 2025-01-01.
 const ORIGIN: Timestamp = Timestamp::from_secs(1_735_689_600);
@@ -297,7 +298,7 @@ pub fn save_last_messages(
         let (suffix, state) = session?;
         sessions.insert(&suffix, table::session::decode(&state)?);
     }
-    for batch in event::scan(&rows, row.sessions_written_at.max(row.begin), row.next) {
+    for batch in Stream::open(&rows, &row)?.batches_from(row.sessions_written_at.max(row.begin)) {
         sessions.replay(&batch?)?;
     }
     for (key, state) in sessions.iter() {

@@ -15,6 +15,7 @@ use crate::position::Applied;
 use crate::shared::Shared;
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::prefix::{Prefix, is_stream_row};
+use crate::table::tail::{self, Tail};
 use crate::table::{PARTITION, PARTITION_TABLES, membership};
 
 /// Gives concurrent imports distinct directories.
@@ -29,6 +30,7 @@ pub struct Import {
     shared: Arc<Shared>,
     /// The snapshot's partition row.
     row: PartitionRow,
+    tail: Tail,
     events: Option<EventReceiver>,
     received_bytes: u64,
     prefix: Prefix,
@@ -86,6 +88,7 @@ impl Import {
             store: store.clone(),
             shared: Arc::clone(shared),
             row: PartitionRow::new(partition),
+            tail: Tail::default(),
             events: None,
             received_bytes: 0,
             prefix,
@@ -112,7 +115,7 @@ impl Import {
         }
         let chunk = chunk::decompress(chunk)?;
         let is_first = self.received_bytes == 0;
-        self.received_bytes += chunk.len() as u64;
+        self.received_bytes += chunk::uncompressed_len(&chunk)? as u64;
         match self.sequence.open(chunk)? {
             Content::Plan(plan) if is_first => {
                 let events =
@@ -150,7 +153,8 @@ impl Import {
             return Err(SnapshotError::Incomplete.into());
         }
         if let Some(events) = &self.events {
-            events.finish(&(self.row.begin..self.row.next), self.row.position)?;
+            let end = self.tail.start_or(self.row.next);
+            events.finish(&(self.row.begin..end), self.row.position)?;
         }
         if let Some(writer) = self.writer.take() {
             self.files = Some(writer.finish()?);
@@ -192,6 +196,8 @@ impl Import {
             self.applied.position = self.row.position;
         } else if table == PARTITION && suffix[..] == membership::KEY_SUFFIX {
             self.applied.membership = Some(membership::decode(value)?);
+        } else if tail::is_row(table, &suffix) {
+            self.tail.add_row(&suffix, Bytes::copy_from_slice(value))?;
         }
         let writer = self.writer.as_mut().ok_or(SnapshotError::AfterEnd)?;
         writer.put(table, &self.prefix.key(&suffix), value)?;

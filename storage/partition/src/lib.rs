@@ -19,6 +19,7 @@
 //!  repartition a backup's rows, divided among more partitions
 //!  scrub       checksums of slices of the rows, to compare replicas while they serve
 //!  table/*     one kind of row each; the registry of keys
+//!  pack        batches of events, compressed together; page: events as copies and backups carry them
 //!  hub         the data of a whole hub: its shard of the events, its removal
 //!  invariant   consistency checks
 //!  released    `Command` and `Outcome`, which convert to and from the types of `operation`
@@ -58,6 +59,8 @@ mod log_page;
 pub mod metrics;
 mod op;
 pub mod operation;
+mod pack;
+pub mod page;
 mod partition;
 mod position;
 mod query;

@@ -35,6 +35,7 @@ use crate::table::prefix::Prefix;
 use crate::table::rows::Rows;
 use crate::table::site::SiteMode;
 use crate::table::staged::StagedEvents;
+use crate::table::tail::Tail;
 
 /// A replica's state machine. Its owner applies the log; other threads read through [`Partition::reader`].
 #[derive(Debug)]
@@ -86,7 +87,13 @@ impl Partition {
             site: loaded.site,
             applied: loaded.applied,
             catalog: loaded.catalog,
-            shared: Shared::new(published, loaded.sessions, loaded.open_window, staging),
+            shared: Shared::new(
+                published,
+                loaded.tail,
+                loaded.sessions,
+                loaded.open_window,
+                staging,
+            ),
             counters: Box::default(),
             stopped: false,
         })
@@ -151,12 +158,14 @@ impl Partition {
         id: PartitionId,
     ) -> Result<(), PartitionError> {
         let rows = Rows::current(store, group)?;
-        let held = Staging::read(&rows)?.held(rows.prefix, &PartitionRow::read(&rows, id)?);
+        let held = Staging::read(&rows)?.held(&rows, &PartitionRow::read(&rows, id)?)?;
         erase(&rows, Some(held))
     }
 
-    fn publish(&self) {
-        *self.shared.published.write() = Published {
+    fn publish(&self, tail: Tail) {
+        let mut published = self.shared.published.write();
+        *self.shared.tail.write() = tail;
+        *published = Published {
             prefix: self.rows.prefix,
             row: self.row,
         };

@@ -1,19 +1,21 @@
 //! A point-in-time view of a partition's rows. A row's *key suffix* is its key without the replica's prefix.
 
+mod events;
+
 use std::ops::{ControlFlow, Range};
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use roost_engine::{TableId, View};
-use roost_model::{PartitionId, SequenceNumber};
+use roost_model::{BatchHeader, PartitionId, SequenceNumber};
 
-use crate::chunk;
 use crate::digest::Digest;
 use crate::error::PartitionError;
+use crate::pack;
 use crate::position::Applied;
 use crate::table::mark::{self, Mark};
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::prefix::Prefix;
-use crate::table::{EVENT, PARTITION, PARTITION_TABLES, event, membership, window};
+use crate::table::{EVENT, PARTITION, PARTITION_TABLES, event, membership, tail, window};
 
 /// A consistent view of a replica's rows, with its decoded partition row. It hides staged events.
 #[derive(Debug)]
@@ -21,6 +23,8 @@ pub(crate) struct ReadView {
     view: View,
     prefix: Prefix,
     row: PartitionRow,
+    /// The end of the events that the table of events holds.
+    tail_start: SequenceNumber,
     applied: Applied,
 }
 
@@ -42,7 +46,14 @@ impl ReadView {
             position: row.position,
             membership,
         };
+        let tail_start = view
+            .get(PARTITION, &prefix.key(&tail::suffix(0)))?
+            .map_or(Ok(row.next), |batch| {
+                BatchHeader::decode(&batch).map(|header| header.base_sequence)
+            })
+            .map_err(|error| PartitionError::row("partition", error))?;
         Ok(Self {
+            tail_start,
             view,
             prefix,
             row,
@@ -59,10 +70,16 @@ impl ReadView {
         self.row.begin..self.row.next
     }
 
+    /// Like [`ReadView::events`], without the tail.
+    pub(crate) fn sealed_events(&self) -> Range<SequenceNumber> {
+        self.row.begin..self.tail_start
+    }
+
     /// Shows `events` and their index instead of the retained ones.
     pub(crate) fn with_events(mut self, events: Range<SequenceNumber>) -> Self {
         self.row.begin = events.start;
         self.row.next = events.end;
+        self.tail_start = events.end;
         self.row.sessions_written_at = events.end;
         self
     }
@@ -70,7 +87,7 @@ impl ReadView {
     /// Returns the size of the retained records before `sequence`, rounded down to a mark.
     pub(crate) fn bytes_before(&self, sequence: SequenceNumber) -> Result<u64, PartitionError> {
         let mut bytes = self.row.appended_bytes;
-        if sequence < self.row.next {
+        if sequence < self.tail_start {
             let (from, to) = (mark::suffix(self.row.begin), mark::suffix(sequence.next()));
             let found = self.scan(PARTITION, &from, &to, true, |suffix, value| {
                 Mark::decode(suffix, value).map(ControlFlow::Break)
@@ -78,26 +95,6 @@ impl ReadView {
             bytes = found.break_value().map_or(0, |mark| mark.bytes);
         }
         Ok(bytes.saturating_sub(self.row.trimmed_bytes))
-    }
-
-    /// Returns about `bytes` of the batches that begin in `range`, as the rows of a chunk, and the next page's start.
-    pub(crate) fn event_page(
-        &self,
-        range: Range<SequenceNumber>,
-        bytes: usize,
-    ) -> Result<(BytesMut, SequenceNumber), PartitionError> {
-        let mut page = BytesMut::with_capacity(bytes + bytes / 4);
-        let mut next = range.start;
-        let (from, to) = (event::suffix(range.start), event::suffix(range.end));
-        let _ = self.scan(EVENT, &from, &to, false, |suffix, value| {
-            event::advance(&mut next, suffix, value)?;
-            chunk::put_row(&mut page, EVENT.0, suffix, value);
-            Ok(continue_if(page.len() < bytes))
-        })?;
-        if page.is_empty() && !range.is_empty() {
-            return Err(PartitionError::EventMissing(next));
-        }
-        Ok((page, next))
     }
 
     /// Returns the key suffix at which a table's live rows begin. Rows of trimmed events may linger on disk.
@@ -124,7 +121,7 @@ impl ReadView {
 
     fn is_staged(&self, table: TableId, suffix: &[u8]) -> bool {
         match table {
-            EVENT => suffix >= &event::suffix(self.row.next)[..],
+            EVENT => suffix >= &event::suffix(self.tail_start)[..],
             PARTITION => window::is_after(suffix, self.row.sessions_written_at),
             _ => false,
         }
@@ -173,7 +170,7 @@ impl ReadView {
     ) -> Result<ControlFlow<T>, PartitionError> {
         let (from, mut to) = (keys.start, keys.end);
         if table == EVENT {
-            to = to.min(self.prefix.stream().key(&event::suffix(self.row.next)));
+            to = to.min(self.prefix.stream().key(&event::suffix(self.tail_start)));
         }
         let mut result = ControlFlow::Continue(());
         let visit_row = |key: &[u8], value: &[u8]| {
@@ -215,6 +212,11 @@ pub(crate) fn continue_if(condition: bool) -> ControlFlow<()> {
 
 /// Adds a row to a checksum.
 pub(crate) fn add_row(digest: &mut Digest, table: TableId, suffix: &[u8], value: &[u8]) {
+    let value = if table == EVENT {
+        pack::comparable(value)
+    } else {
+        value
+    };
     for number in [table.0, suffix.len(), value.len()] {
         digest.update(&(number as u64).to_le_bytes());
     }

@@ -47,6 +47,7 @@ use crate::shared::{Published, Shared};
 use crate::table::BASE_TABLES;
 use crate::table::partition_row::PartitionRow;
 use crate::table::rows::Rows;
+use crate::table::stream::Stream;
 
 /// Reads a partition. Cheap to clone. Reading rows blocks on the disk.
 #[derive(Debug, Clone)]
@@ -133,6 +134,12 @@ impl Reader {
 
     pub(crate) fn row(&self) -> PartitionRow {
         self.shared.published().row
+    }
+
+    /// Returns the events of the rows that [`Reader::read`] has passed on.
+    pub(crate) fn stream<'a>(&self, rows: &'a Rows, row: &'a PartitionRow) -> Stream<'a> {
+        let tail = self.shared.tail();
+        Stream { rows, row, tail }
     }
 
     /// Runs `read`, retrying if a snapshot install or a trim removed its rows concurrently.

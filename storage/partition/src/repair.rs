@@ -9,7 +9,7 @@ use roost_model::SequenceNumber;
 
 use crate::chunk;
 use crate::error::PartitionError;
-use crate::shared::Published;
+use crate::shared::{Published, Shared};
 use crate::table::event;
 use crate::table::prefix::Prefix;
 
@@ -25,13 +25,14 @@ impl EventRepair {
     /// Returns `None` unless all rows of the file are this replica's events, retained or trimmed.
     pub(crate) fn begin(
         store: &StateStore,
-        Published { prefix, row }: Published,
+        shared: &Shared,
         file: &DamagedFile,
         staging: &Path,
     ) -> Result<Option<Self>, PartitionError> {
+        let Published { prefix, row } = shared.published();
         let prefix = prefix.stream();
         if file.first_key[..] < prefix.start()[..]
-            || file.last_key >= prefix.key(&event::suffix(row.next))
+            || file.last_key >= prefix.key(&event::suffix(shared.tail().start_or(row.next)))
         {
             return Ok(None);
         }

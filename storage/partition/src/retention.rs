@@ -10,7 +10,7 @@ use crate::reader::Reader;
 /// Returns the point to which events must be trimmed to satisfy `max_age` and, approximately, `max_bytes`, if any. The
 /// leader proposes it as [`TrimEvents`](crate::TrimEvents).
 ///
-/// Only whole batches are trimmed. The stream's size is recorded only at intervals ([`crate::Cadence`]), so the size
+/// Only whole packs and batches are trimmed. The stream's size is recorded only at intervals ([`crate::Cadence`]), so the size
 /// limit never removes the newest events.
 ///
 /// # Errors
@@ -28,5 +28,12 @@ pub fn trim_point(
         _ => begin,
     };
     let point = by_age.max(reader.sequence_within(max_bytes)?);
+    let point = reader.read(|rows, row| {
+        if row.begin < point && point < row.next {
+            reader.stream(rows, row).row_start(point)
+        } else {
+            Ok(point)
+        }
+    })?;
     Ok((point > begin).then_some(point))
 }

@@ -6,6 +6,7 @@ use bincode::{Decode, Encode};
 use crate::digest::Digest;
 use crate::error::PartitionError;
 use crate::index_waiters::AwaitedView;
+use crate::pack;
 use crate::read_view::add_row;
 use crate::shared::ExportGuard;
 use crate::table::{EVENT, PARTITION_TABLES};
@@ -77,7 +78,14 @@ impl PendingView {
                     return false;
                 }
                 add_row(&mut digest, table, suffix, value);
-                read += suffix.len() + value.len();
+                read += suffix.len();
+                if table == EVENT && pack::is_pack(value) {
+                    // This also finds a frame that was damaged before its checksum was computed.
+                    digest.update(&[pack::open(value.to_vec().into()).is_ok().into()]);
+                    read += pack::unpacked_len(value);
+                } else {
+                    read += value.len();
+                }
                 true
             })?;
             if next.is_some() {

@@ -13,12 +13,15 @@ use crate::sessions::Sessions;
 use crate::staging::Staging;
 use crate::table::partition_row::PartitionRow;
 use crate::table::prefix::Prefix;
+use crate::table::tail::Tail;
 use crate::table::window::OpenWindow;
 
 /// The in-memory state that readers see. `published` is updated after each write to the store, never before.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) published: RwLock<Published>,
+    /// Changes only while `published` is locked for writing.
+    pub(crate) tail: RwLock<Tail>,
     pub(crate) sessions: RwLock<Sessions>,
     /// The in-memory part of the event index. It is ahead of the store while entries are applied.
     pub(crate) open_window: RwLock<OpenWindow>,
@@ -29,6 +32,7 @@ pub(crate) struct Shared {
     expired_messages: AtomicU64,
     /// The size of the file content that was recorded since the replica was opened. It is ahead of the store too.
     pub(crate) file_bytes_written: AtomicU64,
+    pub(crate) event_bytes_written: AtomicU64,
     exports: AtomicUsize,
     /// Locked while entries are applied or a snapshot is adopted, and while events are staged.
     pub(crate) staging: Mutex<Staging>,
@@ -52,12 +56,14 @@ pub(crate) struct ExportGuard {
 impl Shared {
     pub(crate) fn new(
         published: Published,
+        tail: Tail,
         sessions: Sessions,
         open_window: OpenWindow,
         staging: Staging,
     ) -> Arc<Self> {
         let shared = Arc::new(Self {
             published: RwLock::new(published),
+            tail: RwLock::new(tail),
             sessions: RwLock::new(sessions),
             open_window: RwLock::new(open_window),
             desired_changes: RwLock::default(),
@@ -65,6 +71,7 @@ impl Shared {
             index_waiters: IndexWaiters::default(),
             expired_messages: AtomicU64::new(0),
             file_bytes_written: AtomicU64::new(0),
+            event_bytes_written: AtomicU64::new(0),
             exports: AtomicUsize::new(0),
             staging: Mutex::new(staging),
             reclaimed_to: RwLock::default(),
@@ -75,6 +82,10 @@ impl Shared {
 
     pub(crate) fn published(&self) -> Published {
         *self.published.read()
+    }
+
+    pub(crate) fn tail(&self) -> Tail {
+        self.tail.read().clone()
     }
 
     /// Returns a guard, which must be acquired before opening the view that it protects.

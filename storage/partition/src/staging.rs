@@ -12,6 +12,7 @@ use crate::table::partition_row::PartitionRow;
 use crate::table::prefix::{self, Prefix};
 use crate::table::rows::Rows;
 use crate::table::staged::StagedEvents;
+use crate::table::tail::Tail;
 use crate::table::{EVENT, PARTITION, PARTITION_TABLES, event, window};
 
 /// An import's permission to stage events. It holds the snapshot's position once the import is complete.
@@ -59,19 +60,25 @@ impl Staging {
     }
 
     /// Returns the events from which a copy can continue.
-    pub(crate) fn held(&self, prefix: Prefix, row: &PartitionRow) -> StagedEvents {
-        let copy = prefix.stream().copy();
-        match self
+    pub(crate) fn held(
+        &self,
+        rows: &Rows,
+        row: &PartitionRow,
+    ) -> Result<StagedEvents, PartitionError> {
+        let copy = rows.prefix.stream().copy();
+        let end = match self
             .events
             .clone()
             .filter(|staged| !staged.range.is_empty())
         {
-            Some(staged) if staged.copy != copy => staged,
-            staged => StagedEvents {
-                copy,
-                range: row.begin..staged.map_or(row.next, |staged| staged.range.end),
-            },
-        }
+            Some(staged) if staged.copy != copy => return Ok(staged),
+            Some(staged) => staged.range.end,
+            None => tail_start(rows, row)?,
+        };
+        Ok(StagedEvents {
+            copy,
+            range: row.begin..end,
+        })
     }
 
     /// Returns a view of the held events, and the end of the replica's own events if they are among them.
@@ -80,9 +87,9 @@ impl Staging {
         rows: &Rows,
         row: &PartitionRow,
     ) -> Result<(ReadView, Option<SequenceNumber>), PartitionError> {
-        let held = self.held(rows.prefix, row);
+        let held = self.held(rows, row)?;
         let prefix = rows.prefix.with_stream(held.copy);
-        let own_end = (prefix == rows.prefix).then_some(row.next);
+        let own_end = (prefix == rows.prefix).then_some(tail_start(rows, row)?);
         let view = ReadView::new(rows.store.view(), prefix, row.partition)?;
         Ok((view.with_events(held.range), own_end))
     }
@@ -143,7 +150,8 @@ impl Staging {
             .events
             .iter()
             .map(|staged| (Prefix::new(group, staged.copy), staged.range.clone()));
-        let streams = Vec::from_iter(staged.chain([(prefix.stream(), row.begin..row.next)]));
+        let own = row.begin..tail_start(rows, row)?;
+        let streams = Vec::from_iter(staged.chain([(prefix.stream(), own)]));
         let end = prefix::group_end(group).to_vec();
         let mut batch = Batch::default();
         for table in PARTITION_TABLES {
@@ -178,4 +186,9 @@ impl Staging {
         }
         Ok(())
     }
+}
+
+/// Returns where the replica's own rows end in the table of events, and where staged ones would begin.
+fn tail_start(rows: &Rows, row: &PartitionRow) -> Result<SequenceNumber, PartitionError> {
+    Ok(Tail::read(rows, row)?.start_or(row.next))
 }

@@ -15,11 +15,12 @@
 //!                 8, see [`window`]             the index from devices and topics to their events
 //!                 9                             Slots
 //!                 10                            SiteMode, unless it is the default
+//!                 11, position u16 BE           a batch of the [`tail`]
 //!  0  partition   (no copy, no suffix)          pointer: the current copy
 //!  0  partition   (no copy) 0                   StagedEvents
 //!  1  identity    identity key                  IdentityRecord
 //!  2  session     identity key                  SessionState
-//!  3  event       base sequence number u64 BE   batch header, records
+//!  3  event       base sequence number u64 BE   a pack, or a batch header and records
 //!  4  checkpoint  consumer group                Checkpoint
 //!  5  meta        rows of the node and the meta group; not read here
 //!  6  twin        identity key                  a twin, once it was changed
@@ -59,6 +60,8 @@ pub(crate) mod session;
 pub(crate) mod site;
 pub(crate) mod slot;
 pub(crate) mod staged;
+pub(crate) mod stream;
+pub(crate) mod tail;
 pub(crate) mod target_record;
 pub(crate) mod topic_postings;
 pub(crate) mod twin;

@@ -23,6 +23,7 @@ mod kafka;
 mod keys;
 mod lifecycle;
 mod merges;
+mod packs;
 mod plain;
 mod queries;
 mod queues;

@@ -169,18 +169,6 @@ impl<'a> Transaction<'a> {
         self.batch.put(table, &self.rows.key(table, suffix), value);
     }
 
-    /// Like [`Transaction::put_unread`], for a value that is `head` followed by a long `body`.
-    pub(crate) fn put_concatenated(
-        &mut self,
-        table: TableId,
-        suffix: &[u8],
-        head: &[u8],
-        body: &[u8],
-    ) {
-        let key = self.rows.key(table, suffix);
-        self.batch.put_concatenated(table, &key, head, body);
-    }
-
     pub(crate) fn delete_unread(&mut self, table: TableId, suffix: &[u8]) {
         self.batch.delete(table, &self.rows.key(table, suffix));
     }

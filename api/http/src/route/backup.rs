@@ -112,17 +112,23 @@ pub(crate) async fn rows(call: Call) -> HandlerResult {
 /// The body is framed like that of `/admin/backup/hub`.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/partitions/{p}/events", operation_id = "backUpEvents",
     params(
+        ("packs" = Option<bool>, Query, description = "Send packs as they are, which releases before 0.7 cannot read"),
         ("from" = Option<u64>, Query, description = "The first event of a stored batch; the oldest when absent"),
         ("to" = Option<u64>, Query,
             description = "The end of the stream, as recorded in the snapshot; no events when absent")),
     responses((status = 200, content_type = OCTET_STREAM), (status = 404), (status = 409), (status = 503))))]
 pub(crate) async fn events(call: Call) -> HandlerResult {
     let number = |name| call.query.number(name, 0..=u64::MAX, 0).map(SequenceNumber);
-    stream_part(
-        &call,
-        BackupPart::Events(call.partition()?, number("from")?..number("to")?),
-    )
-    .await
+    let (end, accepts_packs) = (number("to")?, call.query.flag("packs")?);
+    let part = BackupPart::Events(call.partition()?, number("from")?..end);
+    if accepts_packs {
+        return stream_part(&call, part).await;
+    }
+    let pages = stream::unfold(
+        call.admin()?.backup(part).await?,
+        move |mut pages| async move { Some((Hub::unpack_page(pages.recv().await?, end).await?, pages)) },
+    );
+    Ok(respond_in_background(&call, pages))
 }
 
 /// Reads the contents of the files that a partition's snapshot refers to, for `roost backup`. Roost extension.

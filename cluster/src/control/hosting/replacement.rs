@@ -137,7 +137,7 @@ impl EraseReplicas {
         if !has_begun.await {
             return Err(io::Error::other("its meta state lags"));
         }
-        let _hosting = shared.hosting.lock().await;
+        let _hosting = shared.hosting.write().await;
         let is_current = shared.meta_state().is_replacing(self.hub, self.staged);
         let Some(hosted) = shared.hosted_hub(self.hub).filter(|_| is_current) else {
             return Err(io::Error::other("the replacement was abandoned"));

@@ -143,7 +143,7 @@ async fn run_fenced<T: Send + 'static>(
     target: Target,
     work: impl FnOnce(&Shared) -> Result<T, RecoveryError> + Send + 'static,
 ) -> Result<T, RecoveryError> {
-    let _hosting = shared.hosting.lock().await;
+    let _hosting = shared.hosting.read().await;
     if !shared.meta_state().is_replacing(target.hub, target.staged) {
         return Err(HubAdminError::from(MetaRejection::RestoreAbandoned).into());
     }

@@ -1,12 +1,15 @@
 //! Copies a partition's events. Those that the destination has are reused if they are of the hub's history.
 
+use std::ops::Range;
+
+use reqwest::Response;
 use roost::backup::page::{self, Fingerprint};
 use roost::backup::{Kind, PartialBackup};
-use roost_model::{PartitionId, SequenceNumber};
+use roost_model::{Level, PartitionId, SequenceNumber};
 use tokio::time::sleep;
 
-use super::{Chunks, Fetch, RETRY_DELAY, request_events};
-use crate::service::ServiceClient;
+use super::{Chunks, Fetch, RETRY_DELAY};
+use crate::service::{ServiceClient, ServiceError};
 
 /// A comparison that fails this often counts as a difference: a hub with another history fails the request if none of
 /// its batches begins where the page does.
@@ -28,7 +31,7 @@ impl Fetch<'_> {
                 if let Some(range) = ranges.take_candidate(id, &missing) {
                     let is_compared = shares_previous_base && ranges.is_in_previous_base(range);
                     if let Some(last) = ranges.fingerprint(range).await?
-                        && (is_compared || has_page(self.client, id, &last).await)
+                        && (is_compared || has_page(self.client, self.level, id, &last).await)
                     {
                         ranges.reuse(range);
                         let end = SequenceNumber(range.end);
@@ -59,7 +62,7 @@ impl Fetch<'_> {
             && let Some(range) = ranges.last_of_previous_base(id)
             && let Some(last) = ranges.fingerprint(range).await?
         {
-            return Ok(has_page(self.client, id, &last).await);
+            return Ok(has_page(self.client, self.level, id, &last).await);
         }
         Ok(false)
     }
@@ -73,7 +76,7 @@ impl Fetch<'_> {
         let Some(last) = partial.fingerprint(id) else {
             return Ok(());
         };
-        if last.end > missing.end.get() || !has_page(self.client, id, &last).await {
+        if last.end > missing.end.get() || !has_page(self.client, self.level, id, &last).await {
             self.bar.note(&format!(
                 "partition {id} starts over: its saved events do not match the hub's"
             ));
@@ -97,11 +100,38 @@ impl Fetch<'_> {
     }
 }
 
+/// Requests pages of events in the format of `level`.
+pub(super) async fn request(
+    client: &ServiceClient,
+    level: Level,
+    id: PartitionId,
+    events: Range<SequenceNumber>,
+) -> Result<Response, ServiceError> {
+    let (number, from, to) = (
+        id.to_string(),
+        events.start.to_string(),
+        events.end.to_string(),
+    );
+    let mut query = vec![("from", from.as_str()), ("to", &to)];
+    query.extend((level >= Level::V0_7).then_some(("packs", "true")));
+    client
+        .download(
+            &["admin", "backup", "partitions", &number, "events"],
+            &query,
+        )
+        .await
+}
+
 /// Returns whether the hub has exactly the events of a stored page.
-async fn has_page(client: &ServiceClient, id: PartitionId, stored: &Fingerprint) -> bool {
+async fn has_page(
+    client: &ServiceClient,
+    level: Level,
+    id: PartitionId,
+    stored: &Fingerprint,
+) -> bool {
     for _ in 0..COMPARISON_ATTEMPTS {
-        if let Ok(page) = Box::pin(fetch_page(client, id, stored)).await {
-            return Fingerprint::of(&page).is_ok_and(|found| found == *stored);
+        if let Ok(page) = Box::pin(fetch_page(client, level, id, stored)).await {
+            return stored.matches(&page.into());
         }
         sleep(RETRY_DELAY).await;
     }
@@ -110,13 +140,14 @@ async fn has_page(client: &ServiceClient, id: PartitionId, stored: &Fingerprint)
 
 async fn fetch_page(
     client: &ServiceClient,
+    level: Level,
     id: PartitionId,
     stored: &Fingerprint,
 ) -> anyhow::Result<Vec<u8>> {
     let events = SequenceNumber(stored.start)..SequenceNumber(stored.end);
-    let mut chunks = Chunks::open(request_events(client, id, events)).await?;
+    let mut chunks = Chunks::open(request(client, level, id, events)).await?;
     let mut page = Vec::new();
-    while page.len() <= stored.bytes
+    while page.len() <= 2 * stored.bytes
         && let Some(chunk) = chunks.next().await?
     {
         page.extend_from_slice(&chunk);

@@ -52,6 +52,10 @@ impl ServiceClient {
             ("discardUnrelated", discard_unrelated.as_str()),
         ];
         query.extend(step.map(|step| ("step", step.name())));
+        let parallel = planned.parallel_partitions.to_string();
+        if step.is_some() && planned.parallel_partitions > 1 {
+            query.push(("parallel", &parallel));
+        }
         let request = self.request(Method::PUT, &standby_path(hub), &query);
         self.send(request.body(body)).await?.json().await
     }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! object = body, footer (JSON), u32 LE length of the footer, SHA-256 of the footer, "roost-archive", u8 format
-//! body   = the frames of a backup, compressed with LZ4 (format 1) or zstd (format 2), then optionally encrypted with age
+//! body   = the frames of a backup, compressed with LZ4 (format 1) or zstd (2 and 3), then optionally encrypted with age
 //! ```
 
 use std::collections::BTreeSet;
@@ -27,6 +27,8 @@ const MAGIC: &[u8] = b"roost-archive";
 const FORMAT: u8 = 1;
 /// The format from level 9. Release 0.5 refuses it, and so cannot mistake a base without its ranges for a whole one.
 const INCREMENTAL_FORMAT: u8 = 2;
+/// Like format 2, for a range that has packs.
+const PACKED_FORMAT: u8 = 3;
 /// The size of what follows the footer.
 const TRAILER_BYTES: usize = 4 + 32 + MAGIC.len() + 1;
 /// A footer with a greater length is taken for damage.
@@ -63,9 +65,12 @@ pub(super) struct Footer {
     pub(super) after: Vec<u64>,
     /// Each partition's last index at the end of the segment.
     pub(super) through: Vec<u64>,
-    /// Whether the object has format 2, which the following fields need.
+    /// Whether the object has format 2 or 3, which the following fields need.
     #[serde(skip)]
     pub(super) is_incremental: bool,
+    /// Whether the object is written in format 3.
+    #[serde(skip)]
+    pub(super) has_packs: bool,
     /// The number of the newest base when the object was stored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) newest_base: Option<u64>,
@@ -142,15 +147,15 @@ pub(super) fn write_body(
     out: &mut dyn Write,
     recipients: &[Recipient],
     frames: impl Iterator<Item = Frame>,
-    uses_zstd: bool,
+    zstd_level: Option<i32>,
 ) -> io::Result<String> {
     let mut hashing = HashingWriter {
         out,
         hash: Context::new(&SHA256),
     };
     encrypt(&mut hashing, recipients, |out| {
-        if uses_zstd {
-            let mut compressed = zstd::Encoder::new(out, zstd::DEFAULT_COMPRESSION_LEVEL)?;
+        if let Some(level) = zstd_level {
+            let mut compressed = zstd::Encoder::new(out, level)?;
             write_frames(&mut compressed, frames)?;
             return compressed.finish().map(drop);
         }
@@ -174,6 +179,12 @@ fn write_frames(out: &mut dyn Write, frames: impl Iterator<Item = Frame>) -> io:
 }
 
 impl Footer {
+    /// Returns `None` for a body that is compressed with LZ4.
+    pub(super) fn zstd_level(&self) -> Option<i32> {
+        self.is_incremental
+            .then_some(zstd::DEFAULT_COMPRESSION_LEVEL)
+    }
+
     /// Returns whether the segment ends at or after each partition's position.
     pub(super) fn reaches(&self, positions: &[u64]) -> bool {
         let mut pairs = positions.iter().zip(&self.through);
@@ -185,7 +196,9 @@ impl Footer {
         let json = serde_json::to_vec(self)?;
         let hash = digest(&SHA256, &json);
         let length = (json.len() as u32).to_le_bytes();
-        let format = if self.is_incremental {
+        let format = if self.has_packs {
+            PACKED_FORMAT
+        } else if self.is_incremental {
             INCREMENTAL_FORMAT
         } else {
             FORMAT
@@ -260,7 +273,7 @@ impl Object {
             reason,
         };
         let (body, json) = split_tail(&tail).ok_or_else(|| damaged("is damaged or cut off"))?;
-        let is_incremental = tail.last() == Some(&INCREMENTAL_FORMAT);
+        let is_incremental = matches!(tail.last(), Some(&(INCREMENTAL_FORMAT | PACKED_FORMAT)));
         ensure!(
             is_incremental || tail.last() == Some(&FORMAT),
             UnknownFormat(key.to_owned())

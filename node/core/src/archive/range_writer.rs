@@ -10,6 +10,8 @@ use anyhow::{Context, ensure};
 use parking_lot::Mutex;
 use ring::digest::{SHA256, digest};
 use roost_model::{PartitionId, SequenceNumber};
+use roost_partition::compression::STORING_LEVEL;
+use roost_partition::page::{packed_len, unpacked_len};
 
 use super::event_range::EventRange;
 use super::object::{Footer, Object, write_body};
@@ -82,10 +84,17 @@ impl TimelineWriter {
     /// Stores a range, unless an intact one has its name. Replacing a damaged one repairs the bases that list it.
     fn store_range(&self, mut footer: Footer, frames: &[Frame]) -> anyhow::Result<()> {
         let (archive, name) = (&self.archive, footer.key.clone());
+        let pages = || frames.iter().map(|frame| &frame.payload[..]);
+        let packed: usize = pages().map(packed_len).sum();
+        footer.has_packs = packed > 0;
+        let is_compressed = packed > pages().map(<[u8]>::len).sum::<usize>() / 8 * 7;
+        let level = is_compressed
+            .then_some(STORING_LEVEL)
+            .or(footer.zstd_level());
         let mut create = || {
             archive.create(&name, |out| {
                 let frames = frames.iter().cloned().chain([Frame::end()]);
-                footer.body_sha256 = write_body(out, &self.recipients, frames, true)?;
+                footer.body_sha256 = write_body(out, &self.recipients, frames, level)?;
                 footer.write(out).map(drop)
             })
         };
@@ -198,7 +207,7 @@ impl RangeWriter {
             self.events.start = events.start;
         }
         self.events.end = events.end;
-        self.bytes += frame.payload.len();
+        self.bytes += unpacked_len(&frame.payload);
         self.frames.push(frame);
         Ok(())
     }

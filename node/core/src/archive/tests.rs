@@ -78,7 +78,7 @@ impl Fixture {
                 time: ended * 1000,
                 encrypted: true,
                 recipients_sha256: hash_recipients(&self.writer.recipients),
-                body_sha256: write_body(out, &[], std::iter::once(end), false)?,
+                body_sha256: write_body(out, &[], std::iter::once(end), None)?,
                 ..Footer::default()
             };
             footer.write(out).map(drop)

@@ -184,7 +184,7 @@ impl TimelineWriter {
 
     /// Starts a base whose `footer` may get more ranges until the last frame.
     pub(super) fn create_base_with(&self, number: u64, footer: Arc<Mutex<Footer>>) -> Output {
-        let is_incremental = footer.lock().is_incremental;
+        let zstd_level = footer.lock().zstd_level();
         let destination = self.clone();
         let name = key(&self.timeline, BASE, number);
         Output::spawn(name.clone().into(), move |mut queue, _| {
@@ -198,7 +198,7 @@ impl TimelineWriter {
                         ended = Some(hub.at.0);
                     }
                 });
-                let body_sha256 = write_body(out, &destination.recipients, frames, is_incremental)?;
+                let body_sha256 = write_body(out, &destination.recipients, frames, zstd_level)?;
                 let time = ended.ok_or_else(|| io::Error::other("it holds no hub"))?;
                 let footer = Footer {
                     key: name.clone(),
@@ -377,7 +377,7 @@ impl LogWriter {
                     &mut bytes,
                     &recipients,
                     frames.into_iter(),
-                    footer.is_incremental,
+                    footer.zstd_level(),
                 )?;
                 let digest = footer.write(&mut bytes)?;
                 Ok((Bytes::from(bytes), digest))

@@ -1,26 +1,28 @@
 //! The layout of a backup.
 //!
 //! ```text
-//! backup = "roost-backup\n", u8 format (1 or 2), frames
+//! backup = "roost-backup\n", u8 format (1 to 3), frames
 //! frame  = u8 kind, u16 LE partition, u32 LE length, payload, u32 LE CRC-32C
 //! ```
 //!
 //! Each checksum covers the header and payload of its frame and of all earlier ones, so a missing or reordered frame is
 //! detected like a flipped bit. The last frame has the kind [`Kind::End`].
 //!
-//! In format 2, which hubs get from level 9, each payload that is not empty is a zstd frame.
+//! In format 2, which hubs get from level 9, each payload that is not empty is a zstd frame. Format 3, from level
+//! 10, is the same, but its events may be in packs, and its checksums start from 3 instead of 0.
 
 use std::io::{self, ErrorKind, Read, Write};
 
 use bytes::Bytes;
 use crc32c::crc32c_append;
 use roost_cluster::rpc::MAX_PAYLOAD;
-use roost_model::PartitionId;
+use roost_model::{Level, PartitionId};
 use roost_partition::compression::{compress, decompress};
 
 pub(super) const MAGIC: &[u8; 13] = b"roost-backup\n";
 const FORMAT: u8 = 1;
 const COMPRESSED_FORMAT: u8 = 2;
+const PACKED_FORMAT: u8 = 3;
 
 /// The type of a frame's payload. Numbers are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -95,25 +97,35 @@ impl Frame {
     }
 }
 
+/// Makes a flipped bit that turns one compressed format into the other count as damage.
+fn first_checksum(format: u8) -> u32 {
+    if format == PACKED_FORMAT {
+        format.into()
+    } else {
+        0
+    }
+}
+
 // === impl FrameWriter ===
 
 impl<W: Write> FrameWriter<W> {
     pub(crate) fn new(out: W) -> io::Result<Self> {
-        Self::with_compression(out, false)
+        Self::at_level(out, Level::FIRST)
     }
 
-    pub(crate) fn with_compression(mut out: W, is_compressed: bool) -> io::Result<Self> {
-        let format = if is_compressed {
-            COMPRESSED_FORMAT
-        } else {
-            FORMAT
+    /// Writes the newest format that a cluster of this level can read.
+    pub(crate) fn at_level(mut out: W, level: Level) -> io::Result<Self> {
+        let format = match level {
+            _ if level >= Level::V0_7 => PACKED_FORMAT,
+            Level::V0_6 => COMPRESSED_FORMAT,
+            _ => FORMAT,
         };
         out.write_all(MAGIC)?;
         out.write_all(&[format])?;
         Ok(Self {
             out,
-            is_compressed,
-            checksum: 0,
+            is_compressed: format != FORMAT,
+            checksum: first_checksum(format),
         })
     }
 
@@ -151,8 +163,9 @@ impl<R: Read> FrameReader<R> {
         if magic != *MAGIC {
             return Err(FrameError::Foreign);
         }
-        reader.is_compressed = format == COMPRESSED_FORMAT;
-        if format != FORMAT && !reader.is_compressed {
+        reader.is_compressed = format != FORMAT;
+        reader.checksum = first_checksum(format);
+        if !(FORMAT..=PACKED_FORMAT).contains(&format) {
             return Err(FrameError::UnknownFormat(format));
         }
         reader.verified_bytes = MAGIC.len() as u64 + 1;
@@ -272,18 +285,20 @@ mod tests {
     #[test]
     fn compressed_frames_round_trip_and_every_bit_flip_is_detected() {
         let frames = [frame(Kind::Events, &[7; 9000]), frame(Kind::Discard, b"")];
-        let mut bytes = Vec::new();
-        let mut writer = FrameWriter::with_compression(&mut bytes, true).unwrap();
-        for frame in &frames {
-            writer.write(frame).unwrap();
-        }
-        writer.write(&Frame::end()).unwrap();
-        assert!(bytes.starts_with(b"roost-backup\n\x02") && bytes.len() < 200);
-        assert_eq!(read(&bytes).unwrap(), frames);
-        for bit in 0..bytes.len() * 8 {
-            let mut changed = bytes.clone();
-            changed[bit / 8] ^= 1 << (bit % 8);
-            assert!(read(&changed).is_err(), "bit {bit}");
+        for (level, format) in [(Level::V0_6, 2), (Level::V0_7, 3)] {
+            let mut bytes = Vec::new();
+            let mut writer = FrameWriter::at_level(&mut bytes, level).unwrap();
+            for frame in &frames {
+                writer.write(frame).unwrap();
+            }
+            writer.write(&Frame::end()).unwrap();
+            assert!(bytes[MAGIC.len()] == format && bytes.len() < 200);
+            assert_eq!(read(&bytes).unwrap(), frames);
+            for bit in 0..bytes.len() * 8 {
+                let mut changed = bytes.clone();
+                changed[bit / 8] ^= 1 << (bit % 8);
+                assert!(read(&changed).is_err(), "bit {bit}");
+            }
         }
     }
 
@@ -322,9 +337,9 @@ mod tests {
 
     #[test]
     fn an_unknown_format_is_distinguished_from_a_foreign_file() {
-        for bit in 0..8 {
+        for format in [0, 4, 129] {
             let mut changed = sample_backup();
-            changed[MAGIC.len()] ^= 1 << bit;
+            changed[MAGIC.len()] = format;
             let message = read(&changed).unwrap_err().to_string();
             assert!(
                 message.contains("from a later release, or damaged"),

@@ -5,9 +5,10 @@ use std::fs::Metadata;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use clap::Args;
-use roost_cluster::HubRecord;
+use roost_cluster::{HubAdminError, HubRecord};
+use roost_model::Level;
 
 use super::contents::{Backup, Contents, Found};
 use super::encryption::decrypt;
@@ -52,14 +53,25 @@ impl InputArgs {
         self.open()?.read(visit)
     }
 
-    /// Checks the backup, and writes it to `out` without encryption as it is read. Blocks.
+    /// Checks the backup for a cluster of `level`, and writes it to `out` without encryption as it is read. Blocks.
     ///
     /// # Errors
     /// As [`InputArgs::read`], or `out` fails. The copy then has no end marker.
-    pub fn copy_to(&self, out: impl Write, is_compressed: bool) -> anyhow::Result<Backup> {
+    pub fn copy_to(&self, out: impl Write, level: Level) -> anyhow::Result<Backup> {
         let input = self.open()?;
-        let mut writer = FrameWriter::with_compression(out, is_compressed)?;
-        let backup = input.read_and_copy(|frame| writer.write(frame), |_| Ok(()))?;
+        let mut writer = FrameWriter::at_level(out, level)?;
+        // A node of an earlier release would take a newer row for damage.
+        let check_level = |found| {
+            if let Found::Rows(_, rows) = found
+                && level < Level::NEWEST
+            {
+                for row in rows {
+                    ensure!(row.level()? <= level, HubAdminError::UpgradeUnfinished);
+                }
+            }
+            Ok(())
+        };
+        let backup = input.read_and_copy(|frame| writer.write(frame), check_level)?;
         writer.write(&Frame::end())?;
         Ok(backup)
     }

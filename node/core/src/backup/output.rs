@@ -3,9 +3,10 @@
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU8, Ordering};
 
 use anyhow::Context;
+use roost_model::Level;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
@@ -22,7 +23,7 @@ pub struct Output {
     path: PathBuf,
     frames: mpsc::Sender<Frame>,
     writer: JoinHandle<io::Result<()>>,
-    is_compressed: Arc<AtomicBool>,
+    level: Arc<AtomicU8>,
 }
 
 impl Output {
@@ -33,15 +34,15 @@ impl Output {
         Ok(match files::target(path).map_err(write_error)? {
             Target::Stream => {
                 let stream = files::open_stream(path).map_err(write_error)?;
-                Self::spawn(path.to_owned(), move |queue, is_compressed| {
-                    write_frames(stream, &recipients, queue, is_compressed)
+                Self::spawn(path.to_owned(), move |queue, level| {
+                    write_frames(stream, &recipients, queue, level)
                 })
             }
             Target::File(target) => {
                 let part = PartFile::of(target);
                 let file = part.create().map_err(write_error)?;
-                Self::spawn(path.to_owned(), move |queue, is_compressed| {
-                    write_frames(file, &recipients, queue, is_compressed)?;
+                Self::spawn(path.to_owned(), move |queue, level| {
+                    write_frames(file, &recipients, queue, level)?;
                     part.commit()
                 })
             }
@@ -50,32 +51,32 @@ impl Output {
 
     /// Writes `prefix` and then an unencrypted backup to `out`, which may block. `name` stands for it in errors.
     pub fn to_writer(name: &str, prefix: Vec<u8>, mut out: impl Write + Send + 'static) -> Self {
-        Self::spawn(name.into(), move |queue, is_compressed| {
+        Self::spawn(name.into(), move |queue, level| {
             out.write_all(&prefix)?;
-            write_frames(out, &[], queue, is_compressed)
+            write_frames(out, &[], queue, level)
         })
     }
 
     /// Runs `write` on a blocking thread. `path` names the output in errors.
     pub(crate) fn spawn(
         path: PathBuf,
-        write: impl FnOnce(mpsc::Receiver<Frame>, &AtomicBool) -> io::Result<()> + Send + 'static,
+        write: impl FnOnce(mpsc::Receiver<Frame>, &AtomicU8) -> io::Result<()> + Send + 'static,
     ) -> Self {
         let (frames, queue) = mpsc::channel(BUFFERED_FRAMES);
-        let is_compressed = Arc::new(AtomicBool::new(false));
-        let shared = Arc::clone(&is_compressed);
+        let level = Arc::new(AtomicU8::new(Level::FIRST.0));
+        let shared = Arc::clone(&level);
         let writer = tokio::task::spawn_blocking(move || write(queue, &shared));
         Self {
             path,
             frames,
             writer,
-            is_compressed,
+            level,
         }
     }
 
-    /// Selects the compressed format, which releases before 0.6 cannot read. Call it before the first frame.
-    pub fn compress(&self) {
-        self.is_compressed.store(true, Ordering::Release);
+    /// Selects the format of a cluster level, which is compressed from level 9. Call it before the first frame.
+    pub fn set_level(&self, level: Level) {
+        self.level.store(level.0, Ordering::Release);
     }
 
     /// Queues a frame, waiting for room. After a failure, [`Output::close`] returns the cause.
@@ -105,11 +106,11 @@ fn write_frames(
     out: impl Write,
     recipients: &[Recipient],
     mut queue: mpsc::Receiver<Frame>,
-    is_compressed: &AtomicBool,
+    level: &AtomicU8,
 ) -> io::Result<()> {
     encrypt(BufWriter::new(out), recipients, |out| {
         let mut frame = queue.blocking_recv().ok_or(io::ErrorKind::UnexpectedEof)?;
-        let mut writer = FrameWriter::with_compression(out, is_compressed.load(Ordering::Acquire))?;
+        let mut writer = FrameWriter::at_level(out, Level(level.load(Ordering::Acquire)))?;
         loop {
             writer.write(&frame)?;
             if frame.kind == Kind::End {

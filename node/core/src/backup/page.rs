@@ -1,19 +1,13 @@
-//! Pages of events, as the hub sends them: one row for each batch.
-//!
-//! ```text
-//! row = u8 table, u32 LE length of the key (8), u32 LE length of the batch, first sequence number u64 BE, batch
-//! ```
+//! Identifies and trims [pages of events](roost_partition::page).
 
 use std::ops::Range;
 
 use anyhow::Context as _;
-use bytes::{BufMut as _, Bytes, BytesMut};
-use ring::digest::{SHA256, digest};
-use roost_model::{BatchHeader, SequenceNumber, Timestamp};
+use bytes::{Bytes, BytesMut};
+use ring::digest::{Context, SHA256};
+use roost_model::{BatchHeader, SequenceNumber, StoredBatch, Timestamp};
+use roost_partition::page;
 use serde::{Deserialize, Serialize};
-
-const EVENT_TABLE: u8 = 3;
-const KEY_BYTES: u32 = 8;
 
 /// Identifies the last page of stored events.
 ///
@@ -32,12 +26,21 @@ impl Fingerprint {
     /// The page is empty or malformed.
     pub fn of(page: &[u8]) -> anyhow::Result<Self> {
         let events = events(page)?;
+        let mut hash = Context::new(&SHA256);
+        page::rows(page).for_each(|row| hash.update(row.comparable()));
         Ok(Self {
             start: events.start.get(),
             end: events.end.get(),
-            bytes: page.len(),
-            sha256: digest(&SHA256, page).as_ref().to_vec(),
+            bytes: page::unpacked_len(page),
+            sha256: hash.finish().as_ref().to_vec(),
         })
+    }
+
+    /// Returns whether `page` has the same events. The hub may have packed them since they were stored.
+    pub fn matches(&self, page: &Bytes) -> bool {
+        let is_same = |page: &[u8]| Self::of(page).is_ok_and(|found| found == *self);
+        is_same(page)
+            || page::unpack(page, SequenceNumber(self.end)).is_ok_and(|plain| is_same(&plain))
     }
 }
 
@@ -46,23 +49,15 @@ impl Fingerprint {
 /// # Errors
 /// The page is empty or malformed.
 pub fn events(page: &[u8]) -> anyhow::Result<Range<SequenceNumber>> {
-    let (first, mut rest) = split_row(page).context("a page of events is malformed")?;
-    let mut end = first.next_sequence();
-    while let Some((header, after)) = split_row(rest) {
-        (end, rest) = (header.next_sequence(), after);
-    }
-    Ok(first.base_sequence..end)
+    let ranges = page::rows(page).map(|row| row.header.base_sequence..row.header.next_sequence());
+    let events = ranges.reduce(|first, last| first.start..last.end);
+    events.context("a page of events is malformed")
 }
 
-/// Returns a page without the batches that end at or before `start`.
+/// Returns a page without the rows that end at or before `start`.
 pub fn trim(page: &Bytes, start: SequenceNumber) -> Bytes {
-    let mut rest = &page[..];
-    while let Some((header, after)) = split_row(rest)
-        && header.next_sequence() <= start
-    {
-        rest = after;
-    }
-    page.slice(page.len() - rest.len()..)
+    let earlier = page::rows(page).take_while(|row| row.header.next_sequence() <= start);
+    page.slice(earlier.map(|row| row.bytes.len()).sum::<usize>()..)
 }
 
 /// Returns a page of batches without records. It stands for events that are stored elsewhere, in the check that a backup
@@ -72,22 +67,11 @@ pub fn placeholder(mut events: Range<SequenceNumber>) -> Bytes {
     while !events.is_empty() {
         let count = u32::try_from(events.end.get() - events.start.get()).unwrap_or(u32::MAX);
         let header = BatchHeader::new(events.start, Timestamp(0), count);
-        page.put_u8(EVENT_TABLE);
-        page.put_u32_le(KEY_BYTES);
-        page.put_u32_le(BatchHeader::LEN as u32);
-        page.put_u64(events.start.get());
-        header.encode(&mut page);
+        let records = Bytes::new();
+        page::push(&mut page, &StoredBatch { header, records });
         events.start = header.next_sequence();
     }
     page.freeze()
-}
-
-fn split_row(page: &[u8]) -> Option<(BatchHeader, &[u8])> {
-    let (length, rest) = page.get(1 + size_of::<u32>()..)?.split_first_chunk::<4>()?;
-    let (batch, rest) = rest
-        .get(KEY_BYTES as usize..)?
-        .split_at_checked(u32::from_le_bytes(*length) as usize)?;
-    Some((BatchHeader::decode(batch).ok()?, rest))
 }
 
 #[cfg(test)]

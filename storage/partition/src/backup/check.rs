@@ -2,15 +2,17 @@
 
 use bytes::Bytes;
 use roost_engine::TableId;
+use roost_model::StoredBatch;
 
 use crate::error::PartitionError;
+use crate::pack;
 use crate::table::mark::Mark;
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::queue::{self, QueueHeader, RowKind};
 use crate::table::route_worker::{self, StoredLane};
 use crate::table::{
     CHECKPOINT, EVENT, FEEDBACK, PARTITION, QUEUE, QUEUE_EXPIRY, SESSION, checkpoint, entry, event,
-    feedback, file, is_site_row, job, membership, queue_expiry, session, window,
+    feedback, file, is_site_row, job, membership, queue_expiry, session, tail, window,
 };
 
 /// The highest accepted counter value. It is far above any real one, and low enough that counters cannot overflow.
@@ -36,10 +38,11 @@ pub(super) fn row(table: TableId, suffix: &Bytes, value: &Bytes) -> Result<(), P
         PARTITION if suffix.first() == Some(&job::TAG) => job::check(suffix, value),
         PARTITION if suffix.first() == Some(&entry::TAG) => entry::check(suffix, value),
         PARTITION if suffix.first() == Some(&window::TAG) => window::check(suffix, value),
+        PARTITION if tail::is_row(table, suffix) => events(&pack::open(value.clone())?),
         PARTITION => Mark::decode(suffix, value).map(drop),
         SESSION => session::decode(value).map(drop),
         CHECKPOINT => checkpoint::decode(value).map(drop),
-        EVENT => events(suffix, value),
+        EVENT => events(&event::decode(suffix, value.clone())?),
         QUEUE => match queue::split_suffix(suffix).map(|(_, kind)| kind) {
             Some(RowKind::Header) => QueueHeader::decode(value).map(drop),
             Some(RowKind::Message(_)) => queue::decode_message(value).map(drop),
@@ -56,12 +59,12 @@ pub(super) fn row(table: TableId, suffix: &Bytes, value: &Bytes) -> Result<(), P
     }
 }
 
-fn events(suffix: &[u8], value: &Bytes) -> Result<(), PartitionError> {
-    let batch = event::decode(suffix, value.clone())?;
-    if event::is_gap(&batch) {
-        return Ok(());
-    }
-    for record in &batch {
+fn events(batches: &[StoredBatch]) -> Result<(), PartitionError> {
+    for record in batches
+        .iter()
+        .filter(|batch| !event::is_gap(batch))
+        .flatten()
+    {
         let (_, record) = record.map_err(|error| PartitionError::row("event", error))?;
         let decoded = record.identity().and_then(|_| record.event());
         decoded.map_err(|error| PartitionError::row("event", error))?;

@@ -27,8 +27,8 @@ impl PartitionBackup {
         let row = self.row;
         let staged =
             StagedEvents::read(store, group)?.ok_or(PartitionError::EventMissing(row.begin))?;
-        self.received =
-            staged.range.start.max(row.begin).min(row.next)..staged.range.end.min(row.next);
+        let end = self.tail_start();
+        self.received = staged.range.start.max(row.begin).min(end)..staged.range.end.min(end);
         if !self.missing_events().is_empty() || !self.is_exact() {
             return Err(PartitionError::EventMissing(
                 self.received.end.min(row.sessions_written_at),

@@ -1,15 +1,19 @@
 //! Appends to and trims the event stream.
 
-use roost_model::{BatchError, BatchHeader, Level, Record, SequenceNumber, Timestamp};
+use bytes::Bytes;
+use roost_model::{BatchError, BatchHeader, Level, Record, SequenceNumber, StoredBatch, Timestamp};
 
 use super::Context;
 use crate::error::PartitionError;
+use crate::pack;
 use crate::table::mark::{self, Mark};
 use crate::table::window::{self, OpenWindow, Window};
 use crate::table::{self, EVENT, PARTITION, SESSION};
 
 /// From level 9, only a batch of one record is larger. A device's history reads a whole batch for each message.
 const MAX_BATCH_BYTES: usize = 8 << 10;
+/// Packs shrink with a short cadence, because each mark ends the open one.
+const MIN_PACKS_PER_WINDOW: u64 = 32;
 
 impl Context<'_> {
     /// Returns the enqueue time for new events: the envelope's time, clamped to be monotonic.
@@ -54,10 +58,14 @@ impl Context<'_> {
         let next = base
             .checked_add(u64::from(count))
             .ok_or(PartitionError::Records(BatchError::SequenceOverflow))?;
-        let head = table::event::encode_header(&header);
-        self.tx
-            .put_concatenated(EVENT, &table::event::suffix(base), &head, records);
-        self.new_batches.push(base);
+        let batch = StoredBatch {
+            header,
+            records: Bytes::copy_from_slice(records),
+        };
+        let pack_bytes =
+            pack::TARGET_BYTES.min((self.cadence.bytes / MIN_PACKS_PER_WINDOW) as usize);
+        self.tail
+            .append(batch, self.level, pack_bytes, self.tx.batch_mut())?;
         self.open_window.write().add(&header, records);
         self.row.next = next;
         self.row.last_enqueued_at = header.enqueued_at;
@@ -68,6 +76,8 @@ impl Context<'_> {
     /// Writes the dirty session rows and a [`Mark`], and closes the current window (a range of events) of the
     /// per-device event index.
     fn write_sessions(&mut self) {
+        // Trims and copies rely on a row that starts at each mark.
+        self.tail.spill(self.tx.batch_mut());
         let tx = &mut self.tx;
         self.sessions.write().write_dirty(|key, state| {
             tx.put_unread(SESSION, key, &table::session::encode(state));
@@ -110,9 +120,9 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Deletes all batches that end at or before `before`.
+    /// Deletes all packs and plain batches that end at or before `before`.
     pub(crate) fn trim(&mut self, before: SequenceNumber) -> Result<(), PartitionError> {
-        let end = self.batch_boundary(before)?;
+        let end = self.row_boundary(before)?;
         let begin = self.row.begin;
         if end <= begin {
             return Ok(());
@@ -136,23 +146,19 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Returns the last batch boundary at or before `sequence`.
-    fn batch_boundary(&self, sequence: SequenceNumber) -> Result<SequenceNumber, PartitionError> {
+    /// Returns the last boundary between rows at or before `sequence`.
+    fn row_boundary(&self, sequence: SequenceNumber) -> Result<SequenceNumber, PartitionError> {
         if sequence >= self.row.next {
             return Ok(self.row.next);
         }
         if sequence <= self.row.begin {
             return Ok(self.row.begin);
         }
-        let new = self.new_batches.partition_point(|base| *base <= sequence);
-        if let Some(base) = new
-            .checked_sub(1)
-            .and_then(|last| self.new_batches.get(last))
-        {
-            return Ok(*base);
+        if let Some(start) = self.tail.row_start(sequence) {
+            return Ok(start);
         }
-        let batch = table::event::batch_of(self.tx.stored(), self.row.begin, sequence)?;
-        Ok(batch.header.base_sequence)
+        let (header, _) = table::event::row_of(self.tx.stored(), self.row.begin, sequence)?;
+        Ok(header.base_sequence)
     }
 
     fn mark_at_or_before(&self, sequence: SequenceNumber) -> Result<Option<Mark>, PartitionError> {

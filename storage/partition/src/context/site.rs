@@ -11,6 +11,7 @@ use crate::fork::ForkStep;
 use crate::table::PARTITION;
 use crate::table::site::{self, ForkProgress, ForkStage, SiteMode};
 use crate::table::slot::{self, Slots};
+use crate::table::tail::{Tail, TailWriter};
 use crate::table::window::OpenWindow;
 
 impl Context<'_> {
@@ -66,7 +67,10 @@ impl Context<'_> {
         }
         match progress.stage {
             ForkStage::Indexes => self.catalog = Arc::default(),
-            ForkStage::Counters => *self.open_window.write() = OpenWindow::new(self.row.next),
+            ForkStage::Counters => {
+                *self.open_window.write() = OpenWindow::new(self.row.next);
+                self.tail = TailWriter::new(rows, Tail::default());
+            }
             _ => {}
         }
         if next.is_none() && self.level >= Level::V0_6 {

@@ -12,6 +12,7 @@ use roost_model::{BatchHeader, SequenceNumber};
 
 use crate::digest::Digest;
 use crate::error::PartitionError;
+use crate::pack;
 use crate::read_view::{ReadView, add_row, continue_if};
 use crate::table::window::{self, Window};
 use crate::table::{EVENT, PARTITION, event};
@@ -58,7 +59,7 @@ impl HeldEvents {
         view: &ReadView,
         own_end: Option<SequenceNumber>,
     ) -> Result<Self, PartitionError> {
-        let range = view.events();
+        let range = view.sealed_events();
         let min_end = own_end.unwrap_or(range.start);
         let mut ends = vec![range.end];
         let mut count = 0_u64;
@@ -88,9 +89,9 @@ impl HeldEvents {
 
     /// Returns the newest point up to which the held events are those of `view`.
     pub(super) fn shared_with(&self, view: &ReadView) -> Result<Option<Probe>, PartitionError> {
-        if self
-            .range()
-            .is_some_and(|held| self.accepts_older || held.start <= view.events().start)
+        if let Some(held) = self.range()
+            && (self.accepts_older || held.start <= view.sealed_events().start)
+            && view.can_begin_at(held.start)?
         {
             // A receiver makes about twenty probes for a billion events.
             for probe in self.probes.iter().take(64) {
@@ -114,7 +115,7 @@ impl Probe {
         let _ = view.scan(EVENT, &from, &to, true, |suffix, value| {
             add_row(&mut digest, EVENT, suffix, value);
             start = event::decode_header(suffix, value)?.base_sequence;
-            bytes += value.len() - BatchHeader::LEN;
+            bytes += pack::unpacked_len(value).saturating_sub(BatchHeader::LEN);
             Ok(continue_if(bytes < PROBE_BYTES))
         })?;
         Ok(Self {
@@ -126,7 +127,7 @@ impl Probe {
 
     /// Returns the probe of `view` for the same batches, if it has them.
     pub(super) fn find_in(&self, view: &ReadView) -> Result<Option<Self>, PartitionError> {
-        let (range, events) = (self.range.clone(), view.events());
+        let (range, events) = (self.range.clone(), view.sealed_events());
         if range.is_empty() || range.start < events.start || events.end < range.end {
             return Ok(None);
         }

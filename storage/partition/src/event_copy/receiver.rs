@@ -10,7 +10,6 @@ use roost_engine::{Batch, BulkWriter, StateStore};
 use roost_model::{SequenceNumber, codec};
 
 use super::held::CopyPlan;
-use crate::chunk;
 use crate::error::{PartitionError, SnapshotError};
 use crate::position::Position;
 use crate::shared::{Published, Shared};
@@ -19,6 +18,7 @@ use crate::table::prefix::Prefix;
 use crate::table::rows::Rows;
 use crate::table::staged::StagedEvents;
 use crate::table::{EVENT, PARTITION, event, window};
+use crate::{chunk, page};
 
 /// Received events are stored after this many uncompressed bytes. A crash loses at most two such steps.
 const STEP_BYTES: usize = 64 << 20;
@@ -66,14 +66,16 @@ impl EventReceiver {
         if let Some(probe) = &plan.reused {
             // The replica may have changed since it described its events.
             let (view, own_end) = staging.view(&rows, &row)?;
-            let is_usable = view.events().start <= plan.older.end
-                && own_end.is_none_or(|end| end <= plan.first() && plan.older.is_empty());
+            let is_usable = view.sealed_events().start <= plan.older.end
+                && own_end.is_none_or(|end| end <= plan.first() && plan.older.is_empty())
+// A hub that was copied by a command of release 0.6 has plain rows where its source has packs.
+&& view.can_begin_at(plan.older.end)?;
             let own = probe.find_in(&view)?;
             if !is_usable || own.is_none_or(|own| own.ends_window && !probe.ends_window) {
                 return Err(SnapshotError::Stale.into());
             }
-            staged.copy = staging.held(prefix, &row).copy;
-            staged.range.start = view.events().start;
+            staged.copy = staging.held(&rows, &row)?.copy;
+            staged.range.start = view.sealed_events().start;
         }
         staging.replace(&rows, &row, Some(staged.clone()), true)?;
         let directory = directory.join("events");
@@ -99,7 +101,7 @@ impl EventReceiver {
 
     /// Adds the next page. After an error, the receiver must be dropped.
     pub(crate) fn push(&mut self, mut page: Bytes) -> Result<(), PartitionError> {
-        self.pending_bytes += page.len();
+        self.pending_bytes += page::unpacked_len(&page);
         let is_older = !self.plan.older.is_empty();
         while let Some((table, suffix, value)) = chunk::take_row(&mut page)? {
             let key = self.prefix.key(&suffix);

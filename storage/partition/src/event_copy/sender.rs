@@ -27,7 +27,7 @@ impl EventSender {
         held: &HeldEvents,
         other_bytes: u64,
     ) -> Result<Self, PartitionError> {
-        let events = view.events();
+        let events = view.sealed_events();
         let reused = held.shared_with(view)?;
         let kept = held.range().filter(|_| reused.is_some());
         let mut plan = CopyPlan {

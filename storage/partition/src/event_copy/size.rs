@@ -36,6 +36,6 @@ impl CopySize {
     /// # Errors
     /// The chunk's header is damaged.
     pub fn of_chunk(compressed: &[u8]) -> Result<u64, SnapshotError> {
-        Ok(chunk::decompressed_len(compressed)? as u64)
+        Ok(chunk::uncompressed_len(compressed)? as u64)
     }
 }

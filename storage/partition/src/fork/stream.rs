@@ -9,6 +9,8 @@ use crate::table::mark::{self, Mark};
 use crate::table::partition_row::PartitionRow;
 use crate::table::route_worker::{self, StoredLane};
 use crate::table::rows::Rows;
+use crate::table::stream::Stream;
+use crate::table::tail::{Tail, TailWriter};
 use crate::table::window::{OpenWindow, Window};
 use crate::table::{EVENT, PARTITION, entry, event};
 
@@ -23,6 +25,9 @@ pub(super) fn jump_to(
     advance_route_workers(rows, row, next, at, batch)?;
     advance_alarm_cursor(rows, row, next, batch)?;
     close_window(rows, row, next, batch)?;
+    let mut tail = TailWriter::new(rows, Tail::read(rows, row)?);
+    tail.spill(batch);
+    tail.finish(batch);
     skip_event_numbers(rows, row, next, batch);
     Ok(())
 }
@@ -84,7 +89,7 @@ fn close_window(
     }
     let first = row.sessions_written_at.max(row.begin).min(row.next);
     let mut window = OpenWindow::new(first);
-    for stored in event::scan(rows, first, row.next) {
+    for stored in Stream::open(rows, row)?.batches_from(first) {
         let stored = stored?;
         window.add(&stored.header, &stored.records);
     }

@@ -18,8 +18,12 @@ pub(super) fn check(reader: &Reader, findings: &mut Findings) -> Result<(), Part
     let mut time = Timestamp::NEVER;
     let mut bytes = 0;
     let mut last_sequences = BTreeMap::new();
-    let batches = reader
-        .read(|rows, row| event::scan(rows, row.begin, row.next).collect::<Result<Vec<_>, _>>())?;
+    let batches = reader.read(|rows, row| {
+        reader
+            .stream(rows, row)
+            .batches_from(row.begin)
+            .collect::<Result<Vec<_>, _>>()
+    })?;
     for batch in batches {
         let header = batch.header;
         findings.require(header.base_sequence == at, "events have no gaps", || {

@@ -4,7 +4,7 @@ use roost_model::SequenceNumber;
 
 use crate::context::{Context, Stop};
 
-/// Deletes the batches that end at or before `before`. Never refused; the start of the stream never moves back.
+/// Deletes the packs and batches that end at or before `before`. Never refused; the start of the stream never moves back.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct TrimEvents {
     /// The oldest event to keep.

@@ -67,7 +67,7 @@ impl Partition {
             *sessions = loaded.sessions;
             *self.shared.open_window.write() = loaded.open_window;
             *self.shared.desired_changes.write() = DesiredChangeBuffer::default();
-            self.publish();
+            self.publish(loaded.tail);
         }
         (self.settings.on_append)(self.row.next);
         tracing::info!(group = self.group.0, position = ?self.row.position, "snapshot adopted");

@@ -1,6 +1,7 @@
 //! Applies committed entries.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::vec::IntoIter;
 
 use roost_engine::Batch;
@@ -19,11 +20,13 @@ use crate::table::PARTITION;
 use crate::table::membership::{self, Membership};
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::site::SiteMode;
+use crate::table::tail::Tail;
 use roost_model::{Identity, Level, codec};
 
 /// The result of applying entries, before it is written.
 struct Prepared {
     row: PartitionRow,
+    tail: Tail,
     site: SiteMode,
     membership: Option<Membership>,
     catalog: Arc<Catalog>,
@@ -103,8 +106,7 @@ impl Partition {
             self.row,
             self.site.clone(),
             &self.rows,
-            &self.shared.sessions,
-            &self.shared.open_window,
+            &self.shared,
             Arc::clone(&self.catalog),
             self.settings.cadence,
         );
@@ -148,14 +150,14 @@ impl Partition {
             .tally
             .publish(&mut self.counters, hub, results.len());
         self.shared.add_expired_messages(context.tally.expired);
-        self.shared.file_bytes_written.fetch_add(
-            context.tx.file_bytes_written,
-            std::sync::atomic::Ordering::Relaxed,
-        );
+        self.shared
+            .file_bytes_written
+            .fetch_add(context.tx.file_bytes_written, Ordering::Relaxed);
         let row = context.row;
-        let batch = context.tx.into_batch();
+        let mut batch = context.tx.into_batch();
         Ok(Prepared {
             row,
+            tail: context.tail.finish(&mut batch),
             site: context.site,
             catalog: context.catalog,
             desired_changes: context.desired_changes,
@@ -195,6 +197,10 @@ impl Partition {
         }
         self.rows.store.write(prepared.batch)?;
         let appended = prepared.row.next != self.row.next;
+        self.shared.event_bytes_written.fetch_add(
+            prepared.row.appended_bytes - self.row.appended_bytes,
+            Ordering::Relaxed,
+        );
         self.row = prepared.row;
         self.site = prepared.site;
         self.catalog = prepared.catalog;
@@ -202,7 +208,7 @@ impl Partition {
         if prepared.membership.is_some() {
             self.applied.membership = prepared.membership;
         }
-        self.publish();
+        self.publish(prepared.tail);
         self.shared.change_feeds.publish(&prepared.changes);
         if appended {
             (self.settings.on_append)(self.row.next);

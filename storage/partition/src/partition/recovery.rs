@@ -11,6 +11,8 @@ use crate::sessions::Sessions;
 use crate::table::partition_row::PartitionRow;
 use crate::table::rows::Rows;
 use crate::table::site::SiteMode;
+use crate::table::stream::Stream;
+use crate::table::tail::Tail;
 use crate::table::window::OpenWindow;
 use crate::table::{self, SESSION};
 
@@ -22,6 +24,7 @@ const UNKNOWN_DESIRED_VERSION: u64 = 0;
 /// A replica's in-memory state, as loaded from its rows.
 pub(super) struct Loaded {
     pub(super) row: PartitionRow,
+    pub(super) tail: Tail,
     pub(super) site: SiteMode,
     pub(super) applied: Applied,
     pub(super) sessions: Sessions,
@@ -38,21 +41,21 @@ pub(super) fn load(rows: &Rows, id: PartitionId) -> Result<Loaded, PartitionErro
         sessions.insert(&suffix, table::session::decode(&value)?);
         sessions.set_desired_version(&suffix, UNKNOWN_DESIRED_VERSION);
     }
-    let mut at = row.sessions_written_at;
-    let mut open_window = OpenWindow::new(at);
-    for batch in table::event::scan(rows, row.sessions_written_at, row.next) {
+    let mut open_window = OpenWindow::new(row.sessions_written_at);
+    let stream = Stream::open(rows, &row)?;
+    for batch in stream.batches_from(row.sessions_written_at) {
         let batch = batch?;
-        if batch.header.base_sequence != at {
-            return Err(PartitionError::EventMissing(at));
+        if batch.header.base_sequence != open_window.range.end {
+            return Err(PartitionError::EventMissing(open_window.range.end));
         }
         sessions.replay(&batch)?;
         open_window.add(&batch.header, &batch.records);
-        at = batch.header.next_sequence();
     }
-    if at != row.next {
-        return Err(PartitionError::EventMissing(at));
+    if open_window.range.end != row.next {
+        return Err(PartitionError::EventMissing(open_window.range.end));
     }
     Ok(Loaded {
+        tail: stream.tail,
         row,
         site: SiteMode::read(rows)?,
         applied: Applied {

@@ -24,10 +24,11 @@ impl Reader {
     /// Fails on a database error or corrupt rows.
     pub fn backup_rows(&self) -> Result<Export, PartitionError> {
         self.read(|rows, _| Export::new(rows, self.id, &self.shared, &BACKUP_TABLES))
+            .map(Export::without_tail)
             .map(Export::without_site_rows)
     }
 
-    /// Like [`Reader::backup_rows`], with the indexes, so that the log can be replayed on the rows.
+    /// Like [`Reader::backup_rows`], with the indexes and the tail of the stream, so that the log can be replayed on the rows.
     ///
     /// # Errors
     /// Fails on a database error or corrupt rows.
@@ -53,7 +54,8 @@ impl Reader {
     }
 
     /// Reads about `bytes` of batches from `range`, which must start at a batch boundary, bypassing the cache. Returns
-    /// the page and the next page's start, or `None` if retention has deleted the rest.
+    /// the page and the next page's start, or `None` if retention has deleted the rest. The last pack may extend past
+    /// `range`.
     ///
     /// # Errors
     /// Fails on a database error, or on corrupt or missing rows. Rows go missing if the replica moves to another node.
@@ -94,6 +96,6 @@ impl Reader {
         file: &DamagedFile,
         staging: &Path,
     ) -> Result<Option<EventRepair>, PartitionError> {
-        EventRepair::begin(&self.store, self.shared.published(), file, staging)
+        EventRepair::begin(&self.store, &self.shared, file, staging)
     }
 }

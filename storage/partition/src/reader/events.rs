@@ -1,5 +1,7 @@
 //! Reads the event stream.
 
+use std::sync::atomic::Ordering;
+
 use roost_model::{BatchHeader, Record, SequenceNumber, StoredBatch, Timestamp};
 
 use super::Reader;
@@ -42,6 +44,11 @@ impl Reader {
         row.appended_bytes - row.trimmed_bytes
     }
 
+    /// Returns the size of the records that were applied since the replica was opened.
+    pub fn event_bytes_written(&self) -> u64 {
+        self.shared.event_bytes_written.load(Ordering::Relaxed)
+    }
+
     /// Returns whether trimmed events take up enough disk space for the next flush to compact them.
     pub fn needs_compaction(&self) -> bool {
         matches!(self.trimmed_range(), Ok(Some(_)))
@@ -59,26 +66,19 @@ impl Reader {
         max_bytes: usize,
     ) -> Result<Vec<StoredBatch>, PartitionError> {
         self.read(|rows, row| {
-            let mut at = from.max(row.begin);
+            let at = from.max(row.begin);
             let mut found = Vec::new();
             if at >= row.next || max_events == 0 {
                 return Ok(found);
             }
-            let first = event::batch_of(rows, row.begin, at)?;
-            let more = event::scan(rows, first.header.next_sequence(), row.next);
             let mut events = 0;
             let mut bytes = 0;
-            for batch in std::iter::once(Ok(first)).chain(more) {
+            for batch in self.stream(rows, row).batches_from(at) {
                 let batch = batch?;
-                if event::is_gap(&batch) && batch.header.base_sequence <= at {
-                    at = batch.header.next_sequence();
+                if event::is_gap(&batch) {
                     continue;
                 }
                 let batch = slice_batch(batch, at, max_events - events)?;
-                if batch.header.base_sequence != at {
-                    return Err(PartitionError::EventMissing(at));
-                }
-                at = batch.header.next_sequence();
                 events += batch.header.count as usize;
                 bytes += batch.records.len();
                 found.push(batch);
@@ -100,11 +100,12 @@ impl Reader {
                 return Ok(row.next);
             }
             // Enqueue times are monotonic, so use binary search.
+            let stream = self.stream(rows, row);
             let mut low = row.begin;
             let mut high = row.next;
             while low < high {
                 let middle = SequenceNumber(low.get() + (high.get() - low.get()) / 2);
-                let header = event::batch_of(rows, row.begin, middle)?.header;
+                let header = stream.header_of(middle)?;
                 if header.enqueued_at < time {
                     low = header.next_sequence();
                 } else {
@@ -125,9 +126,7 @@ impl Reader {
                 return Ok(None);
             }
             Ok(Some(
-                event::batch_of(rows, row.begin, row.begin)?
-                    .header
-                    .enqueued_at,
+                self.stream(rows, row).header_of(row.begin)?.enqueued_at,
             ))
         })
     }

@@ -7,9 +7,9 @@ use roost_model::{SequenceNumber, StoredBatch};
 
 use super::Reader;
 use crate::error::PartitionError;
+use crate::table::identity;
 use crate::table::topic_postings::{Posting, TopicLookup, buckets_of};
 use crate::table::window::{self, Window};
-use crate::table::{event, identity};
 
 /// A read ends after this many windows, or when it has loaded this many index entries.
 const MAX_WINDOWS: usize = 256;
@@ -164,8 +164,7 @@ impl Reader {
             if base < row.begin {
                 return Ok(base);
             }
-            let batch = event::batch_of(rows, row.begin, base)?;
-            Ok(batch.header.next_sequence())
+            Ok(self.stream(rows, row).header_of(base)?.next_sequence())
         })
     }
 }

@@ -5,13 +5,14 @@ use std::ops::{ControlFlow, Range};
 use bytes::Bytes;
 use roost_model::document::HistorySettings;
 use roost_model::telemetry::{EventQuery, ScanSummary};
-use roost_model::{BatchHeader, Record, SequenceNumber, Timestamp};
+use roost_model::{BatchHeader, Record, SequenceNumber, StoredBatch, Timestamp};
 
 use super::Reader;
 use crate::error::PartitionError;
+use crate::pack::Batches;
 use crate::read_view::ReadView;
 use crate::table::window::{self, Window};
-use crate::table::{EVENT, PARTITION, event, identity};
+use crate::table::{PARTITION, event, identity};
 
 /// Consecutive events that are either all indexed or all unindexed.
 #[derive(Clone)]
@@ -34,6 +35,8 @@ struct Scan<'a, F> {
     budget: &'a HistorySettings,
     visit: F,
     remaining: Range<SequenceNumber>,
+    /// The batches that were last read from the store.
+    loaded: Batches,
     events: u32,
     bytes: u64,
     /// The number of windows that had no batch to read.
@@ -85,6 +88,7 @@ impl Reader {
             budget,
             visit,
             remaining,
+            loaded: Batches::default(),
             events: 0,
             bytes: 0,
             misses: 0,
@@ -222,22 +226,6 @@ impl Lookup {
             batches: Some(batches),
         })
     }
-
-    /// Returns the first sequence number of the batch that contains `sequence`.
-    fn batch_start(&self, sequence: SequenceNumber) -> Result<SequenceNumber, PartitionError> {
-        let from = self.view.first_suffix(EVENT);
-        let to = event::suffix(sequence.next());
-        let found = self.view.scan(EVENT, &from, &to, true, |_, value| {
-            Ok(ControlFlow::Break(decode_header(value)?.base_sequence))
-        })?;
-        found
-            .break_value()
-            .ok_or(PartitionError::EventMissing(sequence))
-    }
-}
-
-fn decode_header(batch: &[u8]) -> Result<BatchHeader, PartitionError> {
-    BatchHeader::decode(batch).map_err(|error| PartitionError::row("event", error))
 }
 
 // === impl Scan ===
@@ -266,7 +254,11 @@ impl<F: FnMut(SequenceNumber, Timestamp, Record) -> ControlFlow<()>> Scan<'_, F>
         debug_assert!(span.range.contains(&self.position()));
         let mut range = intersection(&span.range, &self.remaining);
         if range.start > span.range.start {
-            range.start = lookup.batch_start(range.start)?;
+            let first = range.start..range.start.next();
+            range.start = self
+                .batch_of(&lookup.view, first.start, &first)?
+                .header
+                .base_sequence;
         }
         let mut reads: Vec<Range<SequenceNumber>> = Vec::new();
         match span.batches {
@@ -291,37 +283,42 @@ impl<F: FnMut(SequenceNumber, Timestamp, Record) -> ControlFlow<()>> Scan<'_, F>
         Ok(ControlFlow::Continue(()))
     }
 
-    /// Reads the batches that begin within `bases`, and checks that they cover it.
+    /// Reads the batches that hold the events in `range`.
     fn read_batches(
         &mut self,
         view: &ReadView,
-        bases: Range<SequenceNumber>,
+        mut range: Range<SequenceNumber>,
     ) -> Result<ControlFlow<()>, PartitionError> {
-        let from = event::suffix(bases.start);
-        let to = event::suffix(bases.end);
-        let length = bases.end.get() - bases.start.get();
-        let reverse = self.query.newest_first;
-        let mut covered = 0;
-        let mut read = |batch: &[u8]| -> Result<ControlFlow<()>, PartitionError> {
-            let header = decode_header(batch)?;
-            covered += header
-                .next_sequence()
-                .min(bases.end)
-                .get()
-                .saturating_sub(header.base_sequence.get());
-            self.read_batch(&header, &batch[BatchHeader::LEN..])
-        };
-        // For a single row, an iterator would decompress a block of every table file that overlaps its key.
-        let flow = if length == 1 {
-            let batch = view.get(EVENT, &from)?;
-            read(&batch.ok_or(PartitionError::EventMissing(bases.start))?[..])?
-        } else {
-            view.scan(EVENT, &from, &to, reverse, |_, batch| read(batch))?
-        };
-        if flow.is_continue() && covered != length {
-            return Err(PartitionError::EventMissing(bases.start));
+        while !range.is_empty() {
+            let batch;
+            if self.query.newest_first {
+                batch = self.batch_of(view, SequenceNumber(range.end.get() - 1), &range)?;
+                range.end = batch.header.base_sequence;
+            } else {
+                batch = self.batch_of(view, range.start, &range)?;
+                range.start = batch.header.next_sequence();
+            }
+            if self.read_batch(&batch.header, &batch.records)?.is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
         }
-        Ok(flow)
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// Returns the batch that holds an event, and reads ahead within `range`.
+    fn batch_of(
+        &mut self,
+        view: &ReadView,
+        at: SequenceNumber,
+        range: &Range<SequenceNumber>,
+    ) -> Result<StoredBatch, PartitionError> {
+        if event::find(&self.loaded, at).is_err() && range.start.next() < range.end {
+            self.loaded = view.read_ahead(range, self.query.newest_first)?;
+        }
+        if event::find(&self.loaded, at).is_err() {
+            self.loaded = view.batches_around(at)?;
+        }
+        event::find(&self.loaded, at).cloned()
     }
 
     fn read_batch(

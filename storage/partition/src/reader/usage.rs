@@ -8,8 +8,8 @@ use roost_model::{SequenceNumber, Timestamp};
 use super::Reader;
 use crate::error::PartitionError;
 use crate::reclaim::TrimmedRange;
+use crate::table::PARTITION_TABLES;
 use crate::table::mark::Mark;
-use crate::table::{PARTITION_TABLES, event};
 
 /// The rate of events is averaged over about this period...
 const RATE_PERIOD: Duration = Duration::from_secs(3600);
@@ -45,8 +45,8 @@ impl Reader {
             let (since, bytes_before) = match Mark::at_or_before(rows, recent)? {
                 _ if recent >= row.next => (now, row.appended_bytes),
                 Some(mark) if mark.sequence >= row.begin => {
-                    let batch = event::batch_of(rows, row.begin, mark.sequence)?;
-                    (batch.header.enqueued_at, mark.bytes)
+                    let header = self.stream(rows, row).header_of(mark.sequence)?;
+                    (header.enqueued_at, mark.bytes)
                 }
                 _ => (oldest, row.trimmed_bytes),
             };

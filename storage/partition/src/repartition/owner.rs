@@ -10,7 +10,7 @@ use crate::table::gaps::Gaps;
 use crate::table::pending_will::{self, PendingWill};
 use crate::table::{
     BACKUP_TABLES, CHECKPOINT, FEEDBACK, IDENTITY, PARTITION, QUEUE, QUEUE_EXPIRY, SESSION, TWIN,
-    alarm, entry, file, identity, job, queue, queue_expiry, route_worker, site, slot, window,
+    alarm, entry, file, identity, job, queue, queue_expiry, route_worker, site, slot, tail, window,
 };
 
 const _: () = assert!(BACKUP_TABLES.len() == 8, "a new table needs an owner");
@@ -46,11 +46,11 @@ pub(super) fn owner(
         (CHECKPOINT | FEEDBACK, _) => Owner::Source,
         (PARTITION, [0]) => Owner::Rebuilt,
         (PARTITION, [slot::TAG | site::TAG, ..]) => Owner::Dropped,
-        // The membership, marks, routes and the history index.
+        // The membership, marks, routes, the history index and the newest events.
         (
             PARTITION,
             [
-                1 | 2 | route_worker::TAG | route_worker::DEAD_LETTER_TAG | window::TAG,
+                1 | 2 | route_worker::TAG | route_worker::DEAD_LETTER_TAG | window::TAG | tail::TAG,
                 ..,
             ],
         ) => Owner::Source,

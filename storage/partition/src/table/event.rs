@@ -1,4 +1,4 @@
-//! Rows of events: one batch each, keyed by the sequence number of its first event.
+//! Rows of events: one [pack](crate::pack) or plain batch each, keyed by the sequence number of its first event.
 //!
 //! A batch without records is a *gap*: its numbers were skipped by a [fork](crate::fork()), and readers step over it.
 
@@ -8,6 +8,7 @@ use roost_model::{BatchHeader, SequenceNumber, StoredBatch};
 use super::EVENT;
 use super::rows::Rows;
 use crate::error::PartitionError;
+use crate::pack::{self, Batches};
 
 pub(crate) fn suffix(sequence: SequenceNumber) -> [u8; 8] {
     sequence.get().to_be_bytes()
@@ -25,14 +26,14 @@ pub(crate) fn is_gap(batch: &StoredBatch) -> bool {
 }
 
 /// Decodes a row and checks that its key matches its header.
-pub(crate) fn decode(suffix: &[u8], value: Bytes) -> Result<StoredBatch, PartitionError> {
+pub(crate) fn decode(suffix: &[u8], value: Bytes) -> Result<Batches, PartitionError> {
     decode_header(suffix, &value)?;
-    StoredBatch::decode(value).map_err(|error| PartitionError::row("event", error))
+    pack::open(value)
 }
 
 /// Like [`decode`], for the header alone.
 pub(crate) fn decode_header(suffix: &[u8], value: &[u8]) -> Result<BatchHeader, PartitionError> {
-    let header = BatchHeader::decode(value).map_err(|error| PartitionError::row("event", error))?;
+    let header = pack::decode_header(value).map_err(|error| PartitionError::row("event", error))?;
     if self::suffix(header.base_sequence) != suffix {
         return Err(PartitionError::row(
             "event",
@@ -42,7 +43,7 @@ pub(crate) fn decode_header(suffix: &[u8], value: &[u8]) -> Result<BatchHeader, 
     Ok(header)
 }
 
-/// Checks that a row begins at `next`, and advances `next` past it.
+/// Checks that a row is intact and begins at `next`, and advances `next` past it.
 pub(crate) fn advance(
     next: &mut SequenceNumber,
     suffix: &[u8],
@@ -52,36 +53,37 @@ pub(crate) fn advance(
     if header.base_sequence != *next {
         return Err(PartitionError::EventMissing(*next));
     }
+    if pack::is_pack(value) {
+        pack::verify(value)?;
+    }
     *next = header.next_sequence();
     Ok(())
 }
 
-/// Returns the batches whose first event is in `from..to`, ascending.
-pub(crate) fn scan(
-    rows: &Rows,
-    from: SequenceNumber,
-    to: SequenceNumber,
-) -> impl Iterator<Item = Result<StoredBatch, PartitionError>> + use<'_> {
-    rows.scan(EVENT, &suffix(from), &suffix(to)).map(|row| {
-        let (suffix, value) = row?;
-        decode(&suffix, value)
-    })
-}
-
-/// Returns the batch that holds an event; `begin` is the oldest event that is kept.
-pub(crate) fn batch_of(
+/// Returns the header and the value of the row that holds an event; `begin` is the oldest event that is kept.
+pub(crate) fn row_of(
     rows: &Rows,
     begin: SequenceNumber,
     sequence: SequenceNumber,
-) -> Result<StoredBatch, PartitionError> {
-    let from = suffix(begin);
-    let to = suffix(sequence.next());
+) -> Result<(BatchHeader, Bytes), PartitionError> {
     let (suffix, value) = rows
-        .last_before(EVENT, &from, &to)?
+        .last_before(EVENT, &suffix(begin), &suffix(sequence.next()))?
         .ok_or(PartitionError::EventMissing(sequence))?;
-    let batch = decode(&suffix, value)?;
-    if batch.header.next_sequence() <= sequence {
+    let header = decode_header(&suffix, &value)?;
+    if header.next_sequence() <= sequence {
         return Err(PartitionError::EventMissing(sequence));
     }
-    Ok(batch)
+    Ok((header, value))
+}
+
+/// Returns the batch that holds an event, among consecutive ones.
+pub(crate) fn find(
+    batches: &[StoredBatch],
+    sequence: SequenceNumber,
+) -> Result<&StoredBatch, PartitionError> {
+    let index = batches.partition_point(|batch| batch.header.next_sequence() <= sequence);
+    batches
+        .get(index)
+        .filter(|batch| batch.header.base_sequence <= sequence)
+        .ok_or(PartitionError::EventMissing(sequence))
 }

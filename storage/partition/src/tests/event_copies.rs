@@ -25,14 +25,14 @@ fn send(replica: &mut Replica, seed: u64, events: u64) {
     }
 }
 
-fn follower_of(source: &Replica) -> Replica {
+pub(super) fn follower_of(source: &Replica) -> Replica {
     let mut follower = Replica::new();
     follower.partition.apply(source.log.clone()).unwrap();
     (follower.level, follower.now) = (source.level, source.now);
     follower
 }
 
-fn missing(source: &Replica, target: &Replica) -> Vec<Bytes> {
+pub(super) fn missing(source: &Replica, target: &Replica) -> Vec<Bytes> {
     let mut export = source.partition.export().unwrap();
     export
         .resume(&target.reader().held_events().unwrap())
@@ -40,7 +40,7 @@ fn missing(source: &Replica, target: &Replica) -> Vec<Bytes> {
     std::iter::from_fn(|| export.next_chunk().unwrap()).collect()
 }
 
-fn receive(target: &Replica, chunks: &[Bytes]) -> Import {
+pub(super) fn receive(target: &Replica, chunks: &[Bytes]) -> Import {
     let mut import = target.partition.import(&target.staging()).unwrap();
     for chunk in chunks {
         import.push(chunk.clone()).unwrap();
@@ -56,7 +56,7 @@ fn interrupt(source: &Replica, target: &Replica) {
 }
 
 /// Installs a snapshot, and returns how many long events it had.
-fn catch_up(source: &Replica, target: &mut Replica) -> u64 {
+pub(super) fn catch_up(source: &Replica, target: &mut Replica) -> u64 {
     let mut import = receive(target, &missing(source, target));
     let bytes = import.progress().received;
     import.finish().unwrap();
@@ -67,7 +67,7 @@ fn catch_up(source: &Replica, target: &mut Replica) -> u64 {
     bytes / BODY_BYTES as u64
 }
 
-fn trim(replica: &mut Replica, before: u64) {
+pub(super) fn trim(replica: &mut Replica, before: u64) {
     replica.run(TrimEvents {
         before: SequenceNumber(before),
     });
@@ -246,7 +246,14 @@ fn events_use_zstd_only_once_it_is_enabled() {
 
 #[test]
 fn a_damaged_file_is_replaced_while_the_replica_applies_entries() {
-    let mut source = source(30);
+    repair_a_file_at(Level::V0_6);
+    repair_a_file_at(Level::NEWEST);
+}
+
+fn repair_a_file_at(level: Level) {
+    let mut source = source(0);
+    source.level = level;
+    send(&mut source, 0, 30);
     let mut target = Replica::new();
     catch_up(&source, &mut target);
     // Reopening empties the block cache.

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use roost_model::twin::SectionChange;
 use roost_model::{
-    Channel, Channels, ConnectionEpoch, NodeId, Precondition, SequenceNumber, Status,
+    Channel, Channels, ConnectionEpoch, Level, NodeId, Precondition, SequenceNumber, Status,
 };
 
 use self::queue_steps::QueueStep;
@@ -172,7 +172,12 @@ pub(super) fn entries(count: usize) -> impl Strategy<Value = Vec<Entry>> {
 
 /// Returns a replica that has applied `entries` one at a time.
 pub(super) fn run_history(entries: &[Entry]) -> Replica {
+    run_history_at(Level::FIRST, entries)
+}
+
+pub(super) fn run_history_at(level: Level, entries: &[Entry]) -> Replica {
     let mut replica = Replica::new();
+    replica.level = level;
     extend_history(&mut replica, entries);
     replica
 }

@@ -1,7 +1,7 @@
 use proptest::prelude::*;
-use roost_model::{ConnectionEpoch, SequenceNumber};
+use roost_model::{ConnectionEpoch, Level, SequenceNumber};
 
-use super::history::{Entry, Kind, Step, entries, run_history};
+use super::history::{Entry, Kind, Step, entries, run_history, run_history_at};
 use super::support::{GROUP, PARTITION, Replica, id, record, settings};
 use crate::{Partition, Payload, Position};
 
@@ -64,8 +64,10 @@ proptest! {
     fn a_log_leads_to_the_same_rows_however_it_is_applied(
         entries in entries(60), plan in plan()
     ) {
-        let reference = run_history(&entries);
-        replay(&reference.log, &plan).assert_equals(&reference);
+        for level in [Level::FIRST, Level::NEWEST] {
+            let reference = run_history_at(level, &entries);
+            replay(&reference.log, &plan).assert_equals(&reference);
+        }
     }
 }
 

@@ -1,8 +1,8 @@
 //! `PUT /admin/hubs/{name}/standby`: the operator creates a standby from a base of its primary.
 
-use roost_admin::standby::CopyStep;
 #[cfg(test)]
 use roost_admin::standby::StandbyCopy;
+use roost_admin::standby::{CopyStep, MAX_PARALLEL_PARTITIONS};
 use roost_model::HubName;
 
 use super::hub_recovery::stream_body;
@@ -22,6 +22,7 @@ use crate::respond::{self, HandlerResult};
         ("discard" = Option<bool>, Query, description = "Replaces the data of the hub of this name, unless it serves devices"),
         ("discardUnrelated" = Option<bool>, Query, description = "Confirms `discard` for a hub that has devices and is no copy of the primary"),
         ("step" = Option<String>, Query, description = "`prepare`, `events` or `finish`: sends the events before the base. `prepare` erases the old data. Needs level 9"),
+        ("parallel" = Option<u64>, Query, description = "The number of partitions whose events are interleaved; 1 when absent"),
         ("dryRun" = Option<bool>, Query, description = "Only checks that the cluster can take the hub whose record is the body")),
     request_body(content_type = "application/octet-stream"),
     responses((status = 200, body = StandbyCopy), (status = 409), (status = 503))))]
@@ -40,6 +41,9 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
         discard_unrelated: call.query.flag("discardUnrelated")?,
         is_dry_run: call.query.flag("dryRun")?,
         step: step.transpose()?,
+        parallel: call
+            .query
+            .number("parallel", 1..=MAX_PARALLEL_PARTITIONS.into(), 1)? as usize,
     };
     let name = options.name.clone();
     let is_dry_run = options.is_dry_run;

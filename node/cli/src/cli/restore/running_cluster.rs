@@ -51,8 +51,8 @@ impl RunningCluster {
         Ok(cluster)
     }
 
-    pub(super) fn reads_compressed_backups(&self) -> bool {
-        self.status.level >= Level::V0_6.0
+    pub(super) fn level(&self) -> Level {
+        Level(self.status.level)
     }
 
     /// Checks a record to which the options have been applied.

@@ -42,7 +42,7 @@ impl Fixture {
                 encrypted: true,
                 is_incremental: true,
                 ranges: ranges.to_vec(),
-                body_sha256: write_body(out, &[], std::iter::once(Frame::end()), true)?,
+                body_sha256: write_body(out, &[], std::iter::once(Frame::end()), Some(1))?,
                 ..Footer::default()
             };
             footer.write(out).map(drop)

@@ -3,6 +3,7 @@
 //! The body is a [`PrimarySite`] as one line of JSON, followed by the base. That of a dry run is the hub's record alone.
 //! [`CopyStep`] describes the bodies of a copy that sends the events first.
 
+mod events;
 mod part;
 
 use std::cell::Cell;
@@ -11,17 +12,18 @@ use std::io::{BufRead, BufReader, Read};
 use anyhow::{Context as _, ensure};
 use bytes::Bytes;
 use roost_actors::FileStorage;
-use roost_admin::standby::{CopyStep, PrimarySite, StandbyCopy};
+use roost_admin::standby::{CopyStep, MAX_PARALLEL_PARTITIONS, PrimarySite, StandbyCopy};
 use roost_cluster::recovery::{HubRestore, RecoveryError, ReplacedHub};
 use roost_cluster::{Cluster, HubAdminError, HubRecord};
 use roost_http::{AdminError, StandbyOptions};
 use roost_model::document::{PeerSite, SiteRecord, SiteRole};
 use roost_model::x509::certificates_from;
-use roost_model::{HubName, PartitionId};
+use roost_model::{HubName, Level};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 
+use self::events::stage_events;
 use self::part::Part;
 use super::restore::{Upload, receive, to_admin_error};
 
@@ -47,6 +49,11 @@ pub(super) async fn create_standby(
     let input = Upload::new(chunks);
     let mut copy = StandbyCopy::default();
     copy.can_stage_events = HubRestore::can_stage_events(&cluster);
+    copy.parallel_partitions = if cluster.meta_state().level >= Level::V0_7 {
+        MAX_PARALLEL_PARTITIONS
+    } else {
+        1
+    };
     // These steps are refused unless the hub's old data is gone already.
     options.discard |= matches!(options.step, Some(CopyStep::Events | CopyStep::Finish));
     let replaced = if options.is_dry_run {
@@ -117,27 +124,10 @@ async fn stage(
     let (restore, held) = continued.map_err(RecoveryError::from)?;
     copy.held_events = held;
     if let Some(input) = events {
-        spawn_blocking(move || stage_events(&restore, &hub, true, input)).await??;
+        let parallel = options.parallel;
+        spawn_blocking(move || stage_events(&restore, &hub, true, parallel, input)).await??;
     }
     Ok(replaced)
-}
-
-/// Stages the rest of the body, which has one part for each partition. Blocks.
-fn stage_events(
-    restore: &HubRestore,
-    hub: &HubRecord,
-    with_peers: bool,
-    mut input: BufReader<Upload>,
-) -> anyhow::Result<()> {
-    for id in (0..hub.unit.partitions).map(PartitionId) {
-        let staged = restore.stage_events(id, with_peers, &mut Part::new(&mut input));
-        staged.with_context(|| format!("cannot store the events of partition {id}"))?;
-    }
-    ensure!(
-        input.fill_buf()?.is_empty(),
-        "the body continues after the last partition"
-    );
-    Ok(())
 }
 
 /// Returns the hub that the standby has replaced.
@@ -168,7 +158,7 @@ async fn create(
         let received = if options.step.is_some() {
             let (restore, base) = receive(&node, storage, Part::new(&mut input), begin)?;
             // The other nodes get these events with their snapshots.
-            stage_events(&restore, &base.hub, false, input)?;
+            stage_events(&restore, &base.hub, false, options.parallel, input)?;
             (restore, base)
         } else {
             receive(&node, storage, input, begin)?

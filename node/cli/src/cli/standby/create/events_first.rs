@@ -4,6 +4,7 @@
 //!  delete the slot ─► prepare the standby ─► rounds of events ─► take the slot ─► the base, and the remaining events
 //! ```
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
@@ -209,17 +210,36 @@ impl Transfer<'_> {
             None
         };
         upload.end_part().await?;
-        let mut progress = Progress::new(bytes);
-        for (id, held) in (0..).zip(held) {
-            let mut chunks =
-                Chunks::open(self.source.missing_events(PartitionId(id), held)).await?;
-            while let Some(chunk) = chunks.next().await? {
+        self.send_events(upload, held, Progress::new(bytes)).await?;
+        Ok(base)
+    }
+
+    /// Interleaves the chunks of several partitions, in the order that [`CopyStep`] describes.
+    async fn send_events(
+        &self,
+        upload: &Upload,
+        held: &[Vec<u8>],
+        mut progress: Progress,
+    ) -> anyhow::Result<()> {
+        let mut waiting = (0..).map(PartitionId).zip(held);
+        let mut active = VecDeque::new();
+        loop {
+            while active.len() < usize::from(self.planned.parallel_partitions.max(1))
+                && let Some((id, held)) = waiting.next()
+            {
+                active.push_back(Chunks::open(self.source.missing_events(id, held)).await?);
+            }
+            let Some(mut chunks) = active.pop_front() else {
+                return Ok(());
+            };
+            if let Some(chunk) = chunks.next().await? {
                 upload.send(&chunk).await?;
                 progress.add(CopySize::of_chunk(&chunk)?);
+                active.push_back(chunks);
+            } else {
+                upload.end_part().await?;
             }
-            upload.end_part().await?;
         }
-        Ok(base)
     }
 
     async fn send_base(&self, upload: &Upload) -> anyhow::Result<Backup> {
@@ -230,7 +250,7 @@ impl Transfer<'_> {
             rate: None,
         };
         let output = Output::to_writer("the standby", Vec::new(), upload.clone());
-        output.compress();
+        output.set_level(self.primary.level);
         let fetched = fetch(&self.source, &output, options).await;
         output.close().await?;
         Ok(fetched?.0)

@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use bytes::{Buf as _, Bytes};
 use roost_cluster::rpc::MAX_PAYLOAD;
 
-/// Yields the chunks as an iterator, or their bytes as a reader. Blocks.
+/// Reads the bytes of the chunks. Blocks.
 pub(super) struct Part<R> {
     input: R,
     has_ended: bool,
@@ -27,29 +27,26 @@ impl<R: Read> Part<R> {
         if self.has_ended {
             return Ok(None);
         }
-        let truncated = |_: io::Error| io::Error::other("the body is truncated");
-        let mut length = [0; 4];
-        self.input.read_exact(&mut length).map_err(truncated)?;
-        let length = u32::from_le_bytes(length) as usize;
-        self.has_ended = length == 0;
-        if length > MAX_PAYLOAD || (self.has_ended && self.is_first) {
-            return Err(io::Error::other(format!(
-                "a chunk must have 1 to {MAX_PAYLOAD} bytes, not {length}"
-            )));
-        }
-        self.is_first = false;
-        let mut chunk = vec![0; length];
-        self.input.read_exact(&mut chunk).map_err(truncated)?;
-        Ok((!self.has_ended).then(|| Bytes::from(chunk)))
+        let chunk = read_chunk(&mut self.input, std::mem::take(&mut self.is_first))?;
+        self.has_ended = chunk.is_none();
+        Ok(chunk)
     }
 }
 
-impl<R: Read> Iterator for Part<R> {
-    type Item = io::Result<Bytes>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        self.next_chunk().transpose()
+/// Returns the next chunk, or `None` at the end of a part. A part has at least one.
+pub(super) fn read_chunk(input: &mut impl Read, is_first: bool) -> io::Result<Option<Bytes>> {
+    let truncated = |_: io::Error| io::Error::other("the body is truncated");
+    let mut length = [0; 4];
+    input.read_exact(&mut length).map_err(truncated)?;
+    let length = u32::from_le_bytes(length) as usize;
+    if length > MAX_PAYLOAD || (length == 0 && is_first) {
+        return Err(io::Error::other(format!(
+            "a chunk must have 1 to {MAX_PAYLOAD} bytes, not {length}"
+        )));
     }
+    let mut chunk = vec![0; length];
+    input.read_exact(&mut chunk).map_err(truncated)?;
+    Ok((length > 0).then(|| Bytes::from(chunk)))
 }
 
 impl<R: Read> Read for Part<R> {
