@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use roost_model::SequenceNumber;
 use roost_mqtt::client::{Client, QoS};
+use roost_partition::page;
 use serde::Serialize;
 use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -160,11 +162,14 @@ fn read_payload(backup: &mut impl BufRead, is_compressed: bool) -> std::io::Resu
     let mut payload = vec![0; u32::from_le_bytes(length) as usize];
     backup.read_exact(&mut payload)?;
     backup.read_exact(&mut [0; 4])?;
-    if is_compressed && !payload.is_empty() {
-        roost_partition::compression::decompress(&payload)
-    } else {
-        Ok(payload.into())
+    if !is_compressed || payload.is_empty() {
+        return Ok(payload.into());
     }
+    let payload = roost_partition::compression::decompress(&payload)?;
+    if page::packed_len(&payload) == 0 {
+        return Ok(payload);
+    }
+    page::unpack(&payload, SequenceNumber(u64::MAX)).map_err(std::io::Error::other)
 }
 
 #[cfg(test)]

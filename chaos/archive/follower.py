@@ -53,21 +53,39 @@ def split_varints(row: bytes) -> Iterator[bytes]:
         row = row[length:]
 
 
+def decompress(frame: bytes, buffer: ctypes.Array[ctypes.c_char]) -> bytes:
+    function = ctypes.CDLL("libzstd.so.1").ZSTD_decompress
+    function.argtypes = [ctypes.c_char_p, ctypes.c_size_t] * 2
+    function.restype = ctypes.c_ssize_t
+    size = function(buffer, len(buffer), frame, len(frame))
+    assert size >= 0, "a zstd frame is damaged"
+    return ctypes.string_at(buffer, size)
+
+
+def plain_rows(page: bytes, buffer: ctypes.Array[ctypes.c_char]) -> Iterator[bytes]:
+    """Yields a row for each batch of a page. `storage/partition/src/pack.rs` has the layout of packs."""
+    for (table, _), value in split_rows(page):
+        is_pack = value[0] == 2
+        content = decompress(value[29:-8], buffer) if is_pack else len(value).to_bytes(4, "little") + value
+        while content:
+            end = 4 + int.from_bytes(content[:4], "little")
+            batch, content = content[4:end], content[end:]
+            yield ROW_HEAD.pack(table, 8, len(batch)) + batch[8:0:-1] + batch
+
+
 def uncompressed(backup: bytes) -> bytes:
     """Converts a backup to format 1, without correcting its checksums."""
-    if not backup.startswith(MAGIC + b"\x02"):
+    if not backup.startswith((MAGIC + b"\x02", MAGIC + b"\x03")):
         return backup
-    decompress = ctypes.CDLL("libzstd.so.1").ZSTD_decompress
-    decompress.argtypes = [ctypes.c_char_p, ctypes.c_size_t] * 2
-    decompress.restype = ctypes.c_ssize_t
     buffer = ctypes.create_string_buffer(MAX_PAYLOAD)
     parts, offset = [MAGIC, b"\x01"], len(MAGIC) + 1
     while offset < len(backup):
         kind, partition, length = FRAME_HEAD.unpack_from(backup, offset)
         offset += FRAME_HEAD.size
-        size = decompress(buffer, MAX_PAYLOAD, backup[offset : offset + length], length)
-        assert size >= 0, f"the frame at byte {offset} is damaged"
-        parts += [FRAME_HEAD.pack(kind, partition, size), ctypes.string_at(buffer, size), bytes(4)]
+        payload = decompress(backup[offset : offset + length], buffer)
+        if kind == EVENTS:
+            payload = b"".join(plain_rows(payload, buffer))
+        parts += [FRAME_HEAD.pack(kind, partition, len(payload)), payload, bytes(4)]
         offset += length + 4
     return b"".join(parts)
 
