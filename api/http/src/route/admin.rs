@@ -64,7 +64,7 @@ routes! {
     GET    "/admin/hubs/{name}/standby"                Operator       => standby::get
         ["endpoints"] {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     PUT    "/admin/hubs/{name}/standby"                Operator       => standby_copy::put
-        ["discard" "discardUnrelated" "dryRun" "step"]
+        ["discard" "discardUnrelated" "dryRun" "step" "parallel"]
         {extension, audit("create standby"), bounds(Streamed, Unthrottled, Cluster)},
     PATCH  "/admin/hubs/{name}/standby"                Operator       => standby::patch
         {extension, audit("change other site"), bounds(Buffered, Unthrottled, NoGrowth)},

@@ -54,7 +54,7 @@ routes! {
     DELETE "/admin/backup/warning"                     ManageHub      => slot::dismiss
         {extension, at_standby, audit("dismiss missing backup slot"), bounds(NoBody, Unthrottled, NoGrowth)},
     GET    "/admin/backup/partitions/{p}/events"       ManageHub      => backup::events
-        ["from" "to"] {extension, at_standby, audit("back up events"), bounds(NoBody, Unthrottled, NoGrowth)},
+        ["packs" "from" "to"] {extension, at_standby, audit("back up events"), bounds(NoBody, Unthrottled, NoGrowth)},
     GET    "/admin/hub"                                ManageHub      => hub::get
         {extension, at_standby, bounds(NoBody, Unthrottled, NoGrowth)},
     PATCH  "/admin/hub"                                ManageHub      => hub::patch ["force"]
