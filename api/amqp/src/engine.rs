@@ -55,6 +55,7 @@ pub struct Engine {
     sessions: BTreeMap<u16, Box<Session>>,
     /// Whether a session's state is allocated only when the client first uses it.
     defers_sessions: bool,
+    settles_rejections: bool,
     /// The sessions that have begun but have no state yet, by channel.
     deferred_sessions: BTreeMap<u16, (SessionId, PeerBegin)>,
     /// The serial number of the first link, which is the number of sessions that began before it.
@@ -83,6 +84,7 @@ impl Engine {
             events: VecDeque::new(),
             sessions: BTreeMap::new(),
             defers_sessions: false,
+            settles_rejections: true,
             deferred_sessions: BTreeMap::new(),
             first_link_serial: None,
             peer_channel_max: 0,

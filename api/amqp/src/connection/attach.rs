@@ -20,6 +20,8 @@ impl Connection {
     pub(super) fn on_attaching(&mut self, attaching: Attaching) {
         if let Some(version) = string_property(&attaching, "com.microsoft:client-version") {
             self.client = AmqpClient::of(version);
+            self.engine
+                .set_settles_rejections(!self.client.needs_unsettled_rejections());
         }
         if let Err(refusal) = self.try_attach(attaching.clone()) {
             self.refuse(&attaching, &self.edge.unless_outdated(refusal));

@@ -12,6 +12,8 @@ pub enum AmqpClient {
     JavaDevice,
     /// Version 1 of the service SDK for Java.
     JavaService1,
+    /// The SDKs for C#, and IoT Edge's `edgeHub`.
+    DotNet,
     /// Any other client.
     #[default]
     Other,
@@ -27,6 +29,8 @@ impl AmqpClient {
             AmqpClient::JavaService1
         } else if is("iothubclient/") {
             AmqpClient::CDevice
+        } else if is(".NET/") || is("Microsoft.Azure.Devices") {
+            AmqpClient::DotNet
         } else {
             AmqpClient::Other
         }
@@ -41,6 +45,16 @@ impl AmqpClient {
     /// commit `9ebe87a8d`, `iothubtransport_amqp_common.c` (`on_methods_error`).
     pub fn needs_drop_instead_of_detach(self) -> bool {
         matches!(self, AmqpClient::JavaDevice | AmqpClient::CDevice)
+    }
+
+    /// Returns whether a rejection must be left for the client to settle.
+    ///
+    /// If a delivery is settled before its sending thread has continued, Microsoft.Azure.Amqp takes it for one that was sent
+    /// settled, and reports it as accepted.
+    ///
+    /// Source: azure-amqp, `AmqpLink.cs` (`SendDelivery`).
+    pub fn needs_unsettled_rejections(self) -> bool {
+        self == AmqpClient::DotNet
     }
 
     /// Returns the condition with which this client's message is rejected.
@@ -91,7 +105,8 @@ mod tests {
             ),
             (format!("{java}service-client/2.1.9"), AmqpClient::Other),
             ("iothubclient/1.13.0".into(), AmqpClient::CDevice),
-            (".NET/1.42.3".into(), AmqpClient::Other),
+            (".NET/1.42.3".into(), AmqpClient::DotNet),
+            ("Microsoft.Azure.Devices/1.41.0".into(), AmqpClient::DotNet),
         ] {
             assert_eq!(AmqpClient::of(&version), client, "{version}");
         }

@@ -319,3 +319,24 @@ fn poll_frame_returns_after_each_frame_without_an_event() {
         assert_eq!(client.poll_frame(), expected);
     }
 }
+
+#[test]
+fn only_rejections_are_left_for_the_client_to_settle() {
+    let mut client = Client::running();
+    client.engine.set_settles_rejections(false);
+    let link = client.sender(0, 10);
+    let rejected = DeliveryState::rejected(AmqpError::new(condition::NOT_FOUND, "no"));
+    for (id, state, settled) in [(0, rejected, false), (1, DeliveryState::Accepted, true)] {
+        client.send_with_payload(0, &transfer(0, id), b"x");
+        let Some(Event::Delivery(delivery)) = client.poll() else {
+            panic!()
+        };
+        client
+            .engine
+            .settle(link, delivery.delivery, state)
+            .unwrap();
+        assert_eq!(dispositions(&mut client)[0].settled, settled);
+        client.send_frame(0, &disposition(Role::Sender, id, id, true));
+        assert!(client.events().is_empty());
+    }
+}
