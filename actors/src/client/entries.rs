@@ -125,16 +125,24 @@ impl HubClient {
         Ok(self.recorded_gaps(partition).await?.contains(&range))
     }
 
-    /// Returns the latest ranges of event numbers that were skipped at level 9 or above.
+    /// Returns the latest ranges of event numbers that were skipped at level 9 or above, and those before the hub's first
+    /// event.
     pub async fn recorded_gaps(&self, partition: PartitionId) -> Result<Gaps, HubError> {
-        if self.level() < Level::V0_6 {
-            return Ok(Gaps::default());
+        let mut gaps = Gaps::default();
+        if self.level() >= Level::V0_6
+            && let Some(Some(entry)) = self.read_entries(partition, vec![Gaps::key()]).await?.pop()
+        {
+            gaps = decode(&entry)?;
         }
-        let mut entries = self.read_entries(partition, vec![Gaps::key()]).await?;
-        match entries.pop().flatten() {
-            Some(entry) => Ok(decode::<Gaps>(&entry)?),
-            None => Ok(Gaps::default()),
+        if let Some(first) = self
+            .context
+            .meta_state()
+            .first_events
+            .get(&self.unit().id())
+        {
+            gaps.merge(std::slice::from_ref(&(SequenceNumber::FIRST..*first)));
         }
+        Ok(gaps)
     }
 
     /// Runs a transaction, and returns the entity tag of the entries that it wrote.

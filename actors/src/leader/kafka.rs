@@ -10,9 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use roost_groups::{Environment, GroupError, GroupRequest, GroupResponse, Timers};
+use roost_groups::{Environment, Group, GroupError, GroupRequest, GroupResponse, Timers};
 use roost_model::PartitionId;
 use roost_model::document::KafkaSettings;
+use roost_model::feed::{Category, Operation, Severity};
 use roost_model::kafka::GroupId;
 use roost_model::kv::{Key, Keyspace};
 use roost_partition::operation::CommitEntries;
@@ -69,7 +70,10 @@ impl ServeAtLeader for CoordinateGroup {
 impl ServeAtLeader for ListKafkaGroups {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
-        leadership.read(stored::summaries).await
+        let retention = event_retention(leadership);
+        leadership
+            .read(move |reader| stored::summaries(reader, retention))
+            .await
     }
 }
 
@@ -138,6 +142,7 @@ impl ActiveGroup {
         let environment = Environment {
             now: leadership.now(),
             may_expire: leadership.may_drop_by_age(),
+            event_retention: event_retention(leadership),
             partition_count: leadership.context.partition_count(),
             max_members: settings.max_group_members,
         };
@@ -164,6 +169,9 @@ impl ActiveGroup {
             written?.map_err(|_| Refused::NotLeader(None))?;
         }
         *saved_timers = group.members.is_some().then_some((timers, now));
+        if stored.group.exists() && stored.group.has_expired(environment) {
+            report_expiry(leadership, &stored.group);
+        }
         let (state, members) = (group.state(), group.member_count());
         if state != stored.group.state() {
             self.state_changed.notify_waiters();
@@ -173,6 +181,28 @@ impl ActiveGroup {
         }
         Ok(response)
     }
+}
+
+fn event_retention(leadership: &Leadership) -> Duration {
+    leadership.settings().map_or(Duration::MAX, |settings| {
+        settings.configuration.retention.age
+    })
+}
+
+/// Records the offsets of an expired group, from which its owner can still resume.
+fn report_expiry(leadership: &Leadership, group: &Group) {
+    let commits = group.commits.partitions.iter();
+    let offsets =
+        Vec::from_iter(commits.map(|(partition, commit)| format!("{partition}/{}", commit.offset)))
+            .join(",");
+    let cause = "a Kafka group has expired: if it returns, its clients reset their position, by default to the end";
+    tracing::warn!(hub = leadership.context.hub.label(), group = ?group.id.as_str(), unread_from = offsets, "{cause}");
+    let operation = Operation::new(Category::Connections, "kafkaGroupExpired")
+        .with("group", &group.id)
+        .with("unreadFrom", offsets);
+    leadership
+        .context
+        .record(operation.because(Severity::Warning, cause));
 }
 
 async fn count_groups(leadership: &Leadership) -> u64 {

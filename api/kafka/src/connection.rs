@@ -14,7 +14,7 @@ use crate::groups::GroupCall;
 use crate::request::{self, Header, Request};
 use crate::response::{self, Response, encode};
 use crate::session::{Peer, Session};
-use crate::{metadata, metrics, offsets, produce, sasl};
+use crate::{metadata, metrics, offsets, produce, sasl, topic_admin};
 
 const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(30);
 /// The default of Kafka's `connections.max.idle.ms`.
@@ -88,6 +88,15 @@ impl Connection<'_> {
             Request::ApiVersions => response::api_versions(header),
             Request::Metadata(body) => encode(header, &metadata::respond(session, version, body)),
             Request::Produce(body) => encode(header, &produce::refuse(session, body)?),
+            Request::InitProducerId(body) => {
+                encode(header, &produce::init_producer_id(session, &body))
+            }
+            Request::DescribeConfigs(body) => {
+                encode(header, &topic_admin::describe_configs(session, body))
+            }
+            Request::CreateTopics(body) => {
+                encode(header, &topic_admin::refuse_creation(session, body))
+            }
             Request::Fetch(body) => self.fetcher.respond(session, header, body).await,
             Request::ListOffsets(body) => encode(header, &offsets::respond(session, body).await),
             Request::FindCoordinator(body) => encode(header, &groups.find_coordinator(body).await),

@@ -4,7 +4,7 @@
 //! every node serves every partition. One task serves a connection, one request at a time:
 //!
 //! ```text
-//!  server ─► TLS ─► sasl ─► session ─► connection ─┬─► metadata, offsets, produce
+//!  server ─► TLS ─► sasl ─► session ─► connection ─┬─► metadata, offsets, produce, topic_admin
 //!                                                  ├─► fetch
 //!                                                  └─► groups
 //! ```
@@ -27,6 +27,7 @@ mod sasl;
 mod server;
 mod session;
 mod topic;
+mod topic_admin;
 
 pub use self::config::KafkaConfig;
 pub use self::metrics::describe;

@@ -3,7 +3,9 @@
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::produce_request::TopicProduceData;
 use kafka_protocol::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
-use kafka_protocol::messages::{ProduceRequest, ProduceResponse};
+use kafka_protocol::messages::{
+    InitProducerIdRequest, InitProducerIdResponse, ProduceRequest, ProduceResponse,
+};
 
 use crate::error::ConnectionError;
 use crate::session::Session;
@@ -22,6 +24,19 @@ pub(crate) fn refuse(
     session.report(ERROR, CAUSE);
     let topics = request.topic_data.iter().map(refuse_topic);
     Ok(ProduceResponse::default().with_responses(topics.collect()))
+}
+
+/// Gives an id to a producer without transactions. Some readers start such a producer, and never use it.
+pub(crate) fn init_producer_id(
+    session: &Session,
+    request: &InitProducerIdRequest,
+) -> InitProducerIdResponse {
+    if request.transactional_id.is_none() {
+        return InitProducerIdResponse::default().with_producer_id(0.into());
+    }
+    let error = ResponseError::TransactionalIdAuthorizationFailed;
+    session.report(error, "the hub has no transactions");
+    InitProducerIdResponse::default().with_error_code(error.code())
 }
 
 fn refuse_topic(topic: &TopicProduceData) -> TopicProduceResponse {

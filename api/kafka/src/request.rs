@@ -5,7 +5,7 @@
 use std::fmt::Display;
 use std::ops::RangeInclusive;
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use kafka_protocol::messages::{self, ApiKey, RequestHeader};
 use kafka_protocol::protocol::{Decodable as _, StrBytes};
 use thiserror::Error;
@@ -42,7 +42,7 @@ apis! {
     Fetch(FetchRequest) 4..=11,
     ListOffsets(ListOffsetsRequest) 1..=5,
     Metadata(MetadataRequest) 0..=12,
-    OffsetCommit(OffsetCommitRequest) 2..=9,
+    OffsetCommit(OffsetCommitRequest) 1..=9,
     OffsetFetch(OffsetFetchRequest) 1..=9,
     FindCoordinator(FindCoordinatorRequest) 0..=2,
     JoinGroup(JoinGroupRequest) 0..=5,
@@ -53,6 +53,9 @@ apis! {
     ListGroups(ListGroupsRequest) 0..=5,
     SaslHandshake(SaslHandshakeRequest) 0..=1,
     SaslAuthenticate(SaslAuthenticateRequest) 0..=1,
+    CreateTopics(CreateTopicsRequest) 2..=4,
+    InitProducerId(InitProducerIdRequest) 0..=1,
+    DescribeConfigs(DescribeConfigsRequest) 1..=3,
     DeleteGroups(DeleteGroupsRequest) 0..=1,
     ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest) 0..=1,
     ConsumerGroupDescribe(ConsumerGroupDescribeRequest) 0..=0,
@@ -70,8 +73,12 @@ pub(crate) struct Header {
 /// Why a frame is not a request that the hub can respond to.
 #[derive(Debug, PartialEq, Eq, Error)]
 pub(crate) enum InvalidRequest {
-    #[error("version {version} of the API with key {key} is not offered")]
-    NotOffered { key: i16, version: i16 },
+    #[error("version {version} of {} is not offered; the client's id is {client_id:?}", api_name(*key))]
+    NotOffered {
+        key: i16,
+        version: i16,
+        client_id: String,
+    },
     #[error("a request is malformed: {0}")]
     Malformed(String),
     #[error("a request names {0} topics; at most {limit} are allowed", limit = MAX_TOPICS)]
@@ -97,25 +104,79 @@ pub(crate) fn decode(mut frame: Bytes) -> Result<(Header, Request), InvalidReque
                 .map_err(malformed)?;
             api
         }
-        _ => return Err(InvalidRequest::NotOffered { key, version }),
+        _ => {
+            let client_id = common
+                .client_id
+                .unwrap_or_default()
+                .chars()
+                .take(128)
+                .collect();
+            return Err(InvalidRequest::NotOffered {
+                key,
+                version,
+                client_id,
+            });
+        }
     };
-    let header = Header {
+    let mut header = Header {
         api,
         version,
         correlation_id: common.correlation_id,
         client_id: common.client_id.unwrap_or_default(),
     };
+    if (api, version) == (ApiKey::OffsetCommit, 1) {
+        frame = upgrade_offset_commit(frame).ok_or_else(|| malformed("it is truncated"))?;
+        header.version = 2;
+    }
     let request = decode_body(&header, &mut frame)?;
     let topics = match &request {
         Request::Fetch(body) => body.topics.len(),
         Request::ListOffsets(body) => body.topics.len(),
         Request::Metadata(body) => body.topics.as_ref().map_or(0, Vec::len),
+        Request::CreateTopics(body) => body.topics.len(),
+        Request::DescribeConfigs(body) => body.resources.len(),
         _ => 0,
     };
     if topics > MAX_TOPICS {
         return Err(InvalidRequest::TooManyTopics(topics));
     }
     Ok((header, request))
+}
+
+/// Converts the body of OffsetCommit 1, which Sarama sends before 1.41 and the codec lacks, to version 2. That has a retention
+/// time for the request instead of a timestamp for each partition, and the same response.
+fn upgrade_offset_commit(mut body: Bytes) -> Option<Bytes> {
+    fn copy(body: &mut Bytes, out: &mut Vec<u8>, length: usize) -> Option<Bytes> {
+        out.extend_from_slice(body.get(..length)?);
+        Some(body.split_to(length))
+    }
+    fn copy_string(body: &mut Bytes, out: &mut Vec<u8>) -> Option<Bytes> {
+        let length = copy(body, out, 2)?.get_i16();
+        copy(body, out, length.try_into().unwrap_or(0))
+    }
+    let (body, mut out) = (&mut body, Vec::new());
+    // The group, the generation and the member.
+    copy_string(body, &mut out)?;
+    copy(body, &mut out, 4)?;
+    copy_string(body, &mut out)?;
+    out.extend((-1_i64).to_be_bytes());
+    for _topic in 0..copy(body, &mut out, 4)?.get_i32() {
+        copy_string(body, &mut out)?;
+        for _partition in 0..copy(body, &mut out, 4)?.get_i32() {
+            // The index and the offset, the timestamp, and the metadata.
+            copy(body, &mut out, 12)?;
+            body.try_get_i64().ok()?;
+            copy_string(body, &mut out)?;
+        }
+    }
+    Some(out.into())
+}
+
+fn api_name(key: i16) -> String {
+    ApiKey::try_from(key).map_or_else(
+        |_| format!("the API with key {key}"),
+        |api| format!("{api:?}"),
+    )
 }
 
 fn malformed(error: impl Display) -> InvalidRequest {
@@ -155,7 +216,8 @@ pub(crate) mod tests {
         for (api, versions) in OFFERED {
             let known = api.valid_versions();
             assert!(
-                known.min <= *versions.start() && *versions.end() <= known.max,
+                known.min - i16::from(*api == ApiKey::OffsetCommit) <= *versions.start()
+                    && *versions.end() <= known.max,
                 "{api:?}"
             );
         }
@@ -167,9 +229,16 @@ pub(crate) mod tests {
             decode(frame(18, 99, &[])),
             Ok((_, Request::ApiVersions))
         ));
-        for (key, version) in [(1, 3), (1, 12), (19, 2), (-1, 0)] {
+        for (key, version) in [(1, 3), (1, 12), (20, 2), (-1, 0)] {
             let error = decode(frame(key, version, &[0; 64])).err();
-            assert_eq!(error, Some(InvalidRequest::NotOffered { key, version }));
+            assert_eq!(
+                error,
+                Some(InvalidRequest::NotOffered {
+                    key,
+                    version,
+                    client_id: "c".into()
+                })
+            );
         }
     }
 

@@ -24,6 +24,8 @@ const MECHANISM: &str = "PLAIN";
 const USER: &str = "$ConnectionString";
 /// The token that is signed with the client's key is verified once, immediately.
 const TOKEN_LIFETIME: Duration = Duration::from_secs(3600);
+/// librdkafka reconnects at once after a refusal.
+const REFUSAL_DELAY: Duration = Duration::from_secs(2);
 
 /// Serves a connection until the client is authenticated. Pins `peer` to the hub that the password names.
 pub(crate) async fn authenticate<S: AsyncRead + AsyncWrite + Unpin>(
@@ -51,13 +53,15 @@ pub(crate) async fn authenticate<S: AsyncRead + AsyncWrite + Unpin>(
                 // Version 0 continues with frames that have neither a header nor a place for an error.
                 if header.version == 0 {
                     let message = frames.read(MAX_ANONYMOUS_BYTES).await?;
-                    let session = verify(peer, &message).map_err(connection_error)?;
+                    let session = verify_or_delay(peer, &message)
+                        .await
+                        .map_err(connection_error)?;
                     frames.write(Response::new()).await?;
                     return Ok(session);
                 }
             }
             Request::SaslAuthenticate(request) if has_mechanism => {
-                let verified = verify(peer, &request.auth_bytes);
+                let verified = verify_or_delay(peer, &request.auth_bytes).await;
                 if let Some(body) = outcome(verified.as_ref().err()) {
                     frames.write(response::encode(&header, &body)?).await?;
                 }
@@ -98,6 +102,14 @@ fn connection_error(refusal: Refusal) -> ConnectionError {
     } else {
         ConnectionError::Refused(ResponseError::SaslAuthenticationFailed, refusal.to_string())
     }
+}
+
+async fn verify_or_delay(peer: &mut Peer, message: &[u8]) -> Result<Session, Refusal> {
+    let verified = verify(peer, message);
+    if verified.is_err() {
+        tokio::time::sleep(REFUSAL_DELAY).await;
+    }
+    verified
 }
 
 fn verify(peer: &mut Peer, message: &[u8]) -> Result<Session, Refusal> {

@@ -104,6 +104,7 @@ impl Server {
     async fn serve(self, socket: OwnedFd) -> io::Result<()> {
         let socket = TcpStream::from_std(socket.into())?;
         let address = socket.peer_addr()?;
+        let local = socket.local_addr()?;
         let handshake = |_: Arrival, socket: TcpStream| self.acceptor.accept(socket);
         let accepting =
             Box::pin(
@@ -117,12 +118,12 @@ impl Server {
                 reason,
                 cause,
             })) => {
-                self.peer(peer, None).report_closed(reason, &cause);
+                self.peer(peer, local, None).report_closed(reason, &cause);
                 return Ok(());
             }
             Some(Err(HandshakeError::Closed)) | None => return Ok(()),
         };
-        let mut peer = self.peer(address, stream.get_ref().1.server_name());
+        let mut peer = self.peer(address, local, stream.get_ref().1.server_name());
         let mut frames = Frames::new(stream);
         let serving = Box::pin(connection::serve(&mut frames, &mut peer));
         let ended = self.shutdown.run_until_cancelled(serving).await;
@@ -136,10 +137,11 @@ impl Server {
         Ok(())
     }
 
-    fn peer(&self, address: SocketAddr, server_name: Option<&str>) -> Peer {
+    fn peer(&self, address: SocketAddr, local: SocketAddr, server_name: Option<&str>) -> Peer {
         Peer {
             edge: self.edge.clone().for_peer(Some(address.ip())),
             address,
+            local_address: local,
             server_name: server_name.map(str::to_owned),
             advertised_port: self.advertised_port,
         }

@@ -26,6 +26,8 @@ pub(crate) struct Peer {
     /// Acts on the first hub until the client's password names one.
     pub(crate) edge: Edge,
     pub(crate) address: SocketAddr,
+    /// The address at which the client has reached this node.
+    pub(crate) local_address: SocketAddr,
     /// The host that the client dialed, if it sent SNI.
     pub(crate) server_name: Option<String>,
     pub(crate) advertised_port: u16,
@@ -53,6 +55,27 @@ impl Peer {
         self.edge.client().record(operation.with("error", reason));
     }
 
+    /// Returns the host for the client to dial. Addresses have no SNI, and if the connection string's `host` is that of one
+    /// node, advertising it would make all clients depend on that node.
+    fn advertised_host(&self, host: &str) -> String {
+        let meta = self.edge.unit().cluster().meta_state();
+        let is_node = |ip: IpAddr| {
+            let mut addresses = meta
+                .nodes
+                .values()
+                .flat_map(|node| node.address.parse::<SocketAddr>());
+            addresses.any(|address| address.ip() == ip)
+        };
+        let local = self.local_address.ip().to_canonical();
+        // Another port belongs to a load balancer, which need not run on this node.
+        let is_direct = is_node(local) && self.local_address.port() == self.advertised_port;
+        match &self.server_name {
+            Some(name) => name.clone(),
+            None if host.parse().is_ok_and(is_node) && is_direct => local.to_string(),
+            None => host.to_owned(),
+        }
+    }
+
     fn operation(&self, name: &str, level: Severity, cause: &str) -> Operation {
         Operation::new(Category::Connections, name)
             .via("kafka", &self.address.to_string())
@@ -63,11 +86,10 @@ impl Peer {
 // === impl Session ===
 
 impl Session {
-    /// `host` is that of the connection string. It is advertised to a client that sent no SNI.
+    /// `host` is that of the connection string.
     pub(crate) fn new(peer: Peer, principal: Principal, topic: Topic, host: &HubName) -> Self {
-        let host = peer.server_name.as_deref().unwrap_or(host.as_str());
         Self {
-            host: StrBytes::from_string(host.to_owned()),
+            host: StrBytes::from_string(peer.advertised_host(host.as_str())),
             metrics: SessionMetrics::new(peer.edge.hub_label()),
             reported: Mutex::default(),
             peer,

@@ -7,7 +7,7 @@ use kafka_protocol::messages::{BrokerId, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use roost_actors::HubClient;
 use roost_edge::Edge;
-use roost_model::{PartitionId, SequenceNumber};
+use roost_model::{PartitionId, Retention, SequenceNumber};
 use uuid::Uuid;
 
 use crate::error::PartitionError;
@@ -59,6 +59,19 @@ impl Topic {
         format!(
             "there is no topic {name:?}: the hub's topic is {:?}",
             self.name()
+        )
+    }
+
+    pub(crate) fn retention(&self) -> Option<Retention> {
+        let hub = self.edge.unit();
+        let meta = hub.cluster().meta_state();
+        Some(
+            meta.units
+                .get(&hub.id())?
+                .settings
+                .configuration
+                .retention
+                .clone(),
         )
     }
 

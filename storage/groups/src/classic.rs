@@ -19,6 +19,8 @@ use crate::timers::Timers;
 
 /// How long the first rebalance waits for more members.
 const INITIAL_DELAY: Duration = Duration::from_secs(3);
+/// Members learn of a rebalance from their next heartbeat, so it waits this long even if they ask for less.
+const MIN_REBALANCE_TIMEOUT: Duration = Duration::from_secs(6);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ClassicGroup {
@@ -156,13 +158,12 @@ impl ClassicGroup {
 
     /// Removes the members that are silent, or that delay a rebalance for too long.
     pub(crate) fn expire(&mut self, timers: &mut Timers) {
-        let is_overdue = self.members.values().all(|member| {
-            timers.phase_time() >= member.rebalance_timeout.max(member.session_timeout)
-        });
+        let is_overdue = self.is_overdue(timers);
         let mut expired = Vec::new();
         for (id, member) in &self.members {
             let is_awaited = match self.phase {
-                Phase::Joining => !timers.joined.contains(id),
+                // A static member keeps its place until its session ends.
+                Phase::Joining => !timers.joined.contains(id) && !member.is_static(),
                 Phase::Syncing => *id == self.leader,
                 Phase::Stable => false,
             };
@@ -232,17 +233,27 @@ impl ClassicGroup {
         names.into_iter().next().cloned()
     }
 
-    /// Starts the next generation if all members have joined it.
+    /// Returns whether the current phase has lasted for the longest rebalance timeout of all members.
+    fn is_overdue(&self, timers: &Timers) -> bool {
+        let timeouts = self.members.values().map(|member| member.rebalance_timeout);
+        timers.phase_time() >= timeouts.fold(MIN_REBALANCE_TIMEOUT, Duration::max)
+    }
+
+    /// Starts the next generation if all members have joined it, or if only overdue static ones have not.
     fn try_next_generation(&mut self, timers: &mut Timers) {
         let is_delayed = self.generation == 0 && timers.phase_time() < INITIAL_DELAY;
-        if self.phase != Phase::Joining || is_delayed || timers.joined.len() < self.members.len() {
+        if self.phase != Phase::Joining || is_delayed {
             return;
         }
-        let Some((id, leader)) = self
-            .members
-            .get_key_value(&self.leader)
-            .or_else(|| self.members.first_key_value())
-        else {
+        let is_overdue = self.is_overdue(timers);
+        let is_awaited = |(id, member): (&String, &Member)| {
+            !(timers.joined.contains(id) || is_overdue && member.is_static())
+        };
+        if self.members.iter().any(is_awaited) {
+            return;
+        }
+        let id = timers.joined.get(&self.leader).or(timers.joined.first());
+        let Some((id, leader)) = id.and_then(|id| self.members.get_key_value(id)) else {
             return;
         };
         self.assignor = self
@@ -315,6 +326,10 @@ impl ClassicGroup {
 }
 
 impl Member {
+    fn is_static(&self) -> bool {
+        self.client.instance_id.is_some()
+    }
+
     fn subscription(&self, assignor: &str) -> Vec<u8> {
         let found = self.assignors.iter().find(|(name, _)| name == assignor);
         found

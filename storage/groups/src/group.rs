@@ -15,8 +15,8 @@ use crate::error::GroupError;
 use crate::request::{GroupRequest, GroupResponse, NewCommit};
 use crate::timers::Timers;
 
-/// How long commits are kept after the last member and the last commit.
-const RETENTION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+/// The least time for which commits are kept after the last member and the last commit.
+const MIN_RETENTION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 /// How often activity that changes nothing is stored.
 const ACTIVITY_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
@@ -41,6 +41,8 @@ pub struct Environment {
     pub now: Timestamp,
     /// Whether the clock may be trusted to delete commits.
     pub may_expire: bool,
+    /// The hub's `retention.age`. A group that expired sooner would skip stored events when it returns.
+    pub event_retention: Duration,
     pub partition_count: u16,
     pub max_members: u32,
 }
@@ -53,7 +55,7 @@ impl Group {
         environment: Environment,
         timers: &mut Timers,
     ) -> Result<GroupResponse, GroupError> {
-        if environment.may_expire && self.expires_at().is_some_and(|at| at <= environment.now) {
+        if self.has_expired(environment) {
             self.commits = Commits::default();
         }
         match &mut self.members {
@@ -69,6 +71,12 @@ impl Group {
         }
         self.track_members(environment.now);
         response
+    }
+
+    /// Returns whether the next request deletes the commits.
+    pub fn has_expired(&self, environment: Environment) -> bool {
+        let expires_at = self.expires_at(environment.event_retention);
+        environment.may_expire && expires_at.is_some_and(|at| at <= environment.now)
     }
 
     pub fn exists(&self) -> bool {
@@ -91,7 +99,7 @@ impl Group {
         }
     }
 
-    pub fn summary(&self) -> GroupSummary {
+    pub fn summary(&self, event_retention: Duration) -> GroupSummary {
         let (protocol, protocol_type) = match &self.members {
             Some(Membership::Classic(group)) => {
                 (Some(GroupProtocol::Classic), group.protocol_type.as_str())
@@ -114,7 +122,7 @@ impl Group {
             state: self.state(),
             member_count: self.member_count() as u32,
             offsets: offsets.collect(),
-            expires_at: self.expires_at(),
+            expires_at: self.expires_at(event_retention),
         }
     }
 
@@ -167,7 +175,11 @@ impl Group {
             GroupRequest::Describe | GroupRequest::Delete if !self.exists() => {
                 return Err(GroupError::NotFound);
             }
-            GroupRequest::Describe => return Ok(GroupResponse::Described(self.describe())),
+            GroupRequest::Describe => {
+                return Ok(GroupResponse::Described(
+                    self.describe(environment.event_retention),
+                ));
+            }
             GroupRequest::Delete if self.members.is_some() => return Err(GroupError::NotEmpty),
             GroupRequest::Delete => self.commits = Commits::default(),
         }
@@ -230,13 +242,15 @@ impl Group {
         }
     }
 
-    fn expires_at(&self) -> Option<Timestamp> {
-        self.members
-            .is_none()
-            .then(|| self.commits.active_at.saturating_add(RETENTION))
+    fn expires_at(&self, event_retention: Duration) -> Option<Timestamp> {
+        self.members.is_none().then(|| {
+            self.commits
+                .active_at
+                .saturating_add(event_retention.max(MIN_RETENTION))
+        })
     }
 
-    fn describe(&self) -> GroupDescription {
+    fn describe(&self, event_retention: Duration) -> GroupDescription {
         let (epoch, assignor, members) = match &self.members {
             Some(Membership::Classic(group)) => (
                 group.generation,
@@ -247,7 +261,7 @@ impl Group {
             None => (0, "", Vec::new()),
         };
         GroupDescription {
-            summary: self.summary(),
+            summary: self.summary(event_retention),
             epoch,
             assignor: assignor.to_owned(),
             members,

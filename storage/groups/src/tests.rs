@@ -37,6 +37,7 @@ impl Coordinator {
             environment: Environment {
                 now: Timestamp::from_secs(1_000_000),
                 may_expire: true,
+                event_retention: Duration::from_secs(3600),
                 partition_count: PARTITIONS,
                 max_members: MAX_MEMBERS,
             },

@@ -14,7 +14,8 @@ use crate::kv::{Key, Keyspace};
 use crate::time::Timestamp;
 
 pub const MAX_GROUP_ID_BYTES: usize = 255;
-pub const MAX_COMMIT_METADATA_BYTES: usize = 1024;
+/// The default of Kafka's `offset.metadata.max.bytes`, which clients assume.
+pub const MAX_COMMIT_METADATA_BYTES: usize = 4096;
 
 /// The case-sensitive name of a group.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]

@@ -1,6 +1,7 @@
 //! Reads and writes the two entries of a Kafka group.
 
 use std::fmt::Display;
+use std::time::Duration;
 
 use roost_groups::{Group, GroupError, GroupSummary, Membership};
 use roost_model::kafka::{Commits, GroupId};
@@ -66,7 +67,10 @@ impl StoredGroup {
 }
 
 /// Returns all groups of a partition, by id.
-pub(super) fn summaries(reader: &Reader) -> Result<Vec<GroupSummary>, PartitionError> {
+pub(super) fn summaries(
+    reader: &Reader,
+    event_retention: Duration,
+) -> Result<Vec<GroupSummary>, PartitionError> {
     let prefix = Key::new(Keyspace::KafkaCommits, "");
     let mut groups: Vec<GroupSummary> = Vec::new();
     loop {
@@ -77,7 +81,11 @@ pub(super) fn summaries(reader: &Reader) -> Result<Vec<GroupSummary>, PartitionE
         }
         for entry in page {
             let id = GroupId::parse(&String::from_utf8_lossy(&entry.key.bytes)).map_err(damaged)?;
-            groups.push(StoredGroup::read(reader, &id)?.group.summary());
+            groups.push(
+                StoredGroup::read(reader, &id)?
+                    .group
+                    .summary(event_retention),
+            );
         }
     }
 }

@@ -18,7 +18,7 @@ use kafka_protocol::messages::{
 use roost_actors::{HubError, PartitionInfo, ReadFrom};
 use roost_groups::{GroupRequest, GroupResponse, NewCommit};
 use roost_model::kafka::{Commit, Commits, MAX_COMMIT_METADATA_BYTES};
-use roost_model::{Action, PartitionId, SequenceNumber};
+use roost_model::{Action, Level, PartitionId, SequenceNumber};
 use tokio::time::timeout;
 
 use super::error::Failure;
@@ -26,6 +26,8 @@ use super::{GroupCall, indexes};
 use crate::topic::{check_not_superseded, offset_of};
 
 const NO_OFFSET: i64 = -1;
+/// With more, a coordinator of release 0.6 may be unable to store the group again.
+const LEVEL_9_METADATA_BYTES: usize = 1024;
 /// How long a call waits for a partition's bounds. An unavailable partition must not hold up the rest of its group.
 const BOUNDS_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -146,8 +148,13 @@ impl GroupCall<'_> {
         commit: &NewCommit,
     ) -> Option<(PartitionId, Failure)> {
         let NewCommit { offset, metadata } = commit;
-        let failure = if metadata.len() > MAX_COMMIT_METADATA_BYTES {
-            let cause = format!("a commit's metadata may have {MAX_COMMIT_METADATA_BYTES} bytes");
+        let limit = if self.session.hub().level() >= Level::V0_7 {
+            MAX_COMMIT_METADATA_BYTES
+        } else {
+            LEVEL_9_METADATA_BYTES
+        };
+        let failure = if metadata.len() > limit {
+            let cause = format!("a commit's metadata may have {limit} bytes");
             Failure::new(ResponseError::OffsetMetadataTooLarge, cause)
         } else {
             let end = timeout(BOUNDS_TIMEOUT, self.end_before(partition, *offset))
@@ -179,15 +186,23 @@ impl GroupCall<'_> {
     }
 
     /// Moves a commit to the partition's beginning if only a gap lies between them. Sarama compares the two itself, and
-    /// would jump to the end.
+    /// would jump to the end, so this fails if the beginning is unknown.
     async fn skip_leading_gap(
         &self,
         partition: PartitionId,
         commit: &mut Commit,
-    ) -> Result<(), HubError> {
-        if let Ok(next) = u64::try_from(commit.offset).map(SequenceNumber)
-            && let Ok(Ok(info)) = timeout(BOUNDS_TIMEOUT, self.replica_bounds(partition)).await
-            && next < info.begin_sequence
+    ) -> Result<(), Failure> {
+        let Ok(next) = u64::try_from(commit.offset).map(SequenceNumber) else {
+            return Ok(());
+        };
+        let bounds = timeout(BOUNDS_TIMEOUT, self.replica_bounds(partition)).await;
+        let info = bounds.map_err(|_| {
+            Failure::new(
+                ResponseError::CoordinatorNotAvailable,
+                format!("no replica of partition {partition} has responded"),
+            )
+        })??;
+        if next < info.begin_sequence
             && self
                 .session
                 .hub()
@@ -199,11 +214,22 @@ impl GroupCall<'_> {
         Ok(())
     }
 
-    async fn load_commits(&self, group: &str) -> Result<Commits, Failure> {
+    /// Leaves out the partitions that are not requested, because they may be unavailable.
+    async fn load_commits(
+        &self,
+        group: &str,
+        topics: Option<&[(TopicName, Vec<i32>)]>,
+    ) -> Result<Commits, Failure> {
         let response = self.coordinate(Action::ReadEvents, group, GroupRequest::ReadCommits);
         let GroupResponse::Commits(mut commits) = response.await? else {
             return Err(Failure::unexpected_response());
         };
+        if let Some(topics) = topics {
+            let requested = BTreeSet::from_iter(topics.iter().flat_map(|(_, indexes)| indexes));
+            commits
+                .partitions
+                .retain(|partition, _| requested.contains(&i32::from(partition.get())));
+        }
         let partitions = commits.partitions.iter_mut();
         let skips: Vec<_> = partitions
             .map(|(partition, commit)| self.skip_leading_gap(*partition, commit))
@@ -218,7 +244,7 @@ impl GroupCall<'_> {
         group: &str,
         topics: Option<Vec<(TopicName, Vec<i32>)>>,
     ) -> OffsetFetchResponseGroup {
-        let (mut commits, code) = match self.load_commits(group).await {
+        let (mut commits, code) = match self.load_commits(group, topics.as_deref()).await {
             Ok(commits) => (commits, 0),
             Err(mut failure) => {
                 // In this call, librdkafka and aiokafka retry only the second error.

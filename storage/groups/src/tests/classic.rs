@@ -137,3 +137,25 @@ fn a_refused_member_changes_nothing() {
     );
     assert_eq!(coordinator.group, before);
 }
+
+#[test]
+fn a_rebalance_ends_at_its_timeout_and_keeps_only_a_static_member_that_is_missing() {
+    let quick = |id| join_with(id, |join| join.rebalance_timeout = Duration::from_secs(15));
+    for (missing, members) in [("a/1", 2), ("a", 1)] {
+        let mut coordinator = Coordinator::new();
+        coordinator.send(quick(missing)).unwrap();
+        coordinator.wait(3);
+        for _ in 0..15 {
+            assert_eq!(coordinator.send(quick("b")), PENDING);
+            coordinator.wait(1);
+        }
+        let generation = joined(coordinator.send(quick("b")));
+        assert_eq!(
+            (generation.leader.as_str(), generation.members.len()),
+            ("b", members)
+        );
+        coordinator.send(sync("b", &generation)).unwrap();
+        coordinator.wait(SESSION_SECONDS - 15);
+        assert_eq!(coordinator.group.member_count(), 1);
+    }
+}

@@ -36,3 +36,14 @@ fn commits_expire_a_week_after_the_last_member_if_the_clock_is_trusted() {
         Err(GroupError::NotFound)
     );
 }
+
+#[test]
+fn commits_are_kept_for_as_long_as_events() {
+    let mut coordinator = Coordinator::new();
+    coordinator.environment.event_retention = Duration::from_secs(4 * WEEK_SECONDS);
+    coordinator.send(commit("", -1, 0, 5)).unwrap();
+    coordinator.wait(4 * WEEK_SECONDS - 1);
+    assert!(coordinator.group.exists());
+    coordinator.wait(1);
+    assert!(!coordinator.group.exists());
+}

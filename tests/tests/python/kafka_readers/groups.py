@@ -137,13 +137,17 @@ def group_ids_and_commits_have_exact_limits(hub):
     for group in ("", longest + "x"):
         equal([client.commit(group, 0), client.delete(group), client.join_classic(group).error], [24] * 3)
         equal([client.join_consumer(group, "first").error, client.call("OffsetFetch", group=group).error], [24] * 2)
-    equal(client.commit(longest, end, metadata="m" * 1024), 0)
+    equal(client.commit(longest, end, metadata="m" * 4096), 0)
     for group in (longest, "refused"):
-        equal([client.commit(group, end + 1), client.commit(group, 0, metadata="m" * 1025)], [1, 12])
+        equal([client.commit(group, end + 1), client.commit(group, 0, metadata="m" * 4097)], [1, 12])
         equal([client.commit(group, 0, partition=1), client.commit(group, 0, topic="other")], [3, 3])
     stored = first_partition(client.call("OffsetFetch", group=longest))
-    equal((stored.offset, stored.metadata, client.groups()), (end, "m" * 1024, {longest}))
+    equal((stored.offset, stored.metadata, client.groups()), (end, "m" * 4096, {longest}))
     equal([client.delete(longest), client.delete(longest)], [0, 69])
+    for offset, metadata in [(end - 1, None), (end, "m")]:
+        topics = client.select(0, offset=offset, metadata=metadata)
+        equal(first_partition(client.call("OffsetCommit1", group="old", member="", topics=topics)).error, 0)
+        equal(client.committed("old"), {0: offset})
 
 
 STORIES = [

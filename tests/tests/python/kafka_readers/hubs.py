@@ -19,6 +19,11 @@ def a_connection_belongs_to_one_hub(hub):
     equal(Connection(hub).authenticate(hub.owner.replace(hub.nodes[0], "second.local")).error, 58)
     for name in ("roost_kafka_connections", "roost_kafka_events_total"):
         equal(hub.metric(name, 'hub="second.local"'), 1)
+    # The offsets before a hub's first event are a gap, and not deleted events.
+    assert b"of the second hub" in client.fetch(0).records
+    equal(client.committed("second"), {0: client.beginning()})
+    [lag] = second.rest("GET", "/messages/events/lag?consumerGroup=kafka:second")["consumerGroups"]
+    equal([(each["events"], each["expiredEvents"]) for each in lag["partitions"]], [(1, 0)])
 
     hub.run("hub", "delete", "second.local", "--yes")
     client.expect_close()

@@ -87,10 +87,21 @@ def a_connection_above_the_limit_waits_for_another_to_close(hub):
         equal(waiting.result().list_offset(LATEST).error, 0)
 
 
+def a_node_advertises_itself_unless_its_port_is_that_of_a_balancer(hub):
+    equal(connect(hub, node=1).metadata().brokers[0].host, hub.nodes[0])
+    del os.environ["ROOST_KAFKA__ADVERTISED_PORT"]
+    hub.kill(1)
+    check_restart(hub, 1, {})
+    by_name = hub.owner.replace(hub.nodes[0], "roost.local")
+    for password, host in [(hub.owner, hub.nodes[1]), (by_name, "roost.local")]:
+        equal(connect(hub, password, node=1).metadata().brokers[0].host, host)
+
+
 if __name__ == "__main__":
     os.environ["ROOST_KAFKA__ADVERTISED_PORT"] = str(BALANCER_PORT)
     os.environ["ROOST_KAFKA__MAX_CONNECTIONS"] = str(MAX_CONNECTIONS)
     stories = [a_connection_above_the_limit_waits_for_another_to_close, members_keep_their_partitions_and_commits]
+    stories.append(a_node_advertises_itself_unless_its_port_is_that_of_a_balancer)
     with closing(KafkaHub(*sys.argv[1:4], nodes=3)) as hub:
         hub.advertised_port = BALANCER_PORT
         run_stories(hub, [], stories, sys.argv[4:])

@@ -2,7 +2,9 @@
 
 import contextlib
 import socket
+import time
 
+from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 from kafka_readers.fixture import TOPIC
 from kafka_readers.wire import LATEST, PORT, Connection, batches, connect, encode, first_partition, frame
 from plain.harness import TIMEOUT, equal, until
@@ -46,7 +48,7 @@ def a_bad_frame_closes_its_connection(hub):
         (Connection, encode("i", -1), "FrameSize"),
         (connect, frame(3, 1, encode("i", 2**31 - 1)), "Malformed"),
         (connect, frame(1, 5, b"\0"), "Malformed"),
-        (connect, frame(19, 2), "UnsupportedVersion"),
+        (connect, frame(20, 2), "UnsupportedVersion"),
         (connect, frame(999, 0), "UnsupportedVersion"),
         (connect, frame(1, 3), "UnsupportedVersion"),
         (connect, frame(1, 12, b"\0"), "UnsupportedVersion"),
@@ -54,6 +56,7 @@ def a_bad_frame_closes_its_connection(hub):
     ]:
         with reported(hub, reason):
             open_connection(hub).expect_close(data)
+    hub.await_feed("DeleteTopics")
     # These frames have exactly the largest size.
     equal(Connection(hub).call("SaslHandshake", mechanism="x" * ((16 << 10) - 16)).error, 33)
     topics = bystander.select(0, records=bytes((256 << 10) - 40 - len(TOPIC)))
@@ -83,9 +86,10 @@ def bad_credentials_are_refused_with_a_text(hub):
         (hub.policy("tunnels", "tunnel-user"),),
         (with_wrong_key(hub),),
     ]:
-        client = Connection(hub)
+        client, began = Connection(hub), time.monotonic()
         with reported(hub, "SaslAuthenticationFailed"):
             response = client.authenticate(*credentials)
+            assert time.monotonic() - began >= 2, "a refusal must slow the reconnects"
         assert response.error == 58 and response.message, (credentials, response)
         client.expect_close(frame(3, 1, encode("i", -1)))
     errors = []
@@ -105,9 +109,18 @@ def other_topics_do_not_exist_and_nothing_can_be_produced(hub):
     with reported(hub, "UnknownTopicId"):
         equal(client.metadata({"id": b"x" * 16}).topics[0].error, 100)
     with reported(hub, "TopicAuthorizationFailed"):
-        assert b"Topic authorization failed" in hub.kcat("-P", "-t", TOPIC, fails=True)
+        for option in ("-Xenable.idempotence=false", "-Xenable.idempotence=true"):
+            assert b"Topic authorization failed" in hub.kcat("-P", "-t", TOPIC, option, fails=True)
     client.send("Produce", acks=0, topics=client.select(0, records=b""))
     client.expect_close()
+
+
+def the_topic_has_the_hubs_retention_and_no_topic_is_created(hub):
+    admin, names = AdminClient(hub.client_settings()), (TOPIC, "other")
+    own, other = admin.describe_configs([ConfigResource("topic", name) for name in names]).values()
+    equal([own.result(TIMEOUT)[key].value for key in ("cleanup.policy", "retention.ms")], ["delete", "86400000"])
+    refused = [other, *admin.create_topics([NewTopic(name) for name in names]).values()]
+    equal([call.exception(TIMEOUT).args[0].code() for call in refused], [3, 36, 29])
 
 
 def reading_committing_and_deleting_each_need_their_action(hub):
@@ -153,6 +166,7 @@ STORIES = [
     older_and_newer_handshakes_work,
     bad_credentials_are_refused_with_a_text,
     other_topics_do_not_exist_and_nothing_can_be_produced,
+    the_topic_has_the_hubs_retention_and_no_topic_is_created,
     reading_committing_and_deleting_each_need_their_action,
     revocation_ends_a_waiting_fetch,
 ]

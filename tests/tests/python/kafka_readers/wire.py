@@ -44,6 +44,11 @@ APIS = {
         "topics:[name:text partitions:[index:i offset:q epoch:i metadata:text]]",
         "throttle:i topics:[name:text partitions:[index:i error:h]]",
     ),
+    "OffsetCommit1": (
+        (8, 1),
+        "group:text epoch:i member:text topics:[name:text partitions:[index:i offset:q time:q metadata:text]]",
+        "topics:[name:text partitions:[index:i error:h]]",
+    ),
     "OffsetFetch": (
         (9, 2),
         "group:text topics:[name:text partitions:[i]]",
