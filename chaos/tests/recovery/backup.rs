@@ -257,7 +257,7 @@ async fn a_failed_restore_reports_its_cause_and_leaves_no_data() -> anyhow::Resu
     let whole = fs::read(&file)?;
     let encrypted = fs::read(&bad)?;
     let flipped =
-        |bytes: &[u8], at: usize| [&bytes[..at], &[bytes[at] ^ 2], &bytes[at + 1..]].concat();
+        |bytes: &[u8], at: usize| [&bytes[..at], &[bytes[at] ^ 4], &bytes[at + 1..]].concat();
     for (bytes, cause) in [
         (whole[..whole.len() - 1].to_vec(), "cut off"),
         (encrypted[..encrypted.len() - 1].to_vec(), "cut off"),

@@ -10,10 +10,11 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, ensure};
 use clap::{ArgGroup, Args};
 use roost::archive::{Archive, RestorePlan, RestoreTime, StoreArgs, is_archive};
-use roost::backup::{InputArgs, Output};
+use roost::backup::{InputArgs, Kind, Output};
 use roost::output::Bar;
 use roost::replay::{Scope, replay};
-use roost_model::{Level, Timestamp};
+use roost_model::{Level, SequenceNumber, Timestamp};
+use roost_partition::page;
 use tokio::runtime::Handle;
 
 pub(crate) use self::temp_folder::TempFolder;
@@ -128,7 +129,8 @@ pub(crate) async fn replay_into(
 ) -> anyhow::Result<()> {
     let file = out.map_or_else(|| folder.path().join("replayed.backup"), Path::to_owned);
     let output = Output::open(&file, Vec::new())?;
-    if plan.is_incremental() && !roost::files::is_standard(&file) {
+    let may_compress = !roost::files::is_standard(&file);
+    if plan.is_incremental() && may_compress {
         output.set_level(Level::V0_6);
     }
     plan.skips_damaged_events |= !scope.events;
@@ -151,8 +153,10 @@ pub(crate) async fn replay_into(
             key.as_deref(),
             &scope,
             work.path(),
-            |level, frame| {
-                if level >= Level::V0_7 {
+            |level, mut frame| {
+                if !may_compress && frame.kind == Kind::Events {
+                    frame.payload = page::unpack(&frame.payload, SequenceNumber(u64::MAX))?;
+                } else if may_compress && level >= Level::V0_7 {
                     output.set_level(level);
                 }
                 runtime.block_on(output.write(frame))
