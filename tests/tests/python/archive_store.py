@@ -28,6 +28,8 @@ from proxy import Faults, proxy
 from server import PASSWORD, USER
 
 SEGMENTS_IN_A_DAY = 17_280
+# An event that fills no pack is stored in the base itself, and not in a range.
+FULL_PACK = "." * (32 << 10)
 LONG_TIMEOUT = 600
 
 
@@ -192,11 +194,11 @@ def bases_share_their_events(cluster):
     def ranges():
         return sorted(Path(follower.target).glob("*/events-*"))
 
-    send(hub, "the first event")
+    send(hub, "the first event" + FULL_PACK)
     with follow(hub, "shared", "--base-every", "1s") as follower:
         until("a base", lambda: bases_of(follower))
         [first] = ranges()
-        send(hub, "the second event")
+        send(hub, "the second event" + FULL_PACK)
         until("a second range", lambda: len(ranges()) == 2)
         count = len(bases_of(follower))
         until("two more bases", lambda: len(bases_of(follower)) >= count + 2)
@@ -254,10 +256,10 @@ def check_restore_without(hub, follower, lost, name, kept):
 
 def a_lost_range_costs_only_its_events_and_older_ones(cluster):
     hub = new_hub(cluster, "lost")
-    send(hub, "in the old range")
+    send(hub, "in the old range" + FULL_PACK)
     with follow(hub, "lost", "--base-every", "1s") as follower:
         until("a base", lambda: bases_of(follower))
-        send(hub, "in the newest range")
+        send(hub, "in the newest range" + FULL_PACK)
         count = len(bases_of(follower))
         until("two more bases", lambda: len(bases_of(follower)) >= count + 2)
         follower.kill()
@@ -278,7 +280,7 @@ def twins_survive_the_loss_of_a_connected_devices_newest_events(cluster):
     key = hub.rest("GET", "/devices/sender")["authentication"]["symmetricKey"]["primaryKey"]
     login = {"client_id": "sender", "password": token("connected.local/devices/sender", key)}
     device = hub.client("connected.local/sender/?api-version=2021-04-12", version=3, **login)
-    device.publish("devices/sender/messages/events/", "in the range")
+    device.publish("devices/sender/messages/events/", "in the range" + FULL_PACK)
     with follow(hub, "connected") as follower:
         follower.wait_for(0)
         device.publish("devices/sender/messages/events/", "in the log")
@@ -291,8 +293,8 @@ def twins_survive_the_loss_of_a_connected_devices_newest_events(cluster):
 
 def a_backup_reuses_only_the_same_history_from_a_killed_one(cluster):
     hub, other = new_hub(cluster, "resumed"), new_hub(cluster, "diverged")
-    send(hub, "the same history")
-    send(other, "another history!")
+    send(hub, "the same history" + FULL_PACK)
+    send(other, "another history!" + FULL_PACK)
     file = hub.folder / "resumed.backup"
     command = follow(hub, "resumed")
     for source in (hub, other):

@@ -68,8 +68,8 @@ pub(super) struct Footer {
     /// Whether the object has format 2 or 3, which the following fields need.
     #[serde(skip)]
     pub(super) is_incremental: bool,
-    /// Whether the object is written in format 3.
-    #[serde(skip)]
+    /// Whether the object has format 3. Unlike the format byte, this is covered by a checksum.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) has_packs: bool,
     /// The number of the newest base when the object was stored.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -280,6 +280,9 @@ impl Object {
         );
         let footer: Footer =
             serde_json::from_slice(json).map_err(|_| damaged("has a malformed footer"))?;
+        if footer.has_packs != (tail.last() == Some(&PACKED_FORMAT)) {
+            return Err(damaged("has a damaged format byte").into());
+        }
         if footer.key != key {
             return Err(damaged("was written under another name or for another timeline").into());
         }
