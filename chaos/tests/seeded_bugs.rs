@@ -71,7 +71,7 @@ fn assert_found_with(options: &[&str], name: &str, first_seed: u64, promise: &st
 #[test]
 fn an_acknowledgement_before_the_fsync_is_found() {
     let promise = "replicas do not reach the same position";
-    assert_found(SeededBug::AckBeforeFsync, 29, promise);
+    assert_found(SeededBug::AckBeforeFsync, 13, promise);
 }
 
 #[test]
