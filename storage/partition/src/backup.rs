@@ -9,7 +9,7 @@
 //! Retention continues during a backup. A gap between pages means that the hub deleted all earlier events, so the
 //! restore drops them too.
 //!
-//! The rows of a base include the [tail](crate::table::tail), so that replaying the log yields the same packs as at the
+//! The rows of a base include the [tail], so that replaying the log yields the same packs as at the
 //! source. Its pages end where that tail starts.
 
 mod check;

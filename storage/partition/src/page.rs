@@ -1,4 +1,4 @@
-//! Pages of events: consecutive packs and plain batches, laid out as the rows of a [chunk](crate::chunk).
+//! Pages of events: consecutive packs and plain batches, laid out as the rows of a chunk.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use roost_model::{BatchHeader, SequenceNumber, StoredBatch};

@@ -1,4 +1,4 @@
-//! Rows of events: one [pack](crate::pack) or plain batch each, keyed by the sequence number of its first event.
+//! Rows of events: one [pack] or plain batch each, keyed by the sequence number of its first event.
 //!
 //! A batch without records is a *gap*: its numbers were skipped by a [fork](crate::fork()), and readers step over it.
 

@@ -1,4 +1,4 @@
-//! The tail of the stream: the newest batches, which do not fill a [pack](crate::pack) yet. Since level 10.
+//! The tail of the stream: the newest batches, which do not fill a [pack] yet. Since level 10.
 //!
 //! They stay out of the table of events, so that its rows never change and its files never overlap. Their keys are their
 //! positions in the tail. Each pack reuses those keys, so few of these rows ever reach a file.
