@@ -3,6 +3,7 @@
 //! Each request reads its group from the tables, applies the rules of [`roost_groups`], and stores any change before it
 //! responds. Only the timers are kept in memory.
 
+mod expiry;
 mod stored;
 
 use std::collections::BTreeMap;
@@ -10,18 +11,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use roost_cluster::spawn_boxed;
 use roost_groups::{Environment, Group, GroupError, GroupRequest, GroupResponse, Timers};
 use roost_model::PartitionId;
 use roost_model::document::KafkaSettings;
-use roost_model::feed::{Category, Operation, Severity};
 use roost_model::kafka::GroupId;
 use roost_model::kv::{Key, Keyspace};
 use roost_partition::operation::CommitEntries;
 use tokio::sync::{Mutex, Notify};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{Leadership, ServeAtLeader};
 use crate::ask;
+use crate::client::HubClient;
 use crate::wire::entries::CountEntries;
 use crate::wire::error::{HubError, Refused, storage_error};
 use crate::wire::kafka::{CoordinateGroup, ListKafkaGroups};
@@ -33,10 +35,12 @@ const PENDING_WAIT: Duration = Duration::from_secs(1);
 /// How long a request may wait behind others of its group. Its sender waits longer, so no abandoned work piles up.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(6);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
+/// How often the sweep also reads the groups without members, which last for days.
+const FULL_SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 /// The most that a group's timers advance at once. The sweep visits each group more often, so a longer interval means
 /// that the coordinator was unavailable, and could not have received heartbeats.
 const MAX_TIMER_STEP: Duration = Duration::from_millis(2500);
-/// A partition that has not counted its groups within this time is left out of the total.
+/// A partition that has not counted its groups or events within this time counts as unavailable.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
@@ -45,7 +49,7 @@ pub(super) struct Coordinator {
     active: parking_lot::Mutex<BTreeMap<GroupId, Arc<ActiveGroup>>>,
     /// Held from counting the groups until a new one is stored.
     creation: Mutex<()>,
-    /// Wakes the sweep, which sleeps while there are no groups.
+    /// Wakes the sweep, which sleeps while no group has members.
     written: Notify,
 }
 
@@ -70,30 +74,51 @@ impl ServeAtLeader for CoordinateGroup {
 impl ServeAtLeader for ListKafkaGroups {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
-        let retention = event_retention(leadership);
-        leadership
-            .read(move |reader| stored::summaries(reader, retention))
-            .await
+        summaries(leadership).await
     }
 }
 
 /// Leader task: expires the members and commits of groups that receive no requests.
 pub(super) async fn expire_groups(leadership: Leadership) {
+    let written = &leadership.state.kafka.written;
+    let mut full_sweep_at = Instant::now();
     loop {
         sleep(SWEEP_INTERVAL).await;
-        let Ok(groups) = ListKafkaGroups.serve(&leadership).await else {
+        if leadership.barrier().await.is_err() {
             continue;
-        };
-        if groups.is_empty() {
-            leadership.state.kafka.written.notified().await;
         }
-        for group in groups {
-            if group.expires_at.is_none_or(|at| at <= leadership.now()) {
-                // Any request applies the timeouts. The next sweep retries after a failure.
-                let _ = coordinate(&leadership, group.id, GroupRequest::ReadCommits).await;
+        let due = if Instant::now() < full_sweep_at {
+            leadership
+                .read(|reader| stored::ids(reader, Keyspace::KafkaMembers))
+                .await
+        } else {
+            let Ok(mut groups) = summaries(&leadership).await else {
+                continue;
+            };
+            full_sweep_at = Instant::now() + FULL_SWEEP_INTERVAL;
+            if groups.is_empty() {
+                written.notified().await;
+                continue;
             }
+            groups.retain(|group| group.expires_at.is_none_or(|at| at <= leadership.now()));
+            Ok(groups.into_iter().map(|group| group.id).collect())
+        };
+        let Ok(due) = due else { continue };
+        if due.is_empty() {
+            let _ = timeout_at(full_sweep_at, written.notified()).await;
+        }
+        for id in due {
+            // Any request applies the timeouts. A later sweep retries after a failure.
+            let _ = coordinate(&leadership, id, GroupRequest::ReadCommits).await;
         }
     }
+}
+
+async fn summaries(leadership: &Leadership) -> Answer<ListKafkaGroups> {
+    let retention = event_retention(leadership);
+    leadership
+        .read(move |reader| stored::summaries(reader, retention))
+        .await
 }
 
 async fn coordinate(
@@ -170,7 +195,7 @@ impl ActiveGroup {
         }
         *saved_timers = group.members.is_some().then_some((timers, now));
         if stored.group.exists() && stored.group.has_expired(environment) {
-            report_expiry(leadership, &stored.group);
+            report_expiry(leadership, stored.group.clone());
         }
         let (state, members) = (group.state(), group.member_count());
         if state != stored.group.state() {
@@ -189,20 +214,10 @@ fn event_retention(leadership: &Leadership) -> Duration {
     })
 }
 
-/// Records the offsets of an expired group, from which its owner can still resume.
-fn report_expiry(leadership: &Leadership, group: &Group) {
-    let commits = group.commits.partitions.iter();
-    let offsets =
-        Vec::from_iter(commits.map(|(partition, commit)| format!("{partition}/{}", commit.offset)))
-            .join(",");
-    let cause = "a Kafka group has expired: if it returns, its clients reset their position, by default to the end";
-    tracing::warn!(hub = leadership.context.hub.label(), group = ?group.id.as_str(), unread_from = offsets, "{cause}");
-    let operation = Operation::new(Category::Connections, "kafkaGroupExpired")
-        .with("group", &group.id)
-        .with("unreadFrom", offsets);
-    leadership
-        .context
-        .record(operation.because(Severity::Warning, cause));
+/// Reports in a task of its own, so that the group's requests do not wait for other partitions.
+fn report_expiry(leadership: &Leadership, group: Group) {
+    let context = Arc::clone(&leadership.context);
+    spawn_boxed(expiry::report(HubClient { context }, group));
 }
 
 async fn count_groups(leadership: &Leadership) -> u64 {

@@ -71,21 +71,27 @@ pub(super) fn summaries(
     reader: &Reader,
     event_retention: Duration,
 ) -> Result<Vec<GroupSummary>, PartitionError> {
-    let prefix = Key::new(Keyspace::KafkaCommits, "");
-    let mut groups: Vec<GroupSummary> = Vec::new();
+    let summary = |id: GroupId| {
+        StoredGroup::read(reader, &id).map(|stored| stored.group.summary(event_retention))
+    };
+    ids(reader, Keyspace::KafkaCommits)?
+        .into_iter()
+        .map(summary)
+        .collect()
+}
+
+/// Returns the groups that have an entry in `keyspace`, without decoding them.
+pub(super) fn ids(reader: &Reader, keyspace: Keyspace) -> Result<Vec<GroupId>, PartitionError> {
+    let prefix = Key::new(keyspace, "");
+    let mut ids: Vec<GroupId> = Vec::new();
     loop {
-        let after = groups.last().map(|group| group.id.as_str().as_bytes());
+        let after = ids.last().map(|id| id.as_str().as_bytes());
         let page = reader.entries(&prefix, after, usize::MAX)?;
         if page.is_empty() {
-            return Ok(groups);
+            return Ok(ids);
         }
         for entry in page {
-            let id = GroupId::parse(&String::from_utf8_lossy(&entry.key.bytes)).map_err(damaged)?;
-            groups.push(
-                StoredGroup::read(reader, &id)?
-                    .group
-                    .summary(event_retention),
-            );
+            ids.push(GroupId::parse(&String::from_utf8_lossy(&entry.key.bytes)).map_err(damaged)?);
         }
     }
 }
