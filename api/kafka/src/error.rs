@@ -38,6 +38,8 @@ impl ConnectionError {
     /// Returns the label for the metric of refusals, or `None` if nothing was refused.
     pub(crate) fn reason(&self) -> Option<String> {
         let reason = match self {
+            // Rustls reports an invalid record in this way.
+            Self::Io(error) if error.kind() == io::ErrorKind::InvalidData => "Malformed",
             Self::Io(_) | Self::Idle => return None,
             Self::Refused(error, _) => return Some(error.to_string()),
             Self::FrameSize { .. } => "FrameSize",
@@ -63,7 +65,7 @@ pub(crate) enum PartitionError {
     #[error("the timestamp {0} is neither a time, -1 (latest) nor -2 (earliest)")]
     Timestamp(i64),
     #[error(
-        "the offset {offset} is out of range: partition {partition} begins at {begin} and ends at {end}"
+        "the offset {offset} is out of range: partition {partition} begins at {begin} and ends at {end}, and has no other events"
     )]
     OutOfRange {
         partition: u16,

@@ -1,10 +1,12 @@
 //! Translates the calls about consumer groups, and passes them to the group's coordinator on any node.
 
 mod admin;
+mod assignments;
 mod classic;
 mod consumer;
 mod error;
 mod offsets;
+mod resume;
 
 use std::time::Duration;
 
@@ -15,12 +17,10 @@ use roost_groups::{Client, GroupRequest, GroupResponse, Partitions};
 use roost_model::Action;
 use roost_model::kafka::GroupId;
 
-use crate::session::Session;
+use crate::session::{MAX_CLIENT_ID_CHARS, Session};
 use error::Failure;
 
 const GROUP_KEY_TYPE: i8 = 0;
-/// A client id is stored with its member, and cut to this many characters.
-const MAX_CLIENT_ID_CHARS: usize = 128;
 
 /// One request of an authenticated client.
 pub(crate) struct GroupCall<'a> {

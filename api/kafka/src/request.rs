@@ -29,7 +29,7 @@ macro_rules! apis {
             match header.api {
                 $(ApiKey::$api => messages::$request::decode(body, header.version)
                     .map(Request::$api)
-                    .map_err(malformed),)*
+                    .map_err(|error| malformed(format!("{:?} {}: {error}", header.api, header.version))),)*
                 _ => Ok(Request::ApiVersions),
             }
         }
@@ -125,7 +125,8 @@ pub(crate) fn decode(mut frame: Bytes) -> Result<(Header, Request), InvalidReque
         client_id: common.client_id.unwrap_or_default(),
     };
     if (api, version) == (ApiKey::OffsetCommit, 1) {
-        frame = upgrade_offset_commit(frame).ok_or_else(|| malformed("it is truncated"))?;
+        frame =
+            upgrade_offset_commit(frame).ok_or_else(|| malformed("OffsetCommit 1 is truncated"))?;
         header.version = 2;
     }
     let request = decode_body(&header, &mut frame)?;

@@ -17,7 +17,7 @@ use crate::error::ConnectionError;
 use crate::frame::{Frames, MAX_ANONYMOUS_BYTES};
 use crate::request::{self, Request};
 use crate::response::{self, Response};
-use crate::session::{Peer, Session};
+use crate::session::{MAX_CLIENT_ID_CHARS, Peer, Session};
 use crate::topic::Topic;
 
 const MECHANISM: &str = "PLAIN";
@@ -35,6 +35,7 @@ pub(crate) async fn authenticate<S: AsyncRead + AsyncWrite + Unpin>(
     let mut has_mechanism = false;
     loop {
         let (header, request) = request::decode(frames.read(MAX_ANONYMOUS_BYTES).await?)?;
+        peer.client_id = Some(header.client_id.chars().take(MAX_CLIENT_ID_CHARS).collect());
         match request {
             Request::ApiVersions => frames.write(response::api_versions(&header)?).await?,
             Request::SaslHandshake(request) if !has_mechanism => {

@@ -144,6 +144,7 @@ impl Server {
             local_address: local,
             server_name: server_name.map(str::to_owned),
             advertised_port: self.advertised_port,
+            client_id: None,
         }
     }
 }

@@ -19,6 +19,8 @@ use crate::topic::Topic;
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 const MAX_REPORTS: usize = 16;
 const MAX_CAUSE_BYTES: usize = 512;
+/// A client id is cut to this many characters before it is stored or reported.
+pub(crate) const MAX_CLIENT_ID_CHARS: usize = 128;
 
 /// The client of a connection.
 #[derive(Debug, Clone)]
@@ -31,6 +33,8 @@ pub(crate) struct Peer {
     /// The host that the client dialed, if it sent SNI.
     pub(crate) server_name: Option<String>,
     pub(crate) advertised_port: u16,
+    /// The `client.id`, once a request has been decoded.
+    pub(crate) client_id: Option<String>,
 }
 
 /// An authenticated client of one hub.
@@ -51,7 +55,7 @@ impl Peer {
     pub(crate) fn report_closed(&self, reason: &str, cause: &str) {
         metrics::refused(reason);
         let operation = self.operation("kafkaConnect", Severity::Error, cause);
-        tracing::warn!(peer = %self.address, "kafka connection closed: {}", truncate(cause).replace(char::is_control, " "));
+        tracing::warn!(peer = %self.address, client_id = ?self.client_id.as_deref().unwrap_or_default(), "kafka connection closed: {}", truncate(cause).replace(char::is_control, " "));
         self.edge.client().record(operation.with("error", reason));
     }
 
@@ -77,9 +81,13 @@ impl Peer {
     }
 
     fn operation(&self, name: &str, level: Severity, cause: &str) -> Operation {
-        Operation::new(Category::Connections, name)
+        let operation = Operation::new(Category::Connections, name)
             .via("kafka", &self.address.to_string())
-            .because(level, cause)
+            .because(level, cause);
+        match &self.client_id {
+            Some(id) => operation.with("clientId", id),
+            None => operation,
+        }
     }
 }
 
@@ -156,7 +164,7 @@ impl Session {
     /// Counts a refusal, and writes its cause to the operations feed at a limited rate.
     pub(crate) fn report(&self, error: ResponseError, cause: &str) {
         metrics::refused(&error.to_string());
-        if self.may_report(truncate(cause)) {
+        if self.may_report(truncate(cause), error == ResponseError::OffsetOutOfRange) {
             let operation = self.peer.operation("kafkaRequest", Severity::Error, cause);
             self.hub().record(
                 operation
@@ -166,27 +174,37 @@ impl Session {
         }
     }
 
-    /// Reports the first of each kind among the errors of one request.
+    /// Reports the first of each kind among the errors of one request, and each that resets a position.
     pub(crate) fn report_partitions<'a>(&self, errors: impl Iterator<Item = &'a PartitionError>) {
         let mut kinds = Vec::new();
         for error in errors {
-            if !kinds.contains(&error.kind()) {
+            if matches!(error, PartitionError::OutOfRange { .. }) || !kinds.contains(&error.kind())
+            {
                 kinds.push(error.kind());
                 self.report(error.kind(), &error.to_string());
             }
         }
     }
 
-    /// Writes a warning to the operations feed.
+    /// Writes a warning about the client's partitions or positions to the operations feed, at a limited rate.
     pub(crate) fn warn(&self, operation: &str, cause: &str) {
-        self.hub()
-            .record(self.peer.operation(operation, Severity::Warning, cause));
+        if self.may_report(truncate(cause), true) {
+            self.hub()
+                .record(self.peer.operation(operation, Severity::Warning, cause));
+        }
     }
 
-    fn may_report(&self, cause: &str) -> bool {
+    /// Causes with priority have one more place for each partition, so that other errors cannot hide a reset.
+    fn may_report(&self, cause: &str, has_priority: bool) -> bool {
+        let reserve = if has_priority {
+            self.topic.partition_count()
+        } else {
+            0
+        };
+        let limit = MAX_REPORTS + usize::from(reserve);
         let mut reported = self.reported.lock();
         reported.retain(|(at, _)| at.elapsed() < REPORT_INTERVAL);
-        if reported.len() == MAX_REPORTS || reported.iter().any(|(_, known)| known == cause) {
+        if reported.len() >= limit || reported.iter().any(|(_, known)| known == cause) {
             return false;
         }
         reported.push((Instant::now(), cause.to_owned()));

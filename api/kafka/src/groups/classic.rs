@@ -1,5 +1,7 @@
 //! The calls of the `classic` protocol.
 
+use std::collections::BTreeMap;
+
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
 use kafka_protocol::messages::leave_group_response::MemberResponse;
@@ -11,6 +13,7 @@ use roost_groups::{GroupRequest, GroupResponse, Join, Joined};
 use roost_model::Action;
 use uuid::Uuid;
 
+use super::assignments::remove_duplicates;
 use super::error::Failure;
 use super::{GroupCall, duration};
 
@@ -74,14 +77,27 @@ impl GroupCall<'_> {
             .assignments
             .iter()
             .map(|entry| (entry.member_id.to_string(), entry.assignment.to_vec()));
+        let mut assignments = BTreeMap::from_iter(assignments);
+        let topic = self.session.topic();
+        let name = topic.name();
+        let removed =
+            remove_duplicates(&mut assignments, name.as_str(), |name| topic.has_name(name));
         let sync = GroupRequest::Sync {
             client: self.client(&request.member_id, &request.group_instance_id),
             generation: request.generation_id,
-            assignments: assignments.collect(),
+            assignments,
         };
         let response = SyncGroupResponse::default();
         let failure = match self.wait_for_members(&request.group_id, sync).await {
             Ok(GroupResponse::Synced(assignment)) => {
+                if !removed.is_empty() {
+                    let (group, name) = (request.group_id.as_str(), name.as_str());
+                    let cause = format!(
+                        "group '{group}' uses several names for the topic, so its duplicate partitions under {removed:?} \
+                         were not assigned: subscribe to {name:?} alone"
+                    );
+                    self.session.warn("kafkaDuplicateAssignment", &cause);
+                }
                 return response.with_assignment(assignment.into());
             }
             Ok(_) => Failure::unexpected_response(),

@@ -18,10 +18,11 @@ use kafka_protocol::messages::{
 use roost_actors::{HubError, PartitionInfo, ReadFrom};
 use roost_groups::{GroupRequest, GroupResponse, NewCommit};
 use roost_model::kafka::{Commit, Commits, MAX_COMMIT_METADATA_BYTES};
-use roost_model::{Action, Level, PartitionId, SequenceNumber};
+use roost_model::{Action, Level, PartitionId};
 use tokio::time::timeout;
 
 use super::error::Failure;
+use super::resume::Resume;
 use super::{GroupCall, indexes};
 use crate::topic::{check_not_superseded, offset_of};
 
@@ -29,7 +30,7 @@ const NO_OFFSET: i64 = -1;
 /// With more, a coordinator of release 0.6 may be unable to store the group again.
 const LEVEL_9_METADATA_BYTES: usize = 1024;
 /// How long a call waits for a partition's bounds. An unavailable partition must not hold up the rest of its group.
-const BOUNDS_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const BOUNDS_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl GroupCall<'_> {
     pub(crate) async fn offset_commit(&self, request: OffsetCommitRequest) -> OffsetCommitResponse {
@@ -185,33 +186,44 @@ impl GroupCall<'_> {
             .info)
     }
 
-    /// Moves a commit to the partition's beginning if only a gap lies between them. Sarama compares the two itself, and
-    /// would jump to the end, so this fails if the beginning is unknown.
-    async fn skip_leading_gap(
+    /// Moves a commit over a gap at the partition's beginning, or reports that events after it have been deleted.
+    async fn check_beginning(
         &self,
+        group: &str,
         partition: PartitionId,
         commit: &mut Commit,
     ) -> Result<(), Failure> {
-        let Ok(next) = u64::try_from(commit.offset).map(SequenceNumber) else {
-            return Ok(());
-        };
-        let bounds = timeout(BOUNDS_TIMEOUT, self.replica_bounds(partition)).await;
-        let info = bounds.map_err(|_| {
-            Failure::new(
-                ResponseError::CoordinatorNotAvailable,
-                format!("no replica of partition {partition} has responded"),
-            )
-        })??;
-        if next < info.begin_sequence
-            && self
-                .session
-                .hub()
-                .is_gap(partition, next..info.begin_sequence)
-                .await?
+        let (hub, offset) = (self.session.hub(), commit.offset);
+        let bounds = Box::pin(self.replica_bounds(partition));
+        match Resume::find(partition, offset, bounds, |range| {
+            hub.is_gap(partition, range)
+        })
+        .await?
         {
-            commit.offset = offset_of(info.begin_sequence);
+            Resume::At(next) => commit.offset = next,
+            Resume::Reset { begin } => {
+                let cause = format!(
+                    "group '{group}' has committed offset {offset} of partition {partition}, but the events before {begin} \
+                     are gone: its clients reset their position, by default to the end"
+                );
+                self.session.warn("kafkaEventsDeleted", &cause);
+            }
         }
         Ok(())
+    }
+
+    /// Returns an error code unless `name` is the topic's. This node may not know an alias yet, and "no commit" would make
+    /// the client jump to the end once it does.
+    fn check_name(&self, group: &str, name: &str) -> i16 {
+        let topic = self.session.topic();
+        if topic.has_name(name) {
+            return 0;
+        }
+        let cause = topic.unknown_name(name);
+        self.report(
+            group,
+            &Failure::new(ResponseError::UnknownTopicOrPartition, cause),
+        )
     }
 
     /// Leaves out the partitions that are not requested, because they may be unavailable.
@@ -231,10 +243,10 @@ impl GroupCall<'_> {
                 .retain(|partition, _| requested.contains(&i32::from(partition.get())));
         }
         let partitions = commits.partitions.iter_mut();
-        let skips: Vec<_> = partitions
-            .map(|(partition, commit)| self.skip_leading_gap(*partition, commit))
+        let checks: Vec<_> = partitions
+            .map(|(partition, commit)| self.check_beginning(group, *partition, commit))
             .collect();
-        try_join_all(skips).await?;
+        try_join_all(checks).await?;
         Ok(commits)
     }
 
@@ -260,6 +272,12 @@ impl GroupCall<'_> {
             Vec::from_iter(committed.map(|indexes| (topic.name(), indexes)))
         });
         let topics = topics.into_iter().map(|(name, indexes)| {
+            // After a failure there are no commits.
+            let code = if commits.partitions.is_empty() {
+                code
+            } else {
+                self.check_name(group, &name)
+            };
             let partitions = indexes.into_iter().map(|index| {
                 let commit = topic
                     .partition(&name, index)

@@ -5,7 +5,7 @@ from contextlib import closing
 
 from confluent_kafka.admin import AdminClient
 from kafka_readers.fixture import PARTITIONS, TOPIC, Member
-from kafka_readers.wire import connect, first_partition
+from kafka_readers.wire import connect, encode, first_partition, parse_layout
 from plain.harness import TIMEOUT, equal, until
 
 
@@ -94,6 +94,27 @@ def a_classic_group_refuses_outdated_members_and_expires_silent_ones(hub):
     equal(client.join_consumer(group, "other").error, 0)
 
 
+def a_classic_group_owns_each_partition_once_under_all_names(hub):
+    hub = hub.create_hub("new.local", partitions=2)
+    hub.as_owner("hub", "set", "aliases=former.local")
+    client, group = connect(hub), "renamed"
+
+    def assignment(**names):
+        topics = [{"name": name, "partitions": partitions} for name, partitions in names.items()]
+        layout = parse_layout("version:h topics:[name:text partitions:[i]] data:bytes later:i")
+        return encode(layout, {"version": 9, "topics": topics, "data": b"kept"})
+
+    with ThreadPoolExecutor(2) as pool:
+        joined = list(pool.map(lambda each: each.join_classic(group), [client, connect(hub)]))
+    joined.sort(key=lambda each: each.member != each.leader)
+    sent = [assignment(former=[0, 1], other=[0]), assignment(NEW=[0], new=[0])]
+    assignments = [{"member": each.member, "data": data} for each, data in zip(joined, sent, strict=True)]
+    for each, expected in zip(joined, [assignment(former=[1], other=[0]), assignment(new=[0])], strict=True):
+        synced = client.call("SyncGroup", group=group, member=each.member, epoch=each.epoch, assignments=assignments)
+        equal((synced.error, synced.data), (0, expected))
+    hub.await_feed("duplicate")
+
+
 def assigned(response):
     equal(response.error, 0)
     topics = response.assignment.topics if response.assignment else []
@@ -143,6 +164,8 @@ def group_ids_and_commits_have_exact_limits(hub):
         equal([client.commit(group, 0, partition=1), client.commit(group, 0, topic="other")], [3, 3])
     stored = first_partition(client.call("OffsetFetch", group=longest))
     equal((stored.offset, stored.metadata, client.groups()), (end, "m" * 4096, {longest}))
+    unknown = client.call("OffsetFetch", group=longest, topics=[{"name": "other", "partitions": [0]}])
+    equal(first_partition(unknown).error, 3)
     equal([client.delete(longest), client.delete(longest)], [0, 69])
     for offset, metadata in [(end - 1, None), (end, "m")]:
         topics = client.select(0, offset=offset, metadata=metadata)
@@ -154,6 +177,7 @@ STORIES = [
     a_classic_group_refuses_outdated_members_and_expires_silent_ones,
     consumer_members_join_and_leave_without_missing_an_event,
     classic_members_join_and_leave_without_missing_an_event,
+    a_classic_group_owns_each_partition_once_under_all_names,
     kcat_continues_from_the_commits_of_its_group,
     a_consumer_group_moves_a_partition_only_after_its_release,
     group_ids_and_commits_have_exact_limits,

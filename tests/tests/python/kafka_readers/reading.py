@@ -136,6 +136,10 @@ def an_offset_that_retention_has_deleted_is_out_of_range(hub):
     until("retention", lambda: client.list_offset(EARLIEST).offset >= end - 3)
     begin = client.list_offset(EARLIEST).offset
     equal([client.fetch(offset).error for offset in (0, begin - 1, begin)], [1, 1, 0])
+    hub.await_feed("OffsetOutOfRange")
+    # Sarama resets such a position without a Fetch.
+    equal((client.commit("overtaken", 0), client.committed("overtaken"), client.delete("overtaken")), (0, {0: 0}, 0))
+    hub.await_feed("kafkaEventsDeleted")
     with contextlib.closing(hub.consumer("unused")) as consumer:
         consumer.assign([TopicPartition(TOPIC, 0, 0)])
         equal(consumer.poll(TIMEOUT).error().code(), KafkaError._AUTO_OFFSET_RESET)

@@ -57,6 +57,7 @@ def a_bad_frame_closes_its_connection(hub):
         with reported(hub, reason):
             open_connection(hub).expect_close(data)
     hub.await_feed("DeleteTopics")
+    assert '"clientId":"wire"' in hub.request("GET", "/admin/events?category=Connections&last=1&text=Malformed")[1]
     # These frames have exactly the largest size.
     equal(Connection(hub).call("SaslHandshake", mechanism="x" * ((16 << 10) - 16)).error, 33)
     topics = bystander.select(0, records=bytes((256 << 10) - 40 - len(TOPIC)))
