@@ -45,6 +45,7 @@ async fn assert_nothing_is_lost(kills: u8) {
         takeovers: 30,
         revocations: 30,
         jobs: 5,
+        commits: 10,
         uploads: 50,
         replicas: 45,
         tunnelled: 3 * u64::from(kills),

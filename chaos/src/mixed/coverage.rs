@@ -20,7 +20,7 @@ impl Evidence {
             .collect()
     }
 
-    fn counts(&self) -> [(&'static str, u64); 19] {
+    fn counts(&self) -> [(&'static str, u64); 20] {
         [
             ("changes", self.changes),
             ("writes", self.writes),
@@ -38,6 +38,7 @@ impl Evidence {
             ("revocations", self.revocations),
             ("sdk_messages", self.sdk_messages),
             ("jobs", self.jobs),
+            ("commits", self.commits),
             ("uploads", self.uploads),
             ("replicas", self.replicas),
             ("tunnelled", self.tunnelled),
@@ -77,6 +78,7 @@ impl Work {
 fn progress(clients: &Clients) -> Evidence {
     let shared = Evidence {
         jobs: clients.jobs.acked(),
+        commits: clients.commits.acked(),
         uploads: clients.uploads.acknowledgements(),
         ..Evidence::default()
     };

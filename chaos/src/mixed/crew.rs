@@ -15,7 +15,9 @@ use super::ledger::Ledger;
 use super::sdk::SdkDevices;
 use super::stage::{Stage, Ticker};
 use super::workload::feedback::{self, Feedback};
-use super::workload::{access, desired, entry, job, message, method, read, swap, takeover, upload};
+use super::workload::{
+    access, commit, desired, entry, job, message, method, read, swap, takeover, upload,
+};
 use crate::harness::{Fleet, ServiceClient, Timeout, Trust, until};
 use crate::uploads::Uploads;
 
@@ -32,6 +34,7 @@ const ENTRY_INTERVAL: Duration = Duration::from_millis(300);
 const TAKEOVER_INTERVAL: Duration = Duration::from_secs(2);
 const ACCESS_INTERVAL: Duration = Duration::from_secs(1);
 const UPLOAD_INTERVAL: Duration = Duration::from_secs(1);
+const COMMIT_INTERVAL: Duration = Duration::from_millis(500);
 const JOB_INTERVAL: Duration = Duration::from_secs(2);
 const GUEST_CONNECT_INTERVAL: Duration = Duration::from_millis(200);
 /// Connect timeout, after which the next node is tried: a paused node never responds.
@@ -47,6 +50,7 @@ pub(super) struct Clients {
     pub(super) sdk_ledgers: Vec<Arc<Ledger>>,
     pub(super) feedback: Arc<Feedback>,
     pub(super) jobs: Arc<Journal<String, ()>>,
+    pub(super) commits: Arc<commit::Commits>,
     pub(super) uploads: Arc<Uploads>,
     pub(super) nodes: Arc<[ServiceClient]>,
     stage: watch::Sender<Stage>,
@@ -73,6 +77,7 @@ impl Clients {
             sdk_ledgers: Vec::new(),
             feedback: Arc::default(),
             jobs: Arc::default(),
+            commits: Arc::default(),
             uploads: Arc::default(),
             nodes: services?.into(),
             stage: watch::Sender::new(Stage::Work),
@@ -111,6 +116,12 @@ impl Clients {
             clients.ticker(JOB_INTERVAL),
         );
         clients.workers.spawn(jobs);
+        let commits = commit::write(
+            Arc::clone(&clients.commits),
+            clients.back_end(0),
+            clients.ticker(COMMIT_INTERVAL),
+        );
+        clients.workers.spawn(commits);
         Ok(clients)
     }
 

@@ -12,7 +12,7 @@ use super::hit::{Exemption, Hit};
 use super::invariant::{self, Facts};
 use super::operation::Operation;
 use super::report::{Report, record_failure};
-use super::workload::{job, upload};
+use super::workload::{commit, job, upload};
 use crate::harness::{Fleet, Timeout};
 use crate::load::{Flow, Journal, Load, Pace, Publisher, Read, Reading, audit};
 
@@ -148,6 +148,7 @@ impl Work {
         self.clients.finish(&mut broken).await;
         let jobs = job::audit(&self.clients.jobs, &self.clients.nodes[0], &mut broken).await;
         let jobs = record_failure("the audit of jobs", jobs, &mut broken);
+        commit::audit(&self.clients.commits, &self.clients.nodes[0], &mut broken).await;
         let journals = self.load.finish().await;
         let read = self.reading.finish().await;
         let read = record_failure("the audits of events and devices", read, &mut broken);
@@ -162,6 +163,7 @@ impl Work {
         let mut report = Report::new(duration, hits, exemptions, broken);
         report.peak = self.peak;
         report.evidence.jobs = jobs.unwrap_or_default();
+        report.evidence.commits = self.clients.commits.acked();
         report.evidence.replicas = replicas.compared;
         if let Some(read) = read {
             let read = self.clients.check_invariants(read, &mut report).await;

@@ -1,6 +1,7 @@
 //! The clients: one kind of work per file. Each makes sequential attempts and records their outcomes.
 
 pub(super) mod access;
+pub(super) mod commit;
 pub(super) mod desired;
 pub(super) mod entry;
 pub(super) mod feedback;

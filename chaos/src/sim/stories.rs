@@ -12,6 +12,7 @@ mod healing;
 mod hubs;
 mod hung_disk;
 mod idle_sessions;
+mod kafka;
 mod lateness;
 mod leadership;
 mod local_reads;
