@@ -20,6 +20,7 @@ use std::sync::Arc;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use roost_engine::EngineError;
 use roost_model::{BatchError, BatchHeader, StoredBatch};
+use zstd::bulk::Decompressor;
 use zstd::zstd_safe::get_frame_content_size;
 
 use crate::digest::Digest;
@@ -39,6 +40,7 @@ pub(crate) type Batches = Arc<Vec<StoredBatch>>;
 thread_local! {
     /// The pack that this thread has opened last. Reads by device or topic often ask for its batches one at a time.
     static LAST_OPENED: RefCell<(Vec<u8>, Batches)> = RefCell::default();
+    static DECOMPRESSOR: RefCell<Decompressor<'static>> = RefCell::default();
 }
 
 pub(crate) fn is_pack(value: &[u8]) -> bool {
@@ -142,7 +144,8 @@ pub(crate) fn open(value: Bytes) -> Result<Batches, PartitionError> {
 }
 
 fn decode(value: &[u8], frame: &[u8]) -> Option<Vec<StoredBatch>> {
-    let mut content = Bytes::from(zstd::bulk::decompress(frame, unpacked_len(value)).ok()?);
+    let content = DECOMPRESSOR.with_borrow_mut(|zstd| zstd.decompress(frame, unpacked_len(value)));
+    let mut content = Bytes::from(content.ok()?);
     if Digest::of(&content).to_le_bytes() != value[BatchHeader::LEN..FRAME_OFFSET] {
         return None;
     }

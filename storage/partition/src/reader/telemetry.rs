@@ -312,7 +312,10 @@ impl<F: FnMut(SequenceNumber, Timestamp, Record) -> ControlFlow<()>> Scan<'_, F>
         at: SequenceNumber,
         range: &Range<SequenceNumber>,
     ) -> Result<StoredBatch, PartitionError> {
-        if event::find(&self.loaded, at).is_err() && range.start.next() < range.end {
+        let is_loaded = |at| event::find(&self.loaded, SequenceNumber(at)).is_ok();
+        // Most ranges lie within one pack, so only a read that has run past a row is worth a scan.
+        let is_sequential = is_loaded(at.get().saturating_sub(1)) || is_loaded(at.get() + 1);
+        if !is_loaded(at.get()) && is_sequential && range.start.next() < range.end {
             self.loaded = view.read_ahead(range, self.query.newest_first)?;
         }
         if event::find(&self.loaded, at).is_err() {
