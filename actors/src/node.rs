@@ -100,6 +100,8 @@ pub(crate) struct Context {
     pub(crate) readers: ReaderTable,
     /// Round-robin counter that selects the first partition to poll for feedback, so that none is starved.
     pub(crate) feedback_cursor: AtomicU16,
+    /// The same for file notifications. With one counter, alternating polls would never begin at every other partition.
+    pub(crate) notification_cursor: AtomicU16,
     /// Selects the address at which the other site is called.
     pub(crate) peer_cursor: AtomicUsize,
 
@@ -228,6 +230,7 @@ impl Context {
             streams: DeviceStreams::default(),
             readers: ReaderTable::new(first_number),
             feedback_cursor: AtomicU16::new(0),
+            notification_cursor: AtomicU16::new(0),
             peer_cursor: AtomicUsize::new(0),
             history_permits: tokio::sync::Semaphore::new(history::MAX_RUNNING_QUERIES),
             index_reports: IndexUseReports::default(),
@@ -390,8 +393,14 @@ impl Context {
         })
     }
 
-    pub(crate) fn next_feedback_cursor(&self) -> u16 {
-        self.feedback_cursor.fetch_add(1, Ordering::Relaxed)
+    /// Returns all partitions, starting at `cursor`, and advances it.
+    pub(crate) fn polling_order(
+        &self,
+        cursor: &AtomicU16,
+    ) -> impl Iterator<Item = PartitionId> + use<> {
+        let count = self.partition_count().max(1);
+        let first = cursor.fetch_add(1, Ordering::Relaxed) % count;
+        (first..count).chain(0..first).map(PartitionId)
     }
 
     /// Returns whether `host` is a name or alias of the hub.

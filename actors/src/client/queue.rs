@@ -111,10 +111,7 @@ impl HubClient {
     /// # Errors
     /// 503001 when a partition has no leader.
     pub async fn receive_feedback(&self) -> Result<Option<ReceivedFeedback>, HubError> {
-        let count = self.partition_count().max(1);
-        let first = self.context.next_feedback_cursor();
-        for turn in 0..count {
-            let partition = PartitionId((first.wrapping_add(turn)) % count);
+        for partition in self.context.polling_order(&self.context.feedback_cursor) {
             if let Some((lock, batch)) = self.ask(partition, ReceiveFeedback).await? {
                 return Ok(Some(ReceivedFeedback { lock, batch }));
             }

@@ -35,11 +35,11 @@ impl HubClient {
             duration: settings.notification_lock,
             max_deliveries: settings.max_notification_deliveries,
         }));
-        let count = self.partition_count();
-        let first = self.context.next_feedback_cursor();
         let mut result = Ok(None);
-        for offset in 0..count {
-            let partition = PartitionId((first % count + offset) % count);
+        for partition in self
+            .context
+            .polling_order(&self.context.notification_cursor)
+        {
             // Skip a partition without a leader instead of retrying.
             let deadline = tokio::time::Instant::now() + REQUEST_TIMEOUT;
             match ask::leader_once(&self.context, partition, request.clone(), deadline).await {

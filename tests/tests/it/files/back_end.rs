@@ -1,10 +1,12 @@
 //! A back end with a service policy: notifications over HTTPS, and the files themselves.
 
+use std::collections::BTreeSet;
+
 use roost_harness::until;
 use roost_model::ErrorCode;
 
 use super::*;
-use crate::fixture::{NOTIFICATIONS, WAIT_TIMEOUT, file, node, owner, refused};
+use crate::fixture::{NOTIFICATIONS, TestCluster, WAIT_TIMEOUT, file, node, owner, refused};
 
 const QUEUE: &str = "/messages/serviceBound/fileNotifications";
 
@@ -153,4 +155,36 @@ async fn a_stored_file_is_read_in_ranges_and_under_conditions() {
     )
     .await;
     expect(get(), 404).await;
+}
+
+#[tokio::test]
+async fn polling_feedback_in_between_starves_no_partition_of_notifications() {
+    let cluster = TestCluster::start("file-polling", 1, &[]).await;
+    let hub = cluster.owner();
+    let (mut partitions, mut waiting) = (BTreeSet::new(), BTreeSet::new());
+    for number in 0..12 {
+        let device = cluster.device(&format!("camera-{number}")).await;
+        if partitions.insert(device.partition) {
+            let upload = Upload::start(cluster.owner(), &device, "a").await;
+            expect(upload.put("abc"), 201).await;
+            expect(upload.report(&device, true), 204).await;
+            waiting.insert(device.id.to_string());
+        }
+    }
+    for _ in 0..4 {
+        expect(
+            hub.authorized(Method::GET, "/messages/serviceBound/feedback"),
+            204,
+        )
+        .await;
+        let response = expect(hub.authorized(Method::GET, QUEUE), 200).await;
+        let path = format!(
+            "{QUEUE}/{}/abandon",
+            header(&response, "etag").trim_matches('"')
+        );
+        let body: Value = response.json().await.unwrap();
+        waiting.remove(body["deviceId"].as_str().unwrap());
+        expect(hub.authorized(Method::POST, &path), 204).await;
+    }
+    assert_eq!((partitions.len(), waiting), (4, BTreeSet::new()));
 }
