@@ -3,6 +3,8 @@
 //! Paths are matched segment by segment. Literals are case-insensitive, because clients spell them differently;
 //! parameters keep their case, because ids are case-sensitive. Segments are decoded after splitting, so an encoded
 //! slash stays inside its id and makes it invalid. A trailing slash, which the Node SDK sends, is ignored.
+//!
+//! Azure IoT Explorer encodes all slashes. So an unknown path whose first segment holds one is split again after decoding.
 
 use std::borrow::Cow;
 
@@ -29,10 +31,13 @@ pub(crate) struct Match {
 
 /// Finds the route; 404 for an unknown path, 405 with the allowed methods for a wrong method.
 pub(crate) fn find(method: &Method, path: &str) -> Result<Match, ApiError> {
-    let segments = split(path)?;
+    find_segments(method, &split(path)?)
+}
+
+fn find_segments(method: &Method, segments: &[Cow<'_, str>]) -> Result<Match, ApiError> {
     let mut allowed = Vec::new();
     for route in route::all() {
-        if let Some(params) = match_template(route.template, &segments) {
+        if let Some(params) = match_template(route.template, segments) {
             if route.method == *method {
                 return Ok(Match { route, params });
             }
@@ -40,6 +45,12 @@ pub(crate) fn find(method: &Method, path: &str) -> Result<Match, ApiError> {
         }
     }
     if allowed.is_empty() {
+        if let [first, rest @ ..] = segments
+            && first.contains('/')
+        {
+            let parts = split_at_slashes(first).map(Cow::Borrowed);
+            return find_segments(method, &Vec::from_iter(parts.chain(rest.iter().cloned())));
+        }
         let error = ApiError::new(Code::NOT_FOUND, "there is nothing at this path");
         Err(error.with_reason_code(ReasonCode::UnknownPath))
     } else {
@@ -47,10 +58,13 @@ pub(crate) fn find(method: &Method, path: &str) -> Result<Match, ApiError> {
     }
 }
 
-fn split(path: &str) -> Result<Vec<Cow<'_, str>>, ApiError> {
+fn split_at_slashes(path: &str) -> impl Iterator<Item = &str> {
     let path = path.strip_prefix('/').unwrap_or(path);
-    let path = path.strip_suffix('/').unwrap_or(path);
-    path.split('/')
+    path.strip_suffix('/').unwrap_or(path).split('/')
+}
+
+fn split(path: &str) -> Result<Vec<Cow<'_, str>>, ApiError> {
+    split_at_slashes(path)
         .map(|segment| percent_decode_str(segment).decode_utf8())
         .collect::<Result<_, _>>()
         .map_err(|_| ApiError::invalid("the path is not UTF-8"))

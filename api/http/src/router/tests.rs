@@ -30,6 +30,21 @@ fn an_encoded_slash_stays_inside_the_id() {
 }
 
 #[test]
+fn a_path_that_is_encoded_whole_has_the_route_and_resource_of_its_plain_form() {
+    for route in route::all() {
+        let plain = route.template.replace('{', "0a%2525").replace('}', "");
+        let encoded = format!("/{}", plain[1..].replace('/', "%2F"));
+        let [plain, encoded] = [plain, encoded].map(|path| {
+            let found = find(&route.method, &path).unwrap();
+            (found.route.template, found.params.0)
+        });
+        assert_eq!(plain, encoded);
+    }
+    assert!(find(&Method::GET, "/twins%252Fd1").is_err());
+    assert!(find(&Method::GET, "/twins/d1%2Fmodules/m").is_err());
+}
+
+#[test]
 fn a_file_name_is_the_rest_of_the_path() {
     let found = find(&Method::GET, "/admin/files/a%20b//c%2Fd").unwrap();
     assert_eq!(found.params.get("path"), "a b//c/d");
