@@ -78,7 +78,10 @@ impl Hub {
     }
 
     /// Returns the meta state after a read barrier.
-    async fn current_meta(&self) -> Result<Arc<MetaState>, SiteError> {
+    ///
+    /// # Errors
+    /// As [`Hub::current_site`].
+    pub async fn current_meta(&self) -> Result<Arc<MetaState>, SiteError> {
         let shared = self.shared();
         Box::pin(shared.catch_up_on_meta(Instant::now() + BARRIER_TIMEOUT))
             .await

@@ -23,7 +23,6 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{Leadership, ServeAtLeader};
 use crate::ask;
-use crate::client::HubClient;
 use crate::wire::entries::CountEntries;
 use crate::wire::error::{HubError, Refused, storage_error};
 use crate::wire::kafka::{CoordinateGroup, ListKafkaGroups};
@@ -217,7 +216,7 @@ fn event_retention(leadership: &Leadership) -> Duration {
 /// Reports in a task of its own, so that the group's requests do not wait for other partitions.
 fn report_expiry(leadership: &Leadership, group: Group) {
     let context = Arc::clone(&leadership.context);
-    spawn_boxed(expiry::report(HubClient { context }, group));
+    spawn_boxed(expiry::report(context, group));
 }
 
 async fn count_groups(leadership: &Leadership) -> u64 {

@@ -22,15 +22,13 @@ use roost_model::{Action, Level, PartitionId};
 use tokio::time::timeout;
 
 use super::error::Failure;
-use super::resume::Resume;
+use super::resume::{BOUNDS_TIMEOUT, Resume};
 use super::{GroupCall, indexes};
 use crate::topic::{check_not_superseded, offset_of};
 
 const NO_OFFSET: i64 = -1;
 /// With more, a coordinator of release 0.6 may be unable to store the group again.
 const LEVEL_9_METADATA_BYTES: usize = 1024;
-/// How long a call waits for a partition's bounds. An unavailable partition must not hold up the rest of its group.
-pub(super) const BOUNDS_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl GroupCall<'_> {
     pub(crate) async fn offset_commit(&self, request: OffsetCommitRequest) -> OffsetCommitResponse {
@@ -212,20 +210,6 @@ impl GroupCall<'_> {
         Ok(())
     }
 
-    /// Returns an error code unless `name` is the topic's. This node may not know an alias yet, and "no commit" would make
-    /// the client jump to the end once it does.
-    fn check_name(&self, group: &str, name: &str) -> i16 {
-        let topic = self.session.topic();
-        if topic.has_name(name) {
-            return 0;
-        }
-        let cause = topic.unknown_name(name);
-        self.report(
-            group,
-            &Failure::new(ResponseError::UnknownTopicOrPartition, cause),
-        )
-    }
-
     /// Leaves out the partitions that are not requested, because they may be unavailable.
     async fn load_commits(
         &self,
@@ -237,6 +221,16 @@ impl GroupCall<'_> {
             return Err(Failure::unexpected_response());
         };
         if let Some(topics) = topics {
+            // This node may not know an alias yet, and "no commit" would make the client jump to the end.
+            let is_known = topics
+                .iter()
+                .all(|(name, _)| self.session.topic().has_name(name));
+            if !is_known && let Err(error) = self.session.hub().unit().current_meta().await {
+                return Err(Failure::new(
+                    ResponseError::CoordinatorLoadInProgress,
+                    error.to_string(),
+                ));
+            }
             let requested = BTreeSet::from_iter(topics.iter().flat_map(|(_, indexes)| indexes));
             commits
                 .partitions
@@ -272,12 +266,6 @@ impl GroupCall<'_> {
             Vec::from_iter(committed.map(|indexes| (topic.name(), indexes)))
         });
         let topics = topics.into_iter().map(|(name, indexes)| {
-            // After a failure there are no commits.
-            let code = if commits.partitions.is_empty() {
-                code
-            } else {
-                self.check_name(group, &name)
-            };
             let partitions = indexes.into_iter().map(|index| {
                 let commit = topic
                     .partition(&name, index)

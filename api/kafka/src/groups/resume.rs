@@ -3,6 +3,7 @@
 //! Sarama compares the two itself, and jumps to the end without a Fetch if the commit is lower.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use kafka_protocol::ResponseError;
 use roost_actors::{HubError, PartitionInfo};
@@ -10,8 +11,10 @@ use roost_model::{PartitionId, SequenceNumber};
 use tokio::time::timeout;
 
 use super::error::Failure;
-use super::offsets::BOUNDS_TIMEOUT;
 use crate::topic::offset_of;
+
+/// How long a call waits for a partition's bounds. An unavailable partition must not hold up the rest of its group.
+pub(super) const BOUNDS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Where a group resumes in a partition.
 #[derive(Debug, PartialEq, Eq)]

@@ -165,7 +165,7 @@ def group_ids_and_commits_have_exact_limits(hub):
     stored = first_partition(client.call("OffsetFetch", group=longest))
     equal((stored.offset, stored.metadata, client.groups()), (end, "m" * 4096, {longest}))
     unknown = client.call("OffsetFetch", group=longest, topics=[{"name": "other", "partitions": [0]}])
-    equal(first_partition(unknown).error, 3)
+    equal((first_partition(unknown).error, first_partition(unknown).offset), (0, -1))
     equal([client.delete(longest), client.delete(longest)], [0, 69])
     for offset, metadata in [(end - 1, None), (end, "m")]:
         topics = client.select(0, offset=offset, metadata=metadata)
