@@ -40,6 +40,8 @@ pub type Receipt = oneshot::Receiver<Result<(), SendFailure>>;
 #[derive(Debug, Clone, Copy)]
 enum Throttling {
     Wait,
+    /// As `Wait`, but the wait for disk space has no timeout.
+    WaitForSpace,
     Refuse,
     Admitted,
 }
@@ -121,6 +123,19 @@ impl DeviceClient {
             .await
     }
 
+    /// Like [`DeviceClient::send`], but waits for disk space as long as the session lasts.
+    ///
+    /// # Errors
+    /// As [`DeviceClient::send`].
+    pub async fn send_or_hold(
+        &self,
+        session: &Arc<EdgeSession>,
+        event: Event,
+    ) -> Result<Receipt, SendFailure> {
+        self.queue_event(session, event, Throttling::WaitForSpace, false)
+            .await
+    }
+
     /// Like [`DeviceClient::send`], for a gateway's notice about the session's device. From level 8, it does not count as
     /// the device's last message. `is_admitted` tells that [`DeviceClient::admit_event`] has counted it.
     ///
@@ -187,13 +202,22 @@ impl DeviceClient {
             return Err(SendFailure::Closed(reason));
         }
         let demand = demand(session);
+        if matches!(throttling, Throttling::WaitForSpace)
+            && self.context.check_space(&demand).is_err()
+        {
+            tokio::select! {
+                biased;
+                reason = Box::pin(session.closed()) => return Err(SendFailure::Closed(reason)),
+                () = Box::pin(self.context.hub.wait_for_space()) => {}
+            }
+        }
         let admitted = match throttling {
             Throttling::Admitted => Ok(()),
             // Boxed, so that the future of a send without limits stays small.
-            Throttling::Wait if self.context.may_delay_events() => {
+            Throttling::Wait | Throttling::WaitForSpace if self.context.may_delay_events() => {
                 Box::pin(self.context.throttle(demand, THROTTLE_TIMEOUT)).await
             }
-            Throttling::Wait | Throttling::Refuse => self.context.try_throttle(demand),
+            _ => self.context.try_throttle(demand),
         };
         admitted.map_err(SendFailure::Throttled)?;
         let permit = link

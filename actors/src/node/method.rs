@@ -142,6 +142,11 @@ impl MethodReply {
         let _ = self.0.send(InvocationResult::Answered { status, payload });
     }
 
+    /// Fails the call, because the device's subscription does not cover this method.
+    pub fn not_subscribed(self) {
+        let _ = self.0.send(InvocationResult::NotOnline);
+    }
+
     /// Returns whether the response timeout has passed.
     pub fn is_over(&self) -> bool {
         self.0.is_closed()

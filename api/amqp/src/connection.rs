@@ -48,7 +48,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use roost_edge::client_exceptions::amqp::AmqpClient;
 use roost_edge::client_exceptions::readers::ReaderClient;
-use roost_edge::{Edge, Protocol, Session, TimeSlice};
+use roost_edge::{Edge, Protocol, Session, TimeSlice, TlsSuite};
 use roost_model::{CertificateChain, ErrorCode, Identity};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::oneshot;
@@ -90,6 +90,7 @@ pub(crate) struct Peer {
     pub(crate) protocol: Protocol,
     /// The client certificates of the TLS handshake.
     pub(crate) certificates: Option<CertificateChain>,
+    pub(crate) tls_suite: Option<TlsSuite>,
 }
 
 /// A connection.
@@ -105,7 +106,7 @@ pub(crate) struct Connection {
     host: String,
     /// The client's SDK, if it reads events.
     reader_client: ReaderClient,
-    /// The client's SDK, if its links name it.
+    /// The client's SDK, as far as its tokens and links show it.
     client: AmqpClient,
     grants: Grants,
     renewals: Renewals<Arc<Session>>,
@@ -167,6 +168,7 @@ impl Connection {
             edge: context
                 .edge
                 .pinned()
+                .over_tls(peer.tls_suite)
                 .for_peer(roost_model::network::peer_address(&peer.address)),
             budget_share: Share::new(Arc::clone(&context.budget), now),
             context,
@@ -222,6 +224,7 @@ impl Connection {
             self.revalidate_if_revised(&mut slice).await;
             self.revalidate_if_due(&mut slice).await;
             self.handle_events(&mut input, &mut slice).await;
+            self.answer_attaches_before_drop();
             self.refill_credit();
             let more = self.engine.transmit(Instant::now());
             if output.is_empty() {

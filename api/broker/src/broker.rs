@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use roost_edge::{ClientKind, Edge, Refusal};
+use roost_edge::{ClientKind, Edge, Refusal, TlsSuite};
 use roost_model::network::peer_address;
 use roost_model::{DeviceId, ErrorCode, HubId, Identity};
 use tokio_util::sync::CancellationToken;
@@ -31,8 +31,9 @@ fn open(
     device: DeviceId,
     request: ConnectRequest,
     will_expiry: Option<Duration>,
+    suite: Option<TlsSuite>,
 ) -> BoxFuture<'static, Result<Box<Connection>, Refusal>> {
-    Box::pin(Connection::open(hub, device, request, will_expiry))
+    Box::pin(Connection::open(hub, device, request, will_expiry, suite))
 }
 
 /// Like [`open`], for [`Connection::check_login`].
@@ -77,7 +78,20 @@ impl Broker {
         request: ConnectRequest,
         will_expiry: Option<Duration>,
     ) -> Result<Box<Connection>, Refusal> {
-        let attempt = move |hub, device, request| open(hub, device, request, will_expiry);
+        self.connect_over_tls(request, will_expiry, None).await
+    }
+
+    /// Like [`Self::connect_with_will_expiry`], and records the connection's cipher suite in the feed.
+    ///
+    /// # Errors
+    /// As [`Self::connect`].
+    pub async fn connect_over_tls(
+        &self,
+        request: ConnectRequest,
+        will_expiry: Option<Duration>,
+        suite: Option<TlsSuite>,
+    ) -> Result<Box<Connection>, Refusal> {
+        let attempt = move |hub, device, request| open(hub, device, request, will_expiry, suite);
         self.try_hubs(request, attempt).await
     }
 

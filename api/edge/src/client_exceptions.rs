@@ -5,6 +5,7 @@
 
 pub mod amqp;
 pub mod http;
+pub mod mqtt;
 pub mod provisioning;
 pub mod readers;
 pub mod tls;

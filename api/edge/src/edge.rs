@@ -36,7 +36,7 @@ use crate::proxy::ProxyConfig;
 use crate::refusal::Refusal;
 use crate::request::{Protocol, SendRequest};
 use crate::scope::HubScope;
-use crate::tls::ServerTls;
+use crate::tls::{ServerTls, TlsSuite};
 use admission::Admission;
 use directory::Directory;
 pub use filter::ClientKind;
@@ -110,6 +110,7 @@ pub struct Edge {
     is_pinned: bool,
     /// The address of the client that this handle serves.
     peer: Option<IpAddr>,
+    tls_suite: Option<TlsSuite>,
 }
 
 /// The parts that all hubs share.
@@ -149,6 +150,7 @@ impl Edge {
             scope: HubScope::new(first, name, Handle::current()),
             is_pinned: false,
             peer: None,
+            tls_suite: None,
         }
     }
 
@@ -322,8 +324,7 @@ impl Edge {
         let operation = Operation::new(Category::Connections, "deviceAuthenticate")
             .of(identity)
             .via(history::protocol_name(protocol.code()), peer);
-        self.client()
-            .record(operation.failed(refusal.code(), &refusal.to_string()));
+        self.record_connection(operation.failed(refusal.code(), &refusal.to_string()));
     }
 
     /// Authenticates a sessionless device request before the request body is read, so that unauthenticated clients

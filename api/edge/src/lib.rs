@@ -54,5 +54,5 @@ pub use setting::{ZeroSetting, none_is_zero};
 pub use time_slice::TimeSlice;
 pub use tls::{
     CertificateFiles, CertificateSummary, InvalidKey, ServerTls, TlsConfig, TlsError, TlsSettings,
-    private_key_from,
+    TlsSuite, private_key_from,
 };

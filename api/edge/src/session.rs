@@ -3,6 +3,7 @@
 mod batch;
 mod notice;
 mod receipt;
+mod space;
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -19,6 +19,7 @@ mod possession;
 mod reload;
 mod revocation_list;
 mod sessions;
+mod suite;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -31,6 +32,7 @@ pub(crate) use self::hubs::HubIdentity;
 pub use self::identity::TlsError;
 pub use self::key::{InvalidKey, private_key_from};
 pub use self::reload::ServerTls;
+pub use self::suite::TlsSuite;
 use possession::PossessionVerifier;
 use sessions::BoundedSessionCache;
 

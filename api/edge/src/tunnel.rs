@@ -3,7 +3,7 @@
 //! The HTTPS listener copies the bytes of a WebSocket into the protocol's Unix socket. Before the first byte of the
 //! protocol it writes `ROOST/1 <peer-address>\n`, so that logs and the session name the real peer. For a peer that
 //! presented a certificate it writes `ROOST/1 <peer-address> <length>\n` and then `length` bytes: the chain in its
-//! versioned encoding.
+//! versioned encoding. Either line may end with ` tls=<number of the cipher suite>`.
 
 mod listener;
 
@@ -12,6 +12,7 @@ use std::fmt::Display;
 use roost_model::limits::MAX_CHAIN_BYTES;
 use roost_model::{CertificateChain, codec};
 
+use crate::tls::TlsSuite;
 pub use listener::{TunnelError, bind};
 
 /// The version of the chain's encoding.
@@ -25,18 +26,29 @@ const MAGIC: &str = "ROOST/1 ";
 /// The maximum line length, including the newline. An IPv6 address with scope and port takes 58 characters.
 const MAX_LINE: usize = 128;
 
-/// Characters reserved for a space and the chain's length.
-const LENGTH_FIELD_CHARS: usize = 8;
+/// Characters reserved for the chain's length and the cipher suite.
+const OPTIONAL_FIELDS_CHARS: usize = 18;
+
+const SUITE_FIELD: &str = " tls=";
 
 /// Encodes the preface of a connection from `peer`, with its certificates if it presented any.
 pub fn preface(peer: impl Display, chain: Option<&CertificateChain>) -> Vec<u8> {
-    let mut line = line(peer);
+    preface_with_suite(peer, chain, None)
+}
+
+/// Like [`preface`], with the connection's cipher suite.
+pub fn preface_with_suite(
+    peer: impl Display,
+    chain: Option<&CertificateChain>,
+    suite: Option<TlsSuite>,
+) -> Vec<u8> {
+    let line = line(peer);
+    let suite = suite.map_or_else(String::new, |suite| format!("{SUITE_FIELD}{}", suite.0));
     let Some(chain) = chain else {
-        line.push('\n');
-        return line.into_bytes();
+        return format!("{line}{suite}\n").into_bytes();
     };
     let chain = codec::encode(CHAIN_VERSION, chain);
-    let mut preface = format!("{line} {}\n", chain.len()).into_bytes();
+    let mut preface = format!("{line} {}{suite}\n", chain.len()).into_bytes();
     preface.extend_from_slice(&chain);
     preface
 }
@@ -44,7 +56,7 @@ pub fn preface(peer: impl Display, chain: Option<&CertificateChain>) -> Vec<u8> 
 /// Formats the line up to and including the peer's address. Characters other than visible ASCII become `?`.
 fn line(peer: impl Display) -> String {
     let mut line = String::from(MAGIC);
-    let room = MAX_LINE - MAGIC.len() - LENGTH_FIELD_CHARS - 1;
+    let room = MAX_LINE - MAGIC.len() - OPTIONAL_FIELDS_CHARS - 1;
     let text = peer.to_string();
     line.extend(
         text.chars()
@@ -86,6 +98,12 @@ impl Preface {
     pub fn parse(source: &[u8]) -> Result<Option<(Preface, usize)>, PrefaceError> {
         parse(source)
     }
+
+    /// Returns the cipher suite in the complete preface at the start of `source`.
+    pub fn tls_suite(source: &[u8]) -> Option<TlsSuite> {
+        let line = str::from_utf8(source.split(|byte| *byte == b'\n').next()?).ok()?;
+        line.split_once(SUITE_FIELD)?.1.parse().ok().map(TlsSuite)
+    }
 }
 
 fn parse(source: &[u8]) -> Result<Option<(Preface, usize)>, PrefaceError> {
@@ -103,6 +121,7 @@ fn parse(source: &[u8]) -> Result<Option<(Preface, usize)>, PrefaceError> {
     };
     let line = window.get(MAGIC.len()..end).unwrap_or_default();
     let line = std::str::from_utf8(line).map_err(|_| PrefaceError::NoPeer)?;
+    let line = line.split_once(SUITE_FIELD).map_or(line, |(line, _)| line);
     let (peer, length) = match line.split_once(' ') {
         Some((peer, length)) => (peer, Some(length)),
         None => (line, None),
@@ -144,7 +163,9 @@ mod tests {
     #[test]
     fn the_certificate_chain_after_the_preface_line_is_parsed() {
         let chain = CertificateChain::from_der(vec![vec![7; 300], vec![8; 5]]).unwrap();
-        let mut bytes = preface("10.0.0.1:5", Some(&chain));
+        let suite = Some(TlsSuite(0xc02f));
+        let mut bytes = preface_with_suite("10.0.0.1:5", Some(&chain), suite);
+        assert_eq!(Preface::tls_suite(&bytes), suite);
         for cut in 0..bytes.len() {
             assert_eq!(parse(&bytes[..cut]), Ok(None), "{cut}");
         }

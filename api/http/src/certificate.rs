@@ -24,6 +24,9 @@ pub(crate) fn store_connection_data(connection: &dyn Any, data: &mut Extensions)
     data.insert(connection.spelling());
     data.insert(connection.takeover());
     data.insert(connection.abort());
+    if let Some(suite) = connection.suite() {
+        data.insert(suite);
+    }
     if let Some(chain) = connection.client_chain() {
         data.insert(ClientChain(chain));
     }

@@ -80,7 +80,7 @@ pub fn serve_dashboard(
         name: "dashboard",
         listen: config.listen.clone(),
         tls: config.tls.then(without_client_certificates),
-        revocation_lists: None,
+        edge: None,
         config: HttpConfig {
             workers: 1,
             max_connections: limits::MAX_CONNECTIONS,

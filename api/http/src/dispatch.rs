@@ -96,8 +96,9 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Han
         shared.state.edge.files().count_rejection("https");
         return respond::node_is_full();
     }
-    let edge = select_hub(&request, found.route.access, &shared.state.edge)?;
-    let edge = edge.for_peer(filter::address(&request));
+    let edge = select_hub(&request, found.route.access, &shared.state.edge)?
+        .for_peer(filter::address(&request))
+        .over_tls(request.conn_data().copied());
     let kind = client_kind(&request, found.route.access, has_own_token);
     if let Some(kind) = kind {
         site::check(&request, found.route, &edge)?;

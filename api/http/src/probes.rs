@@ -90,7 +90,7 @@ pub fn serve_node_probes(
         name: "probes",
         listen: vec![address],
         tls: None,
-        revocation_lists: None,
+        edge: None,
         config: HttpConfig {
             workers: 1,
             max_connections,

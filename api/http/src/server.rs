@@ -57,13 +57,13 @@ pub fn serve(
     let drain = config.drain + state.edge.longest_drain_delay();
     let proxies = state.edge.proxies().clone();
     let files = state.edge.files().clone();
-    let revocation_lists = state.edge.server_tls().cloned();
+    let edge = Some(state.edge.clone());
     let shared = web::Data::new(Shared::new(state, config, shutdown.clone()));
     let settings = ListenerSettings {
         name: "https",
         listen: config.listen.clone(),
         tls: Some(Arc::clone(tls)),
-        revocation_lists,
+        edge,
         config: HttpConfig {
             drain,
             proxies,

@@ -32,7 +32,7 @@ where
         name: "test",
         listen: vec![SocketAddr::from(([127, 0, 0, 1], 0))],
         tls: None,
-        revocation_lists: None,
+        edge: None,
         config: HttpConfig::default(),
         files: FileBudget::default(),
         shutdown: shutdown.clone(),

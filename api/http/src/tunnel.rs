@@ -4,8 +4,8 @@
 //! device ==TLS, WebSocket==> this listener --Unix socket--> protocol listener of the same node
 //! ```
 //!
-//! The local stream starts with `ROOST/1 <peer address>\n`, or, when the device presented a certificate, with `ROOST/1
-//! <peer address> <length>\n` and `length` bytes of encoded certificates; after it come the bytes of the binary
+//! The local stream starts with a [preface](roost_edge::tunnel) that has the device's address, certificates and cipher
+//! suite; after it come the bytes of the binary
 //! messages, whose boundaries are not significant. Nothing is buffered beyond one frame towards the hub and 32 messages
 //! towards the device: a side that does not read exerts back-pressure on the other.
 //!
@@ -19,7 +19,7 @@ use actix_web::http::StatusCode;
 use actix_web::{FromRequest, HttpRequest, dev, web};
 use futures::StreamExt as _;
 use roost_edge::FileBudget;
-use roost_edge::tunnel::preface;
+use roost_edge::tunnel::preface_with_suite;
 use roost_model::ErrorCode;
 use tokio::io::AsyncWriteExt;
 use tokio::net::UnixStream;
@@ -79,8 +79,8 @@ pub(crate) async fn open(
         .because(reason)
     };
     let mut local = UnixStream::connect(socket).await.map_err(unavailable)?;
-    // The preface carries the device's address and certificates.
-    let preface = preface(peer(request), certificate::client_chain(request));
+    let suite = request.conn_data().copied();
+    let preface = preface_with_suite(peer(request), certificate::client_chain(request), suite);
     local.write_all(&preface).await.map_err(unavailable)?;
     let messages = messages.max_frame_size(MAX_FRAME.max(max_message_bytes + MAX_PACKET_OVERHEAD));
     let open = metrics::tunnel_opened();

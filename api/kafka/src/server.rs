@@ -6,7 +6,7 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_edge::{Acceptor, Arrival, ConnectionTasks, Edge, HandshakeError};
+use roost_edge::{Acceptor, Arrival, ConnectionTasks, Edge, HandshakeError, TlsSuite};
 use thiserror::Error;
 use tokio::net::TcpStream;
 use tokio::task::{JoinError, JoinHandle};
@@ -124,6 +124,7 @@ impl Server {
             Some(Err(HandshakeError::Closed)) | None => return Ok(()),
         };
         let mut peer = self.peer(address, local, stream.get_ref().1.server_name());
+        peer.edge = peer.edge.over_tls(TlsSuite::of(stream.get_ref().1));
         let mut frames = Frames::new(stream);
         let serving = Box::pin(connection::serve(&mut frames, &mut peer));
         let ended = self.shutdown.run_until_cancelled(serving).await;

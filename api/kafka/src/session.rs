@@ -56,7 +56,7 @@ impl Peer {
         metrics::refused(reason);
         let operation = self.operation("kafkaConnect", Severity::Error, cause);
         tracing::warn!(peer = %self.address, client_id = ?self.client_id.as_deref().unwrap_or_default(), "kafka connection closed: {}", truncate(cause).replace(char::is_control, " "));
-        self.edge.client().record(operation.with("error", reason));
+        self.edge.record_connection(operation.with("error", reason));
     }
 
     /// Returns the host for the client to dial. Addresses have no SNI, and if the connection string's `host` is that of one

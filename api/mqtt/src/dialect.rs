@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use ntex::codec::Decoder;
 use ntex::util::BytesMut;
 use ntex_mqtt::v5::codec::Connect;
+use roost_edge::client_exceptions::mqtt::replace_zero_bytes;
 use roost_provisioning::is_provisioning_name;
 
 use crate::username::Username;
@@ -46,8 +47,8 @@ pub(crate) enum DialectKind {
     Plain,
 }
 
-/// Peeks at a CONNECT, and rewrites what ntex-mqtt cannot decode: it clears the bridge bit, and turns MQTT 3.1 into
-/// 3.1.1, which differs only in the protocol's name and level. Consumes no input.
+/// Peeks at a CONNECT, and rewrites what ntex-mqtt cannot decode: it clears the bridge bit, repairs NetX Duo's user
+/// name, and turns MQTT 3.1 into 3.1.1, which differs only in the protocol's name and level. Consumes no input.
 #[derive(Debug)]
 pub(crate) struct ProtocolCodec;
 
@@ -86,6 +87,12 @@ impl Decoder for ProtocolCodec {
         };
         let level_index = source.len() - rest.len() + PROTOCOL_NAME.len();
         source[level_index] &= !BRIDGE_BIT;
+        let fields = &mut source[level_index + 1..level_index + length - PROTOCOL_NAME.len()];
+        if version == Version::AZURE
+            && let Some(name) = username(fields)
+        {
+            replace_zero_bytes(name);
+        }
         Ok(Some(Protocol::Current(version)))
     }
 }
@@ -117,6 +124,19 @@ fn is_azure_login(name: &str, packet: &Connect, has_certificate: bool) -> bool {
         || password.contains("sig=")
         || name.contains("api-version=")
         || Username::parse(name, &packet.client_id).is_ok_and(names_hub)
+}
+
+/// Returns the user name in the fields that follow a CONNECT's protocol level (MQTT 3.1.1, 3.1.2.3 and 3.1.3).
+fn username(mut fields: &mut [u8]) -> Option<&mut [u8]> {
+    let flags = fields.split_off_mut(..3)?[0];
+    let (has_username, has_will) = (flags & 0x80 != 0, flags & 0x04 != 0);
+    let mut strings = std::iter::from_fn(move || {
+        let length = fields.split_off_mut(..2)?;
+        fields.split_off_mut(..usize::from(u16::from_be_bytes([length[0], length[1]])))
+    });
+    strings
+        .nth(if has_will { 3 } else { 1 })
+        .filter(|_| has_username)
 }
 
 /// Takes a variable byte integer (MQTT 5.0, 1.5.5).

@@ -27,6 +27,10 @@ pub(crate) enum Ending {
     Stopping,
     #[error("the hub's disks are nearly full, and the client's messages cannot wait any longer")]
     DisksFull,
+    #[error(
+        "the hub's disks have space again, and the client must resend its unacknowledged messages"
+    )]
+    Resend,
     #[error("{}", describe(.0))]
     Malformed(#[from] DecodeError),
     /// A packet that clients do not send, with its first byte.
@@ -86,7 +90,11 @@ impl Ending {
         match self {
             Self::Disconnected { .. } | Self::PeerGone(_) | Self::WriteTimeout => None,
             // These end only connections of MQTT 3.1.1.
-            Self::ReadTimeout | Self::DisksFull | Self::Packet(_) | Self::Closed(_) => None,
+            Self::ReadTimeout
+            | Self::DisksFull
+            | Self::Resend
+            | Self::Packet(_)
+            | Self::Closed(_) => None,
             Self::KeepAlive => Some(Code::KeepAliveTimeout),
             Self::Stopping => Some(Code::ServerShuttingDown),
             Self::Malformed(DecodeError::MaxSizeExceeded { .. }) => Some(Code::PacketTooLarge),
@@ -110,7 +118,7 @@ impl Ending {
                 ErrorCode::ConnectionForcefullyClosedOnNewConnection => "Superseded",
                 code => code.name(),
             },
-            Self::DisksFull => ErrorCode::ThrottlingException.name(),
+            Self::DisksFull | Self::Resend => ErrorCode::ThrottlingException.name(),
             Self::Packet(error) => error.label(),
             Self::Closed(CloseReason::Superseded) => "Superseded",
             Self::Closed(CloseReason::Revoked(code)) => code.name(),

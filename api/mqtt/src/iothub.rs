@@ -18,6 +18,7 @@ use ntex_mqtt::MqttProtocolError;
 use ntex_mqtt::error::SpecViolation;
 use ntex_mqtt::v5::codec::DisconnectReasonCode as Code;
 use roost_broker::AckKind;
+use roost_edge::client_exceptions::mqtt::MqttClient;
 use roost_edge::{
     CloseReason, Delivery, Departure, EventBatch, Receipt, Refusal, Session, TroubleKind,
 };
@@ -42,8 +43,7 @@ pub(crate) struct IotHub {
     subscribing: Vec<NonZeroU16>,
     features: FeatureState,
     held: HeldEvents,
-    /// Whether the user name identifies the Node.js SDK.
-    is_node_sdk: bool,
+    sdk: MqttClient,
 }
 
 /// A delivery from the hub, or the result of a request.
@@ -121,8 +121,8 @@ impl Dialect for IotHub {
 
     async fn wait(&mut self, can_send: bool) -> Result<Event, Ending> {
         let next = poll_fn(|context| {
-            if self.held.is_close_due(context) {
-                return Poll::Ready(Err(Ending::DisksFull));
+            if let Poll::Ready(ending) = self.held.poll_close(context) {
+                return Poll::Ready(Err(ending));
             }
             self.session
                 .poll_delivery(can_send, context)
@@ -145,7 +145,7 @@ impl Dialect for IotHub {
 
     fn write(&mut self, link: &mut Link) -> Result<(), Ending> {
         let waits_for_space = self.held.count > 0 && self.session.is_out_of_space();
-        if waits_for_space && !self.held.needs_ordered_acks {
+        if waits_for_space && !self.sdk.needs_ordered_acks() {
             link.acknowledge_delayed();
         }
         self.held.set_blocked(waits_for_space && link.is_blocked());

@@ -50,6 +50,7 @@ pub(crate) async fn accept(
     version: Version,
 ) -> Option<Box<Connection<Plain>>> {
     let peer = Rc::clone(&client.peer);
+    let tls_suite = client.tls_suite;
     let will = packet.last_will.as_ref();
     let will_expiry = convert::lifetime(will.and_then(|will| will.message_expiry_interval));
     let request = match will.map(convert::will).transpose() {
@@ -63,7 +64,9 @@ pub(crate) async fn accept(
     let max_packet = (MAX_DROPPED_BYTES.max(MAX_CONFIGURABLE_MESSAGE_BYTES) + HEADER_BYTES) as u32;
     packets.codec = Codec::new(version, max_packet, MAX_CONTROL_PACKET);
     packets.codec.set_max_outbound_bytes(packet.max_packet_size);
-    let opening = worker.broker.connect_with_will_expiry(request, will_expiry);
+    let opening = worker
+        .broker
+        .connect_over_tls(request, will_expiry, tls_suite);
     let mut connection = match ask_broker(&worker, &peer, packet, opening).await {
         Ok(connection) => connection,
         Err(refusal) => {

@@ -8,22 +8,24 @@ use ntex::codec::Decoder;
 use ntex::io::Io;
 use ntex::util::{BytesMut, Either};
 use roost_edge::tunnel::{Preface, PrefaceError};
-use roost_edge::{Arrival, ArrivalError, InvalidHeader, ProxyConfig};
+use roost_edge::{Arrival, ArrivalError, InvalidHeader, ProxyConfig, TlsSuite};
 
 /// Consumes the preface line and the certificates that follow it.
 #[derive(Debug)]
 pub(crate) struct PrefaceCodec;
 
 impl Decoder for PrefaceCodec {
-    type Item = Preface;
+    type Item = (Preface, Option<TlsSuite>);
     type Error = PrefaceError;
 
-    fn decode(&self, source: &mut BytesMut) -> Result<Option<Preface>, PrefaceError> {
+    fn decode(&self, source: &mut BytesMut) -> Result<Option<Self::Item>, PrefaceError> {
         let Some((preface, consumed)) = Preface::parse(source)? else {
             return Ok(None);
         };
-        drop(source.split_to(consumed));
-        Ok(Some(preface))
+        Ok(Some((
+            preface,
+            Preface::tls_suite(&source.split_to(consumed)),
+        )))
     }
 }
 
@@ -70,7 +72,7 @@ mod tests {
     fn only_the_preface_is_consumed() {
         let mut bytes = BytesMut::from(&preface("[::1]:5000", None)[..]);
         bytes.extend_from_slice(b"\x10\x00");
-        let decoded = PrefaceCodec.decode(&mut bytes).unwrap().unwrap();
+        let (decoded, _) = PrefaceCodec.decode(&mut bytes).unwrap().unwrap();
         assert_eq!(&*decoded.peer, "[::1]:5000");
         assert_eq!(&bytes[..], b"\x10\x00");
     }

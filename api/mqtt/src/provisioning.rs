@@ -78,7 +78,8 @@ pub(crate) async fn authenticate(
         (_, Some(Ok(chain))) => Credential::Certificate(chain),
         _ => Credential::None,
     };
-    let applicant = match Applicant::connect(&worker.edge, address, credential, peer).await {
+    let edge = worker.edge.clone().over_tls(client.tls_suite);
+    let applicant = match Applicant::connect(&edge, address, credential, peer).await {
         Ok(applicant) => applicant,
         Err(error) if error.is_transient() => return Err(ConnectAckReason::ServiceUnavailable),
         Err(_) => return Err(ConnectAckReason::NotAuthorized),

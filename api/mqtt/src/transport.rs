@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use roost_edge::Protocol;
+use roost_edge::{Protocol, TlsSuite};
 use roost_model::CertificateChain;
 use roost_model::x509::InvalidChain;
 
@@ -15,6 +15,7 @@ pub(crate) struct Client {
     pub(crate) certificates: Option<Certificates>,
     /// The server name (SNI) from the TLS handshake.
     pub(crate) server_name: Option<String>,
+    pub(crate) tls_suite: Option<TlsSuite>,
 }
 
 /// How the bytes of a connection reach this node.
@@ -32,6 +33,7 @@ impl Client {
             peer: peer.into(),
             certificates,
             server_name: None,
+            tls_suite: None,
         }
     }
 }

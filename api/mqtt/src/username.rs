@@ -5,6 +5,7 @@
 //! `{host}/{device}`. The api-version is ignored: SDKs send seven different ones.
 
 use percent_encoding::percent_decode_str;
+use roost_edge::client_exceptions::mqtt::MqttClient;
 
 /// A parsed user name whose device and module ids match the client id.
 #[derive(Debug, PartialEq, Eq)]
@@ -62,19 +63,10 @@ fn query(rest: &str) -> Option<&str> {
     is_query.then_some(rest)
 }
 
-/// Returns whether the client is the SDK for Node, by the user name that it writes.
-pub(crate) fn is_node_sdk(username: &str) -> bool {
-    has_client_type(username, "azure-iot-device/")
-}
-
-/// Returns whether the client is the SDK for C#.
-pub(crate) fn is_csharp_sdk(username: &str) -> bool {
-    has_client_type(username, ".NET/")
-}
-
-fn has_client_type(username: &str, prefix: &str) -> bool {
+/// Returns the SDK that a user name announces.
+pub(crate) fn sdk_of(username: &str) -> MqttClient {
     let query = username.split('?').next_back().unwrap_or_default();
-    value(query, "DeviceClientType").is_some_and(|kind| kind.starts_with(prefix))
+    MqttClient::of(&value(query, "DeviceClientType").unwrap_or_default())
 }
 
 /// Returns the decoded value of a key in the query. An empty value counts as absent.
@@ -182,7 +174,7 @@ mod tests {
     fn the_sdk_for_node_is_recognized() {
         let node = "h.example/d/?api-version=2021-04-12&DeviceClientType=azure-iot-device%2F1.18.3%20(node%20v20)";
         let c = "h.example/d/?api-version=2020-09-30&DeviceClientType=iothubclient%2f1.3.9%20(native%3b%20Linux)";
-        assert!(is_node_sdk(node));
-        assert!(!is_node_sdk(c) && !is_node_sdk("h.example/d"));
+        assert_eq!(sdk_of(node), MqttClient::Node);
+        assert_eq!([c, "h.example/d"].map(sdk_of), [MqttClient::Other; 2]);
     }
 }

@@ -135,7 +135,7 @@ pub(crate) async fn store(
             record = record.because(feed::Severity::Warning, "the enrollment is disabled");
         }
     }
-    edge.client().record(record);
+    edge.record_connection(record);
     metrics::finished(edge, after.progress.name());
     Ok(())
 }

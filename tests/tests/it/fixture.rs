@@ -27,7 +27,8 @@ pub(crate) use packet::{Connect, Publish};
 pub(crate) use pki::{TestCa, TestCertificate};
 pub(crate) use raw_amqp::{
     RawAmqp, TELEMETRY, assert_closed, assert_dropped, assert_ended_with, create_consumer_group,
-    detach_link, event_stream, rejection, send_telemetry, send_without_reading, telemetry_address,
+    detach_link, event_stream, rejection, sdk_link, send_telemetry, send_without_reading,
+    telemetry_address,
 };
 pub(crate) use raw_mqtt::{Packet, RawMqtt};
 pub(crate) use refusal::{assert_error, assert_error_body, assert_refusal, refused};

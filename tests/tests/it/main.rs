@@ -19,6 +19,7 @@ mod examples;
 mod failover;
 mod files;
 mod fixture;
+mod full_disks;
 mod healing;
 mod http;
 mod hubs;

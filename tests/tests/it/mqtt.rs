@@ -12,6 +12,7 @@ mod outage;
 mod refused;
 mod session;
 mod short_records;
+mod small_devices;
 mod telemetry;
 mod twins;
 mod violations;

@@ -1,12 +1,13 @@
 //! Attaching and detaching links.
 
+use std::time::Duration;
+
 use roost_actors::client::HubClient;
-use roost_edge::client_exceptions::amqp::AmqpClient;
-use roost_edge::{Answer, Place, Refusal};
+use roost_edge::{Answer, Cause, Place, Refusal};
 use roost_model::{Action, ErrorCode};
 use roost_provisioning::DeviceAddress;
 
-use super::Connection;
+use super::{Connection, Done};
 use crate::address::{Address, EventsNode, IdEncoding};
 use crate::codec::performative::{AmqpError, condition};
 use crate::codec::{Map, Role, SenderSettleMode};
@@ -16,13 +17,16 @@ use crate::link::service_queue::{QueueLink, ServiceQueue};
 use crate::link::{Kind, Link, Service};
 use crate::{address, entity, error, limits, metrics};
 
+/// How long a redirect waits for the link's first `flow`.
+const REDIRECT_DELAY: Duration = Duration::from_secs(1);
+
 impl Connection {
     pub(super) fn on_attaching(&mut self, attaching: Attaching) {
         if let Some(version) = string_property(&attaching, "com.microsoft:client-version") {
-            self.client = AmqpClient::of(version);
-            self.engine
-                .set_settles_rejections(!self.client.needs_unsettled_rejections());
+            self.client = self.client.with_version(version);
         }
+        self.engine
+            .set_settles_rejections(!self.client.needs_unsettled_rejections());
         if let Err(refusal) = self.try_attach(attaching.clone()) {
             self.refuse(&attaching, &self.edge.unless_outdated(refusal));
         }
@@ -151,8 +155,14 @@ impl Connection {
             condition::LINK_REDIRECT,
             "the event stream is served at another address",
         );
-        // The Go client recognizes a redirect only if the attach has no source and target.
-        let _ = self.engine.refuse(attaching.link, error.with_info(info));
+        // The Go client recognizes a redirect only if the attach has no source and target. Programs that use rhea listen
+        // for the error only after the attach.
+        let link = attaching.link;
+        let _ = self.engine.begin_refusal(link, error.with_info(info));
+        self.start_work(async move {
+            tokio::time::sleep(REDIRECT_DELAY).await;
+            Done::RedirectDue(link)
+        });
         Ok(())
     }
 
@@ -206,7 +216,7 @@ impl Connection {
 
     pub(super) fn refuse(&mut self, attaching: &Attaching, refusal: &Refusal) {
         if self.drops_unless_primary() {
-            return;
+            return self.answer_without_credit(attaching.clone());
         }
         let peer = &self.peer;
         let full_address = address_of(attaching).unwrap_or_default();
@@ -218,14 +228,21 @@ impl Connection {
             tracing::warn!(hub = self.hub_label(), %peer, address, %code, "link refused: {refusal}");
         }
         metrics::link_refused(code.name());
+        let must_drop =
+            self.client.retries_only_tokens() && refusal.cause() == Cause::ConnectionLimit;
         let amqp_error = match self.resolve_address(full_address, attaching) {
             Some(Address::Device(..)) => match refusal.answer(Place::DeviceAttach) {
-                Answer::Condition(condition) => error::with_condition(refusal, condition),
+                Answer::Condition(condition) if !must_drop => {
+                    error::with_condition(refusal, condition)
+                }
                 Answer::DetachLater(condition) => {
                     let error = error::with_condition(refusal, condition);
                     return self.refuse_disabled(attaching.clone(), error);
                 }
-                _ => return self.give_up_waiting(refusal),
+                _ => {
+                    self.give_up_waiting(refusal);
+                    return self.answer_without_credit(attaching.clone());
+                }
             },
             Some(Address::Events(_)) => {
                 error::adapted(refusal, self.reader_client.condition(refusal))

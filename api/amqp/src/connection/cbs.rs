@@ -6,7 +6,7 @@ pub(super) mod verify;
 
 use std::time::{Duration, Instant};
 
-use roost_edge::client_exceptions::amqp::{RETRY_TOKEN_STATUS, retries_only_tokens};
+use roost_edge::client_exceptions::amqp::RETRY_TOKEN_STATUS;
 use roost_edge::{Answer, Place, Refusal};
 use roost_model::{ErrorCode, Identity, SasToken};
 
@@ -52,10 +52,9 @@ impl Connection {
             is_retriable: false,
         };
         let admitted = subject_of(message).and_then(|(subject, token)| {
-            if property(message, "type").is_some_and(retries_only_tokens) {
-                self.token_waits.retries_only_tokens = true;
-                reply.is_retriable = self.is_new_device(&subject);
-            }
+            let token_type = property(message, "type").unwrap_or_default();
+            self.client = self.client.with_token_type(token_type);
+            reply.is_retriable = self.client.retries_only_tokens() && self.is_new_device(&subject);
             self.bind_by_token(&token)?;
             self.check_token_limit(&subject)?;
             Ok((subject, token))
@@ -224,6 +223,9 @@ impl Connection {
             }
             if !is_renewal {
                 self.token_waits.record(&identity, waited);
+                if reply.is_retriable {
+                    self.token_waits.unattached.insert(identity.clone());
+                }
                 self.note_opening();
             }
             self.grants.insert_device_token(identity, token, verified);

@@ -218,21 +218,25 @@ impl Connection {
 
     /// Accounts for a refused attempt, and returns whether the device waits for another one.
     fn may_wait(&mut self, identity: &Identity, refusal: &Refusal, started_at: Instant) -> bool {
-        // Another device has taken the last place since this one's token was accepted.
-        if refusal.cause() == Cause::ConnectionLimit && self.token_waits.retries_only_tokens {
-            return true;
+        let needs_answer = self.client.retries_only_tokens();
+        // The token was a policy's, or another device has taken the last place since it was accepted.
+        let waits_for_place = needs_answer && refusal.cause() == Cause::ConnectionLimit;
+        if !waits_for_place && refusal.answer(Place::DeviceAttach) != Answer::Wait {
+            return false;
         }
+        // The wait for a limit ends only if the client would give up for good, and the drop disconnects nobody.
+        let is_limited = waits_for_place || refusal.cause() == Cause::Throttled;
+        let is_timed = !is_limited
+            || needs_answer && self.devices.values().all(|device| device.session.is_none());
         let is_queued = self.is_queued_beside_others(identity);
-        let device = self.devices.get_mut(identity);
-        let Some(device) = device.filter(|_| refusal.answer(Place::DeviceAttach) == Answer::Wait)
-        else {
+        let Some(device) = self.devices.get_mut(identity) else {
             return false;
         };
-        // The queue of a rate limit always advances, so that wait has no timeout.
-        if refusal.cause() != Cause::Throttled {
-            device.leader_wait += started_at.elapsed() + RETRY_INTERVAL;
+        if !is_timed {
+            return true;
         }
-        device.leader_wait < LEADER_TIMEOUT || is_queued()
+        device.leader_wait += started_at.elapsed() + RETRY_INTERVAL;
+        device.leader_wait < LEADER_TIMEOUT || !is_limited && is_queued()
     }
 }
 

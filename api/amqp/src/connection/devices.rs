@@ -169,6 +169,7 @@ impl Connection {
             self.links.remove(&previous);
         }
         self.note_opening();
+        self.postpone_drop();
         let kind = Kind::Device(identity.clone(), node, role);
         if self.accept(attaching, kind, None)
             && let Some(device) = self.devices.get_mut(identity)
@@ -328,6 +329,11 @@ impl Connection {
         }
         for attaching in &device.waiting {
             self.refuse(attaching, &refusal);
+        }
+        if self.client.needs_end_with_detach() {
+            for link in device.links.values() {
+                self.engine.end_if_unused(*link);
+            }
         }
         if let Some(session) = device.session {
             self.start_work(async move {

@@ -82,8 +82,8 @@ impl Connection {
                 .values()
                 .any(|device| !device.waiting.is_empty());
         let is_due = |disabled: &mut Box<DisabledLinks>| {
-            // The C# SDK opens each device by itself, and repeats refused tokens for as long as a limit lasts.
-            if self.token_waits.retries_only_tokens {
+            // Such a client repeats refused tokens for as long as a limit lasts.
+            if self.client.opens_devices_separately() {
                 return disabled.first_attached_at.elapsed() >= QUIET_PERIOD;
             }
             !is_opening

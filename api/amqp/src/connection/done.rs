@@ -32,6 +32,8 @@ pub(crate) enum Done {
     RetryConnect(Identity, PartitionId),
     /// The links of disabled devices may be due for their detach.
     CheckDisabledLinks,
+    /// A redirected link has waited long enough for a `flow`.
+    RedirectDue(LinkId),
     /// The subscription that a link needs was made, or refused.
     Subscribed {
         identity: Identity,
@@ -178,6 +180,7 @@ impl Connection {
             Done::Connected(attempt) => self.on_connected(*attempt),
             Done::RetryConnect(identity, partition) => self.connect(identity, partition),
             Done::CheckDisabledLinks => self.check_disabled_links(),
+            Done::RedirectDue(link) => drop(self.engine.detach(link, None)),
             Done::Subscribed {
                 identity,
                 attaching,

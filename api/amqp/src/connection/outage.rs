@@ -8,7 +8,7 @@
 //! A site that is not the hub's primary lets no token wait. It drops every connection, so that the client looks the
 //! hub's name up again.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::pin::pin;
 use std::time::Duration;
 
@@ -38,9 +38,9 @@ pub(super) struct TokenWaits {
     pending: HashMap<Identity, usize>,
     /// How long the stored token of a device without a session has waited.
     waited: HashMap<Identity, Duration>,
-    /// Whether the client retries a device's first token, but not its attach.
-    pub(super) retries_only_tokens: bool,
-    /// The number of such tokens in verification.
+    /// The devices whose retriable token was accepted, and whose first attach has not arrived.
+    pub(super) unattached: HashSet<Identity>,
+    /// The number of tokens in verification that the client would retry.
     pub(super) retriable: usize,
     /// Ends their verification when the connection is dropped.
     pub(super) interrupt: CancellationToken,
@@ -78,6 +78,7 @@ impl TokenWaits {
 
     /// Removes and returns the recorded wait of a device's token.
     pub(super) fn take(&mut self, identity: &Identity) -> Duration {
+        self.unattached.remove(identity);
         self.waited.remove(identity).unwrap_or_default()
     }
 }

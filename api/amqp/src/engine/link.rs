@@ -19,7 +19,8 @@ pub(super) use self::sending::Sending;
 use std::collections::VecDeque;
 
 use super::id::LinkId;
-use crate::codec::performative::{Attach, Flow};
+use super::output::Output;
+use crate::codec::performative::{AmqpError, Attach, Flow};
 use crate::codec::{ReceiverSettleMode, Role, SenderSettleMode};
 
 /// The state of a link. To save memory, it holds only the fields needed after the attach.
@@ -35,6 +36,8 @@ pub(super) enum LinkState {
     /// Waiting for the host to accept or refuse the link.
     Pending(Box<PendingAttach>),
     Attached,
+    /// We have sent a refusing attach. Our detach will carry this error.
+    Refused(Box<AmqpError>),
     /// We have sent a detach. Frames still in flight are ignored.
     Detaching,
 }
@@ -93,6 +96,21 @@ impl Link {
 
     pub(super) fn is_attached(&self) -> bool {
         matches!(self.state, LinkState::Attached)
+    }
+
+    /// Writes a refusing attach (no source or target) for a pending link, because an attach must precede the detach.
+    pub(super) fn refuse_if_pending(&self, output: &mut Output) {
+        if let LinkState::Pending(pending) = &self.state {
+            let _ = output.frame(self.id.channel, &self.attach(pending));
+        }
+    }
+
+    /// Returns the error for the detach of a refused link.
+    pub(super) fn refusal(&self) -> Option<AmqpError> {
+        match &self.state {
+            LinkState::Refused(error) => Some(AmqpError::clone(error)),
+            _ => None,
+        }
     }
 
     /// Frees the link's buffers after our detach. The handle stays in use until the client detaches too.

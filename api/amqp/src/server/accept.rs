@@ -4,10 +4,10 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use bytes::{Buf as _, BytesMut};
+use bytes::BytesMut;
 use roost_edge::client_exceptions::tls::needs_tls12;
 use roost_edge::tunnel::{Preface, PrefaceError};
-use roost_edge::{Arrival, HandshakeError, Protocol};
+use roost_edge::{Arrival, HandshakeError, Protocol, TlsSuite};
 use roost_model::CertificateChain;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::net::{TcpStream, UnixStream};
@@ -57,6 +57,7 @@ impl Server {
             address: peer.to_string().into(),
             protocol: Protocol::Amqp,
             certificates,
+            tls_suite: TlsSuite::of(socket.get_ref().1),
         };
         let context = Arc::clone(&self.context);
         connection::serve(socket, context, peer, self.shutdown.clone()).await;
@@ -78,11 +79,12 @@ impl Server {
         let timeout = self.context.config.handshake_timeout;
         let read = tokio::time::timeout(timeout, preface(&mut socket)).await;
         match read {
-            Ok(Ok((Preface { peer, chain }, rest))) => {
+            Ok(Ok((Preface { peer, chain }, tls_suite, rest))) => {
                 let peer = Peer {
                     address: peer.into(),
                     protocol: Protocol::AmqpWebSocket,
                     certificates: chain,
+                    tls_suite,
                 };
                 // Owned halves would shut the socket down before closing it, which asks for a closing handshake.
                 let (reader, writer) = socket.split();
@@ -105,14 +107,13 @@ impl Server {
 /// Reads the preface of a tunnelled connection; also returns the bytes that were read beyond it.
 async fn preface(
     socket: &mut (impl AsyncRead + Unpin),
-) -> Result<(Preface, BytesMut), ReadPrefaceError> {
+) -> Result<(Preface, Option<TlsSuite>, BytesMut), ReadPrefaceError> {
     let mut bytes = BytesMut::new();
     loop {
         if let Some((preface, length)) =
             Preface::parse(&bytes).map_err(ReadPrefaceError::Invalid)?
         {
-            bytes.advance(length);
-            return Ok((preface, bytes));
+            return Ok((preface, Preface::tls_suite(&bytes.split_to(length)), bytes));
         }
         match socket.read_buf(&mut bytes).await {
             Ok(count) if count > 0 => {}

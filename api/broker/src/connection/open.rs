@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use roost_edge::{Authenticated, Departure, PlainOptions, Refusal, Secret, Session};
+use roost_edge::{Authenticated, Departure, PlainOptions, Refusal, Secret, Session, TlsSuite};
 use roost_model::plain::{self, Publish, TopicNames};
 use roost_model::{Channels, DeviceId, ErrorCode, Event, Identity, ModuleId};
 use tokio_util::sync::CancellationToken;
@@ -119,8 +119,9 @@ impl Connection {
         device: DeviceId,
         mut request: ConnectRequest,
         will_expiry: Option<Duration>,
+        suite: Option<TlsSuite>,
     ) -> Result<Box<Self>, Refusal> {
-        let edge = &hub.edge;
+        let edge = &hub.edge.clone().over_tls(suite);
         let will_delay = request.will.as_ref().map(|will| will.delay);
         let login = CheckedLogin::new(&hub, device, &mut request).await?;
         let device = login.device;

@@ -13,15 +13,28 @@ pub enum AmqpClient {
     /// Version 1 of the service SDK for Java.
     JavaService1,
     /// The SDKs for C#, and IoT Edge's `edgeHub`.
-    DotNet,
+    DotNet {
+        /// Whether it authenticates with tokens, and not with a certificate.
+        puts_tokens: bool,
+    },
     /// Any other client.
     #[default]
     Other,
 }
 
 impl AmqpClient {
-    /// Recognizes the SDK by the link property `com.microsoft:client-version`.
-    pub fn of(client_version: &str) -> AmqpClient {
+    /// Refines the SDK by the `type` of a token, which precedes the links.
+    #[must_use]
+    pub fn with_token_type(self, token_type: &str) -> AmqpClient {
+        match token_type {
+            "azure-devices.net:sastoken" => AmqpClient::DotNet { puts_tokens: true },
+            _ => self,
+        }
+    }
+
+    /// Refines the SDK by the link property `com.microsoft:client-version`.
+    #[must_use]
+    pub fn with_version(self, client_version: &str) -> AmqpClient {
         let is = |prefix| client_version.starts_with(prefix);
         if is("com.microsoft.azure.sdk.iot.iot-device-client/") {
             AmqpClient::JavaDevice
@@ -30,10 +43,47 @@ impl AmqpClient {
         } else if is("iothubclient/") {
             AmqpClient::CDevice
         } else if is(".NET/") || is("Microsoft.Azure.Devices") {
-            AmqpClient::DotNet
+            AmqpClient::DotNet {
+                puts_tokens: self.retries_only_tokens(),
+            }
         } else {
-            AmqpClient::Other
+            self
         }
+    }
+
+    /// Returns whether a device must meet a transient state at its token or after its attach, but not in between.
+    ///
+    /// If the first attach of the C# SDK fails after its token was accepted, the SDK disposes of its source of tokens and
+    /// gives up. It does retry a token that gets [`RETRY_TOKEN_STATUS`], which the other SDKs take for final.
+    ///
+    /// Source: azure-iot-sdk-csharp, `AmqpIotCbsTokenProvider.cs` (`Dispose`); azure-amqp, `AmqpCbsLink.cs`
+    /// (`ConvertToException`).
+    pub fn retries_only_tokens(self) -> bool {
+        self == AmqpClient::DotNet { puts_tokens: true }
+    }
+
+    /// Returns whether each device of a connection opens by itself, so that an error fails no other.
+    pub fn opens_devices_separately(self) -> bool {
+        matches!(self, AmqpClient::DotNet { .. })
+    }
+
+    /// Returns whether telemetry waits for a rate limit or for disk space, instead of being rejected.
+    ///
+    /// The C SDK discards a rejected message, and reconnects all devices of the connection after five.
+    ///
+    /// Source: azure-iot-sdk-c, `iothubtransport_amqp_common.c` (`on_event_send_complete`).
+    pub fn discards_rejected_events(self) -> bool {
+        self == AmqpClient::CDevice
+    }
+
+    /// Returns whether the hub must end a session together with its last links.
+    ///
+    /// The Java SDK would end the session itself, reuse its channel at once, and take the hub's `end` for that of the new
+    /// session, which breaks the connection.
+    ///
+    /// Source: azure-iot-sdk-java, `AmqpsSessionHandler.java` (`onLinkClosedUnexpectedly`).
+    pub fn needs_end_with_detach(self) -> bool {
+        self == AmqpClient::JavaDevice
     }
 
     /// Returns whether a transient state drops the connection, instead of detaching a device's open links.
@@ -54,7 +104,7 @@ impl AmqpClient {
     ///
     /// Source: azure-amqp, `AmqpLink.cs` (`SendDelivery`).
     pub fn needs_unsettled_rejections(self) -> bool {
-        self == AmqpClient::DotNet
+        matches!(self, AmqpClient::DotNet { .. })
     }
 
     /// Returns the condition with which this client's message is rejected.
@@ -77,17 +127,6 @@ impl AmqpClient {
 /// The status of a `put-token` after which the device SDK for C# tries again.
 pub const RETRY_TOKEN_STATUS: i32 = 403;
 
-/// Returns whether a device that puts tokens of this `type` must meet a transient state at its token, not at its attach.
-///
-/// If the first attach of the C# SDK fails after its token was accepted, the SDK disposes of its source of tokens and
-/// gives up. It does retry a token that gets [`RETRY_TOKEN_STATUS`], which the other SDKs take for final.
-///
-/// Source: azure-iot-sdk-csharp, `AmqpIotCbsTokenProvider.cs` (`Dispose`); azure-amqp, `AmqpCbsLink.cs`
-/// (`ConvertToException`).
-pub fn retries_only_tokens(token_type: &str) -> bool {
-    token_type == "azure-devices.net:sastoken"
-}
-
 #[cfg(test)]
 mod tests {
     use roost_model::ErrorCode;
@@ -105,10 +144,20 @@ mod tests {
             ),
             (format!("{java}service-client/2.1.9"), AmqpClient::Other),
             ("iothubclient/1.13.0".into(), AmqpClient::CDevice),
-            (".NET/1.42.3".into(), AmqpClient::DotNet),
-            ("Microsoft.Azure.Devices/1.41.0".into(), AmqpClient::DotNet),
+            (
+                ".NET/1.42.3".into(),
+                AmqpClient::DotNet { puts_tokens: false },
+            ),
+            (
+                "Microsoft.Azure.Devices/1.41.0".into(),
+                AmqpClient::DotNet { puts_tokens: false },
+            ),
         ] {
-            assert_eq!(AmqpClient::of(&version), client, "{version}");
+            assert_eq!(
+                AmqpClient::Other.with_version(&version),
+                client,
+                "{version}"
+            );
         }
     }
 

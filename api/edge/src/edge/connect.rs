@@ -138,8 +138,7 @@ impl Edge {
         });
         let checked = checked.await.inspect_err(|refusal| {
             let operation = connect_operation(&identity, plain::PROTOCOL, "");
-            self.client()
-                .record(operation.failed(refusal.code(), &refusal.to_string()));
+            self.record_connection(operation.failed(refusal.code(), &refusal.to_string()));
         });
         self.count_refusal(Protocol::Mqtt, checked)
     }
@@ -237,7 +236,7 @@ impl Edge {
         let opened = self.attach(pending).await;
         // If the role has changed meanwhile, the hub may have closed its sessions before this one was among them.
         let opened = self.check_primary().and(opened);
-        self.client().record(match &opened {
+        self.record_connection(match &opened {
             Ok(_) => operation,
             Err(refusal) => operation.failed(refusal.code(), &refusal.to_string()),
         });

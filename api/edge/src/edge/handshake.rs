@@ -4,10 +4,12 @@ use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use roost_model::feed::{Category, Operation, Severity};
 use tokio::net::TcpStream;
 
 use super::Edge;
 use crate::proxy::{Arrival, ArrivalError};
+use crate::tls::TlsSuite;
 
 /// Why a connection ended before its TLS handshake was complete.
 #[derive(Debug)]
@@ -23,6 +25,31 @@ pub enum HandshakeError {
 }
 
 impl Edge {
+    /// Sets the cipher suite of the client that this handle serves. Handles selected from it inherit the suite.
+    #[must_use]
+    pub fn over_tls(mut self, suite: Option<TlsSuite>) -> Edge {
+        self.tls_suite = suite;
+        self
+    }
+
+    /// Adds an operation to the feed, with the client's TLS version and cipher suite.
+    pub fn record_connection(&self, operation: Operation) {
+        self.client().record(match self.tls_suite {
+            Some(suite) => suite.add_to(operation),
+            None => operation,
+        });
+    }
+
+    /// Records a client whose TLS library is too old for a handshake. It has named no hub, so the first hub's feed shows it.
+    pub fn record_outdated_tls(&self, arrival: &Arrival) {
+        if let Some(cause) = arrival.outdated_tls() {
+            let operation = Operation::new(Category::Connections, "tlsHandshake")
+                .via("tls", &arrival.client.to_string());
+            self.client()
+                .record(operation.because(Severity::Error, cause));
+        }
+    }
+
     /// Waits for admission, and then reads the PROXY header and runs `handshake` within `timeout`. Returns the client's
     /// address and the stream.
     ///
@@ -40,6 +67,7 @@ impl Edge {
         self.wait_for_admission().await;
         let accepted = tokio::time::timeout(timeout, async {
             let arrival = self.proxies().receive(&mut socket, peer).await?;
+            self.record_outdated_tls(&arrival);
             Ok::<_, ArrivalError>((arrival, handshake(arrival, socket).await))
         });
         let (peer, reason, cause) = match accepted.await {

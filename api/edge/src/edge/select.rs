@@ -170,6 +170,7 @@ impl Edge {
             scope,
             is_pinned: true,
             peer: self.peer,
+            tls_suite: self.tls_suite,
         }
     }
 }

@@ -17,6 +17,10 @@ pub(crate) struct Hello {
     pub(super) tls12_suites: CertificateTypes,
     /// Whether the client lists its versions, and TLS 1.2 is among them.
     pub(super) lists_tls12: bool,
+    /// Whether the client's newest version precedes TLS 1.2.
+    pub(crate) has_old_version: bool,
+    /// Whether the client offers AES-CBC, and none of the hub's cipher suites.
+    pub(crate) needs_cbc: bool,
 }
 
 /// Certificate types that a client supports.
@@ -78,8 +82,10 @@ impl Hello {
     }
 
     fn parse_fields(&mut self, mut bytes: Bytes<'_>) -> Option<()> {
-        // Skip the record and handshake headers, the version and the random.
-        bytes.take(5 + 4 + 2 + 32)?;
+        // Skip the record and handshake headers.
+        bytes.take(5 + 4)?;
+        self.has_old_version = bytes.read_u16()? < TLS_1_2;
+        let _random = bytes.take(32)?;
         let session = bytes.read_u8()?;
         bytes.take(session.into())?;
         let length = bytes.read_u16()?;
@@ -87,6 +93,7 @@ impl Hello {
         self.suites = u16_values(suites)
             .map(certificates_for_suite)
             .fold(NONE, BitOr::bitor);
+        self.needs_cbc = self.suites.is_none() && u16_values(suites).any(is_aes_cbc);
         self.tls12_suites = u16_values(suites)
             .filter(|suite| !TLS_1_3_SUITES.contains(suite))
             .map(certificates_for_suite)
@@ -122,6 +129,11 @@ fn u16_values(bytes: &[u8]) -> impl Iterator<Item = u16> {
     bytes
         .chunks_exact(2)
         .map(|pair| u16::from_be_bytes([pair[0], pair[1]]))
+}
+
+/// Returns whether a suite uses AES-CBC (RFC 5246 §A.5, RFC 8422 §6, RFC 5289 §3.1).
+fn is_aes_cbc(suite: u16) -> bool {
+    matches!(suite, 0x2f..=0x3a | 0x3c..=0x40 | 0x67..=0x6d | 0xc009 | 0xc00a | 0xc013 | 0xc014 | 0xc023..=0xc02a)
 }
 
 /// Returns the certificate types for a suite. Only ECDHE with AES-GCM or ChaCha20-Poly1305 is supported. TLS 1.3 suites

@@ -30,13 +30,6 @@ pub enum Pushed {
     Declined(Event),
 }
 
-impl Session {
-    /// Returns whether events have to wait for disk space.
-    pub fn is_out_of_space(&self) -> bool {
-        self.scope.client.is_out_of_space()
-    }
-}
-
 impl<'a> EventBatch<'a> {
     /// Creates an empty batch.
     pub fn new(session: &'a Session) -> Self {

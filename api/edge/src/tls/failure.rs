@@ -11,6 +11,11 @@ use crate::proxy::Arrival;
 const RSA_HINT: &str =
     "`roost pki issue server --rsa` makes one, which goes under `[[tls.additional]]`";
 
+const OLD_VERSION: &str =
+    "the client speaks TLS 1.0 or 1.1 only; TLS 1.2 is the minimum supported version";
+const NEEDS_CBC: &str = "the client offers CBC, but supports none of this hub's cipher suites; rebuild it with ECDHE \
+    and AES-GCM, or end its TLS at a proxy";
+
 /// A fatal TLS alert record (RFC 5246 §7.2), without its description byte.
 const FATAL_ALERT_PREFIX: [u8; 6] = [21, 3, 3, 0, 2, 2];
 const HANDSHAKE_FAILURE: u8 = 40;
@@ -29,8 +34,20 @@ impl Arrival {
         Some(alert)
     }
 
+    /// Returns the cause and the remedy if the client offers only a version or cipher suites that are obsolete.
+    pub(crate) fn outdated_tls(&self) -> Option<&'static str> {
+        match self.opening {
+            DetectedProtocol::Tls(hello) if hello.has_old_version => Some(OLD_VERSION),
+            DetectedProtocol::Tls(hello) if hello.needs_cbc => Some(NEEDS_CBC),
+            _ => None,
+        }
+    }
+
     /// The reason why this connection's handshake failed, for the log.
     pub fn failure(&self, error: &io::Error) -> String {
+        if let Some(cause) = self.outdated_tls() {
+            return cause.to_owned();
+        }
         let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
         let explanation = match (self.opening, inner) {
             (DetectedProtocol::Tls(hello), Some(Error::PeerIncompatible(reason))) => {
@@ -93,10 +110,7 @@ fn explain_incompatibility(
              so supports SHA-1 only; its TLS library is too old"
                 .to_owned()
         }
-        Reason::Tls12NotOffered | Reason::Tls12NotOfferedOrEnabled => {
-            "the client speaks TLS 1.0 or 1.1 only; TLS 1.2 is the minimum supported version"
-                .to_owned()
-        }
+        Reason::Tls12NotOffered | Reason::Tls12NotOfferedOrEnabled => OLD_VERSION.to_owned(),
         Reason::NoKxGroupsInCommon | Reason::NamedGroupsExtensionRequired => {
             "the client supports none of this hub's key exchanges: X25519, P-256 and P-384"
                 .to_owned()

@@ -19,7 +19,7 @@ use actix_web::middleware::from_fn;
 use actix_web::rt::net::TcpStream;
 use actix_web::web::ServiceConfig;
 use actix_web::{App, HttpResponse};
-use roost_edge::{FileBudget, ServerTls};
+use roost_edge::{Edge, FileBudget};
 use rustls::ServerConfig;
 use tokio_util::sync::CancellationToken;
 
@@ -39,7 +39,7 @@ type Routes = BoxServiceFactory<(), Request, ServiceResponse<Body>, HttpResponse
 pub(super) struct ServiceStack<R> {
     pub(super) config: HttpConfig,
     pub(super) routes: R,
-    pub(super) revocation_lists: Option<ServerTls>,
+    pub(super) edge: Option<Edge>,
     pub(super) files: FileBudget,
     pub(super) shutdown: CancellationToken,
 }
@@ -91,14 +91,17 @@ where
         let proxies = self.config.proxies.clone();
         let limit = self.config.handshake_timeout;
         let proxies = Arc::new(proxies);
-        let lists = self.revocation_lists.clone().map(Arc::new);
+        let edge = self.edge.clone();
         let proxy_stage = fn_service(move |socket: TcpStream| {
             let proxies = Arc::clone(&proxies);
-            let lists = lists.clone();
+            let edge = edge.clone();
             async move {
                 let mut socket = connection::read_proxy_header(socket, &proxies, limit).await?;
-                if let Some(lists) = lists {
-                    connection::serve_revocation_list(&mut socket, &lists, limit).await?;
+                if let (Some(edge), Some(arrival)) = (&edge, connection::arrival()) {
+                    edge.record_outdated_tls(&arrival);
+                }
+                if let Some(lists) = edge.as_ref().and_then(Edge::server_tls) {
+                    connection::serve_revocation_list(&mut socket, lists, limit).await?;
                 }
                 Ok::<_, ConnectionError>(socket)
             }

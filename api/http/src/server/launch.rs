@@ -8,7 +8,7 @@ use std::thread;
 
 use actix_tls::accept::max_concurrent_tls_connect;
 use actix_web::web::ServiceConfig;
-use roost_edge::{FileBudget, Listener, ServerTls, listen, none_is_zero};
+use roost_edge::{Edge, FileBudget, Listener, listen, none_is_zero};
 use rustls::ServerConfig;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -27,8 +27,8 @@ pub(crate) struct ListenerSettings {
     pub(crate) listen: Vec<SocketAddr>,
     /// `None` for plain HTTP.
     pub(crate) tls: Option<Arc<ServerConfig>>,
-    /// The certificates whose revocation lists a TLS listener also serves by plain HTTP.
-    pub(crate) revocation_lists: Option<ServerTls>,
+    /// Set for the hubs' listener, which records outdated clients, and also serves revocation lists by plain HTTP.
+    pub(crate) edge: Option<Edge>,
     pub(crate) config: HttpConfig,
     pub(crate) files: FileBudget,
     pub(crate) shutdown: CancellationToken,
@@ -68,7 +68,7 @@ where
     let stack = ServiceStack {
         config: settings.config,
         routes,
-        revocation_lists: settings.revocation_lists,
+        edge: settings.edge,
         files: settings.files,
         shutdown: settings.shutdown,
     };

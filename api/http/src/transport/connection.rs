@@ -90,8 +90,14 @@ pub(crate) fn is_spare() -> bool {
 
 /// Returns the client's address, also behind a load balancer.
 pub(crate) fn client() -> Option<SocketAddr> {
-    let arrival = CONNECTION.try_with(|connection| connection.arrival.get());
-    Some(arrival.ok()??.client)
+    Some(arrival()?.client)
+}
+
+/// Returns what the connection's first bytes have shown.
+pub(crate) fn arrival() -> Option<Arrival> {
+    CONNECTION
+        .try_with(|connection| connection.arrival.get())
+        .ok()?
 }
 
 /// Waits for a connection's first bytes, and consumes any PROXY header but no TLS data.
@@ -118,7 +124,7 @@ pub(crate) async fn serve_revocation_list(
     tls: &ServerTls,
     limit: Duration,
 ) -> Result<(), ConnectionError> {
-    let Ok(Some(arrival)) = CONNECTION.try_with(|connection| connection.arrival.get()) else {
+    let Some(arrival) = arrival() else {
         return Ok(());
     };
     let served = tokio::time::timeout(limit, tls.serve_revocation_list(&arrival, socket)).await;

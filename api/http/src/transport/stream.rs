@@ -10,6 +10,7 @@ use std::time::Duration;
 use actix_tls::accept::rustls_0_23::TlsStream;
 use actix_web::HttpRequest;
 use actix_web::rt::net::TcpStream;
+use roost_edge::TlsSuite;
 use roost_model::CertificateChain;
 use roost_model::x509::InvalidChain;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -94,6 +95,10 @@ impl TlsConnection {
 
     pub(crate) fn takeover(&self) -> Takeover {
         Takeover(Rc::downgrade(&self.stream))
+    }
+
+    pub(crate) fn suite(&self) -> Option<TlsSuite> {
+        TlsSuite::of(self.stream.borrow().as_ref()?.get_ref().1)
     }
 
     /// Returns the certificates that the client presented, if any.

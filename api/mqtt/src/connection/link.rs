@@ -44,10 +44,15 @@ impl<D: Dialect> Link<D> {
 
     /// Returns whether the window has room for another packet.
     pub(super) fn has_room(&self) -> bool {
+        self.has_room_after(0, 0)
+    }
+
+    /// Returns whether the window would still have room with more publishes of `bytes` in all.
+    pub(crate) fn has_room_after(&self, publishes: usize, bytes: usize) -> bool {
         let (requests, request_bytes) = self.requests.load();
-        self.publishes.unacknowledged + requests < usize::from(self.worker.max_receive)
-            && self.publishes.len() < D::RULES.max_pending
-            && self.publishes.bytes + request_bytes < D::RULES.max_pending_bytes
+        self.publishes.unacknowledged + requests + publishes < usize::from(self.worker.max_receive)
+            && self.publishes.len() + publishes < D::RULES.max_pending
+            && self.publishes.bytes + request_bytes + bytes < D::RULES.max_pending_bytes
     }
 
     /// Returns whether running requests keep packets from being read, or a finished one from being acknowledged.

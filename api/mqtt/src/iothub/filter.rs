@@ -16,9 +16,11 @@ pub(crate) enum Level<'a> {
     AnyCase(&'a str),
     /// A variable level, which only a wildcard matches.
     Any,
+    /// A variable level that a filter may also spell out, such as a status or a method's name.
+    Value,
 }
 
-use Level::{Any, AnyCase, Exact};
+use Level::{Any, AnyCase, Exact, Value};
 
 /// The first levels of a topic.
 #[derive(Debug, Clone, Copy)]
@@ -41,7 +43,7 @@ pub(crate) struct OutboundTopic {
 }
 
 impl OutboundTopic {
-    /// Returns whether `identity` has such topics, and `filter` matches all of them.
+    /// Returns whether `identity` has such topics, and `filter` subscribes to them.
     pub(crate) fn is_matched_by(&self, filter: &str, identity: &Identity) -> bool {
         let device = Exact(identity.device.as_str());
         let root: &[Level<'_>] = match (self.root, &identity.module) {
@@ -59,6 +61,13 @@ impl OutboundTopic {
     }
 }
 
+/// Returns the name of the method or stream in a topic, or in a filter unless it has a wildcard there.
+pub(super) fn request_name(text: &str) -> Option<&str> {
+    let mut levels = text.strip_prefix("$iothub/")?.split('/');
+    let (kind, _, name) = (levels.next()?, levels.next()?, levels.next()?);
+    (kind != "twin" && !matches!(name, "+" | "#")).then_some(name)
+}
+
 /// Returns whether a filter is not empty, and has wildcards only where they are allowed (MQTT 3.1.1, 4.7.1).
 pub(super) fn is_well_formed(filter: &str) -> bool {
     let levels = filter.strip_suffix("/#").unwrap_or(filter);
@@ -66,7 +75,7 @@ pub(super) fn is_well_formed(filter: &str) -> bool {
     filter == "#" || !filter.is_empty() && levels.split('/').all(is_valid)
 }
 
-/// Returns whether a filter matches all topics of this form (MQTT 3.1.1, 4.7).
+/// Returns whether a filter matches topics of this form (MQTT 3.1.1, 4.7).
 pub(super) fn matches<'a>(filter: &str, topic: impl Iterator<Item = Level<'a>>) -> bool {
     let mut levels = filter.split('/');
     for (depth, expected) in topic.enumerate() {
@@ -76,6 +85,7 @@ pub(super) fn matches<'a>(filter: &str, topic: impl Iterator<Item = Level<'a>>) 
             (Some("+"), _) => !is_reserved,
             (Some(level), Exact(text)) => level == text,
             (Some(level), AnyCase(text)) => level.eq_ignore_ascii_case(text),
+            (Some(_), Value) => true,
             (Some(_), Any) | (None, _) => false,
         };
         if !fits {

@@ -26,7 +26,7 @@ use crate::connection::{Connection, Worker};
 use crate::drain::Drain;
 use crate::error::{ConnectRefusal, ForbiddenTopic};
 use crate::transport::{Certificates, Client, Transport};
-use crate::username::{Username, is_csharp_sdk, is_node_sdk};
+use crate::username::{Username, sdk_of};
 
 /// Maximum packet size of a session in bytes: the largest configurable message, a topic, its
 /// length and the packet id. The hub's own limit may change, and is checked for each packet.
@@ -64,11 +64,9 @@ pub(crate) async fn accept(
         subscriptions: Subscriptions::new(session.resumed().unwrap_or_default()),
         session: Arc::new(session),
         subscribing: Vec::new(),
-        held: HeldEvents::new(is_csharp_sdk(
-            packet.username.as_deref().unwrap_or_default(),
-        )),
+        held: HeldEvents::default(),
         features: FeatureState::default(),
-        is_node_sdk: is_node_sdk(packet.username.as_deref().unwrap_or_default()),
+        sdk: sdk_of(packet.username.as_deref().unwrap_or_default()),
     };
     let idle_timeout = idle_timeout(packet.keep_alive);
     let link = Link::new(worker, client.peer, packets, idle_timeout);
@@ -129,7 +127,8 @@ async fn attach(
     }
     let (request, options) = request(worker.transport, client, packet)?;
     let limit = Millis::from(worker.handshake_timeout);
-    let session = timeout(limit, worker.edge.connect_with(request, options)).await;
+    let edge = worker.edge.clone().over_tls(client.tls_suite);
+    let session = timeout(limit, edge.connect_with(request, options)).await;
     let session = session.map_err(|()| ConnectRefusal::Timeout)??;
     if worker.is_stopping() {
         // Refuse explicitly, or the shutdown would close the socket without a CONNACK.

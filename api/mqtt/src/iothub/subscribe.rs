@@ -44,7 +44,7 @@ impl IotHub {
         let mut status = Vec::new();
         for (filter, options) in filters {
             let channels = feature::channels(filter, self.identity());
-            if !channels.is_empty() {
+            if !channels.is_empty() && self.subscriptions.has_room_for(filter) {
                 self.subscriptions.add(filter, &channels, options.qos > 0);
             } else if !feature::credentials::is_response_filter(filter) {
                 refused.push(filter.as_str());
@@ -125,7 +125,7 @@ impl IotHub {
         let hub = self.session.hub_label();
         tracing::warn!(
             hub, %peer, %id, ?filter, filters = refused.len(),
-            "subscription refused: the filter matches no topic available to this identity"
+            "subscription refused: the filter matches no topic available to this identity, selects by properties, or exceeds the limit of filters"
         );
     }
 }

@@ -4,6 +4,8 @@ use std::hash::{DefaultHasher, Hasher as _};
 
 use roost_model::{Channel, Channels};
 
+use super::filter::request_name;
+
 /// Maximum number of filters tracked per client. Additional ones are merged into the last.
 const MAX_FILTERS: usize = 32;
 
@@ -22,6 +24,8 @@ pub(crate) struct Subscriptions {
 struct Filter {
     /// A hash of the filter, to avoid keeping the string for the connection's lifetime.
     hash: u64,
+    /// A hash of the only method or stream that it matches.
+    name: Option<u64>,
     channels: Channels,
 }
 
@@ -53,6 +57,7 @@ impl Subscriptions {
         if filters.len() < MAX_FILTERS {
             filters.push(Filter {
                 hash: hash(filter),
+                name: name_hash(filter),
                 channels: wanted.collect(),
             });
         } else if let Some(last) = filters.last_mut() {
@@ -60,9 +65,29 @@ impl Subscriptions {
         }
     }
 
+    /// Returns whether `filter` can be added. One that names a method cannot be merged, so it never takes the last place.
+    pub(crate) fn has_room_for(&self, filter: &str) -> bool {
+        let key = (hash(filter), name_hash(filter));
+        let others = self
+            .filters
+            .iter()
+            .filter(|entry| (entry.hash, entry.name) != key);
+        key.1.is_none() || others.count() + 1 < MAX_FILTERS
+    }
+
+    /// Returns whether the client's filters match a request's topic. A resumed subscription has none, and matches all.
+    pub(crate) fn matches_request(&self, channel: Channel, topic: &str) -> bool {
+        let filters = self
+            .filters
+            .iter()
+            .filter(|filter| filter.channels.contains(channel));
+        let mut names = filters.map(|filter| filter.name).peekable();
+        names.peek().is_none() || names.any(|name| name.is_none() || name == name_hash(topic))
+    }
+
     pub(crate) fn remove(&mut self, filter: &str) {
-        let hash = hash(filter);
-        self.filters.retain(|entry| entry.hash != hash);
+        let key = (hash(filter), name_hash(filter));
+        self.filters.retain(|entry| (entry.hash, entry.name) != key);
         if self.filters.is_empty() {
             self.filters = Vec::new();
         }
@@ -111,6 +136,12 @@ fn hash(filter: &str) -> u64 {
         .bytes()
         .for_each(|byte| hasher.write_u8(byte.to_ascii_lowercase()));
     hasher.finish()
+}
+
+fn name_hash(text: &str) -> Option<u64> {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(request_name(text)?.as_bytes());
+    Some(hasher.finish())
 }
 
 // === impl Change ===

@@ -10,10 +10,10 @@ use ntex::io::{Io, IoBoxed, Layer};
 use ntex::service::Pipeline;
 use ntex::time::{Millis, timeout};
 use ntex::util::Either;
-use ntex_tls::Servername;
 use ntex_tls::rustls::{PeerCertChain, TlsAcceptor, TlsServerFilter};
+use ntex_tls::{Servername, TlsCipher};
 use roost_edge::tunnel::Preface;
-use roost_edge::{Arrival, ArrivalError};
+use roost_edge::{Arrival, ArrivalError, TlsSuite};
 use roost_model::CertificateChain;
 use rustls::PeerIncompatible;
 
@@ -66,6 +66,7 @@ impl Front {
 
     async fn accept_tls(&self, io: Io) -> Option<(Client, IoBoxed)> {
         let arrival = self.admit(&io).await?;
+        self.worker.edge.record_outdated_tls(&arrival);
         if let Some(alert) = arrival.alert() {
             // Send the alert here: ntex drops alerts about bytes that were read before its TLS filter was added.
             let reason = rustls::Error::PeerIncompatible(PeerIncompatible::NoCipherSuitesInCommon);
@@ -85,6 +86,10 @@ impl Front {
             .ok()?;
         let mut client = Client::new(arrival.client.to_string(), certificates(&io));
         client.server_name = io.query::<Servername>().as_ref().map(|name| name.0.clone());
+        client.tls_suite = io
+            .query::<TlsCipher>()
+            .as_ref()
+            .map(|suite| TlsSuite(suite.id));
         Some((client, io.into()))
     }
 
@@ -100,7 +105,12 @@ impl Front {
     async fn read_preface(&self, io: &Io) -> Option<Client> {
         let limit = Millis::from(self.worker.handshake_timeout);
         match timeout(limit, io.recv(&PrefaceCodec)).await {
-            Ok(Ok(Some(Preface { peer, chain }))) => return Some(Client::new(peer, chain.map(Ok))),
+            Ok(Ok(Some((Preface { peer, chain }, tls_suite)))) => {
+                return Some(Client {
+                    tls_suite,
+                    ..Client::new(peer, chain.map(Ok))
+                });
+            }
             Ok(Err(Either::Left(error))) => {
                 self.worker.metrics.refused("Preface");
                 tracing::warn!("tunnelled connection refused: {error}");

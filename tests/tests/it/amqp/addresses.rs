@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use roost_amqp::codec::message::{Body, Message};
-use roost_amqp::codec::performative::{Open, Performative};
+use roost_amqp::codec::performative::{Detach, Open, Performative};
 use roost_amqp::codec::{Map, Role, Value};
 use roost_harness::amqp::{Peer, frames};
 use roost_harness::{DevNode, from_now, now};
@@ -125,5 +125,34 @@ async fn an_event_reader_is_redirected_to_the_stream_at_the_host_it_used() {
             message.body == Body::Data(vec![b"found".to_vec().into()])
         })
         .unwrap();
+    }
+}
+
+#[test]
+fn a_redirect_follows_the_flow_or_the_detach_of_its_link() {
+    let mut peer = back_end(node(1), "roost.local");
+    for handle in [10, 11] {
+        // The answer to `begin` shows what the hub has sent before the client's next frame.
+        peer.wire.queue_frame(
+            0,
+            &frames::attach(handle, Role::Receiver, "/messages/events/$management"),
+            &[],
+        );
+        peer.wire.queue_frame(handle as u16, &frames::begin(), &[]);
+        match handle {
+            10 => peer.say(&frames::credit(handle, 0, 1)),
+            _ => peer.say(&Detach {
+                handle,
+                closed: true,
+                error: None,
+            }),
+        }
+        .unwrap();
+        let attach = peer.await_said("an attach without a source", |frame| {
+            matches!(&frame.performative, Performative::Attach(attach) if attach.source.is_none())
+        });
+        attach.unwrap();
+        assert_eq!(peer.hear().unwrap().unwrap().performative.name(), "begin");
+        assert_eq!(peer.farewell().unwrap().condition, "amqp:link:redirect");
     }
 }

@@ -1,24 +1,30 @@
 //! The exchanges of the device SDK for C# 1.42.3, in the order of its frames.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use roost_amqp::codec::message::Message;
 use roost_amqp::codec::performative::{Attach, Performative, Transfer};
 use roost_amqp::codec::{Encode as _, Map, Role, SenderSettleMode};
 use roost_harness::amqp::{Peer, frames};
-use roost_harness::until;
+use roost_harness::{from_now, until};
 
 use super::outages::{await_frame, token_status};
 use super::twin::{next_body, request, set_interval};
 use crate::fixture::{
-    RawAmqp, TELEMETRY, TestCluster, TestDevice, WAIT_TIMEOUT, detach_link, node, owner, rejection,
-    send_telemetry, telemetry_address,
+    RawAmqp, TELEMETRY, TestCluster, TestDevice, WAIT_TIMEOUT, assert_dropped, detach_link, node,
+    owner, rejection, send_telemetry, telemetry_address,
 };
 
 const TWIN_RECEIVER: u32 = 20;
 const TWIN_SENDER: u32 = 21;
 
 pub(super) fn token_request(device: &TestDevice) -> Bytes {
-    let mut request = Message::decode(&frames::put_token(1, &device.credential.token())).unwrap();
+    request_with(&device.credential.token())
+}
+
+fn request_with(token: &str) -> Bytes {
+    let mut request = Message::decode(&frames::put_token(1, token)).unwrap();
     let properties = Map::new().string("operation", "put-token");
     request.application_properties = Some(properties.string("type", "azure-devices.net:sastoken"));
     request.to_bytes()
@@ -115,6 +121,40 @@ async fn first_tokens_are_accepted_for_ten_seconds_of_the_connect_rate() {
         let expected = if number < 10 { 200 } else { 403 };
         assert_eq!(peer.ask_cbs(&request).unwrap(), expected);
     }
+}
+
+fn assert_attached_and_dropped(peer: &mut Peer, device: &TestDevice) {
+    peer.say(&telemetry_link(TELEMETRY, device)).unwrap();
+    let answer = peer.await_said("an attach", |frame| {
+        matches!(&frame.performative, Performative::Attach(attach) if attach.target.is_some())
+    });
+    answer.unwrap();
+    assert_dropped(peer, "after its attach");
+}
+
+#[tokio::test]
+async fn a_first_attach_is_answered_before_a_drop() {
+    let hub = TestCluster::start("csharp-first-attach", 1, &[]).await;
+    let (first, late) = (hub.device("first").await, hub.device("late").await);
+    hub.allow_one_connect_a_second(&["throttle.max_connections=1"])
+        .await;
+    let _connection = hub.connack(1, &first);
+
+    println!("with a policy's token, at the limit");
+    let mut peer = RawAmqp::open_at(&hub, 1);
+    let token = hub.owner().token(&[], from_now(Duration::from_secs(600)));
+    assert_eq!(peer.ask_cbs(&request_with(&token)).unwrap(), 200);
+    assert_attached_and_dropped(&mut peer, &late);
+
+    println!("at a node that stops after the token");
+    let mut peer = RawAmqp::open_at(&hub, 1);
+    assert_eq!(peer.ask_cbs(&token_request(&first)).unwrap(), 200);
+    let others = [(); 8].map(|()| RawAmqp::open_at(&hub, 1));
+    hub.stop(1);
+    for mut other in others {
+        assert_dropped(&mut other, "another client");
+    }
+    assert_attached_and_dropped(&mut peer, &first);
 }
 
 fn open_twin(device: &TestDevice) -> Peer {

@@ -10,8 +10,9 @@ use roost_model::SymmetricKey;
 use serde_json::json;
 
 use super::csharp::open_pool;
+use super::outages::await_frame;
 use crate::fixture::{
-    RawAmqp, TELEMETRY, TestDevice, assert_ended_with, node, owner, send_telemetry,
+    RawAmqp, TELEMETRY, TestDevice, assert_ended_with, node, owner, sdk_link, send_telemetry,
     telemetry_address,
 };
 
@@ -157,4 +158,36 @@ async fn a_gateway_gets_401_for_a_disabled_child() {
     let refused = peer.attach(&attach).unwrap().unwrap_err();
     assert_eq!(refused.condition, "amqp:unauthorized-access");
     assert_eq!(peer.ask_cbs(&request.to_bytes()).unwrap(), 401);
+}
+
+#[tokio::test]
+async fn only_for_java_a_session_ends_with_its_last_link() {
+    for (sdk, ends) in [
+        ("com.microsoft.azure.sdk.iot.iot-device-client", true),
+        ("iothubclient", false),
+    ] {
+        let device = TestDevice::create(&format!("amqp-ended-{ends}")).await;
+        let mut peer = open_pool_of_one(&device, sdk);
+        disable(&device).await;
+        assert_ended_with(&mut peer, sdk, "detach", "amqp:unauthorized-access");
+        peer.wire.queue_frame(3, &frames::begin(), &[]);
+        peer.wire.flush().unwrap();
+        let next = peer.hear().unwrap().unwrap().performative.name();
+        assert_eq!(next, if ends { "end" } else { "begin" });
+        assert_eq!(peer.put_token(&device.credential.token()).unwrap(), 200);
+    }
+}
+
+/// Attaches the device in a session of its own.
+fn open_pool_of_one(device: &TestDevice, sdk: &str) -> Peer {
+    let mut peer = open_group();
+    assert_eq!(peer.put_token(&device.credential.token()).unwrap(), 200);
+    peer.wire.queue_frame(
+        1,
+        &sdk_link(TELEMETRY, device, &format!("{sdk}/2.5.1")),
+        &[],
+    );
+    peer.wire.flush().unwrap();
+    await_frame(&mut peer, "attach");
+    peer
 }

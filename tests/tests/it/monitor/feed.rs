@@ -1,5 +1,7 @@
 //! `GET /admin/events` and `roost events`.
 
+use std::process::{Command, Stdio};
+
 use reqwest::Method;
 use roost_harness::ServiceClient;
 use roost_harness::amqp::Peer;
@@ -10,7 +12,7 @@ use super::events::EventStream;
 use super::{
     attach, client_with, column, connection_string_in, get, get_when, policy, post, roost,
 };
-use crate::fixture::{NOT_AUTHORIZED, TestCluster, WAIT_TIMEOUT};
+use crate::fixture::{NOT_AUTHORIZED, RawAmqp, TELEMETRY, TestCluster, WAIT_TIMEOUT, sdk_link};
 
 const CHANGES: &str = "/admin/events?category=Administrative&from=earliest";
 
@@ -292,4 +294,41 @@ async fn a_wrong_key_is_recorded_with_protocol_and_address(hub: &TestCluster) {
     for peer in column(&refusals, "peer") {
         assert!(peer.starts_with("127."), "{refusals}");
     }
+}
+
+#[tokio::test]
+async fn the_feed_shows_tls_parameters_and_clients_that_need_cbc() {
+    let hub = TestCluster::start("monitor-tls", 1, &[]).await;
+    let lamp = hub.device("lamp").await;
+    drop(attach(&hub, 1, &lamp));
+    let mut peer = RawAmqp::open_at(&hub, 1);
+    peer.put_token(&lamp.credential.token()).unwrap();
+    peer.attached(&sdk_link(TELEMETRY, &lamp, "other")).unwrap();
+    let connects = records(
+        &hub.owner(),
+        "/admin/events?from=earliest&text=deviceConnect",
+        2,
+    )
+    .await;
+    for record in connects.as_array().unwrap() {
+        assert_eq!(
+            record["properties"],
+            json!({"tlsVersion": "1.3", "cipherSuite": "TLS_AES_256_GCM_SHA384"})
+        );
+    }
+    let node = hub.node(1);
+    for address in [
+        node.mqtt_address(),
+        node.amqp_address(),
+        node.https_address(),
+    ] {
+        let line = format!("s_client -tls1_2 -cipher ECDHE-RSA-AES128-SHA256 -connect {address}");
+        let output = Command::new("openssl")
+            .args(line.split(' '))
+            .stdin(Stdio::null())
+            .output();
+        assert!(!output.unwrap().status.success());
+    }
+    let refused = records(&hub.owner(), "/admin/events?from=earliest&text=CBC", 3).await;
+    assert!(refused[2]["reason"].as_str().unwrap().contains("AES-GCM"));
 }

@@ -272,3 +272,27 @@ async fn a_response_to_a_call_of_an_earlier_connection_answers_nothing() {
         stale.push(rid);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_filter_that_names_a_method_receives_no_other() {
+    let device = TestDevice::create("method-named").await;
+    let mut connection = device.attach(node(0));
+    for (filter, name, other) in [
+        ("reboot/#", "reboot", Some("Reboot")),
+        ("stop/+", "reboot", Some("wipe")),
+        ("#", "wipe", None),
+    ] {
+        assert_eq!(
+            connection.subscribed(&[(&format!("$iothub/methods/POST/{filter}"), 0)]),
+            [0]
+        );
+        if let Some(other) = other {
+            let refused = invoke(1, &device, json!({"methodName": other})).await;
+            assert_eq!(code(&refused.unwrap().unwrap_err()), 404_103);
+        }
+        let response = invoke(1, &device, json!({"methodName": name}));
+        let (rid, _) = request(&mut connection, name);
+        respond(&mut connection, 200, &rid, "");
+        assert_eq!(response.await.unwrap().unwrap()["status"], 200);
+    }
+}

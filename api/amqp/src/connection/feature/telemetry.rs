@@ -38,9 +38,10 @@ impl Connection {
             return self.send_outcome(link, id, Err(session_ended));
         };
         let turn = device.next_turn();
+        let may_reject = !self.client.discards_rejected_events();
         self.start_work(async move {
             let queued = turn.await;
-            let receipts = queue(&session, events, settled).await;
+            let receipts = queue(&session, events, settled, may_reject).await;
             drop(queued);
             let result = match receipts {
                 Ok(receipts) if !settled => try_join_all(receipts).await.map(drop),
@@ -95,12 +96,13 @@ fn check_sizes(events: &[Event], limits: &Limits) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Queues events. If the first is rate limited it is refused immediately, so that it does not hold up the connection's
-/// other devices. Later events wait instead, because a batch must not be stored partially.
+/// Queues events. With `may_reject`, a rate limit refuses the first immediately, so that it does not hold up the
+/// connection's other devices. Later events wait instead, because a batch must not be stored partially.
 async fn queue(
     session: &Session,
     events: Vec<Event>,
     is_settled: bool,
+    may_reject: bool,
 ) -> Result<Vec<Receipt>, Refusal> {
     let mut receipts = Vec::new();
     let mut batch = EventBatch::new(session);
@@ -108,6 +110,7 @@ async fn queue(
         let receipt = match batch.push(event) {
             Pushed::First(receipt) => receipt,
             Pushed::Joined => continue,
+            Pushed::Declined(event) if !may_reject => session.send_or_hold(event).await?,
             Pushed::Declined(event) if receipts.is_empty() => session.try_send(event).await?,
             Pushed::Declined(event) => session.send(event).await?,
         };

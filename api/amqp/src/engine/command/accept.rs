@@ -92,4 +92,13 @@ impl Engine {
     pub fn refuse(&mut self, link: LinkId, error: AmqpError) -> Result<(), Gone> {
         self.detach(link, Some(error))
     }
+
+    /// Like [`Engine::refuse`], but the detach waits for the client's `flow` or `detach`, or for [`Engine::detach`].
+    pub(crate) fn begin_refusal(&mut self, link: LinkId, error: AmqpError) -> Result<(), Gone> {
+        let session = self.sessions.get_mut(&link.channel).ok_or(Gone)?;
+        let entry = session.link(link).ok_or(Gone)?;
+        entry.refuse_if_pending(&mut self.output);
+        entry.state = LinkState::Refused(Box::new(error));
+        Ok(())
+    }
 }

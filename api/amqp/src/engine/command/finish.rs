@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use super::Gone;
 use crate::codec::performative::AmqpError;
+use crate::engine::link::LinkState;
 use crate::engine::{Engine, LinkId, SessionId};
 
 impl Engine {
@@ -32,6 +33,18 @@ impl Engine {
             .ok_or(Gone)?;
         self.end_session(session.channel, error);
         Ok(())
+    }
+
+    /// Ends the session of a link that this side has just detached, unless it has other links.
+    pub(crate) fn end_if_unused(&mut self, link: LinkId) {
+        if let Some(session) = self.sessions.get(&link.channel)
+            && session
+                .links
+                .values()
+                .all(|link| matches!(link.state, LinkState::Detaching))
+        {
+            let _ = self.end(session.id, None);
+        }
     }
 
     /// Closes the connection. The host keeps polling until [`is_finished`](Engine::is_finished).

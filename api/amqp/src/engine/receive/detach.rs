@@ -2,8 +2,7 @@
 
 use super::super::event::Event;
 use super::super::fault::{Fault, Handled};
-use super::super::link::{Link, LinkState};
-use super::super::output::Output;
+use super::super::link::LinkState;
 use crate::codec::performative::{AmqpError, Detach};
 use crate::engine::Engine;
 
@@ -17,7 +16,7 @@ impl Engine {
         let Some(session) = self.sessions.get_mut(&channel) else {
             return Ok(());
         };
-        let Some(mut link) = session.links.remove(&handle) else {
+        let Some(link) = session.links.remove(&handle) else {
             return Err(Fault::unattached(handle));
         };
         session.forget_deliveries(handle);
@@ -26,13 +25,13 @@ impl Engine {
         if matches!(link.state, LinkState::Detaching) {
             return Ok(());
         }
-        refuse_if_pending(&mut link, &mut self.output);
-        let response = Detach {
-            handle,
-            closed,
-            error: None,
-        };
-        let _ = self.output.frame(channel, &response);
+        link.refuse_if_pending(&mut self.output);
+        self.output
+            .closing_frame(channel, link.refusal(), |error| Detach {
+                handle,
+                closed,
+                error,
+            });
         let link = link.id;
         self.events.push_back(Event::Detached {
             link,
@@ -69,7 +68,8 @@ impl Engine {
         if matches!(link.state, LinkState::Detaching) {
             return None;
         }
-        refuse_if_pending(link, &mut self.output);
+        link.refuse_if_pending(&mut self.output);
+        let error = link.refusal().or(error);
         let closed = true;
         self.output.closing_frame(channel, error, |error| Detach {
             handle,
@@ -81,13 +81,5 @@ impl Engine {
         link.release_state();
         session.forget_deliveries(handle);
         Some(id)
-    }
-}
-
-/// Writes a refusing attach (no source or target) for a pending link, because an attach must precede the detach.
-fn refuse_if_pending(link: &mut Link, output: &mut Output) {
-    if let LinkState::Pending(pending) = &link.state {
-        let refusal = link.attach(pending);
-        let _ = output.frame(link.id.channel, &refusal);
     }
 }

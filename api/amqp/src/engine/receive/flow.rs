@@ -19,7 +19,9 @@ impl Engine {
             };
             let id = link.id;
             let attached = link.is_attached();
-            if matches!(link.state, LinkState::Detaching) {
+            if matches!(link.state, LinkState::Refused(_) | LinkState::Detaching) {
+                session.write_waiting(&mut self.output, &mut self.events);
+                self.detach_link(channel, handle, None);
                 return Ok(());
             }
             match &mut link.end {

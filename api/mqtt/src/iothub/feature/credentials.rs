@@ -8,7 +8,7 @@ use roost_provisioning::renewal::{self, Response};
 use super::send;
 use crate::connection::RequestKind;
 use crate::ending::Ending;
-use crate::iothub::filter::Level::{Any, Exact};
+use crate::iothub::filter::Level::{self, Exact};
 use crate::iothub::{Event, IotHub, Link, filter};
 use crate::topic::request_id;
 
@@ -28,8 +28,8 @@ pub(crate) fn is_response_filter(text: &str) -> bool {
         Exact("$iothub"),
         Exact("credentials"),
         Exact("res"),
-        Any,
-        Any,
+        Level::Value,
+        Level::Value,
     ];
     filter::matches(text, levels.into_iter())
 }

@@ -2,12 +2,12 @@
 
 use roost_model::Channel;
 
-use crate::iothub::filter::Level::{Any, Exact};
+use crate::iothub::filter::Level::{self, Any, Exact};
 use crate::iothub::filter::{OutboundTopic, Root};
 
 /// `devices/{device}/modules/{module}/inputs/{input}/{bag}`
 pub(super) const MESSAGES: OutboundTopic = OutboundTopic {
     channel: Channel::Inputs,
     root: Root::Module,
-    levels: &[Exact("inputs"), Any, Any],
+    levels: &[Exact("inputs"), Level::Value, Any],
 };

@@ -4,11 +4,11 @@ mod open_methods;
 
 use ntex::util::Bytes;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
-use roost_edge::MethodRequest;
+use roost_edge::{MethodReply, MethodRequest};
 use roost_model::Channel;
 
 use super::send;
-use crate::iothub::filter::Level::{Any, Exact};
+use crate::iothub::filter::Level::{self, Any, Exact};
 use crate::iothub::filter::{OutboundTopic, Root};
 use crate::iothub::{IotHub, Link};
 use crate::topic::request_id;
@@ -18,7 +18,7 @@ pub(super) use open_methods::PendingMethods;
 pub(super) const REQUESTS: OutboundTopic = OutboundTopic {
     channel: Channel::Methods,
     root: Root::Service,
-    levels: &[Exact("methods"), Exact("POST"), Any, Any],
+    levels: &[Exact("methods"), Exact("POST"), Level::Value, Any],
 };
 
 /// Characters that a topic level cannot hold, or that a client would misread. No others are escaped: the SDKs for C,
@@ -45,8 +45,14 @@ pub(super) struct ResponseTopic<'a> {
 pub(super) fn invoke(client: &mut IotHub, link: &Link, request: MethodRequest) {
     let rid = client.features.methods.add(request.reply);
     let topic = topic(&request.name, rid);
-    // The Node.js SDK parses every body as JSON and responds to an empty one with 400.
-    let payload = if request.payload.is_empty() && client.is_node_sdk {
+    if !client
+        .subscriptions
+        .matches_request(Channel::Methods, &topic)
+    {
+        let reply = client.features.methods.take(&format!("{rid:x}"));
+        return reply.map_or((), MethodReply::not_subscribed);
+    }
+    let payload = if request.payload.is_empty() && client.sdk.needs_json_payloads() {
         Bytes::from_static(b"null")
     } else {
         Bytes::copy_from_slice(&request.payload)

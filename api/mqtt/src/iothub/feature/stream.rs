@@ -10,7 +10,7 @@ use roost_model::device_stream::{MULTIPLEX_PARAMETER, StreamId};
 
 use super::send;
 use crate::azure::RESERVED;
-use crate::iothub::filter::Level::{Any, Exact};
+use crate::iothub::filter::Level::{self, Any, Exact};
 use crate::iothub::filter::{OutboundTopic, Root};
 use crate::iothub::{IotHub, Link};
 use crate::topic::request_id;
@@ -19,14 +19,14 @@ use crate::topic::request_id;
 pub(super) const REQUESTS: OutboundTopic = OutboundTopic {
     channel: Channel::Streams,
     root: Root::Service,
-    levels: &[Exact("streams"), Exact("POST"), Any, Any],
+    levels: &[Exact("streams"), Exact("POST"), Level::Value, Any],
 };
 
 /// `$iothub/streams/res/{status}/?$rid={rid}`. SDKs subscribe to it, and nothing is sent there.
 pub(super) const RESPONSES: OutboundTopic = OutboundTopic {
     channel: Channel::Streams,
     root: Root::Service,
-    levels: &[Exact("streams"), Exact("res"), Any, Any],
+    levels: &[Exact("streams"), Exact("res"), Level::Value, Level::Value],
 };
 
 /// The requests that await the client's response. A request's id is that of its stream.
@@ -51,8 +51,13 @@ pub(super) fn offer(client: &mut IotHub, link: &Link, offer: StreamOffer) {
         // The SDKs for C and C# skip unknown parameters.
         let _ = write!(topic, "&{MULTIPLEX_PARAMETER}={version}");
     }
-    client.features.streams.add(id, offer.reply);
-    send(link, topic, Bytes::new());
+    if client
+        .subscriptions
+        .matches_request(Channel::Streams, &topic)
+    {
+        client.features.streams.add(id, offer.reply);
+        send(link, topic, Bytes::new());
+    }
 }
 
 /// Returns the rest of a response's topic: `{status}/?$rid={rid}`.

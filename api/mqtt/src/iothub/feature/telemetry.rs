@@ -49,6 +49,10 @@ pub(super) fn publish(
     size: usize,
     event: roost_model::Event,
 ) -> Result<(), Ending> {
+    let fills_window = !link.has_room_after(1, size);
+    if client.held.must_discard(&client.session, fills_window) {
+        return Ok(());
+    }
     let bytes = event.body.len();
     let outcome = match batch.push(event) {
         Pushed::First(receipt) => Outcome::Queued(receipt, bytes),
@@ -76,7 +80,7 @@ async fn send(
     event: roost_model::Event,
 ) -> Event {
     let bytes = event.body.len();
-    let receipt = session.send(event).await;
+    let receipt = session.send_or_hold(event).await;
     Event::Queued(Queued {
         packet_id,
         bytes,

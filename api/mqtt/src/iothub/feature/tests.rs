@@ -22,7 +22,9 @@ fn the_filters_of_the_sdks_are_allowed() {
             "$iothub/twin/PATCH/properties/desired/#",
             Channel::DesiredProperties,
         ),
+        ("$iothub/twin/res/200/#", Channel::TwinResponses),
         ("$iothub/methods/POST/#", Channel::Methods),
+        ("$iothub/methods/POST/reboot/#", Channel::Methods),
         ("$iothub/streams/POST/#", Channel::Streams),
         ("$iothub/streams/res/#", Channel::Streams),
     ] {
@@ -81,7 +83,7 @@ fn any_other_filter_is_refused() {
         "devices/d/messages/devicebound",
         "devices/d/messages/devicebound/a/#",
         "devices/d/messages/devicebound/+/+",
-        "$iothub/methods/POST/reboot/#",
+        "$iothub/methods/POST/reboot",
         "$iothub/TWIN/res/#",
         "#/devicebound",
         "+/methods/POST/#",

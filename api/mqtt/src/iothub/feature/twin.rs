@@ -14,7 +14,7 @@ use uuid::Uuid;
 use super::send;
 use crate::connection::Outcome;
 use crate::error::PacketError;
-use crate::iothub::filter::Level::{Any, Exact};
+use crate::iothub::filter::Level::{self, Any, Exact};
 use crate::iothub::filter::{OutboundTopic, Root};
 use crate::iothub::{Event, IotHub, Link};
 use crate::topic::request_id;
@@ -23,7 +23,7 @@ use crate::topic::request_id;
 pub(super) const RESPONSES: OutboundTopic = OutboundTopic {
     channel: Channel::TwinResponses,
     root: Root::Service,
-    levels: &[Exact("twin"), Exact("res"), Any, Any],
+    levels: &[Exact("twin"), Exact("res"), Level::Value, Level::Value],
 };
 
 /// `$iothub/twin/PATCH/properties/desired/?$version={n}`
