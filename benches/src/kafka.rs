@@ -34,7 +34,7 @@ const MAX_RESPONSE_BYTES: usize = 1 << 20;
 pub(crate) async fn run(options: &Kafka) -> anyhow::Result<()> {
     let Kafka { run, topic, .. } = options;
     let mut bootstrap = Connection::open(options.target.of(0)).await?;
-    let partitions = response::partitions(bootstrap.call(&request::metadata(topic)).await?)
+    let partitions = response::partitions(bootstrap.call(&request::metadata(topic)?).await?)
         .with_context(|| format!("cannot use the topic {topic}"))?;
     let before = committed_records(topic, &partitions).await?;
     let timestamp = i64::try_from(now().0)?;
@@ -44,7 +44,7 @@ pub(crate) async fn run(options: &Kafka) -> anyhow::Result<()> {
         let key = format!("load-{number}");
         let value = Sensor::new(number, run.size).next_body();
         let batch = request::record_batch(key.as_bytes(), &value, run.window, timestamp);
-        let request = request::produce(topic, partition.index, &batch);
+        let request = request::produce(topic, partition.index, batch)?;
         producers.push((Connection::open(partition.leader).await?, request));
     }
     let connecting = started_at.elapsed();
@@ -90,7 +90,7 @@ async fn committed_records(topic: &str, partitions: &[Partition]) -> anyhow::Res
     let mut sum = 0;
     for partition in partitions {
         let mut leader = Connection::open(partition.leader).await?;
-        let request = request::latest_offset(topic, partition.index);
+        let request = request::latest_offset(topic, partition.index)?;
         sum += response::offset(leader.call(&request).await?)?;
     }
     Ok(sum)

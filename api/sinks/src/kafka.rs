@@ -5,8 +5,7 @@
 //!     └──────► cluster: partitions, leaders ──► sources: connections to any brokers
 //! ```
 //!
-//! The wire format is that of the Apache Kafka protocol guide. Only `Metadata` is also used in versions with tagged
-//! fields, for the topic's id.
+//! kafka-protocol encodes the requests, except for their record batches.
 
 mod batch;
 mod batch_limit;
@@ -23,7 +22,6 @@ mod sequences;
 mod settings;
 mod sources;
 mod topic;
-mod wire;
 
 use roost_actors::sink::Destination;
 

@@ -1,132 +1,103 @@
-//! Encodes requests, in the oldest versions that Kafka 4 accepts. These have no tagged fields.
+//! Encodes requests, in versions that Kafka 4 accepts.
 
-use bytes::BufMut;
+use bytes::Bytes;
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{
+    ListOffsetsRequest, MetadataRequest, ProduceRequest, RequestHeader, TopicName,
+};
+use kafka_protocol::protocol::{Encodable as _, Request};
+use roost_model::kafka::batch::{BatchHeader, HEADER_BYTES, put_field, put_varint};
 
-/// The API key and version of each request.
-const PRODUCE: (i16, i16) = (0, 3);
-const LIST_OFFSETS: (i16, i16) = (2, 1);
-const METADATA: (i16, i16) = (3, 4);
+/// The version of every request. It has no tagged fields.
+pub(super) const VERSION: i16 = 4;
 
 const ACKS_ALL: i16 = -1;
 const PRODUCE_TIMEOUT_MS: i32 = 30_000;
 const LATEST_TIMESTAMP: i64 = -1;
 
 /// Asks for the brokers and the topic's partitions, without creating the topic.
-pub(super) fn metadata(topic: &str) -> Vec<u8> {
-    frame(METADATA, |body| {
-        body.put_i32(1); // topics
-        put_string(body, topic);
-        body.put_u8(0); // allow_auto_topic_creation
-    })
+pub(super) fn metadata(topic: &str) -> anyhow::Result<Vec<u8>> {
+    let topic = MetadataRequestTopic::default().with_name(Some(name(topic)));
+    let request = MetadataRequest::default().with_allow_auto_topic_creation(false);
+    frame(&request.with_topics(Some(vec![topic])))
 }
 
 /// Asks a partition's leader for its high watermark.
-pub(super) fn latest_offset(topic: &str, partition: i32) -> Vec<u8> {
-    frame(LIST_OFFSETS, |body| {
-        body.put_i32(-1); // replica_id
-        put_partition(body, topic, partition);
-        body.put_i64(LATEST_TIMESTAMP);
-    })
+pub(super) fn latest_offset(topic: &str, partition: i32) -> anyhow::Result<Vec<u8>> {
+    let partition = ListOffsetsPartition::default()
+        .with_partition_index(partition)
+        .with_timestamp(LATEST_TIMESTAMP);
+    let topic = ListOffsetsTopic::default()
+        .with_name(name(topic))
+        .with_partitions(vec![partition]);
+    let request = ListOffsetsRequest::default().with_replica_id((-1).into());
+    frame(&request.with_topics(vec![topic]))
 }
 
 /// Appends a [`record_batch`] to a partition, with `acks=all`.
-pub(super) fn produce(topic: &str, partition: i32, batch: &[u8]) -> Vec<u8> {
-    frame(PRODUCE, |body| {
-        body.put_i16(-1); // transactional_id
-        body.put_i16(ACKS_ALL);
-        body.put_i32(PRODUCE_TIMEOUT_MS);
-        put_partition(body, topic, partition);
-        put_sized(body, batch);
-    })
+pub(super) fn produce(topic: &str, partition: i32, batch: Bytes) -> anyhow::Result<Vec<u8>> {
+    let partition = PartitionProduceData::default()
+        .with_index(partition)
+        .with_records(Some(batch));
+    let topic = TopicProduceData::default()
+        .with_name(name(topic))
+        .with_partition_data(vec![partition]);
+    let request = ProduceRequest::default()
+        .with_acks(ACKS_ALL)
+        .with_timeout_ms(PRODUCE_TIMEOUT_MS);
+    frame(&request.with_topic_data(vec![topic]))
 }
 
 /// Encodes `count` equal records without compression. The batch has no producer id, so it can be sent repeatedly.
-pub(super) fn record_batch(key: &[u8], value: &[u8], count: usize, timestamp_ms: i64) -> Vec<u8> {
-    let mut checked = Vec::new();
-    checked.put_i16(0); // attributes
-    checked.put_u32(count as u32 - 1); // lastOffsetDelta
-    checked.put_i64(timestamp_ms); // baseTimestamp
-    checked.put_i64(timestamp_ms); // maxTimestamp
-    checked.put_i64(-1); // producerId
-    checked.put_i16(-1); // producerEpoch
-    checked.put_i32(-1); // baseSequence
-    checked.put_u32(count as u32);
+pub(super) fn record_batch(key: &[u8], value: &[u8], count: usize, time: i64) -> Bytes {
+    let mut batch = vec![0; HEADER_BYTES];
     for offset in 0..count {
         let mut record = vec![0, 0]; // attributes, timestampDelta
         put_varint(&mut record, offset);
-        for field in [key, value] {
-            put_varint(&mut record, field.len());
-            record.put_slice(field);
-        }
+        put_field(&mut record, key);
+        put_field(&mut record, value);
         put_varint(&mut record, 0); // headers
-        put_varint(&mut checked, record.len());
-        checked.put_slice(&record);
+        put_field(&mut batch, &record);
     }
-    let mut sized = Vec::new();
-    sized.put_i32(-1); // partitionLeaderEpoch
-    sized.put_u8(2); // magic
-    sized.put_u32(crc32c::crc32c(&checked));
-    sized.put_slice(&checked);
-    let mut batch = Vec::new();
-    batch.put_i64(0); // baseOffset
-    put_sized(&mut batch, &sized);
-    batch
+    let header = BatchHeader {
+        base_offset: 0,
+        time,
+        count,
+        producer: Some((-1, -1, -1)),
+    };
+    header.write(&mut batch);
+    batch.into()
 }
 
-fn frame((key, version): (i16, i16), put_body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
-    let mut request = Vec::new();
-    request.put_i16(key);
-    request.put_i16(version);
-    request.put_i32(0); // correlation_id
-    put_string(&mut request, "roost-load");
-    put_body(&mut request);
-    let mut frame = Vec::new();
-    put_sized(&mut frame, &request);
-    frame
+fn name(topic: &str) -> TopicName {
+    TopicName(topic.to_owned().into())
 }
 
-/// Begins a list of one topic with one partition.
-fn put_partition(out: &mut Vec<u8>, topic: &str, partition: i32) {
-    out.put_i32(1);
-    put_string(out, topic);
-    out.put_i32(1);
-    out.put_i32(partition);
-}
-
-fn put_string(out: &mut Vec<u8>, text: &str) {
-    out.put_u16(text.len() as u16);
-    out.put_slice(text.as_bytes());
-}
-
-fn put_sized(out: &mut Vec<u8>, bytes: &[u8]) {
-    out.put_u32(bytes.len() as u32);
-    out.put_slice(bytes);
-}
-
-/// Appends a non-negative number as a zigzag varint.
-fn put_varint(out: &mut Vec<u8>, number: usize) {
-    let mut rest = number << 1;
-    while rest >= 0x80 {
-        out.put_u8((rest & 0x7f) as u8 | 0x80);
-        rest >>= 7;
-    }
-    out.put_u8(rest as u8);
+fn frame<R: Request>(request: &R) -> anyhow::Result<Vec<u8>> {
+    let mut body = Vec::new();
+    RequestHeader::default()
+        .with_request_api_key(R::KEY)
+        .with_request_api_version(VERSION)
+        .with_client_id(Some("roost-load".into()))
+        .encode(&mut body, R::header_version(VERSION))?;
+    request.encode(&mut body, VERSION)?;
+    Ok([&u32::try_from(body.len())?.to_be_bytes()[..], &body].concat())
 }
 
 #[cfg(test)]
 mod tests {
+    use kafka_protocol::records::RecordBatchDecoder;
+
     use super::*;
 
     #[test]
     fn a_batch_has_its_length_checksum_and_numbered_records() {
-        let batch = record_batch(b"k", &[7; 64], 2, 0);
-        let (header, records) = batch.split_at(61);
-        assert_eq!(header[8..12], (batch.len() as u32 - 12).to_be_bytes());
-        assert_eq!(header[17..21], crc32c::crc32c(&batch[21..]).to_be_bytes());
-        assert_eq!(header[57..], [0, 0, 0, 2]);
-        let (first, second) = records.split_at(74);
-        assert_eq!(first[..9], [0x90, 1, 0, 0, 0, 2, b'k', 0x80, 1]);
-        assert_eq!(second[..5], [0x90, 1, 0, 0, 2]);
-        assert_eq!(second.len(), 74);
+        let batch = RecordBatchDecoder::decode(&mut record_batch(b"k", &[7; 64], 2, 0)).unwrap();
+        let records = batch.records.iter();
+        let records = records.map(|record| (record.offset, record.value.as_deref()));
+        let value = Some(&[7; 64][..]);
+        assert_eq!(Vec::from_iter(records), [(0, value), (1, value)]);
     }
 }

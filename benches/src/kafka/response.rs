@@ -4,8 +4,10 @@ use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
 
 use anyhow::{Context, anyhow, ensure};
-use bytes::Buf;
+use kafka_protocol::messages::{ListOffsetsResponse, MetadataResponse, ProduceResponse};
+use kafka_protocol::protocol::Decodable as _;
 
+use super::request::VERSION;
 use crate::targets::Targets;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -19,35 +21,27 @@ pub(super) struct Partition {
 /// # Errors
 /// The topic does not exist, a partition has no leader, or a broker advertises anything but a loopback address.
 pub(super) fn partitions(mut body: &[u8]) -> anyhow::Result<Vec<Partition>> {
-    body.try_get_i32()?; // throttle_time_ms
+    let response = MetadataResponse::decode(&mut body, VERSION)?;
     let mut brokers = HashMap::new();
-    for _ in 0..body.try_get_i32()? {
-        let id = body.try_get_i32()?;
-        let host = String::from_utf8_lossy(string(&mut body)?);
+    for broker in &response.brokers {
+        let (id, host) = (broker.node_id.0, &broker.host);
         let ip: IpAddr = host
             .parse()
             .with_context(|| format!("broker {id} advertises {host}, not a loopback address"))?;
-        let address = SocketAddr::new(ip, u16::try_from(body.try_get_i32()?)?);
+        let address = SocketAddr::new(ip, u16::try_from(broker.port)?);
         Targets::new(vec![address]).map_err(|error| anyhow!(error))?;
         brokers.insert(id, address);
-        string(&mut body)?; // rack
     }
-    string(&mut body)?; // cluster_id
-    body.try_get_i32()?; // controller_id
-    body.try_get_i32()?; // topics
-    check_error_code(&mut body)?;
-    string(&mut body)?; // name
-    body.try_get_u8()?; // is_internal
+    let topic = response.topics.first().context("it is not described")?;
+    check_error_code(topic.error_code)?;
     let mut partitions = Vec::new();
-    for _ in 0..body.try_get_i32()? {
-        check_error_code(&mut body)?;
-        let index = body.try_get_i32()?;
+    for partition in &topic.partitions {
+        check_error_code(partition.error_code)?;
+        let index = partition.partition_index;
         let leader = *brokers
-            .get(&body.try_get_i32()?)
+            .get(&partition.leader_id.0)
             .with_context(|| format!("partition {index} has no leader"))?;
         partitions.push(Partition { index, leader });
-        skip_broker_ids(&mut body)?; // replica_nodes
-        skip_broker_ids(&mut body)?; // isr_nodes
     }
     ensure!(!partitions.is_empty(), "it has no partitions");
     Ok(partitions)
@@ -58,7 +52,11 @@ pub(super) fn partitions(mut body: &[u8]) -> anyhow::Result<Vec<Partition>> {
 /// # Errors
 /// The broker has refused the records.
 pub(super) fn produced(mut body: &[u8]) -> anyhow::Result<()> {
-    check_only_partition(&mut body)
+    let topics = ProduceResponse::decode(&mut body, VERSION)?.responses;
+    let partition = topics
+        .iter()
+        .find_map(|topic| topic.partition_responses.first());
+    check_error_code(partition.context("a response has no partition")?.error_code)
 }
 
 /// Returns the offset in a response to [`super::request::latest_offset`].
@@ -66,37 +64,16 @@ pub(super) fn produced(mut body: &[u8]) -> anyhow::Result<()> {
 /// # Errors
 /// The broker does not lead the partition.
 pub(super) fn offset(mut body: &[u8]) -> anyhow::Result<u64> {
-    check_only_partition(&mut body)?;
-    body.try_get_i64()?; // timestamp
-    Ok(u64::try_from(body.try_get_i64()?)?)
+    let topics = ListOffsetsResponse::decode(&mut body, VERSION)?.topics;
+    let partition = topics.iter().find_map(|topic| topic.partitions.first());
+    let partition = partition.context("a response has no partition")?;
+    check_error_code(partition.error_code)?;
+    Ok(u64::try_from(partition.offset)?)
 }
 
-/// Reads a list of one topic with one partition, up to and including the partition's error code.
-fn check_only_partition(body: &mut &[u8]) -> anyhow::Result<()> {
-    body.try_get_i32()?; // topics
-    string(body)?; // name
-    body.try_get_i32()?; // partitions
-    body.try_get_i32()?; // index
-    check_error_code(body)
-}
-
-fn check_error_code(body: &mut &[u8]) -> anyhow::Result<()> {
-    let code = body.try_get_i16()?;
+fn check_error_code(code: i16) -> anyhow::Result<()> {
     ensure!(code == 0, "Kafka responds with the error code {code}");
     Ok(())
-}
-
-fn skip_broker_ids(body: &mut &[u8]) -> anyhow::Result<()> {
-    for _ in 0..body.try_get_i32()? {
-        body.try_get_i32()?;
-    }
-    Ok(())
-}
-
-/// Reads a string. A null string is empty.
-fn string<'a>(body: &mut &'a [u8]) -> anyhow::Result<&'a [u8]> {
-    let length = usize::try_from(body.try_get_i16()?).unwrap_or(0);
-    body.split_off(..length).context("a response is truncated")
 }
 
 #[cfg(test)]
@@ -135,7 +112,8 @@ mod tests {
 
     #[test]
     fn refused_records_are_an_error() {
-        let response = |code| [0, 0, 0, 1, 0, 1, b't', 0, 0, 0, 1, 0, 0, 0, 0, 0, code];
+        let partition = [0, 0, 0, 1, 0, 1, b't', 0, 0, 0, 1, 0, 0, 0, 0];
+        let response = |code| [&partition[..], &[0, code], &[0; 20]].concat();
         assert!(produced(&response(0)).is_ok());
         assert!(produced(&response(19)).is_err());
         assert!(produced(&response(0)[..10]).is_err());

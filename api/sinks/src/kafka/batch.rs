@@ -1,5 +1,6 @@
 //! Record batches in Kafka's format 2, and the partition of a key.
 
+use bytes::Bytes;
 use roost_model::headers::headers;
 use roost_model::kafka::batch::{BatchHeader, HEADER_BYTES, put_field, put_varint, varint_len};
 use roost_model::routing::RoutedMessage;
@@ -57,7 +58,7 @@ impl Batch {
     }
 
     /// Encodes the batch. The leader recognizes a duplicate by `producer`, `sequence` and the number of records.
-    pub(super) fn encode(&self, producer: ProducerId, sequence: i32, now: Timestamp) -> Vec<u8> {
+    pub(super) fn encode(&self, producer: ProducerId, sequence: i32, now: Timestamp) -> Bytes {
         let header = BatchHeader {
             // The leader assigns the offsets.
             base_offset: 0,
@@ -67,7 +68,7 @@ impl Batch {
         };
         let mut out = [&[0; HEADER_BYTES][..], &self.records].concat();
         header.write(&mut out);
-        out
+        out.into()
     }
 }
 

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use bytes::BufMut as _;
 use ring::rand::{SystemRandom, generate};
 use roost_actors::sink::Destination;
 use roost_model::routing::FailureKind;
@@ -22,7 +21,6 @@ use super::protocol::{
 };
 use super::sasl::Login;
 use super::settings::Settings;
-use super::wire::{Reader, put_sized, put_string};
 use crate::dial::{Dialer, Server};
 use crate::failure::describe;
 use crate::tls::Stream;
@@ -150,21 +148,14 @@ impl Connection {
     pub(super) async fn call<R: Request>(&mut self, request: &R) -> Result<R::Response, Error> {
         let version = self.version_of::<R>()?;
         self.requests = self.requests.wrapping_add(1);
-        let mut frame = Vec::new();
-        put_sized(&mut frame, |out| {
-            out.put_i16(R::KEY);
-            out.put_i16(version);
-            out.put_i32(self.requests);
-            put_string(out, &self.client.id);
-            request.encode(version, out);
-        });
+        let Some(frame) = request.encode(version, self.requests, &self.client.id) else {
+            let reason = format!("cannot encode a {} request", R::NAME);
+            return Err(Error::new(Cause::Protocol, reason));
+        };
         let response = self.exchange(frame).await;
         let response = response.map_err(|error| self.explain(&error, R::KEY == Produce::KEY))?;
         self.used_at = Instant::now();
-        let mut reader = Reader::new(&response);
-        let is_answer = reader.i32() == Ok(self.requests);
-        let decoded = R::decode(version, &mut reader).ok().filter(|_| is_answer);
-        decoded.ok_or_else(|| {
+        R::decode(version, self.requests, response.into()).ok_or_else(|| {
             let reason = format!("{} sent a malformed {} response", self.server, R::NAME);
             Error::new(Cause::Protocol, reason)
         })

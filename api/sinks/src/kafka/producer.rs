@@ -274,7 +274,7 @@ impl Producer {
             self.sequences.newest = Some(id);
         }
         let mut result = Ok(());
-        let mut by_leader = BTreeMap::<i32, (Server, Vec<(i32, Vec<u8>)>)>::new();
+        let mut by_leader = BTreeMap::<i32, (Server, Vec<_>)>::new();
         for (&partition, batch) in &self.batches {
             match self.cluster.leader(partition) {
                 Ok((broker, _)) if self.in_flight.iter().any(|one| one.broker == broker) => {}

@@ -4,33 +4,73 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use bytes::BufMut as _;
+use bytes::Bytes;
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{self, RequestHeader, ResponseHeader, TopicName};
+use kafka_protocol::protocol::{
+    self, Decodable as _, Encodable as _, HeaderVersion as _, StrBytes,
+};
 
 use super::error::Code;
 use super::topic::{Partition, Topic, TopicIdentity};
-use super::wire::{Reader, Truncated, put_compact_string, put_sized, put_string};
 use crate::dial::Server;
 
 /// How long a leader waits for its in-sync replicas. It is shorter than the sink's timeout, so that the leader's more
 /// specific error is reported.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(25);
 const ALL_REPLICAS: i16 = -1;
-const NULL: i16 = -1;
-const FIRST_FLEXIBLE_METADATA: i16 = 9;
-const NO_TAGS: u8 = 0;
-const TOPIC_RESOURCE: u8 = 2;
+const TOPIC_RESOURCE: i8 = 2;
 const MIN_IN_SYNC_REPLICAS: &str = "min.insync.replicas";
 /// The bit of the operation Write among a topic's authorized operations.
 const WRITE: i32 = 1 << 4;
 
+type ResponseMessage<R> = <<R as Request>::Message as protocol::Request>::Response;
+
 pub(super) trait Request: Sync {
     const NAME: &'static str;
-    const KEY: i16;
+    const KEY: i16 = <Self::Message as protocol::Request>::KEY;
     const VERSIONS: RangeInclusive<i16>;
+    type Message: protocol::Request;
     type Response;
 
-    fn encode(&self, version: i16, out: &mut Vec<u8>);
-    fn decode(version: i16, reader: &mut Reader<'_>) -> Result<Self::Response, Truncated>;
+    fn message(&self, version: i16) -> Self::Message;
+
+    /// Returns `None` if the message lacks what was requested.
+    fn response(message: ResponseMessage<Self>) -> Option<Self::Response>;
+
+    /// Returns the request with its length and header, or `None` if a field does not fit its type.
+    fn encode(&self, version: i16, correlation_id: i32, client_id: &str) -> Option<Vec<u8>> {
+        let header = RequestHeader::default()
+            .with_request_api_key(Self::KEY)
+            .with_request_api_version(version)
+            .with_correlation_id(correlation_id)
+            .with_client_id(Some(text(client_id)));
+        let mut frame = vec![0; 4];
+        let header_version = Self::Message::header_version(version);
+        header.encode(&mut frame, header_version).ok()?;
+        self.message(version).encode(&mut frame, version).ok()?;
+        let length = i32::try_from(frame.len() - 4).ok()?;
+        frame[..4].copy_from_slice(&length.to_be_bytes());
+        Some(frame)
+    }
+
+    /// Returns `None` if the response is malformed, or belongs to another request.
+    fn decode(version: i16, correlation_id: i32, mut frame: Bytes) -> Option<Self::Response> {
+        let header_version = ResponseMessage::<Self>::header_version(version);
+        let header = ResponseHeader::decode(&mut frame, header_version).ok()?;
+        let message = ResponseMessage::<Self>::decode(&mut frame, version).ok()?;
+        Self::response(message).filter(|_| header.correlation_id == correlation_id)
+    }
+}
+
+fn text(text: &str) -> StrBytes {
+    StrBytes::from_string(text.to_owned())
+}
+
+fn or_empty(text: Option<StrBytes>) -> String {
+    text.unwrap_or_default().to_string()
 }
 
 fn milliseconds(count: impl Into<i64>) -> Duration {
@@ -42,16 +82,18 @@ pub(super) struct ApiVersions;
 
 impl Request for ApiVersions {
     const NAME: &'static str = "ApiVersions";
-    const KEY: i16 = 18;
     const VERSIONS: RangeInclusive<i16> = 0..=0;
+    type Message = messages::ApiVersionsRequest;
     type Response = BTreeMap<i16, RangeInclusive<i16>>;
 
-    fn encode(&self, _: i16, _: &mut Vec<u8>) {}
+    fn message(&self, _: i16) -> Self::Message {
+        Self::Message::default()
+    }
 
-    fn decode(_: i16, reader: &mut Reader<'_>) -> Result<Self::Response, Truncated> {
-        let _code = reader.i16()?;
-        let versions = reader.array(|reader| Ok((reader.i16()?, reader.i16()?..=reader.i16()?)))?;
-        Ok(BTreeMap::from_iter(versions))
+    fn response(message: messages::ApiVersionsResponse) -> Option<Self::Response> {
+        let apis = message.api_keys.iter();
+        let versions = apis.map(|api| (api.api_key, api.min_version..=api.max_version));
+        Some(versions.collect())
     }
 }
 
@@ -60,16 +102,17 @@ pub(super) struct SaslHandshake(pub(super) &'static str);
 
 impl Request for SaslHandshake {
     const NAME: &'static str = "SaslHandshake";
-    const KEY: i16 = 17;
     const VERSIONS: RangeInclusive<i16> = 1..=1;
+    type Message = messages::SaslHandshakeRequest;
     type Response = (Code, Vec<String>);
 
-    fn encode(&self, _: i16, out: &mut Vec<u8>) {
-        put_string(out, self.0);
+    fn message(&self, _: i16) -> Self::Message {
+        Self::Message::default().with_mechanism(self.0.into())
     }
 
-    fn decode(_: i16, reader: &mut Reader<'_>) -> Result<Self::Response, Truncated> {
-        Ok((Code(reader.i16()?), reader.array(Reader::string)?))
+    fn response(message: messages::SaslHandshakeResponse) -> Option<Self::Response> {
+        let mechanisms = message.mechanisms.iter().map(ToString::to_string);
+        Some((Code(message.error_code), mechanisms.collect()))
     }
 }
 
@@ -86,23 +129,21 @@ pub(super) struct SaslResponse {
 
 impl Request for SaslAuthenticate {
     const NAME: &'static str = "SaslAuthenticate";
-    const KEY: i16 = 36;
     const VERSIONS: RangeInclusive<i16> = 0..=1;
+    type Message = messages::SaslAuthenticateRequest;
     type Response = SaslResponse;
 
-    fn encode(&self, _: i16, out: &mut Vec<u8>) {
-        put_sized(out, |out| out.extend_from_slice(self.0.as_bytes()));
+    fn message(&self, _: i16) -> Self::Message {
+        Self::Message::default().with_auth_bytes(self.0.clone().into())
     }
 
-    fn decode(version: i16, reader: &mut Reader<'_>) -> Result<SaslResponse, Truncated> {
-        Ok(SaslResponse {
-            code: Code(reader.i16()?),
-            error: reader.string()?,
-            challenge: String::from_utf8_lossy(reader.bytes()?).into_owned(),
-            lifetime: match version {
-                0 => None,
-                _ => Some(milliseconds(reader.i64()?)).filter(|lifetime| !lifetime.is_zero()),
-            },
+    fn response(message: messages::SaslAuthenticateResponse) -> Option<SaslResponse> {
+        let lifetime = milliseconds(message.session_lifetime_ms);
+        Some(SaslResponse {
+            code: Code(message.error_code),
+            error: or_empty(message.error_message),
+            challenge: String::from_utf8_lossy(&message.auth_bytes).into_owned(),
+            lifetime: (!lifetime.is_zero()).then_some(lifetime),
         })
     }
 }
@@ -115,83 +156,44 @@ pub(super) struct Metadata<'a> {
 
 impl Request for Metadata<'_> {
     const NAME: &'static str = "Metadata";
-    const KEY: i16 = 3;
     const VERSIONS: RangeInclusive<i16> = 1..=10;
+    type Message = messages::MetadataRequest;
     type Response = Topic;
 
-    fn encode(&self, version: i16, out: &mut Vec<u8>) {
-        if version >= FIRST_FLEXIBLE_METADATA {
-            out.extend([NO_TAGS, 2]); // The end of the header, and an array of one topic.
-            if version >= 10 {
-                out.extend([0; 16]); // The topic is given by its name, not its id.
-            }
-            put_compact_string(out, self.topic);
-            out.push(NO_TAGS);
-        } else {
-            out.put_i32(1);
-            put_string(out, self.topic);
-        }
-        if version >= 4 {
-            out.push(0); // Do not create the topic.
-        }
-        if version >= 8 {
-            out.extend([0, u8::from(self.includes_rights)]); // Rights on the cluster, and on the topic.
-        }
-        if version >= FIRST_FLEXIBLE_METADATA {
-            out.push(NO_TAGS);
-        }
+    fn message(&self, version: i16) -> Self::Message {
+        let topic = MetadataRequestTopic::default().with_name(Some(TopicName(text(self.topic))));
+        // A field must have its default in the versions that lack it.
+        Self::Message::default()
+            .with_topics(Some(vec![topic]))
+            .with_allow_auto_topic_creation(version < 4)
+            .with_include_topic_authorized_operations(self.includes_rights && version >= 8)
     }
 
-    fn decode(version: i16, reader: &mut Reader<'_>) -> Result<Topic, Truncated> {
-        reader.is_flexible = version >= FIRST_FLEXIBLE_METADATA;
-        reader.skip_tags()?; // The end of the header.
-        if version >= 3 {
-            let _throttle_time = reader.i32()?;
-        }
-        let brokers = reader.array(|reader| {
-            let id = reader.i32()?;
-            let host = reader.string()?.trim_matches(['[', ']']).to_owned();
-            let port = u16::try_from(reader.i32()?).unwrap_or(0);
-            let _rack = reader.string()?;
-            reader.skip_tags()?;
-            Ok((id, Server { host, port }))
-        })?;
-        let cluster = match version {
-            1 => String::new(),
-            _ => reader.string()?,
-        };
-        let _controller = reader.i32()?;
-        if reader.count()? < 1 {
-            return Err(Truncated);
-        }
-        let code = Code(reader.i16()?);
-        let _name = reader.string()?;
-        let topic = if version >= 10 {
-            reader.chunk()?
-        } else {
-            [0; 16]
-        };
-        reader.skip(1)?; // Whether the topic is internal.
-        let partitions = reader.array(|reader| {
-            let (_code, index) = (reader.i16()?, reader.i32()?);
+    fn response(message: messages::MetadataResponse) -> Option<Topic> {
+        let brokers = message.brokers.iter().map(|broker| {
+            let host = broker.host.trim_matches(['[', ']']).to_owned();
+            let port = u16::try_from(broker.port).unwrap_or(0);
+            (broker.node_id.0, Server { host, port })
+        });
+        let topic = message.topics.first()?;
+        let partitions = topic.partitions.iter().map(|entry| {
             let partition = Partition {
-                leader: reader.i32()?,
-                leader_epoch: if version >= 7 { reader.i32()? } else { -1 },
-                replicas: reader.array(|reader| reader.skip(4))?.len(),
-                in_sync_replicas: reader.array(|reader| reader.skip(4))?.len(),
+                leader: entry.leader_id.0,
+                leader_epoch: entry.leader_epoch,
+                replicas: entry.replica_nodes.len(),
+                in_sync_replicas: entry.isr_nodes.len(),
             };
-            if version >= 5 {
-                reader.array(|reader| reader.skip(4))?; // The offline replicas.
-            }
-            reader.skip_tags()?;
-            Ok((index, partition))
-        })?;
-        let rights = if version >= 8 { reader.i32()? } else { 0 };
-        Ok(Topic {
-            code,
-            identity: TopicIdentity { cluster, topic },
-            brokers: BTreeMap::from_iter(brokers),
-            partitions: BTreeMap::from_iter(partitions),
+            (entry.partition_index, partition)
+        });
+        let rights = topic.topic_authorized_operations;
+        Some(Topic {
+            code: Code(topic.error_code),
+            identity: TopicIdentity {
+                cluster: or_empty(message.cluster_id),
+                topic: topic.topic_id.into_bytes(),
+            },
+            brokers: brokers.collect(),
+            partitions: partitions.collect(),
             may_write: (rights > 0).then_some(rights & WRITE != 0),
         })
     }
@@ -202,28 +204,22 @@ pub(super) struct MinInSyncReplicas<'a>(pub(super) &'a str);
 
 impl Request for MinInSyncReplicas<'_> {
     const NAME: &'static str = "DescribeConfigs";
-    const KEY: i16 = 32;
     const VERSIONS: RangeInclusive<i16> = 1..=2;
+    type Message = messages::DescribeConfigsRequest;
     type Response = Option<usize>;
 
-    fn encode(&self, _: i16, out: &mut Vec<u8>) {
-        out.put_i32(1);
-        out.push(TOPIC_RESOURCE);
-        put_string(out, self.0);
-        out.put_i32(1);
-        put_string(out, MIN_IN_SYNC_REPLICAS);
-        out.push(0); // No synonyms.
+    fn message(&self, _: i16) -> Self::Message {
+        let resource = DescribeConfigsResource::default()
+            .with_resource_type(TOPIC_RESOURCE)
+            .with_resource_name(text(self.0))
+            .with_configuration_keys(Some(vec![MIN_IN_SYNC_REPLICAS.into()]));
+        Self::Message::default().with_resources(vec![resource])
     }
 
-    fn decode(_: i16, reader: &mut Reader<'_>) -> Result<Option<usize>, Truncated> {
-        reader.skip(10)?; // The throttle time, the number of resources, and the error code.
-        let _error = reader.string()?;
-        reader.skip(1)?; // The type of the resource.
-        let _topic = reader.string()?;
-        if reader.count()? < 1 || reader.string()? != MIN_IN_SYNC_REPLICAS {
-            return Ok(None);
-        }
-        Ok(reader.string()?.parse().ok())
+    fn response(message: messages::DescribeConfigsResponse) -> Option<Option<usize>> {
+        let mut configs = message.results.first()?.configs.iter();
+        let config = configs.find(|config| config.name.as_str() == MIN_IN_SYNC_REPLICAS);
+        Some(config.and_then(|config| config.value.as_ref()?.parse().ok()))
     }
 }
 
@@ -238,27 +234,27 @@ pub(super) struct ProducerId {
 
 impl Request for InitProducerId {
     const NAME: &'static str = "InitProducerId";
-    const KEY: i16 = 22;
     const VERSIONS: RangeInclusive<i16> = 0..=1;
+    type Message = messages::InitProducerIdRequest;
     type Response = (Code, ProducerId);
 
-    fn encode(&self, _: i16, out: &mut Vec<u8>) {
-        out.put_i16(NULL); // No transactional id, so the timeout that follows is not used.
-        out.put_i32(i32::MAX);
+    fn message(&self, _: i16) -> Self::Message {
+        // Without a transactional id, the timeout is not used.
+        Self::Message::default()
+            .with_transactional_id(None)
+            .with_transaction_timeout_ms(i32::MAX)
     }
 
-    fn decode(_: i16, reader: &mut Reader<'_>) -> Result<Self::Response, Truncated> {
-        let _throttle_time = reader.i32()?;
-        let code = Code(reader.i16()?);
-        let (id, epoch) = (reader.i64()?, reader.i16()?);
-        Ok((code, ProducerId { id, epoch }))
+    fn response(message: messages::InitProducerIdResponse) -> Option<Self::Response> {
+        let (id, epoch) = (message.producer_id.0, message.producer_epoch);
+        Some((Code(message.error_code), ProducerId { id, epoch }))
     }
 }
 
 /// Appends an encoded record batch to each of some partitions.
 pub(super) struct Produce {
     pub(super) topic: String,
-    pub(super) batches: Vec<(i32, Vec<u8>)>,
+    pub(super) batches: Vec<(i32, Bytes)>,
 }
 
 pub(super) struct ProduceResponse {
@@ -270,52 +266,54 @@ pub(super) struct ProduceResponse {
 
 impl Request for Produce {
     const NAME: &'static str = "Produce";
-    const KEY: i16 = 0;
     const VERSIONS: RangeInclusive<i16> = 3..=8;
+    type Message = messages::ProduceRequest;
     type Response = ProduceResponse;
 
-    fn encode(&self, _: i16, out: &mut Vec<u8>) {
-        out.put_i16(NULL); // No transactional id.
-        out.put_i16(ALL_REPLICAS);
-        out.put_i32(REPLICATION_TIMEOUT.as_millis() as i32);
-        out.put_i32(1);
-        put_string(out, &self.topic);
-        out.put_i32(self.batches.len() as i32);
-        for (partition, batch) in &self.batches {
-            out.put_i32(*partition);
-            put_sized(out, |out| out.extend_from_slice(batch));
-        }
+    fn message(&self, _: i16) -> Self::Message {
+        let partitions = self.batches.iter().map(|(partition, batch)| {
+            PartitionProduceData::default()
+                .with_index(*partition)
+                .with_records(Some(batch.clone()))
+        });
+        let topic = TopicProduceData::default()
+            .with_name(TopicName(text(&self.topic)))
+            .with_partition_data(partitions.collect());
+        Self::Message::default()
+            .with_acks(ALL_REPLICAS)
+            .with_timeout_ms(REPLICATION_TIMEOUT.as_millis() as i32)
+            .with_topic_data(vec![topic])
     }
 
-    fn decode(version: i16, reader: &mut Reader<'_>) -> Result<ProduceResponse, Truncated> {
-        let topics = reader.array(|reader| {
-            let _name = reader.string()?;
-            reader.array(|reader| {
-                let (partition, code) = (reader.i32()?, Code(reader.i16()?));
-                // The base offset, the append time, and the log's start offset.
-                reader.skip(if version >= 5 { 24 } else { 16 })?;
-                let mut explanation = String::new();
-                if version >= 8 {
-                    let records = reader.array(|reader| reader.skip(4).and(reader.string()))?;
-                    let summary = reader.string()?;
-                    explanation = records.into_iter().next().unwrap_or(summary);
-                }
-                Ok((partition, (code, explanation)))
-            })
-        })?;
-        Ok(ProduceResponse {
-            results: topics.into_iter().flatten().collect(),
-            throttle_time: milliseconds(reader.i32()?),
+    fn response(message: messages::ProduceResponse) -> Option<ProduceResponse> {
+        let topics = message.responses.into_iter();
+        let partitions = topics.flat_map(|topic| topic.partition_responses);
+        let results = partitions.map(|partition| {
+            let record = partition.record_errors.into_iter().next();
+            let explanation = record.map_or(partition.error_message, |record| {
+                record.batch_index_error_message
+            });
+            let code = Code(partition.error_code);
+            (partition.index, (code, or_empty(explanation)))
+        });
+        Some(ProduceResponse {
+            results: results.collect(),
+            throttle_time: milliseconds(message.throttle_time_ms),
         })
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use bytes::BufMut as _;
     use proptest::collection::vec;
     use proptest::prelude::*;
 
     use super::*;
+
+    fn decode<R: Request>(version: i16, body: &[u8]) -> Option<R::Response> {
+        R::decode(version, 7, [&[0, 0, 0, 7], body].concat().into())
+    }
 
     /// Returns a flexible response with one broker and one partition, and a tagged field after the broker.
     fn metadata(topic_id: u8) -> Vec<u8> {
@@ -335,16 +333,23 @@ mod tests {
             &[topic_id; 16],
             &[0],
             &partition,
-            &[0, 0, 0, 16],
+            &[0, 0, 0, 16, 0],
         ]
         .concat();
-        [&[0; 5][..], &broker, &[2, b'c', 0, 0, 0, 1], &topic].concat()
+        [
+            &[0; 5][..],
+            &broker,
+            &[2, b'c', 0, 0, 0, 1],
+            &topic,
+            &[0; 5],
+        ]
+        .concat()
     }
 
     #[test]
     fn a_topic_that_was_created_again_is_recognized_by_its_id() {
         let [first, again, unknown] =
-            [1, 2, 0].map(|id| Metadata::decode(10, &mut Reader::new(&metadata(id))).unwrap());
+            [1, 2, 0].map(|id| decode::<Metadata<'_>>(10, &metadata(id)).unwrap());
         assert_eq!(
             (first.brokers[&1].port, first.partitions[&0].leader),
             (9, 1)
@@ -355,11 +360,21 @@ mod tests {
         assert!(!first.identity.contradicts(&unknown.identity));
     }
 
+    #[test]
+    fn metadata_is_requested_in_every_version() {
+        let request = Metadata {
+            topic: "t",
+            includes_rights: true,
+        };
+        for version in Metadata::VERSIONS {
+            assert!(request.encode(version, 7, "c").is_some(), "{version}");
+        }
+    }
+
     /// Checks in each version that a response is refused up to some length, and accepted from there on.
     fn check_prefixes<R: Request>(response: &[u8]) {
         for version in R::VERSIONS {
-            let decodes =
-                |end: usize| R::decode(version, &mut Reader::new(&response[..end])).is_ok();
+            let decodes = |end: usize| decode::<R>(version, &response[..end]).is_some();
             assert!(!decodes(0), "{} {version}", R::NAME);
             assert!(
                 (0..=response.len()).map(decodes).is_sorted(),
@@ -390,7 +405,7 @@ mod tests {
             byte in any::<u8>(),
         ) {
             let mut response = metadata(1);
-            prop_assert!(Metadata::decode(10, &mut Reader::new(&response[..index])).is_err());
+            prop_assert!(decode::<Metadata<'_>>(10, &response[..index]).is_none());
             response[index] = byte;
             check_prefixes::<Metadata<'_>>(&response);
         }
@@ -404,8 +419,8 @@ mod tests {
                 response.put_bytes(0, 30);
             }
             response.put_i32(0);
-            let decode = |end: usize| Produce::decode(8, &mut Reader::new(&response[..end]));
-            prop_assert!((0..response.len()).all(|end| decode(end).is_err()));
+            let decode = |end: usize| decode::<Produce>(8, &response[..end]);
+            prop_assert!((0..response.len()).all(|end| decode(end).is_none()));
             let results = decode(response.len()).unwrap().results;
             prop_assert_eq!(Vec::from_iter(results.values().map(|(code, _)| code.0)), codes);
         }

@@ -78,7 +78,10 @@ const FRAMEWORKS: &[(&str, &[&str])] = &[
     ),
     ("ractor*", &["roost-actors"]),
     ("ntex*", &["roost-mqtt"]),
-    ("kafka-protocol", &["roost-kafka"]),
+    (
+        "kafka-protocol",
+        &["roost-kafka", "roost-sinks", "roost-benches"],
+    ),
     ("actix*", &["roost-http"]),
     ("utoipa*", &["roost-admin", "roost-http"]),
     ("clap*", TOOLS),
