@@ -8,7 +8,7 @@
 //!
 //! Tags and the order of fields are the encoding, so neither changes, and no tag is used again.
 //! Requests to leaders and requests to nodes are numbered separately. A new request takes one free
-//! tag (the next are 51 and 23) and may answer under `[0]`. [`crate::ask`] sends it only to nodes
+//! tag (the next are 52 and 23) and may answer under `[0]`. [`crate::ask`] sends it only to nodes
 //! whose release supports its level. No message names its hub: the cluster layer carries that.
 
 pub(crate) mod alarms;
@@ -65,7 +65,7 @@ use roost_model::routing::SetAside;
 use roost_model::telemetry::FleetPage;
 use roost_model::{ETag, FeedbackBatch, Grant, Level, LockToken, SymmetricKeys, Timestamp};
 use roost_partition::{
-    DeadLetterView, EpochBlock, FileOutcome, SessionBucket, WaitingMessage, operation,
+    DeadLetterView, EpochBlock, FileOutcome, Gaps, SessionBucket, WaitingMessage, operation,
 };
 
 use error::{ItemFailure, Refused};
@@ -141,6 +141,7 @@ request::requests! {
     }
     events {
         ReadPartitionInfo [11] -> [6] events::PartitionInfo, AtLeader, Always, Level::FIRST;
+        ReadGaps [51] -> [0] Gaps, AtLeader, Always, Level::V0_7;
         ReadCheckpoint [12] -> [7] Option<events::Checkpoint>, AtLeader, Always, Level::FIRST;
         WriteCheckpoint [13] -> [7, 1] events::Checkpoint, AtLeader, Always, Level::FIRST;
         RemoveCheckpoint [14] -> [0] (), AtLeader, Always, Level::FIRST;

@@ -15,6 +15,7 @@ use crate::wire::entries::{
     CountEntries, EntryWrite, ListEntries, ReadEntries, ReadEntryPage, WriteEntries,
 };
 use crate::wire::error::HubError;
+use crate::wire::events::ReadGaps;
 
 /// The most keys in one request of [`HubClient::read_entry_page`].
 const PAGE_KEYS: usize = 1024;
@@ -115,8 +116,7 @@ impl HubClient {
         }
     }
 
-    /// Returns whether a restore, rescue or forced failover has skipped all event numbers in `range`. Numbers that were
-    /// skipped below level 9 are not known.
+    /// Returns whether `range` lies in one of the [recorded gaps](Self::recorded_gaps).
     pub async fn is_gap(
         &self,
         partition: PartitionId,
@@ -129,7 +129,9 @@ impl HubClient {
     /// event.
     pub async fn recorded_gaps(&self, partition: PartitionId) -> Result<Gaps, HubError> {
         let mut gaps = Gaps::default();
-        if self.level() >= Level::V0_6
+        if self.level() >= Level::V0_7 {
+            gaps = self.ask(partition, ReadGaps).await?;
+        } else if self.level() >= Level::V0_6
             && let Some(Some(entry)) = self.read_entries(partition, vec![Gaps::key()]).await?.pop()
         {
             gaps = decode(&entry)?;

@@ -2,12 +2,12 @@
 
 pub(super) mod retention;
 
-use roost_partition::{DeleteCheckpoint, SetCheckpoint};
+use roost_partition::{DeleteCheckpoint, Reader, SetCheckpoint};
 
 use super::{Leadership, ServeAtLeader};
 use crate::wire::error::storage_error;
 use crate::wire::events::{
-    Checkpoint, ReadCheckpoint, ReadPartitionInfo, RemoveCheckpoint, WriteCheckpoint,
+    Checkpoint, ReadCheckpoint, ReadGaps, ReadPartitionInfo, RemoveCheckpoint, WriteCheckpoint,
 };
 use crate::wire::request::Answer;
 
@@ -17,6 +17,15 @@ impl ServeAtLeader for ReadPartitionInfo {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         leadership.barrier().await?;
         Ok(leadership.reader().bounds().into())
+    }
+}
+
+impl ServeAtLeader for ReadGaps {
+    const IS_SERVED_AT_STANDBY: bool = true;
+
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        leadership.barrier().await?;
+        leadership.read(Reader::gaps_from_start).await
     }
 }
 

@@ -13,6 +13,10 @@ use super::error::HubError;
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ReadPartitionInfo;
 
+/// Reads the ranges of a partition's sequence numbers that have never been events.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReadGaps;
+
 /// Reads a consumer group's checkpoint.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ReadCheckpoint {

@@ -5,7 +5,7 @@ use roost_model::history::{Connection, ConnectionEnd};
 use roost_model::issued::DeviceCertificates;
 use roost_model::kv::{Entry, Key, Keyspace};
 use roost_model::plain::{Login, RetainedLimits};
-use roost_model::{DetachReason, DeviceId, Identity, Timestamp};
+use roost_model::{DetachReason, DeviceId, Identity, SequenceNumber, Timestamp};
 
 use super::Reader;
 use crate::error::PartitionError;
@@ -13,6 +13,7 @@ use crate::history;
 use crate::table::PARTITION;
 use crate::table::entry::{self, ChildIndex, RefusedRecords};
 use crate::table::gaps::Gaps;
+use crate::table::window::Window;
 
 /// A page ends with the entry that reaches this size.
 const PAGE_BYTES: usize = 1 << 20;
@@ -34,6 +35,25 @@ impl Reader {
     /// Returns the latest ranges of event numbers that were skipped at level 9 or above.
     pub fn gaps(&self) -> Result<Gaps, PartitionError> {
         Ok(self.internal_entry(&Gaps::key())?.unwrap_or_default())
+    }
+
+    /// Like [`Self::gaps`], and includes the numbers before an additional hub's first event until that is trimmed. Only
+    /// the cluster that created the hub has recorded them.
+    pub fn gaps_from_start(&self) -> Result<Gaps, PartitionError> {
+        let first = self.read(|rows, row| {
+            // Each event has bytes, so a stream with fewer bytes than numbers did not start at 0.
+            if row.trimmed_bytes > 0 || row.begin.get() <= row.appended_bytes {
+                return Ok(None);
+            }
+            // `trimmed_bytes` misses a trim within the first window, which then starts before `begin`.
+            let window = Window::first_ending_after(rows, row.begin)?;
+            Ok(Some(window.map_or(row.begin, |window| {
+                window.range.start.min(row.begin)
+            })))
+        })?;
+        let mut gaps = self.gaps()?;
+        gaps.merge(first.map(|first| SequenceNumber::FIRST..first).as_slice());
+        Ok(gaps)
     }
 
     /// Returns the entry of each key, in order, until they fill a page.

@@ -1,15 +1,16 @@
 //! The entries of Kafka groups, and their positions after a restore.
 
+use roost_engine::GroupId as RaftGroup;
 use roost_model::kafka::{Commit, Commits, GroupId};
 use roost_model::kv::{Key, Keyspace, Transaction};
 use roost_model::{ETag, Level, PartitionId, SequenceNumber, Timestamp, codec, partition_of};
 
 use super::backups::{four_events, restored};
 use super::repartition::restore_repartitioned;
-use super::support::{Replica, id};
+use super::support::{PARTITION, Replica, id};
 use crate::operation::CommitEntries;
 use crate::table::entry;
-use crate::{Command, EntryCommand, Gaps, Reader, TrimEvents};
+use crate::{Command, EntryCommand, Gaps, Reader, TrimEvents, begin_stream_at};
 
 /// Years after a new replica's time.
 const RESTORED_AT: Timestamp = Timestamp::from_secs(1_800_000_000);
@@ -137,4 +138,28 @@ fn a_position_in_a_gap_is_valid_until_an_event_after_it_is_deleted() {
     target.send_event("dev", "new");
     trim_all(&mut target);
     assert!(!has_lost_nothing(&target, 1000));
+}
+
+#[test]
+fn the_numbers_before_the_first_event_are_a_gap_until_an_event_is_deleted() {
+    for first in [0, 1 << 40] {
+        let mut replica = Replica::new();
+        replica.level = Level::V0_6;
+        let (group, first) = (RaftGroup(9), SequenceNumber(first));
+        begin_stream_at(&replica.store, group, PARTITION, first).unwrap();
+        replica.switch_to(group);
+        replica.create("dev");
+        replica.attach("dev");
+        // The first window closes after seven events.
+        for _ in 0..10 {
+            replica.send_event("dev", "reading");
+        }
+        for deleted in [0, 1, 8] {
+            let before = SequenceNumber(first.get() + deleted);
+            replica.run(TrimEvents { before });
+            let gaps = replica.reader().gaps_from_start().unwrap();
+            let lost = gaps.count_events(SequenceNumber::FIRST..before);
+            assert_eq!(lost.min(1), deleted.min(1), "{first} {deleted}");
+        }
+    }
 }

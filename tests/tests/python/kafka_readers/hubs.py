@@ -70,6 +70,8 @@ def a_restore_keeps_commits_and_clients_pass_its_gap(cluster):
     # An empty partition begins after its gap, but its readers have missed nothing.
     equal(client.committed("billing"), client.offsets(EARLIEST) | {0: saved[-1]})
     equal(client.fetch(empty_end, partition=1, wait=100).error, 0)
+    # The restored hub does not know at which number its original began.
+    assert b"saved" in client.fetch(0).records
     end = client.list_offset(LATEST).offset
     assert end > lost + 100, end
     equal((hub.kcat_offsets("beginning", topic="restored"), client.commit("in-the-gap", lost + 1)), (saved, 0))
