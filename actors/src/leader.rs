@@ -53,7 +53,6 @@ use std::sync::{Arc, OnceLock};
 
 use ractor::ActorRef;
 use roost_cluster::{BackgroundBudget, PartitionHandle, blocking};
-use roost_model::document::RestoreGrace;
 use roost_model::{ErrorCode, Identity, IdentityRecord, PartitionId, Timestamp};
 use roost_partition::{PartitionError, Reader, SessionState};
 
@@ -64,6 +63,7 @@ use crate::wire::error::{Refused, not_found, storage_error};
 use crate::wire::request::{Answer, AtLeader, Request};
 use crate::wire::session::SessionAddress;
 use device::{DeviceMessage, Envelope};
+use events::fallback_clock::FallbackClock;
 use partition::{PartitionMessage, RunningActors};
 use query::indexing::Indexing;
 use readers::TermLeases;
@@ -77,6 +77,7 @@ pub(crate) struct Leadership {
     pub(crate) term: u64,
     /// False at a site that is not the primary. Such a leader has no actors, and runs no duties.
     pub(crate) is_serving: bool,
+    fallback_clock: Arc<FallbackClock>,
     state: Arc<TermState>,
 }
 
@@ -122,7 +123,12 @@ pub(crate) trait ServeAtLeader: Request<Server = AtLeader, Address = PartitionId
 // === impl Leadership ===
 
 impl Leadership {
-    fn new(context: Arc<Context>, handle: PartitionHandle, term: u64) -> Leadership {
+    fn new(
+        context: Arc<Context>,
+        handle: PartitionHandle,
+        term: u64,
+        fallback_clock: Arc<FallbackClock>,
+    ) -> Leadership {
         let state = Arc::new(TermState {
             actor: OnceLock::new(),
             device_actors: RunningActors::default(),
@@ -145,6 +151,7 @@ impl Leadership {
             context,
             handle,
             term,
+            fallback_clock,
             state,
         }
     }
@@ -175,10 +182,8 @@ impl Leadership {
         self.context.cluster.clock().now()
     }
 
-    /// Whether data may be deleted by age: the cluster's clock has settled, and no restore's grace period is running.
     fn may_drop_by_age(&self) -> bool {
-        self.context.cluster.may_drop_by_age()
-            && self.context.stored::<RestoreGrace>().until <= self.now()
+        self.context.may_drop_by_age()
     }
 
     /// The hub's current settings; none before the cluster is formed.

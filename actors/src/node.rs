@@ -44,7 +44,9 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use dashmap::DashMap;
 use roost_cluster::{Cluster, Handoff, Hub, MetaState, PartitionHandle, Role};
-use roost_model::document::{Ceilings, Document, DocumentKey, SettingsSection, SiteRole};
+use roost_model::document::{
+    Ceilings, Document, DocumentKey, RestoreGrace, SettingsSection, SiteRole,
+};
 use roost_model::pool::SharedPool;
 use roost_model::routing::HubRouting;
 use roost_model::{
@@ -293,6 +295,12 @@ impl Context {
 
     pub(crate) fn settings(&self) -> Option<Settings> {
         Settings::of(self.meta_state(), self.hub.id())
+    }
+
+    /// Returns whether data may be deleted by age: the cluster's clock has settled, and no restore's grace period is running.
+    pub(crate) fn may_drop_by_age(&self) -> bool {
+        self.cluster.may_drop_by_age()
+            && self.stored::<RestoreGrace>().until <= self.cluster.clock().now()
     }
 
     /// Returns the hub's singleton document of type `D`, or the default if it is missing or unreadable.

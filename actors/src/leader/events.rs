@@ -1,5 +1,6 @@
 //! The bounds of a partition's event stream, and the checkpoints of consumer groups.
 
+pub(super) mod fallback_clock;
 pub(super) mod retention;
 
 use roost_partition::{DeleteCheckpoint, Reader, SetCheckpoint};

@@ -13,6 +13,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
 use super::duties::prepare_duties;
+use super::events::fallback_clock::FallbackClock;
 use super::partition::PartitionActor;
 use super::{Leadership, site};
 use crate::node::Context;
@@ -76,27 +77,37 @@ impl LedPartitions {
     async fn follow_role(self: Arc<Self>, context: Arc<Context>, handle: PartitionHandle) {
         let mut role = handle.role();
         let started_at = tokio::time::Instant::now();
+        let clock = Arc::new(FallbackClock::default());
+        let mut following = Box::pin(clock.follow(&context, &handle));
         loop {
             let current = *role.borrow_and_update();
             let lead = async {
                 if let Role::Leader { term } = current {
                     site::coordinator::confirm_role_after_start(&context, started_at).await;
-                    self.lead(&context, &handle, term).await;
+                    self.lead(&context, &handle, term, &clock).await;
                 }
                 std::future::pending::<()>().await;
             };
             tokio::select! {
                 biased;
                 changed = role.wait_for(|role| *role != current) => if changed.is_err() { return },
+                never = &mut following => match never {},
                 () = lead => {}
             }
         }
     }
 
     /// Serves while the site is the primary, and follows the site's role in between. Returns only if it cannot start.
-    async fn lead(&self, context: &Arc<Context>, handle: &PartitionHandle, term: u64) {
+    async fn lead(
+        &self,
+        context: &Arc<Context>,
+        handle: &PartitionHandle,
+        term: u64,
+        clock: &Arc<FallbackClock>,
+    ) {
         loop {
-            let leadership = Leadership::new(Arc::clone(context), handle.clone(), term);
+            let leadership =
+                Leadership::new(Arc::clone(context), handle.clone(), term, Arc::clone(clock));
             if leadership.is_serving {
                 let Some(_running) = self.begin_serving(leadership).await else {
                     return;

@@ -206,3 +206,26 @@ async fn a_change_of_retention_warns_of_the_size_limit_and_needs_no_trusted_cloc
     assert_eq!(until_trimmed(&hub, old_events - 1).await?.body()?, b"new");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shorter_age_applies_under_a_new_leader_while_the_clock_is_not_trusted()
+-> anyhow::Result<()> {
+    let mut hub = Hub::small("shorter-age", 3).await?;
+    let owner = hub.fleet.service(1)?;
+    let mut partition = 0;
+    while owner.end_of(partition).await? == 0 {
+        partition += 1;
+    }
+    let operator = hub.fleet.operator(1);
+    operator.run(&["hub", "set", "retention.age=1m"]).await?;
+    let leader = owner.cluster().await?.partitions[usize::from(partition)].leader;
+    let leader = leader.context("the partition has no leader")?;
+    hub.stop(leader).await?;
+    let survivor = hub.fleet.service(leader % 3 + 1)?;
+    until("a trim", WAIT_TIMEOUT, async || {
+        let oldest = survivor.first_event(partition, "from=earliest").await?;
+        ensure!(oldest.is_none(), "the event is stored");
+        Ok(())
+    })
+    .await
+}

@@ -17,20 +17,6 @@ const DELETION_DIVISOR: u64 = 16;
 /// ...and the replicas get this long to free its space.
 const DELETION_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Stands in for a clock that is not trusted yet, from the moment at which an operator shortens the age.
-#[derive(Clone, Copy)]
-struct FallbackClock {
-    newest_event_at: Timestamp,
-    started_at: Instant,
-}
-
-impl FallbackClock {
-    fn now(self) -> Timestamp {
-        self.newest_event_at
-            .saturating_add(self.started_at.elapsed())
-    }
-}
-
 /// Leader task: trims the partition's events at the configured interval, and when their retention is changed.
 pub(crate) async fn enforce_retention(leadership: Leadership) {
     let interval = leadership.context.timings.retention_interval;
@@ -41,33 +27,25 @@ pub(crate) async fn enforce_retention(leadership: Leadership) {
     }
     let current = || Some(leadership.settings()?.configuration.retention.clone());
     let mut previous = current();
-    let mut fallback_clock: Option<FallbackClock> = None;
     let mut trimmed_at = Instant::now();
     loop {
         sleep(CHECK_INTERVAL).await;
         let Some(limits) = current() else { continue };
-        let replaced_limits = previous
+        let has_changed = previous
             .replace(limits.clone())
-            .filter(|old| *old != limits);
-        if replaced_limits
-            .as_ref()
-            .is_some_and(|old| limits.age < old.age)
-        {
-            fallback_clock = Some(FallbackClock {
-                newest_event_at: leadership.reader().bounds().last_enqueued_at,
-                started_at: Instant::now(),
-            });
-        }
+            .is_some_and(|old| old != limits);
         let needs_space = trimmed_at.elapsed() >= DELETION_INTERVAL.min(interval)
             && should_delete_early(&leadership);
-        if replaced_limits.is_none() && !needs_space && trimmed_at.elapsed() < interval {
+        if !has_changed && !needs_space && trimmed_at.elapsed() < interval {
             continue;
         }
         let now = if leadership.may_drop_by_age() {
-            fallback_clock = None;
             Some(leadership.now())
         } else {
-            fallback_clock.map(|clock| clock.now().min(leadership.now()))
+            leadership
+                .fallback_clock
+                .now()
+                .map(|now| now.min(leadership.now()))
         };
         if let Err(error) = apply_limits(&leadership, now, &limits, needs_space).await {
             tracing::error!(%error, "cannot evaluate event retention");

@@ -1,0 +1,52 @@
+//! The time by which retention works if an operator shortens `retention.age` while the cluster's clock is not trusted.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use roost_cluster::PartitionHandle;
+use roost_model::Timestamp;
+use roost_model::document::SiteRole;
+use tokio::time::{Instant, sleep};
+
+use crate::node::Context;
+
+/// How often a running clock checks whether the cluster's is trusted again.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Counts from the partition's newest event at the time of the change. Every replica has one, so that it survives a
+/// change of leader.
+#[derive(Debug, Default)]
+pub(crate) struct FallbackClock(Mutex<Option<(Timestamp, Instant)>>);
+
+impl FallbackClock {
+    /// Returns `None` unless the clock is running.
+    pub(super) fn now(&self) -> Option<Timestamp> {
+        let (newest_event_at, started_at) = (*self.0.lock())?;
+        Some(newest_event_at.saturating_add(started_at.elapsed()))
+    }
+
+    /// Starts the clock whenever the age is shortened at the primary site, and stops it once the cluster's is trusted.
+    pub(crate) async fn follow(&self, context: &Context, handle: &PartitionHandle) -> Infallible {
+        let mut meta = context.meta.clone();
+        let mut previous = None;
+        loop {
+            meta.mark_unchanged();
+            let settings = context.settings();
+            let age = settings.map(|settings| settings.configuration.retention.age);
+            if context.may_drop_by_age() || context.hub.site_role() != SiteRole::Primary {
+                *self.0.lock() = None;
+            } else if age.is_some() && age < previous {
+                let newest_event_at = handle.reader().bounds().last_enqueued_at;
+                *self.0.lock() = Some((newest_event_at, Instant::now()));
+            }
+            previous = age;
+            tokio::select! {
+                biased;
+                Ok(()) = meta.changed() => {}
+                () = sleep(CHECK_INTERVAL), if self.now().is_some() => {}
+                else => std::future::pending().await,
+            }
+        }
+    }
+}
