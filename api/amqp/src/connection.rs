@@ -262,7 +262,7 @@ impl Connection {
                     }
                 },
                 read = read(&mut reader, &mut input), if may_read => match read {
-                    Err(error) if error.kind() == io::ErrorKind::InvalidData => return self.set_close_cause(error),
+                    Err(error) if error.kind() == io::ErrorKind::InvalidData => return self.on_invalid_tls(&error),
                     Ok(0) | Err(_) => return,
                     Ok(_) => self.postpone_drop(),
                 },
@@ -339,7 +339,7 @@ impl Connection {
                 self.set_host_from_open(opened.hostname.unwrap_or_default());
             }
             Event::SessionBegun(_) => self.on_session_begun(),
-            Event::Ended { .. } => {}
+            Event::Ended { session, error } => self.log_session_fault(session, error),
             Event::Attaching(attaching) => self.on_attaching(*attaching),
             Event::Delivery(delivery) => self.on_delivery(&delivery),
             Event::Disposition {

@@ -50,7 +50,10 @@ pub(crate) async fn observe<B: MessageBody + 'static>(
 ) -> Result<ServiceResponse<EitherBody<B, BoxBody>>, actix_web::Error> {
     let started = Instant::now();
     connection::requested();
-    let mut response = next.call(request).await?;
+    connection::set_chunked(request.chunked().unwrap_or(false));
+    let response = next.call(request).await;
+    connection::set_chunked(false);
+    let mut response = response?;
     let status = response.status();
     // A client of a standby must look the hub's name up again, which it does only for a new connection.
     if connection::is_spare()
@@ -139,6 +142,9 @@ fn log(request: &HttpRequest, status: StatusCode, error: &ApiError) {
     let hub = extensions.get::<Edge>().map(Edge::hub_label);
     if status.is_server_error() {
         tracing::warn!(hub, peer, %method, path, code, tracking, %reason, "request failed");
+    } else if status == StatusCode::BAD_REQUEST && request.head().upgrade() {
+        // Libraries for MQTT and AMQP do not show the response to their user.
+        tracing::warn!(hub, peer, path, code, tracking, %reason, "WebSocket refused");
     } else {
         tracing::info!(hub, peer, %method, path, code, tracking, %reason, "request refused");
     }

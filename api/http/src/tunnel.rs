@@ -5,9 +5,9 @@
 //! ```
 //!
 //! The local stream starts with a [preface](roost_edge::tunnel) that has the device's address, certificates and cipher
-//! suite; after it come the bytes of the binary
-//! messages, whose boundaries are not significant. Nothing is buffered beyond one frame towards the hub and 32 messages
-//! towards the device: a side that does not read exerts back-pressure on the other.
+//! suite; after it come the bytes of the binary messages, whose boundaries are not significant. Nothing is buffered
+//! beyond one frame towards the hub and 32 messages towards the device: a side that does not read exerts back-pressure
+//! on the other.
 //!
 //! The AMQP listener chooses how a connection ends. If it shuts down only its sending side, the WebSocket and TLS are
 //! closed properly. If it closes the local stream, the device gets neither a close frame nor `close_notify`.
@@ -80,14 +80,15 @@ pub(crate) async fn open(
     };
     let mut local = UnixStream::connect(socket).await.map_err(unavailable)?;
     let suite = request.conn_data().copied();
-    let preface = preface_with_suite(peer(request), certificate::client_chain(request), suite);
+    let peer = peer(request);
+    let preface = preface_with_suite(&peer, certificate::client_chain(request), suite);
     local.write_all(&preface).await.map_err(unavailable)?;
     let messages = messages.max_frame_size(MAX_FRAME.max(max_message_bytes + MAX_PACKET_OVERHEAD));
     let open = metrics::tunnel_opened();
     let is_amqp = protocol.to_ascii_lowercase().starts_with("amqp");
     let abort = is_amqp.then(|| Abort::of(request));
     actix_web::rt::spawn(async move {
-        bridge::relay(session, messages, local, abort, shutdown).await;
+        bridge::relay(session, messages, local, abort, &peer, shutdown).await;
         drop((open, file));
     });
     Ok(response)

@@ -1,5 +1,6 @@
 //! Tells a connection's MQTT version and dialect (IoT Hub, provisioning or plain MQTT) from its CONNECT packet.
 
+use std::cell::RefCell;
 use std::convert::Infallible;
 
 use ntex::codec::Decoder;
@@ -49,8 +50,11 @@ pub(crate) enum DialectKind {
 
 /// Peeks at a CONNECT, and rewrites what ntex-mqtt cannot decode: it clears the bridge bit, repairs NetX Duo's user
 /// name, and turns MQTT 3.1 into 3.1.1, which differs only in the protocol's name and level. Consumes no input.
-#[derive(Debug)]
-pub(crate) struct ProtocolCodec;
+#[derive(Debug, Default)]
+pub(crate) struct ProtocolCodec {
+    /// The client id as far as it can be read, for the log if the packet is malformed.
+    pub(crate) client_id: RefCell<String>,
+}
 
 impl Version {
     /// The only version that IoT Hub and its provisioning service accept.
@@ -88,6 +92,9 @@ impl Decoder for ProtocolCodec {
         let level_index = source.len() - rest.len() + PROTOCOL_NAME.len();
         source[level_index] &= !BRIDGE_BIT;
         let fields = &mut source[level_index + 1..level_index + length - PROTOCOL_NAME.len()];
+        let id = client_id(fields, version).unwrap_or_default();
+        self.client_id
+            .replace(String::from_utf8_lossy(id).into_owned());
         if version == Version::AZURE
             && let Some(name) = username(fields)
         {
@@ -124,6 +131,17 @@ fn is_azure_login(name: &str, packet: &Connect, has_certificate: bool) -> bool {
         || password.contains("sig=")
         || name.contains("api-version=")
         || Username::parse(name, &packet.client_id).is_ok_and(names_hub)
+}
+
+/// Returns the client id in the fields that follow a CONNECT's protocol level (MQTT 5.0, 3.1.2.11 and 3.1.3.1).
+fn client_id(fields: &[u8], version: Version) -> Option<&[u8]> {
+    let mut rest = fields.get(3..)?;
+    if version == Version::V5 {
+        let properties = take_length(&mut rest)?;
+        rest = rest.get(properties..)?;
+    }
+    let (length, rest) = rest.split_first_chunk()?;
+    rest.get(..usize::from(u16::from_be_bytes(*length)))
 }
 
 /// Returns the user name in the fields that follow a CONNECT's protocol level (MQTT 3.1.1, 3.1.2.3 and 3.1.3).
@@ -187,10 +205,13 @@ mod tests {
                 let packet = connect(name, level, fields);
                 for end in 0..packet.len() {
                     let mut bytes = BytesMut::from(&packet[..end]);
-                    assert_eq!(ProtocolCodec.decode(&mut bytes), Ok(None));
+                    assert_eq!(ProtocolCodec::default().decode(&mut bytes), Ok(None));
                 }
                 let mut bytes = BytesMut::from(&packet[..]);
-                assert_eq!(ProtocolCodec.decode(&mut bytes), Ok(Some(protocol)));
+                assert_eq!(
+                    ProtocolCodec::default().decode(&mut bytes),
+                    Ok(Some(protocol))
+                );
                 assert_eq!(bytes[..], connect(PROTOCOL_NAME, new_level, fields)[..]);
             }
         }

@@ -138,6 +138,13 @@ fn describe(error: &DecodeError) -> String {
         DecodeError::Utf8Error => {
             "malformed packet: a topic or another string must be UTF-8 without NUL".to_owned()
         }
+        DecodeError::UnsupportedProtocolLevel => {
+            "unsupported version of MQTT: set it to 3.1.1, or to 5 for a plain login".to_owned()
+        }
+        DecodeError::MalformedPacket => {
+            "malformed packet: a flag, field or property is invalid, or a string contains NUL"
+                .to_owned()
+        }
         error => format!("malformed packet: {error}"),
     }
 }

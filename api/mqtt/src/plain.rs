@@ -21,7 +21,7 @@ use roost_model::limits::MAX_CONFIGURABLE_MESSAGE_BYTES;
 use crate::codec::{Codec, PacketIo, connack_codes};
 use crate::connection::{self, Connection, Worker};
 use crate::dialect::Version;
-use crate::transport::{Client, Transport};
+use crate::transport::{Client, Transport, truncate_id};
 
 /// A message that is too large is read and dropped up to this size. A disconnect would make its sender reconnect and
 /// resend it forever.
@@ -55,7 +55,11 @@ pub(crate) async fn accept(
     let will_expiry = convert::lifetime(will.and_then(|will| will.message_expiry_interval));
     let request = match will.map(convert::will).transpose() {
         Ok(will) => request(&worker, client, packet, will),
-        Err(ending) => return worker.refuse(&peer, &packets, ending).await,
+        Err(ending) => {
+            return worker
+                .refuse(&peer, &packet.client_id, &packets, ending)
+                .await;
+        }
     };
     let assigned_id = packet
         .client_id
@@ -169,7 +173,7 @@ async fn ask_broker<T>(
         _ => refusal,
     });
     result.inspect_err(|refusal| {
-        let id: String = username.chars().take(260).collect();
+        let id = truncate_id(username);
         worker.metrics.refused(refusal.code().name());
         tracing::warn!(%peer, ?id, "connection refused: {refusal}");
     })

@@ -9,7 +9,7 @@ use std::num::NonZeroU16;
 use std::rc::Rc;
 
 use ntex::time::{Millis, timeout};
-use ntex::util::Bytes;
+use ntex::util::{Bytes, Either};
 use ntex_mqtt::QoS;
 use ntex_mqtt::v3::codec::{ConnectAckReason, Packet, SubscribeReturnCode};
 use ntex_mqtt::v5::codec::Connect;
@@ -20,6 +20,7 @@ use roost_provisioning::{Applicant, DeviceAddress, Error, SILENCE_TIMEOUT};
 use self::topic::Request;
 use crate::codec::{Codec, Inbound, Incoming, PacketIo};
 use crate::connection::Worker;
+use crate::ending::Ending;
 use crate::transport::Client;
 
 /// Maximum size of a request in bytes.
@@ -104,8 +105,13 @@ impl Registrant {
             _ = self.applicant.edge().left_primary() => return Err(Closed),
             received = timeout(Millis::from(SILENCE_TIMEOUT), packet) => received,
         };
-        let Ok(Ok(Some(packet))) = received else {
-            return Err(Closed);
+        let packet = match received {
+            Ok(Ok(Some(packet))) => packet,
+            Ok(Err(Either::Left(ending))) => return Err(self.close(&ending)),
+            Ok(Err(Either::Right(error))) => {
+                return Err(self.close(&Ending::of_socket(Some(error))));
+            }
+            Ok(Ok(None)) | Err(()) => return Err(Closed),
         };
         match packet {
             Incoming::Publish(publish) => self.serve_publish(publish).await?,
@@ -120,9 +126,22 @@ impl Registrant {
             Incoming::Unsubscribe(id, _) => self.packets.unsubscribed(id, &[]),
             Incoming::Ping => self.packets.pong(),
             Incoming::Ack(AckKind::Ack, _) | Incoming::PublishHeader(_) | Incoming::Progress => {}
-            _ => return Err(Closed),
+            Incoming::Disconnect { .. } => return Err(Closed),
+            _ => {
+                let cause = "unexpected packet: a registration has one CONNECT, and no QoS 2";
+                return Err(self.close(&Ending::protocol_error(cause)));
+            }
         }
         Ok(())
+    }
+
+    /// Logs why the connection ends, if the client has violated the protocol.
+    fn close(&self, ending: &Ending) -> Closed {
+        if ending.is_violation() {
+            let error = Error::invalid(ending.to_string());
+            self.applicant.report(&self.peer, &error);
+        }
+        Closed
     }
 
     async fn flush(&self) -> Result<(), Closed> {
@@ -148,8 +167,7 @@ impl Registrant {
             let cause = format!(
                 "invalid PUBLISH to {topic:?}: expected a request below $dps/registrations/, with $rid and QoS 0 or 1"
             );
-            self.applicant.report(&self.peer, &Error::invalid(cause));
-            return Err(Closed);
+            return Err(self.close(&Ending::protocol_error(&cause)));
         };
         // The SDK for C# fails on a response that comes before the PUBACK.
         if let Some(packet_id) = publish.packet_id {

@@ -55,3 +55,8 @@ impl Transport {
         }
     }
 }
+
+/// Shortens a client id or user name for the log. The ids of a device and its module fit.
+pub(crate) fn truncate_id(id: &str) -> String {
+    id.chars().take(260).collect()
+}

@@ -1,4 +1,4 @@
-//! A node's log under floods, and with a pipe that nobody reads.
+//! A node's log under floods, with a pipe that nobody reads, and for clients that violate their protocol.
 
 use std::io::{BufRead as _, BufReader, PipeReader};
 use std::process::{Child, Command, Stdio};
@@ -12,6 +12,7 @@ use roost_mqtt::client::{Client, QoS};
 use serde_json::Value;
 
 use crate::fixture::{WAIT_TIMEOUT, scratch};
+use crate::sdk::python::run_scenarios;
 
 /// A node whose standard output and standard error are one pipe, with lines of JSON.
 struct PipedNode {
@@ -232,4 +233,9 @@ async fn repeated_lines_are_summed_up_and_each_is_counted_by_the_time_the_node_e
         "{summary}"
     );
     assert_eq!(node.lines("stopped").len(), 1);
+}
+
+#[tokio::test]
+async fn every_listener_warns_of_a_protocol_error() {
+    run_scenarios("protocol_errors.py", "it-protocol-errors", "127.0.42.41").await;
 }

@@ -6,7 +6,7 @@ use tokio::task::unconstrained;
 
 use super::Connection;
 use crate::codec::performative::AmqpError;
-use crate::engine::Side;
+use crate::engine::{SessionId, Side};
 use crate::metrics;
 
 impl Connection {
@@ -37,6 +37,19 @@ impl Connection {
             }
             (_, None) => tracing::debug!(%peer, "connection closed"),
         }
+    }
+
+    /// Logs a session that the hub has ended for a violation of the protocol.
+    pub(super) fn log_session_fault(&self, session: SessionId, error: Option<AmqpError>) {
+        if let Some(error) = error.filter(|_| self.engine.is_ending(session)) {
+            let (peer, description) = (&self.peer, error.description.unwrap_or_default());
+            tracing::warn!(hub = self.hub_label(), %peer, condition = %error.condition, "session ended: {description}");
+        }
+    }
+
+    pub(super) fn on_invalid_tls(&self, error: &std::io::Error) {
+        tracing::warn!(hub = self.hub_label(), peer = %self.peer, "connection ended: invalid TLS data: {error}");
+        self.set_close_cause(error);
     }
 
     /// Records the close cause in every device session.

@@ -83,7 +83,7 @@ impl Engine {
             return false;
         };
         let header = ProtocolHeader::parse(bytes);
-        let _ = input.split_to(ProtocolHeader::LENGTH);
+        let bytes = input.split_to(ProtocolHeader::LENGTH);
         self.timers.received(now);
         match header {
             Some(ProtocolHeader::Amqp) => {
@@ -101,7 +101,10 @@ impl Engine {
             _ => {
                 // Respond with the supported header [2.2].
                 self.output.protocol_header(ProtocolHeader::Amqp);
-                self.finish(Side::Server, framing("unsupported protocol header"));
+                let found = bytes.escape_ascii();
+                let cause =
+                    format!("unsupported protocol header \"{found}\": expected that of AMQP 1.0");
+                self.finish(Side::Server, framing(&cause));
             }
         }
         true

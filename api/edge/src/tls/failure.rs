@@ -54,6 +54,9 @@ impl Arrival {
                 explain_incompatibility(reason, hello.certificates())
             }
             (DetectedProtocol::Tls(_), Some(Error::AlertReceived(alert))) => explain_alert(*alert),
+            (_, Some(Error::NoApplicationProtocol)) => {
+                Some("the client's ALPN list lacks http/1.1, which this port requires".to_owned())
+            }
             (DetectedProtocol::Tls(_), _) => None,
             (opening, _) => Some(explain_missing_tls(opening)),
         };
@@ -112,7 +115,7 @@ fn explain_incompatibility(
         }
         Reason::Tls12NotOffered | Reason::Tls12NotOfferedOrEnabled => OLD_VERSION.to_owned(),
         Reason::NoKxGroupsInCommon | Reason::NamedGroupsExtensionRequired => {
-            "the client supports none of this hub's key exchanges: X25519, P-256 and P-384"
+            "the client supports none of this hub's key exchanges: ECDHE with X25519, P-256 or P-384"
                 .to_owned()
         }
         _ => return None,

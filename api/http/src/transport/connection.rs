@@ -40,6 +40,8 @@ pub(crate) struct Accepted {
 struct Connection {
     is_spare: bool,
     requested: Cell<bool>,
+    /// Whether a request with a chunked body is being served.
+    is_chunked: Cell<bool>,
     arrival: Cell<Option<Arrival>>,
     /// Serves the connection after a handler has taken it from the framework.
     successor: Cell<Option<LocalBoxFuture<'static, ()>>>,
@@ -69,6 +71,11 @@ pub(crate) fn requested() {
         connection.requested.set(true);
         connection.close_signal.set(None);
     });
+}
+
+/// Records whether a request with a chunked body is being served. The framework drops it silently at an invalid chunk.
+pub(crate) fn set_chunked(is_chunked: bool) {
+    let _ = CONNECTION.try_with(|connection| connection.is_chunked.set(is_chunked));
 }
 
 /// Closes this connection when `signal` resolves, unless another request arrives first.
@@ -160,7 +167,14 @@ pub(crate) async fn watch(
     let is_late =
         !connection.requested.get() && started.elapsed() + CLOCK_RESOLUTION >= request_timeout;
     let arrival = connection.arrival.get();
-    if let Some((kind, reason)) = refusal(&outcome, is_late, arrival) {
+    let refused = refusal(&outcome, is_late, arrival).or_else(|| {
+        let reason = "a request's chunked body is invalid or incomplete";
+        connection
+            .is_chunked
+            .get()
+            .then(|| ("Protocol", reason.to_owned()))
+    });
+    if let Some((kind, reason)) = refused {
         let peer = arrival.map_or(peer, |arrival| Ok(arrival.client));
         let peer = peer.map_or_else(|_| "unknown".to_owned(), |peer| peer.to_string());
         metrics::refused(kind);
@@ -193,6 +207,11 @@ fn refusal(
         // The framework has responded with 400, or with 431 if the request head was too long.
         Err(TlsError::Service(DispatchError::Parse(error))) => {
             Some(("Protocol", format!("no request could be parsed: {error}")))
+        }
+        Err(TlsError::Service(DispatchError::Io(error)))
+            if error.kind() == ErrorKind::InvalidData =>
+        {
+            Some(("Protocol", format!("invalid TLS data: {error}")))
         }
         // The framework has responded with 408.
         _ if is_late => Some((

@@ -33,6 +33,7 @@ pub(super) async fn relay(
     messages: MessageStream,
     mut local: UnixStream,
     abort: Option<Abort>,
+    peer: &str,
     shutdown: CancellationToken,
 ) {
     let (reader, writer) = local.split();
@@ -40,6 +41,9 @@ pub(super) async fn relay(
         CloseCode::Normal if shutdown.is_cancelled() => CloseCode::Away,
         code => code,
     };
+    if let Some(cause) = violation(ended) {
+        tracing::warn!(peer, "WebSocket closed: {cause}");
+    }
     let is_closed = is_closed_by_peer(local);
     if let Some(abort) = abort.filter(|_| is_closed) {
         // Dropping the session wakes the framework.
@@ -48,6 +52,20 @@ pub(super) async fn relay(
     let close = session.close(Some(CloseReason::from(ended)));
     // Delivery of the close frame is best effort.
     let _ = tokio::time::timeout(CLOSE_TIMEOUT, close).await;
+}
+
+/// Returns what the device has done wrong, if that is why the WebSocket closes with `code`.
+fn violation(code: CloseCode) -> Option<&'static str> {
+    match code {
+        CloseCode::Unsupported => {
+            Some("the client sent a text frame; MQTT and AMQP need binary frames")
+        }
+        CloseCode::Size => Some("the client sent a frame that exceeds the largest message"),
+        CloseCode::Protocol => {
+            Some("the client sent a frame that is unmasked or otherwise invalid")
+        }
+        _ => None,
+    }
 }
 
 /// Closes the socket, and returns whether the peer had closed it rather than only shut down its sending side.

@@ -16,7 +16,7 @@ use crate::codec::PacketIo;
 use crate::config::MqttConfig;
 use crate::ending::Ending;
 use crate::metrics::Metrics;
-use crate::transport::Transport;
+use crate::transport::{Transport, truncate_id};
 
 /// The interval between idle checks. A session that has had no packets for a full interval frees its buffers.
 const IDLE_PERIOD: Duration = Duration::from_secs(10);
@@ -128,6 +128,7 @@ impl Worker {
     pub(crate) async fn refuse<T>(
         &self,
         peer: &str,
+        client_id: &str,
         packets: &PacketIo,
         ending: Ending,
     ) -> Option<T> {
@@ -138,7 +139,8 @@ impl Worker {
             Ending::ReadTimeout => self.refuse_silence(peer),
             _ => {
                 self.metrics.refused("Protocol");
-                tracing::warn!(%peer, "connection refused: invalid CONNECT: {ending}");
+                let id = truncate_id(client_id);
+                tracing::warn!(%peer, ?id, "connection refused: invalid CONNECT: {ending}");
                 packets.refuse_invalid(&ending);
                 let _ = packets.io.shutdown().await;
             }

@@ -25,7 +25,7 @@ use crate::codec::{Codec, PacketIo};
 use crate::connection::{Connection, Worker};
 use crate::drain::Drain;
 use crate::error::{ConnectRefusal, ForbiddenTopic};
-use crate::transport::{Certificates, Client, Transport};
+use crate::transport::{Certificates, Client, Transport, truncate_id};
 use crate::username::{Username, sdk_of};
 
 /// Maximum packet size of a session in bytes: the largest configurable message, a topic, its
@@ -46,7 +46,9 @@ pub(crate) async fn accept(
         _ => None,
     };
     if let Some(ending) = clause.map(spec_violation) {
-        return worker.refuse(&client.peer, &packets, ending).await;
+        return worker
+            .refuse(&client.peer, &packet.client_id, &packets, ending)
+            .await;
     }
     let session = match attach(&worker, &mut client, packet).await {
         Ok(session) => session,
@@ -103,7 +105,7 @@ fn record_refusal(
 ) -> ConnectAckReason {
     worker.metrics.refused(refusal.label());
     let code = refusal.connack();
-    let id = packet.client_id.chars().take(260).collect::<String>();
+    let id = truncate_id(&packet.client_id);
     let code_number = u8::from(code);
     let edge = named_hub(worker, packet);
     let hub = edge.as_ref().map(Edge::hub_label);

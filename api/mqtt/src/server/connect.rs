@@ -14,7 +14,7 @@ use crate::codec::{Codec, Incoming, PacketIo};
 use crate::connection::Worker;
 use crate::dialect::{DialectKind, MAX_CONNECT, Protocol, ProtocolCodec, Version};
 use crate::ending::Ending;
-use crate::transport::{Client, Transport};
+use crate::transport::{Client, Transport, truncate_id};
 use crate::{iothub, plain, provisioning};
 
 /// Serves a connection until it closes. It is boxed, so that a connection takes only the memory of its own dialect.
@@ -28,10 +28,12 @@ pub(super) async fn open(worker: Rc<Worker>, client: Client, io: IoBoxed) -> Opt
     let mut packets = PacketIo { io, codec };
     let is_plaintext = worker.transport == Transport::Plaintext;
     let limit = Millis::from(worker.handshake_timeout);
-    let read = timeout(limit, read_connect(&mut packets, is_plaintext)).await;
+    let peek = ProtocolCodec::default();
+    let read = timeout(limit, read_connect(&mut packets, &peek, is_plaintext)).await;
+    let id = peek.client_id.take();
     let (protocol, packet) = match read.unwrap_or(Err(Ending::ReadTimeout)) {
         Ok(read) => read,
-        Err(ending) => return worker.refuse(&client.peer, &packets, ending).await,
+        Err(ending) => return worker.refuse(&client.peer, &id, &packets, ending).await,
     };
     let dialect = if is_plaintext {
         DialectKind::Plain
@@ -55,19 +57,29 @@ pub(super) async fn open(worker: Rc<Worker>, client: Client, io: IoBoxed) -> Opt
             let registrant = provisioning::accept(&worker, client, packets, &packet).await?;
             Some(Box::pin(registrant.run()))
         }
-        _ => worker.refuse(&client.peer, &packets, UNSUPPORTED).await,
+        _ => {
+            worker
+                .refuse(&client.peer, &id, &packets, UNSUPPORTED)
+                .await
+        }
     }
 }
 
 async fn read_connect(
     packets: &mut PacketIo,
+    peek: &ProtocolCodec,
     is_plaintext: bool,
 ) -> Result<(Protocol, Box<Connect>), Ending> {
-    let protocol = packets.io.recv(&ProtocolCodec).await.ok().flatten();
-    let protocol = protocol.ok_or(Ending::PeerGone(None))?;
+    let protocol = match packets.io.recv(peek).await {
+        Ok(Some(protocol)) => protocol,
+        Err(Either::Right(error)) => return Err(Ending::of_socket(Some(error))),
+        _ => return Err(Ending::PeerGone(None)),
+    };
     if protocol == Protocol::Unknown && is_plaintext {
-        let reason = "this port serves MQTT 3.1.1 and 5 without TLS";
-        return Err(Ending::protocol_error(reason));
+        let reason = format!(
+            "this port serves MQTT 3.1.1 and 5 without TLS, beginning with a CONNECT of at most {MAX_CONNECT} bytes"
+        );
+        return Err(Ending::protocol_error(&reason));
     } else if protocol == Protocol::Current(Version::V5) {
         packets.codec = Codec::new(Version::V5, MAX_CONNECT, 0);
     }
@@ -100,7 +112,8 @@ async fn check_old_login(
     };
     refused.unwrap_or_else(|| {
         worker.metrics.refused("Protocol");
-        tracing::warn!(%peer, "connection refused: the client speaks MQTT 3.1; set it to 3.1.1");
+        let id = truncate_id(&packet.client_id);
+        tracing::warn!(%peer, ?id, "connection refused: the client speaks MQTT 3.1; set it to 3.1.1");
         ConnectAckReason::UnacceptableProtocolVersion
     })
 }

@@ -43,8 +43,8 @@ def properties(packet, **values):
 class Hub(dev_cluster.DevCluster):
     port = 8883
 
-    def __init__(self, binary, folder, first_address):
-        super().__init__(binary, folder, "--plaintext", "--first-address", first_address)
+    def __init__(self, binary, folder, first_address, *options):
+        super().__init__(binary, folder, "--plaintext", "--first-address", first_address, *options)
         self.passwords = {}
 
     def request(self, method, path, body=None, node=0, headers=None):

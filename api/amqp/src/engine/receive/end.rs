@@ -4,7 +4,7 @@ use super::super::event::Event;
 use super::super::link::LinkState;
 use super::super::session::{Events, Session};
 use crate::codec::performative::{AmqpError, End};
-use crate::engine::Engine;
+use crate::engine::{Engine, SessionId};
 
 impl Engine {
     pub(super) fn receive_end(&mut self, channel: u16, end: End) {
@@ -17,6 +17,12 @@ impl Engine {
         let session = session.id;
         let error = end.error;
         self.events.push_back(Event::Ended { session, error });
+    }
+
+    /// Returns whether this side has ended a session, and awaits the client's `end`.
+    pub(crate) fn is_ending(&self, id: SessionId) -> bool {
+        let session = self.sessions.get(&id.channel);
+        session.is_some_and(|session| session.id == id && session.ending)
     }
 
     /// Ends a session with `error` and notifies the host.
