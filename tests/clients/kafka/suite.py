@@ -94,6 +94,18 @@ def commits_in_a_gap_before_the_first_event_stay_valid(hub, name, *clients):
             reader.expect(hub.events)
 
 
+def every_event_is_copied(hub: Hub, name: str, client: str) -> None:
+    hub.send()
+    hub.read_amqp()
+    with Reader(hub, client, name) as reader:
+        until("the copies", lambda: len(reader.events) >= len(hub.events) or not reader.parser.is_alive(), TIMEOUT)
+    # The copy has offsets of its own.
+    copies, events = ([event._replace(offset=0) for event in both] for both in [reader.events, hub.events])
+    assert len(copies) == len(events), f"{client} copied {len(copies)} of {len(events)} events"
+    for one, other in zip(*(sorted(both, key=itemgetter(0)) for both in [copies, events]), strict=True):
+        assert one == other, f"{client} copied {one!s:.200}, and AMQP read {other!s:.200}"
+
+
 def await_commits(hub, name):
     group, ends = Group(hub, name), hub.ends()
     until("the commits", lambda: group.commits() == ends)
@@ -211,6 +223,7 @@ def all_tests():
     """Returns each test's function and clients by its name."""
     read, share = reads_and_resumes_after_a_restore, members_join_leave_and_are_killed
     libraries = ["kcat", "confluent-kafka", "franz-go", "sarama", "kafka-go", "kafkajs", "aiokafka", "kafka-python"]
+    libraries += ["sarama-2023", "quix"]
     tests = {client: (read, client) for client in [*libraries, "java", "clickhouse", "connect", "flink", "spark"]}
     # The members of a classic group need a common assignor.
     tests |= {
@@ -221,6 +234,7 @@ def all_tests():
         "members-kafkajs": (share, "kafkajs", "kafkajs", "kafkajs"),
         "members-consumer": (partial(share, settings=CONSUMER), "java", "confluent-kafka", "franz-go", "java"),
         "static": (static_members_restart_without_a_rebalance, "java", "confluent-kafka"),
+        "mirror-maker": (every_event_is_copied, "mirror-maker"),
         "spark-gap": (spark_with_a_limit_is_reported_in_a_gap_and_passes_it_without, "spark"),
         "group-tool": (the_group_tool_lists_describes_resets_and_deletes, "group-tool", "confluent-kafka"),
     }
