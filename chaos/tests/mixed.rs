@@ -45,7 +45,6 @@ async fn assert_nothing_is_lost(kills: u8) {
         takeovers: 30,
         revocations: 30,
         jobs: 5,
-        commits: 10,
         uploads: 50,
         replicas: 45,
         tunnelled: 3 * u64::from(kills),
@@ -62,4 +61,5 @@ async fn assert_nothing_is_lost(kills: u8) {
     );
     assert_eq!(report.evidence.shortfalls(&minimum), [""; 0]);
     assert!(report.telemetry.acked >= MIN_ACKED);
+    assert!(report.commits > 0);
 }

@@ -20,7 +20,7 @@ impl Evidence {
             .collect()
     }
 
-    fn counts(&self) -> [(&'static str, u64); 20] {
+    fn counts(&self) -> [(&'static str, u64); 19] {
         [
             ("changes", self.changes),
             ("writes", self.writes),
@@ -38,7 +38,6 @@ impl Evidence {
             ("revocations", self.revocations),
             ("sdk_messages", self.sdk_messages),
             ("jobs", self.jobs),
-            ("commits", self.commits),
             ("uploads", self.uploads),
             ("replicas", self.replicas),
             ("tunnelled", self.tunnelled),
@@ -78,7 +77,6 @@ impl Work {
 fn progress(clients: &Clients) -> Evidence {
     let shared = Evidence {
         jobs: clients.jobs.acked(),
-        commits: clients.commits.acked(),
         uploads: clients.uploads.acknowledgements(),
         ..Evidence::default()
     };

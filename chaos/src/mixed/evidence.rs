@@ -35,8 +35,6 @@ pub struct Evidence {
     pub sdk_messages: u64,
     /// Jobs that have run to their end.
     pub jobs: u64,
-    /// Acknowledged commits of Kafka groups.
-    pub commits: u64,
     /// Acknowledged uploads of files.
     pub uploads: u64,
     /// Partition replicas that were compared at the end of the run.
@@ -64,7 +62,6 @@ impl Evidence {
             revocations: self.revocations + other.revocations,
             sdk_messages: self.sdk_messages + other.sdk_messages,
             jobs: self.jobs + other.jobs,
-            commits: self.commits + other.commits,
             uploads: self.uploads + other.uploads,
             replicas: self.replicas + other.replicas,
             tunnelled: self.tunnelled + other.tunnelled,
@@ -89,7 +86,6 @@ impl fmt::Display for Evidence {
             revocations,
             sdk_messages,
             jobs,
-            commits,
             uploads,
             replicas,
             tunnelled,
@@ -116,7 +112,7 @@ impl fmt::Display for Evidence {
         )?;
         writeln!(
             f,
-            "{jobs} jobs run; {commits} Kafka commits; {uploads} files uploaded; {replicas} replicas compared"
+            "{jobs} jobs run; {uploads} files uploaded; {replicas} replicas compared"
         )
     }
 }

@@ -20,6 +20,8 @@ pub struct Report {
     pub tallies: Vec<(&'static str, Tally)>,
     /// Counts of the operations that the invariants checked.
     pub evidence: Evidence,
+    /// Acknowledged commits of Kafka groups.
+    pub commits: u64,
     /// The audit result for the devices that only send telemetry.
     pub telemetry: Findings,
     /// Peak throughput in acknowledged messages per second, if measured.
@@ -40,6 +42,7 @@ impl Report {
             hits,
             tallies: Vec::new(),
             evidence: Evidence::default(),
+            commits: 0,
             telemetry: Findings::default(),
             peak: None,
             exemptions,
@@ -143,6 +146,7 @@ impl fmt::Display for Report {
             "{seconds:.0} s of work; connections of devices that broke: {breaks}"
         )?;
         write!(f, "{}", self.evidence)?;
+        writeln!(f, "{} Kafka commits", self.commits)?;
         let Findings {
             acked,
             stored,

@@ -163,7 +163,7 @@ impl Work {
         let mut report = Report::new(duration, hits, exemptions, broken);
         report.peak = self.peak;
         report.evidence.jobs = jobs.unwrap_or_default();
-        report.evidence.commits = self.clients.commits.acked();
+        report.commits = self.clients.commits.acked();
         report.evidence.replicas = replicas.compared;
         if let Some(read) = read {
             let read = self.clients.check_invariants(read, &mut report).await;
