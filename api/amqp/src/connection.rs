@@ -146,18 +146,27 @@ pub(crate) struct Connection {
     is_clean: bool,
 }
 
-/// Serves a connection until it closes.
-pub(crate) async fn serve<S>(
-    socket: S,
+/// Serves a connection until it closes. `linger` ends the socket instead, if the client must not get a reset.
+pub(crate) async fn serve<S, F>(
+    mut socket: S,
+    linger: impl FnOnce(S) -> F,
     context: Arc<Context>,
     peer: Peer,
     shutdown: CancellationToken,
 ) where
     S: AsyncRead + AsyncWrite + Unpin,
+    F: Future<Output = io::Result<()>>,
 {
     let mut connection = Connection::new(context, peer);
-    connection.run(socket, shutdown).await;
-    connection.finish().await;
+    connection.run(&mut socket, shutdown).await;
+    // A reset would discard the answers to attaches that the client has not read yet.
+    if connection.pending_drop.is_some() && connection.client.retries_only_tokens() {
+        let lingering = Box::pin(tokio::time::timeout(FINAL_WRITE_TIMEOUT, linger(socket)));
+        let _ = futures::future::join(lingering, connection.finish()).await;
+    } else {
+        drop(socket);
+        connection.finish().await;
+    }
 }
 
 impl Connection {

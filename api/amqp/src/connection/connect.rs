@@ -70,14 +70,17 @@ impl Connection {
         };
         let edge = self.edge.clone();
         let is_queued = self.is_queued_beside_others(&identity);
+        let needs_answer = self.client.retries_only_tokens();
         self.start_work(async move {
             let started_at = Instant::now();
             let result = match request.credential {
                 Credential::None => Err(no_credential()),
                 // A first attempt may queue behind other connections for longer, which is no outage.
-                _ if waited.is_zero() => edge.connect_with(request, options).await,
+                _ if waited.is_zero() && !needs_answer => edge.connect_with(request, options).await,
                 _ => {
                     let connecting = Box::pin(edge.connect_with(request, options));
+                    let is_queued =
+                        || is_queued() || waited.is_zero() && edge.is_admitting(&identity);
                     within_leader_timeout(waited, is_queued, connecting).await
                 }
             };

@@ -1,6 +1,7 @@
 //! Sets up an accepted socket. Performs the TLS handshake or, for a WebSocket that the HTTPS listener hands over, reads
 //! the preface that carries the client's address and certificates.
 
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -9,9 +10,10 @@ use roost_edge::client_exceptions::tls::needs_tls12;
 use roost_edge::tunnel::{Preface, PrefaceError};
 use roost_edge::{Arrival, HandshakeError, Protocol, TlsSuite};
 use roost_model::CertificateChain;
-use tokio::io::{AsyncRead, AsyncReadExt as _};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
 
 use super::Server;
 use crate::connection::{self, Peer};
@@ -60,7 +62,7 @@ impl Server {
             tls_suite: TlsSuite::of(socket.get_ref().1),
         };
         let context = Arc::clone(&self.context);
-        connection::serve(socket, context, peer, self.shutdown.clone()).await;
+        connection::serve(socket, linger, context, peer, self.shutdown.clone()).await;
     }
 
     fn acceptor_for(&self, arrival: &Arrival) -> TlsAcceptor {
@@ -93,7 +95,9 @@ impl Server {
                     writer,
                 );
                 let context = Arc::clone(&self.context);
-                connection::serve(socket, context, peer, self.shutdown.clone()).await;
+                // The HTTPS listener ends the client's socket.
+                let linger = |_| std::future::ready(Ok(()));
+                connection::serve(socket, linger, context, peer, self.shutdown.clone()).await;
             }
             Ok(Err(ReadPrefaceError::Invalid(error))) => {
                 metrics::refused("Preface");
@@ -102,6 +106,15 @@ impl Server {
             Ok(Err(ReadPrefaceError::Gone)) | Err(_) => {}
         }
     }
+}
+
+/// Ends TCP without `close_notify`, and discards what the client still sends until it closes too.
+async fn linger(socket: TlsStream<TcpStream>) -> io::Result<()> {
+    let (mut socket, _) = socket.into_inner();
+    socket.shutdown().await?;
+    tokio::io::copy(&mut socket, &mut tokio::io::sink())
+        .await
+        .map(drop)
 }
 
 /// Reads the preface of a tunnelled connection; also returns the bytes that were read beyond it.
