@@ -47,7 +47,7 @@ async fn amqp_device(hub: &TestCluster, sdk: &str) -> Peer {
 async fn stored_ids(hub: &TestCluster, device: &TestDevice) -> Vec<u16> {
     let mut ids = Vec::new();
     for event in hub.owner().events(device.partition, 0).await.unwrap() {
-        if event.device_id == device.id.as_str() {
+        if event.device() == device.id.as_str() {
             let id = String::from_utf8(event.body().unwrap())
                 .unwrap()
                 .trim()
@@ -107,14 +107,29 @@ async fn a_backlog_blocks_no_method_and_is_later_stored_in_order() {
         clients.push((device, connection, count + 1));
     }
     let (device, mut short, count) = clients.pop().unwrap();
+    let node_js = hub.device("node-js").await;
+    let mut connect = node_js.connect_packet();
+    connect.username = connect
+        .username
+        .map(|name| name + "&DeviceClientType=azure-iot-device%2F1.18.4");
+    let (mut repeating, _) = hub.connack_to(1, &connect);
+    repeating.subscribed(&[REQUESTS]);
+    publish(&mut repeating, &node_js, 1..=1, 1);
     short.expect_silence(Duration::from_secs(31));
+    // The SDK for Node.js now publishes a copy.
+    publish(&mut repeating, &node_js, 2..=2, 1);
+    assert_method_answered(&hub, &node_js, &mut repeating).await;
 
     println!("with space, a short backlog is stored on its own connection");
     hub.restart_with(3, "ROOST_NODE__DISK_RESERVE_BYTES=0");
     assert_eq!(c.outcome(held).unwrap(), DeliveryState::Accepted);
     (1..=count).for_each(|id| short.expect_ack(id).unwrap());
 
-    println!("a long one is sent again");
+    println!("a client that publishes copies sends its message once more");
+    assert!(repeating.receive().unwrap().is_none());
+    assert_eq!(stored_ids(&hub, &node_js).await, [0; 0]);
+
+    println!("a long backlog is sent again");
     for (device, mut connection, count) in clients {
         let mut next = 1_u16;
         while let Some(packet) = connection.receive().unwrap() {

@@ -1,5 +1,7 @@
 //! Exceptions for devices on MQTT.
 
+use std::time::Duration;
+
 /// The SDK of an MQTT connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MqttClient {
@@ -26,6 +28,16 @@ impl MqttClient {
     /// Source: azure-iot-sdk-csharp, `OrderedTwoPhaseWorkQueue.cs`.
     pub fn needs_ordered_acks(self) -> bool {
         self == MqttClient::DotNet
+    }
+
+    /// Returns how long an event may wait for disk space, if that is limited.
+    ///
+    /// The SDK for Node.js publishes a message again on the same connection for every 30 s without a PUBACK, and each
+    /// copy that waited would be stored.
+    ///
+    /// Source: azure-iot-sdk-node, `mqtt_base.ts` (`OnTheWireMessageContainer`).
+    pub fn max_hold_time(self) -> Option<Duration> {
+        (self == MqttClient::Node).then_some(Duration::from_secs(25))
     }
 
     /// Returns whether the client parses every method's payload as JSON, and responds to an empty one with 400.

@@ -67,10 +67,25 @@ impl<R: Future<Output = Result<(), Refusal>> + Unpin> Publishes<R> {
 
     /// Removes the publish that [`Self::first_delayed`] finds.
     pub(super) fn pop_delayed(&mut self) -> Option<Pending<R>> {
-        let delayed = self.queue.remove(self.first_delayed()?)?;
-        self.unacknowledged -= usize::from(delayed.packet_id.is_some());
-        self.bytes -= delayed.size;
-        Some(delayed)
+        self.remove(self.first_delayed()?)
+    }
+
+    /// Removes a publish whose request has ended, without acknowledging it.
+    pub(crate) fn discard(&mut self, id: NonZeroU16) {
+        if let Some(index) = self
+            .queue
+            .iter()
+            .rposition(|entry| entry.packet_id == Some(id))
+        {
+            self.remove(index);
+        }
+    }
+
+    fn remove(&mut self, index: usize) -> Option<Pending<R>> {
+        let removed = self.queue.remove(index)?;
+        self.unacknowledged -= usize::from(removed.packet_id.is_some());
+        self.bytes -= removed.size;
+        Some(removed)
     }
 
     /// Appends a publish whose topic, payload and properties have `size` bytes.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use roost_edge::{EventBatch, Pushed, Receipt, Refusal, Session};
 use roost_model::{ErrorCode, Identity};
+use tokio::time::{Instant, sleep_until};
 
 use crate::connection::{Outcome, RequestKind};
 use crate::ending::Ending;
@@ -16,11 +17,12 @@ use crate::topic::bag::Bag;
 /// The application property that marks a message with the RETAIN flag. The message itself is not retained.
 pub(crate) const RETAINED: (&str, &str) = ("mqtt-retain", "true");
 
-/// A message that the hub has queued or refused.
+/// A message that the hub has queued, refused or discarded.
 pub(crate) struct Queued {
     packet_id: Option<NonZeroU16>,
     bytes: usize,
-    receipt: Result<Receipt, Refusal>,
+    /// `None` if it was discarded.
+    receipt: Option<Result<Receipt, Refusal>>,
 }
 
 /// Returns the property bag if `topic` is the telemetry topic of `identity`.
@@ -58,8 +60,8 @@ pub(super) fn publish(
         Pushed::First(receipt) => Outcome::Queued(receipt, bytes),
         Pushed::Joined => Outcome::Joined(bytes),
         Pushed::Declined(event) => {
-            client.held.count += 1;
-            let request = send(Arc::clone(&client.session), packet_id, event);
+            let deadline = client.held.add(&client.session, client.sdk.max_hold_time());
+            let request = send(Arc::clone(&client.session), packet_id, event, deadline);
             return link.start(client, packet_id, size, RequestKind::Message, request);
         }
     };
@@ -73,14 +75,23 @@ pub(super) fn publish(
     Ok(())
 }
 
-/// Queues a message at the hub, behind the session's earlier ones.
+/// Queues a message at the hub, behind the session's earlier ones, or discards it at `deadline`.
 async fn send(
     session: Arc<Session>,
     packet_id: Option<NonZeroU16>,
     event: roost_model::Event,
+    deadline: Option<Instant>,
 ) -> Event {
     let bytes = event.body.len();
-    let receipt = session.send_or_hold(event).await;
+    let expiry = async {
+        Box::pin(sleep_until(deadline?)).await;
+        Some(())
+    };
+    let receipt = tokio::select! {
+        biased;
+        Some(()) = expiry => None,
+        receipt = session.send_or_hold(event) => Some(receipt),
+    };
     Event::Queued(Queued {
         packet_id,
         bytes,
@@ -95,7 +106,14 @@ pub(crate) fn on_queued(
     queued: Queued,
 ) -> Result<(), Ending> {
     client.held.count -= 1;
-    let receipt = queued.receipt.map_err(|refusal| match refusal.code() {
+    let Some(receipt) = queued.receipt else {
+        client.held.begin_discarding(&client.session);
+        if let Some(id) = queued.packet_id {
+            link.publishes.discard(id);
+        }
+        return Ok(());
+    };
+    let receipt = receipt.map_err(|refusal| match refusal.code() {
         ErrorCode::ThrottlingException if client.session.is_out_of_space() => Ending::DisksFull,
         _ => PacketError::Hub(refusal).into(),
     })?;
