@@ -321,10 +321,13 @@ impl Edge {
         peer: &str,
         refusal: &Refusal,
     ) {
-        let operation = Operation::new(Category::Connections, "deviceAuthenticate")
-            .of(identity)
-            .via(history::protocol_name(protocol.code()), peer);
+        let operation = authentication(identity, protocol, peer);
         self.record_connection(operation.failed(refusal.code(), &refusal.to_string()));
+    }
+
+    /// Records in the feed that a device without a session was authenticated.
+    pub fn record_authentication(&self, identity: &Identity, protocol: Protocol, peer: &str) {
+        self.record_connection(authentication(identity, protocol, peer));
     }
 
     /// Authenticates a sessionless device request before the request body is read, so that unauthenticated clients
@@ -425,4 +428,10 @@ impl Edge {
             Ok(())
         }
     }
+}
+
+fn authentication(identity: &Identity, protocol: Protocol, peer: &str) -> Operation {
+    Operation::new(Category::Connections, "deviceAuthenticate")
+        .of(identity)
+        .via(history::protocol_name(protocol.code()), peer)
 }

@@ -158,12 +158,26 @@ async fn serve(request: HttpRequest, payload: web::Payload, found: Match) -> Han
             explain(error)
         }
     });
-    if let (Some(Some(device)), Err(error)) = (device, &outcome)
-        && let Some(code) = ErrorCode::from_number(error.code().number)
-    {
-        edge.name_refusal(&device, code, &error.tracking().id());
+    if let Some(Some(device)) = device {
+        record_outcome(&edge, &device, &outcome);
     }
     outcome
+}
+
+/// Records the refusal of a device's request. The first success on a connection shows its TLS parameters in the feed.
+fn record_outcome(edge: &Edge, device: &Identity, outcome: &HandlerResult) {
+    match outcome {
+        Ok(response) if response.status().is_success() && connection::note_device_request() => {
+            let peer = connection::client().map(|peer| peer.to_string());
+            edge.record_authentication(device, Protocol::Https, &peer.unwrap_or_default());
+        }
+        Ok(_) => {}
+        Err(error) => {
+            if let Some(code) = ErrorCode::from_number(error.code().number) {
+                edge.name_refusal(device, code, &error.tracking().id());
+            }
+        }
+    }
 }
 
 /// Returns the client kind for the IP filter, or `None` if the route selects its hub later, and then applies the IP

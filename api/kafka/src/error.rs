@@ -65,7 +65,8 @@ pub(crate) enum PartitionError {
     #[error("the timestamp {0} is neither a time, -1 (latest) nor -2 (earliest)")]
     Timestamp(i64),
     #[error(
-        "the offset {offset} is out of range: partition {partition} begins at {begin} and ends at {end}, and has no other events"
+        "the offset {offset} is out of range: partition {partition} begins at {begin} and ends at {end}{}",
+        if offset < begin { "; earlier events have been deleted" } else { "" }
     )]
     OutOfRange {
         partition: u16,

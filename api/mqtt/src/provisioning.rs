@@ -161,11 +161,12 @@ impl Registrant {
     }
 
     async fn serve_publish(&mut self, publish: Inbound) -> Result<(), Closed> {
-        let parsed = topic::parse(&publish.topic).filter(|_| publish.qos < 2);
+        let parsed = topic::parse(&publish.topic)
+            .filter(|(_, id)| publish.qos < 2 && !id.contains(['+', '#']));
         let Some((request, request_id)) = parsed else {
             let topic: String = publish.topic.chars().take(128).collect();
             let cause = format!(
-                "invalid PUBLISH to {topic:?}: expected a request below $dps/registrations/, with $rid and QoS 0 or 1"
+                "invalid PUBLISH to {topic:?}: expected a request below $dps/registrations/, with $rid, no wildcard and QoS 0 or 1"
             );
             return Err(self.close(&Ending::protocol_error(&cause)));
         };

@@ -2,7 +2,7 @@
 
 use std::io::{self, ErrorKind};
 
-use rustls::{AlertDescription, Error, PeerIncompatible};
+use rustls::{AlertDescription, CertificateError, Error, PeerIncompatible};
 
 use crate::opening::{CertificateTypes, DetectedProtocol};
 use crate::proxy::Arrival;
@@ -54,6 +54,11 @@ impl Arrival {
                 explain_incompatibility(reason, hello.certificates())
             }
             (DetectedProtocol::Tls(_), Some(Error::AlertReceived(alert))) => explain_alert(*alert),
+            (_, Some(Error::InvalidCertificate(CertificateError::BadSignature))) => Some(
+                "the client's certificate does not match its key, or the key is of an unsupported kind, such as P-521 or RSA \
+                 below 2,048 bits"
+                    .to_owned(),
+            ),
             (_, Some(Error::NoApplicationProtocol)) => {
                 Some("the client's ALPN list lacks http/1.1, which this port requires".to_owned())
             }

@@ -40,6 +40,7 @@ pub(crate) struct Accepted {
 struct Connection {
     is_spare: bool,
     requested: Cell<bool>,
+    has_served_device: Cell<bool>,
     /// Whether a request with a chunked body is being served.
     is_chunked: Cell<bool>,
     arrival: Cell<Option<Arrival>>,
@@ -71,6 +72,11 @@ pub(crate) fn requested() {
         connection.requested.set(true);
         connection.close_signal.set(None);
     });
+}
+
+/// Notes that a device's request has succeeded, and returns whether it is the first on this connection.
+pub(crate) fn note_device_request() -> bool {
+    CONNECTION.try_with(|connection| connection.has_served_device.replace(true)) == Ok(false)
 }
 
 /// Records whether a request with a chunked body is being served. The framework drops it silently at an invalid chunk.

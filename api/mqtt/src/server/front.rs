@@ -166,7 +166,7 @@ impl Front {
         let peer = arrival.client;
         match error.kind() {
             // Port scanners and health checks cause this.
-            ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => {
+            ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::NotConnected => {
                 tracing::debug!(%peer, "connection closed during the TLS handshake");
             }
             _ => {

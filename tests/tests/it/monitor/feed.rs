@@ -316,6 +316,11 @@ async fn the_feed_shows_tls_parameters_and_clients_that_need_cbc() {
             json!({"tlsVersion": "1.3", "cipherSuite": "TLS_AES_256_GCM_SHA384"})
         );
     }
+    let post = hub.request(Method::POST, "/devices/lamp/messages/events");
+    assert!(post.send().await.unwrap().status().is_success());
+    let path = "/admin/events?from=earliest&text=deviceAuthenticate";
+    let over_https = records(&hub.owner(), path, 1).await;
+    assert_eq!(over_https[0]["properties"]["tlsVersion"], "1.3");
     let node = hub.node(1);
     for address in [
         node.mqtt_address(),
