@@ -91,9 +91,10 @@ async fn at_the_connection_limit_a_first_token_is_to_be_retried_and_an_attach_wa
     hub.allow_one_connect_a_second(&["throttle.max_connections=1"])
         .await;
     let mut peer = RawAmqp::open_at(&hub, 1);
+    // This token reserves no place, because the client is not yet known to be the C# SDK.
+    assert_eq!(peer.put_token(&first.credential.token()).unwrap(), 200);
     assert_eq!(peer.ask_cbs(&token_request(&overtaken)).unwrap(), 200);
     assert_eq!(peer.ask_cbs(&token_request(&late)).unwrap(), 403);
-    assert_eq!(peer.put_token(&first.credential.token()).unwrap(), 200);
     peer.attached(&telemetry_link(TELEMETRY, &first)).unwrap();
     peer.say(&telemetry_link(TELEMETRY + 1, &overtaken))
         .unwrap();
