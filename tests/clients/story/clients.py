@@ -37,6 +37,8 @@ class Shared:
     # The telemetry that the hub has acknowledged.
     acknowledged: set[str] = field(default_factory=set)
     disabled: set[str] = field(default_factory=set)
+    # Why clients have failed the checks that the current situation makes itself.
+    failures: dict["Client", str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -155,8 +157,8 @@ class Devices(Client):
         fields = {"host": hub.host, "multiplexed": self.multiplexed, "token_seconds": token_seconds}
         await self.request_open(devices=strings, certificate=self.certificate, **fields)
 
-    async def send(self, device: str) -> None:
-        text = unique_text(device)
+    async def send(self, device: str, size: int = 0) -> None:
+        text = unique_text(device).ljust(size, ".")
         await self.adapter.request("send", self.name, device=device, text=text)
         self.shared.acknowledged.add(text)
 
@@ -248,7 +250,7 @@ class Reader(Client):
 
 async def await_texts(client: Client, step: str, acknowledged: set[str], received: set[str]) -> None:
     while missing := acknowledged - received:
-        client.pending[step] = f"{len(missing)} of {len(acknowledged)} are missing, such as `{min(missing)}`"
+        client.pending[step] = f"{len(missing)} of {len(acknowledged)} are missing, such as `{min(missing):.60}`"
         if not client.adapter.is_running():
             raise Failure("the adapter has exited")
         await asyncio.sleep(POLL_SECONDS)

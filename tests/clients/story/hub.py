@@ -9,6 +9,7 @@ import http.client
 import ipaddress
 import json
 import os
+import re
 import signal
 import ssl
 import subprocess
@@ -113,6 +114,18 @@ class Hub:
                 file.write(f'\n[kafka]\nlisten = ["{self.cluster.nodes[node]}:{KAFKA_PORT}"]\n')
         self.cluster.binary = self.binary
         await self.start(node)
+
+    async def set_disk_reserve(self, node: int, size: int | None) -> None:
+        """Restarts a node with a reserve of `size` bytes, or with the default."""
+        await self.stop(node, signal.SIGTERM)
+        config = self.config(node)
+        setting = "" if size is None else f"disk_reserve_bytes = {size}\n"
+        config.write_text(re.sub(r"(?<=\[node]\n)(disk_reserve_bytes.*\n)?", setting, config.read_text()))
+        await self.start(node)
+
+    async def stored_telemetry(self) -> set[str]:
+        events = await self.command("monitor-events", "--since", "24h", "--source", "Telemetry", "--json")
+        return {json.loads(line)["bodyText"] for line in events.splitlines()}
 
     def send_signal(self, node: int, number: signal.Signals) -> None:
         os.kill(self.cluster.pids[node], number)

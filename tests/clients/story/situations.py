@@ -5,11 +5,12 @@ A sleep here is the length of an outage, not a wait for a result.
 
 import asyncio
 import contextlib
+import shutil
 import signal
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 
-from clients import Client, Devices, Shared, unique_text
+from clients import SEND_TIMEOUT, Client, Devices, Shared, unique_text
 from hub import CLIENTS_NODE, OTHER_NODES, Backend, Failure
 
 BACKLOG_DEVICE = "backlog"
@@ -24,6 +25,12 @@ NEIGHBOUR_OPEN_TIMEOUT = 60
 # How long the hub's name still leads to the former primary, as with the lifetime of a DNS record.
 STALE_NAME_SECONDS = 20
 UPGRADE_STEP_SECONDS = 10
+REFUSAL_TIMEOUT = 30
+# Enough bytes to fill the window of an MQTT connection. With 20 events waiting, Python holds back its own responses.
+WAITING_EVENTS, WAITING_EVENT_BYTES = 15, 20_000
+METHOD_CALLS, METHOD_INTERVAL = 20, 2
+# A device misses a method while it reconnects.
+MAX_MISSED_METHODS = 2
 
 
 async def backlog(shared: Shared, _: list[Client]) -> AsyncIterator[None]:
@@ -84,6 +91,56 @@ async def throttle(shared: Shared, clients: list[Client]) -> AsyncIterator[None]
     await shared.hub.start(CLIENTS_NODE)
     yield
     await shared.hub.command("hub", "set", "throttle.connects_per_second=0")
+
+
+async def full_disks(shared: Shared, clients: list[Client]) -> AsyncIterator[None]:
+    """Every quorum needs one of the other nodes, so the clients' node refuses events without a restart of its own."""
+    hub, senders = shared.hub, [client for client in clients if isinstance(client, Devices)]
+    # The free space must stay above half of the reserve, where a node would pause replicas.
+    reserve = shutil.disk_usage(hub.cluster.folder).free * 3 // 2
+    for node in OTHER_NODES:
+        await hub.set_disk_reserve(node, reserve)
+    await await_refusal(Backend(hub))
+    sends = [sender.send(sender.members[0], WAITING_EVENT_BYTES) for sender in senders for _ in range(WAITING_EVENTS)]
+    # A send may fail, as long as its program is told.
+    waiting = asyncio.gather(*sends, return_exceptions=True)
+    await asyncio.gather(*(check_methods(sender) for sender in senders if sender.row.transport != "HTTPS"))
+    for node in OTHER_NODES:
+        await hub.set_disk_reserve(node, None)
+    yield
+    with contextlib.suppress(TimeoutError):
+        await asyncio.wait_for(waiting, SEND_TIMEOUT)
+    lost = shared.acknowledged - await hub.stored_telemetry()
+    for sender in senders:
+        if count := sum(text.split()[0] in sender.members for text in lost):
+            shared.failures[sender] = f"{count} acknowledged events are not stored"
+
+
+async def await_refusal(backend: Backend) -> None:
+    for _ in range(REFUSAL_TIMEOUT):
+        try:
+            await backend.send_batch(BACKLOG_DEVICE, [unique_text(BACKLOG_DEVICE)])
+        except Failure as error:
+            if str(error).startswith("429"):
+                return
+        await asyncio.sleep(1)
+    raise Failure("the hub does not refuse events")
+
+
+async def check_methods(client: Devices) -> None:
+    """Repeats no call, so it needs a back end without connections from before a restart."""
+    backend, device = Backend(client.shared.hub), client.members[0]
+    missed = 0
+    for called in range(1, METHOD_CALLS + 1):
+        await asyncio.sleep(METHOD_INTERVAL)
+        try:
+            await backend.method(device, unique_text(device))
+        except Failure as error:
+            missed += 1
+            client.adapter.log(f"{device}: missed a method: {error}")
+            if missed > MAX_MISSED_METHODS:
+                client.shared.failures[client] = f"{missed} of {called} methods were not answered: {error}"
+                return
 
 
 async def start_in_outage(shared: Shared, clients: list[Client]) -> AsyncIterator[None]:
@@ -175,6 +232,7 @@ SITUATIONS = [
     Situation("restart", "rolling restart", rolling_restart),
     Situation("quorum", "no quorum", no_quorum),
     Situation("throttle", "throttled", throttle),
+    Situation("disks", "full disks", full_disks),
     Situation("disabled", "disabled", disabled),
     Situation("neighbour", "disabled neighbour", disabled_neighbour),
     Situation("tokens", "tokens expire", expiring_tokens, TOKEN_SECONDS),

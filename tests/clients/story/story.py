@@ -88,6 +88,8 @@ class Story:
             await self.device_host.stop()
             await self.send_to_every_partition()
             await self.run_step(self.remaining(Reader), lambda client: client.check())
+        self.failures |= self.shared.failures
+        self.shared.failures.clear()
         results = {client.name: self.judge(client) for client in self.clients}
         for client in self.failures:
             await client.adapter.stop()
