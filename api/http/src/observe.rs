@@ -145,6 +145,9 @@ fn log(request: &HttpRequest, status: StatusCode, error: &ApiError) {
     } else if status == StatusCode::BAD_REQUEST && request.head().upgrade() {
         // Libraries for MQTT and AMQP do not show the response to their user.
         tracing::warn!(hub, peer, path, code, tracking, %reason, "WebSocket refused");
+    } else if status == StatusCode::BAD_REQUEST && request.chunked().unwrap_or(false) {
+        // After an invalid chunk, the framework sends no response.
+        tracing::warn!(hub, peer, %method, path, code, tracking, %reason, "chunked request refused");
     } else {
         tracing::info!(hub, peer, %method, path, code, tracking, %reason, "request refused");
     }
