@@ -19,7 +19,9 @@ use crate::mqtt::methods::{REQUESTS, request, respond};
 
 fn publish(connection: &mut RawMqtt, device: &TestDevice, ids: RangeInclusive<u16>, bytes: usize) {
     for id in ids {
-        let publish = Publish::new(&device.topic(), format!("{id:<bytes$}"));
+        let mut body = id.to_string();
+        body += &" ".repeat(bytes.saturating_sub(body.len()));
+        let publish = Publish::new(&device.topic(), body);
         connection.send(&Publish { id, ..publish }.bytes());
     }
 }

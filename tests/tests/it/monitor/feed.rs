@@ -310,17 +310,17 @@ async fn the_feed_shows_tls_parameters_and_clients_that_need_cbc() {
         2,
     )
     .await;
-    for record in connects.as_array().unwrap() {
-        assert_eq!(
-            record["properties"],
-            json!({"tlsVersion": "1.3", "cipherSuite": "TLS_AES_256_GCM_SHA384"})
-        );
-    }
+    let tls13 = json!({"tlsVersion": "1.3", "cipherSuite": "TLS_AES_256_GCM_SHA384"});
+    let suite = "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384";
+    let tls12 = json!({"tlsVersion": "1.2", "cipherSuite": suite});
+    // The AMQP listener prefers TLS 1.2 for such a client.
+    assert_eq!(connects[0]["properties"], tls13);
+    assert_eq!(connects[1]["properties"], tls12);
     let post = hub.request(Method::POST, "/devices/lamp/messages/events");
     assert!(post.send().await.unwrap().status().is_success());
     let path = "/admin/events?from=earliest&text=deviceAuthenticate";
     let over_https = records(&hub.owner(), path, 1).await;
-    assert_eq!(over_https[0]["properties"]["tlsVersion"], "1.3");
+    assert_eq!(over_https[0]["properties"], tls13);
     let node = hub.node(1);
     for address in [
         node.mqtt_address(),
