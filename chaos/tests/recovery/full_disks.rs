@@ -229,3 +229,19 @@ async fn a_shorter_age_applies_under_a_new_leader_while_the_clock_is_not_trusted
     })
     .await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shorter_age_that_a_node_missed_waits_for_a_trusted_clock() -> anyhow::Result<()> {
+    let applies = "the shorter retention.age counts from the newest event";
+    let mut hub = Hub::small("missed-age", 3).await?;
+    let operator = hub.fleet.operator(1);
+    hub.stop(3).await?;
+    operator.run(&["hub", "set", "retention.age=20m"]).await?;
+    hub.until_logged(1, applies).await?;
+    hub.fleet.start(3, 1..=3)?;
+    hub.wait_until_healthy(1..=3).await?;
+    assert!(!hub.fleet.log(3).contains(applies));
+
+    operator.run(&["hub", "set", "retention.age=15m"]).await?;
+    hub.until_logged(3, applies).await
+}

@@ -32,15 +32,23 @@ impl FallbackClock {
         let mut previous = None;
         loop {
             meta.mark_unchanged();
-            let settings = context.settings();
+            // A shortening that precedes this node's start may have been made while the clock was trusted.
+            let settings = context
+                .settings()
+                .filter(|_| context.cluster.has_caught_up());
             let age = settings.map(|settings| settings.configuration.retention.age);
-            if context.may_drop_by_age() || context.hub.site_role() != SiteRole::Primary {
-                *self.0.lock() = None;
-            } else if age.is_some() && age < previous {
+            let is_shortened = age.is_some() && age < previous;
+            previous = age;
+            let is_needed =
+                || !context.may_drop_by_age() && context.hub.site_role() == SiteRole::Primary;
+            if is_shortened && is_needed() {
+                let (hub, partition) = (context.hub.label(), handle.id());
+                tracing::info!(%hub, %partition, "the shorter retention.age counts from the newest event");
                 let newest_event_at = handle.reader().bounds().last_enqueued_at;
                 *self.0.lock() = Some((newest_event_at, Instant::now()));
+            } else if self.now().is_some() && !is_needed() {
+                *self.0.lock() = None;
             }
-            previous = age;
             tokio::select! {
                 biased;
                 Ok(()) = meta.changed() => {}
