@@ -16,7 +16,7 @@ pub(crate) use self::mask::mask_tokens;
 use crate::error::{ApiError, Code};
 use crate::headers::peer;
 use crate::metrics;
-use crate::transport::connection;
+use crate::transport::{Abort, connection};
 
 /// The maximum length of a logged path. It is enough for two ids with every character encoded.
 const MAX_LOGGED_PATH_CHARS: usize = 1_000;
@@ -55,9 +55,15 @@ pub(crate) async fn observe<B: MessageBody + 'static>(
     connection::set_chunked(false);
     let mut response = response?;
     let status = response.status();
+    let is_unavailable = status == StatusCode::SERVICE_UNAVAILABLE;
+    let is_failed_upgrade = is_unavailable && response.request().head().upgrade();
+    if is_failed_upgrade {
+        Abort::of(response.request()).request();
+    }
     // A client of a standby must look the hub's name up again, which it does only for a new connection.
     if connection::is_spare()
-        || (status == StatusCode::SERVICE_UNAVAILABLE && is_at_standby(response.request()))
+        || is_failed_upgrade
+        || (is_unavailable && is_at_standby(response.request()))
     {
         let head = response.response_mut().head_mut();
         head.set_connection_type(ConnectionType::Close);

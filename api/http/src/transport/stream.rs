@@ -28,6 +28,8 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct TlsConnection {
     stream: Rc<SharedStream>,
     abort: Abort,
+    /// Until the first response, which may be that to a WebSocket's handshake, the connection ends as with [`Abort`].
+    has_written: bool,
     head: Head,
     write_timeout: WriteTimeout,
 }
@@ -40,6 +42,9 @@ type SharedStream = RefCell<Option<TlsStream<TcpStream>>>;
 pub(crate) struct Takeover(Weak<SharedStream>);
 
 /// Lets a handler end its connection without TLS's `close_notify`, once the framework has written the response.
+///
+/// Proton-J, on which the Java SDKs are built, notices neither a `close_notify` nor a refused WebSocket. It would wait
+/// until its attempt times out, and the device SDK then forgets its subscriptions.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Abort(Rc<Cell<bool>>);
 
@@ -79,6 +84,7 @@ impl TlsConnection {
         Self {
             stream: Rc::new(RefCell::new(Some(stream))),
             abort: Abort::default(),
+            has_written: false,
             head: Head::default(),
             write_timeout: WriteTimeout::default(),
         }
@@ -152,6 +158,7 @@ impl AsyncWrite for TlsConnection {
         };
         let written = Pin::new(stream).poll_write(cx, this.head.rewritten(bytes));
         if let Poll::Ready(Ok(count)) = written {
+            this.has_written = true;
             this.head.written(count);
         }
         this.write_timeout.apply(cx, written)
@@ -163,7 +170,7 @@ impl AsyncWrite for TlsConnection {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.abort.0.get() {
+        if self.abort.0.get() || !self.has_written {
             return self.poll_flush(cx);
         }
         let shut = self.poll_stream(|stream| stream.poll_shutdown(cx));

@@ -16,7 +16,12 @@ use crate::fixture::{
     telemetry_address,
 };
 
-type Socket = WebSocket<StreamOwned<ClientConnection, TcpStream>>;
+type TlsStream = StreamOwned<ClientConnection, TcpStream>;
+type Socket = WebSocket<TlsStream>;
+
+const UPGRADE: &[u8] = b"GET /$iothub/websocket HTTP/1.1\r\nHost: hub\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\
+    Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: x3JJHMbDL1EzLkh9GBhXDw==\r\n\
+    Sec-WebSocket-Protocol: AMQPWSB10\r\n\r\n";
 
 fn frame(body: &impl Encode) -> Message {
     let body = body.to_bytes();
@@ -27,18 +32,22 @@ fn frame(body: &impl Encode) -> Message {
     Message::Binary(frame.freeze())
 }
 
-/// Opens an AMQP connection over WebSocket.
-fn open_web_socket(hub: &TestCluster) -> Socket {
+/// Completes a TLS handshake with the HTTPS listener.
+fn connect_https(hub: &TestCluster) -> TlsStream {
     let node = hub.node(1);
     let socket = TcpStream::connect(node.https_address()).unwrap();
     socket.set_read_timeout(Some(WAIT_TIMEOUT.limit)).unwrap();
     let name = IpAddr::from(node.address).into();
     let tls = ClientConnection::new(hub.trust().config(), name).unwrap();
     let mut stream = StreamOwned::new(tls, socket);
-    let head = "GET /$iothub/websocket HTTP/1.1\r\nHost: hub\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\
-        Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: x3JJHMbDL1EzLkh9GBhXDw==\r\n\
-        Sec-WebSocket-Protocol: AMQPWSB10\r\n\r\n";
-    stream.write_all(head.as_bytes()).unwrap();
+    stream.conn.complete_io(&mut stream.sock).unwrap();
+    stream
+}
+
+/// Opens an AMQP connection over WebSocket.
+fn open_web_socket(hub: &TestCluster) -> Socket {
+    let mut stream = connect_https(hub);
+    stream.write_all(UPGRADE).unwrap();
     let mut response = Vec::new();
     while !response.ends_with(b"\r\n\r\n") {
         let mut byte = [0];
@@ -90,6 +99,37 @@ async fn a_stopping_node_drops_connections_and_a_close_frame_ends_them_properly(
     // After a `close_notify`, this would be a normal end of the stream.
     let error = socket.get_mut().read(&mut [0]).unwrap_err();
     assert_eq!(error.kind(), ErrorKind::UnexpectedEof);
+}
+
+/// Returns all that the hub sends, and whether a `close_notify` follows it.
+fn read_to_end(mut stream: TlsStream) -> (String, bool) {
+    let mut received = Vec::new();
+    let end = stream.read_to_end(&mut received);
+    if let Err(error) = &end {
+        assert_eq!(error.kind(), ErrorKind::UnexpectedEof);
+    }
+    (String::from_utf8(received).unwrap(), end.is_ok())
+}
+
+#[tokio::test]
+async fn a_web_socket_that_cannot_be_served_now_is_dropped() {
+    let hub = TestCluster::start("amqp-stopping-upgrade", 1, &[]).await;
+    let mut plain = connect_https(&hub);
+    let request = b"GET /devices HTTP/1.1\r\nHost: hub\r\nConnection: close\r\n\r\n";
+    plain.write_all(request).unwrap();
+    let (response, has_close_notify) = read_to_end(plain);
+    assert!(response.starts_with("HTTP/1.1 4") && has_close_notify);
+
+    let early = connect_https(&hub);
+    std::fs::remove_file(hub.folder().join("node-1/amqp.sock")).unwrap();
+    let mut refused = connect_https(&hub);
+    refused.write_all(UPGRADE).unwrap();
+    let (response, has_close_notify) = read_to_end(refused);
+    assert!(response.starts_with("HTTP/1.1 503") && response.ends_with('}'));
+    assert!(!has_close_notify);
+
+    hub.stop(1);
+    assert_eq!(read_to_end(early), (String::new(), false));
 }
 
 /// Exchanges the protocol headers, as the C# SDK does before it sends `open`.
