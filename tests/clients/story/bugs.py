@@ -42,6 +42,16 @@ BUGS = [
         "to reconnect fails, through a race between two threads. Use 2.x, or create a new client after a lost "
         "connection.",
     ),
+    # Azure/azure-iot-sdk-java, `AmqpsSenderLinkHandler.onLinkRemoteOpen` wakes the thread in `open` at the `attach`
+    # that must precede a refusal's `detach` (AMQP 1.0, 2.6.3).
+    Bug(
+        "java1-early-status",
+        clients=r"java1-device-amqp.*",
+        steps=r"refusal: ",
+        log=r"latecomer: status DISCONNECTED .*DeviceDisabled",
+        description="Java device 1.34.3 over AMQP can report `CONNECTED` for a disabled device, just before "
+        "`DISCONNECTED` with the cause, through a race between two threads. Its first operation fails.",
+    ),
     # Azure/azure-iot-sdk-python, issue 989: the exception ends paho's thread, so the SDK never learns of the loss.
     Bug(
         "python-paho-thread",

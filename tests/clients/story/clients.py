@@ -185,7 +185,8 @@ class Devices(Client):
             raise Failure("a disabled device has opened")
         statuses = " ".join(self.adapter.events["status", device])
         if "CONNECTION_OK" in statuses.upper() and self.row.transport != "HTTPS":
-            raise Failure("a disabled device was told that it has connected")
+            self.pending["refusal"] = "a disabled device was told that it has connected"
+            raise Failure(self.pending["refusal"])
 
     async def check_device(self, device: str) -> None:
         ops = ["message"] if self.row.transport == "HTTPS" else ["method", "patch", "message"]
