@@ -17,6 +17,7 @@ from itertools import pairwise
 from pathlib import Path
 
 from dev_hub import DevHub, new_hub, print_head, print_row
+from node_counters import node_series
 from results import MISSED_GOAL, build_of, require_publishable
 from side_by_side.drawing import MARKERS, PANEL_WIDTH, document, label, series
 from side_by_side.processes import resident_bytes
@@ -42,6 +43,8 @@ class Sample:
     log_mib: list[int]
     resident_mib: list[int]
     written_mib: list[int]
+    # The largest of all nodes. None before 0.7, or if a node has not responded.
+    backlog_mib: int | None = None
 
 
 @dataclass
@@ -60,6 +63,15 @@ class Run:
         samples = [sample for sample in self.samples if round(sample.seconds) <= until]
         return sum(sample.acked for sample in samples) / samples[-1].seconds
 
+    def peaks(self, value: Callable[[Sample], int | None]) -> str:
+        """Returns the highest value in each third of the run."""
+        thirds: dict[int, int] = {}
+        for index, sample in enumerate(self.samples):
+            if (mib := value(sample)) is not None:
+                third = 3 * index // len(self.samples)
+                thirds[third] = max(thirds.get(third, 0), mib)
+        return f"{'; '.join(f'{mib:,}' for mib in thirds.values())} MiB" if thirds else "not reported"
+
     def figures(self, baseline: "Run") -> dict[str, str]:
         samples, first, last = self.samples, self.samples[0], self.samples[-1]
         acked = sum(sample.acked for sample in samples)
@@ -74,6 +86,8 @@ class Run:
             "failed connections": f"{sum(sample.failed_connections for sample in samples):,}",
             "largest log of a node": f"{max(max(sample.log_mib) for sample in samples):,} MiB",
             "most memory of a node": f"{max(max(sample.resident_mib) for sample in samples):,} MiB",
+            "that memory, in each third of the run": self.peaks(lambda sample: max(sample.resident_mib)),
+            "largest backlog of compaction, in each third": self.peaks(lambda sample: sample.backlog_mib),
             "bytes that a node writes, for a byte of body": f"{written * MIB / (acked * BODY_BYTES):.2f}",
             "acknowledged readings": f"{acked:,}",
             "of those, read back": "not checked" if self.missing is None else f"{acked - self.missing:,}",
@@ -109,6 +123,12 @@ def sum_of_terms(hub: DevHub) -> int:
     return sum(partition["term"] or 0 for partition in hub.call("GET", "/admin/cluster")["partitions"])
 
 
+def largest_backlog_mib(hub: DevHub) -> int | None:
+    name = "roost_storage_backlog_bytes"
+    nodes = [[size for key, size in node.items() if key.startswith(name)] for node in node_series(hub)]
+    return int(max(map(sum, nodes))) // MIB if all(nodes) else None
+
+
 def measure(hub: DevHub, options: argparse.Namespace) -> Run:
     # The default would delete readings before they are read back.
     hub.roost("hub", "set", "retention.partition_size=1024GiB")
@@ -125,6 +145,7 @@ def measure(hub: DevHub, options: argparse.Namespace) -> Run:
             # An overloaded node may not respond. The next sample then has the elections.
             with suppress(OSError, SystemExit):
                 terms = max(terms, sum_of_terms(hub))
+                report["backlog_mib"] = largest_backlog_mib(hub)
             run.samples.append(Sample(**report, terms=terms))
             print(run.samples[-1], file=sys.stderr, flush=True)
             if is_last:
