@@ -245,3 +245,24 @@ async fn a_shorter_age_that_a_node_missed_waits_for_a_trusted_clock() -> anyhow:
     operator.run(&["hub", "set", "retention.age=15m"]).await?;
     hub.until_logged(3, applies).await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shorter_age_does_not_count_a_jump_of_the_clock() -> anyhow::Result<()> {
+    let mut hub = Hub::small("jumped-age", 1).await?;
+    hub.stop(1).await?;
+    let clocks = Clocks::create(hub.fleet.folder(), 1)?;
+    hub.fleet.set_launcher(1, clocks.launcher(1));
+    hub.start(1..=1).await?;
+    exceed_smallest_size(&hub).await?;
+    let old_events = hub.fleet.service(1)?.end_of(0).await?;
+
+    clocks.set(1, 1800)?;
+    hub.until_logged(1, "time moved forward").await?;
+    hub.post_event(1, b"new").await?;
+    // The trim by size shows that the new settings were applied.
+    let limits = ["retention.age=15m", "retention.partition_size=16MiB"];
+    let command = [["hub", "set"], limits].concat();
+    hub.fleet.operator(1).run(&command).await?;
+    assert!(until_trimmed(&hub, 0).await?.sequence_number < old_events / 2);
+    Ok(())
+}

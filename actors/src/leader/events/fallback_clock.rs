@@ -14,24 +14,30 @@ use crate::node::Context;
 /// How often a running clock checks whether the cluster's is trusted again.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Counts from the partition's newest event at the time of the change. Every replica has one, so that it survives a
-/// change of leader.
+/// Counts from the partition's newest event at the time of the change, but never includes a jump of the cluster's time.
+/// Every replica has one, so that it survives a change of leader.
 #[derive(Debug, Default)]
 pub(crate) struct FallbackClock(Mutex<Option<(Timestamp, Instant)>>);
 
 impl FallbackClock {
     /// Returns `None` unless the clock is running.
     pub(super) fn now(&self) -> Option<Timestamp> {
-        let (newest_event_at, started_at) = (*self.0.lock())?;
-        Some(newest_event_at.saturating_add(started_at.elapsed()))
+        let (time, started_at) = (*self.0.lock())?;
+        Some(time.saturating_add(started_at.elapsed()))
     }
 
     /// Starts the clock whenever the age is shortened at the primary site, and stops it once the cluster's is trusted.
     pub(crate) async fn follow(&self, context: &Context, handle: &PartitionHandle) -> Infallible {
         let mut meta = context.meta.clone();
         let mut previous = None;
+        let mut before_jump = (Timestamp::default(), Instant::now());
         loop {
             meta.mark_unchanged();
+            let newest_event_at = handle.reader().bounds().last_enqueued_at;
+            let now = context.cluster.clock().now();
+            if previous.is_none() || context.cluster.may_drop_by_age() {
+                before_jump = (now.max(newest_event_at), Instant::now());
+            }
             // A shortening that precedes this node's start may have been made while the clock was trusted.
             let settings = context
                 .settings()
@@ -44,8 +50,9 @@ impl FallbackClock {
             if is_shortened && is_needed() {
                 let (hub, partition) = (context.hub.label(), handle.id());
                 tracing::info!(%hub, %partition, "the shorter retention.age counts from the newest event");
-                let newest_event_at = handle.reader().bounds().last_enqueued_at;
-                *self.0.lock() = Some((newest_event_at, Instant::now()));
+                // A node that was cut off learns of a shortening late, when new events may have a wrong time.
+                let latest = before_jump.0.saturating_add(before_jump.1.elapsed());
+                *self.0.lock() = Some((newest_event_at.min(latest), Instant::now()));
             } else if self.now().is_some() && !is_needed() {
                 *self.0.lock() = None;
             }
