@@ -56,6 +56,7 @@ pub(crate) async fn observe<B: MessageBody + 'static>(
     let mut response = response?;
     let status = response.status();
     let is_unavailable = status == StatusCode::SERVICE_UNAVAILABLE;
+    // The Java SDKs would not notice the refusal, and would retry only after their timeout.
     let is_failed_upgrade = is_unavailable && response.request().head().upgrade();
     if is_failed_upgrade {
         Abort::of(response.request()).request();

@@ -28,7 +28,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct TlsConnection {
     stream: Rc<SharedStream>,
     abort: Abort,
-    /// Until the first response, which may be that to a WebSocket's handshake, the connection ends as with [`Abort`].
+    /// A connection that has not responded yet may be a WebSocket's, so it is closed as with [`Abort`].
     has_written: bool,
     head: Head,
     write_timeout: WriteTimeout,
