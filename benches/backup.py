@@ -2,6 +2,7 @@
 """Backs up a hub of three nodes beside a steady load, against cp of as many bytes, and restores it. Prints tables."""
 
 import argparse
+import ctypes
 import hashlib
 import json
 import os
@@ -16,6 +17,8 @@ from pathlib import Path
 from statistics import median
 
 sys.path.insert(0, str(Path(__file__).with_name("side_by_side")))
+sys.path.insert(0, str(Path(__file__).parents[1] / "chaos/archive"))
+from follower import MAX_PAYLOAD, decompress, plain_rows  # noqa: E402
 from processes import cpu_seconds, resident_bytes  # noqa: E402
 from systems import Roost  # noqa: E402
 
@@ -131,10 +134,12 @@ class Bench:
         backup = subprocess.Popen([self.hub.binary, "backup", "-"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
         backup.stdout.read(len(b"roost-backup\n") + 1)
         checksums, lengths = Counter(), Counter()
+        buffer = ctypes.create_string_buffer(MAX_PAYLOAD)
         while head := backup.stdout.read(FRAME_HEAD.size):
             kind, partition, length = FRAME_HEAD.unpack(head)
-            payload = memoryview(backup.stdout.read(length + 4))[:length]
+            payload = backup.stdout.read(length + 4)[:length]
             if kind == EVENTS_FRAME:
+                payload = b"".join(plain_rows(decompress(payload, buffer), buffer))
                 if self.event_lengths:
                     payload = payload[: self.event_lengths[partition] - lengths[partition]]
                 checksums[partition] = zlib.crc32(payload, checksums[partition])
