@@ -43,7 +43,7 @@ pub(crate) enum DiskPressure {
 /// Whether each partition of a hub has a quorum with enough disk space.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct HubSpace {
-    /// A quorum is close to its reserve, or past it.
+    /// A quorum is close to its reserve, or past it, even with the nodes that are down.
     pub is_low: bool,
     /// Events and other bulk writes must wait or be refused.
     pub refuses_events: bool,
@@ -145,6 +145,21 @@ impl Disks {
 
     pub(crate) fn pressure_of_peer(&self, node: NodeId) -> DiskPressure {
         recent(self.peers.lock().get(&node).copied()).unwrap_or_default()
+    }
+
+    /// Forgets the expired notices of the peers that could have repeated them.
+    pub(crate) fn expire_notices(&self, is_reachable: impl Fn(NodeId) -> bool) {
+        let mut peers = self.peers.lock();
+        peers.retain(|node, notice| recent(Some(*notice)).is_some() || !is_reachable(*node));
+    }
+
+    /// Returns the pressure of a node now, or when it went down. A node without a notice has space.
+    pub(crate) fn last_pressure(&self, me: NodeId, node: NodeId) -> DiskPressure {
+        if node == me {
+            return self.own().pressure;
+        }
+        let notice = self.peers.lock().get(&node).copied();
+        notice.map(|(pressure, _)| pressure).unwrap_or_default()
     }
 
     /// Returns whether this node's replica of a group must not store a request's entries. Even a paused replica takes

@@ -162,6 +162,40 @@ async fn a_full_hub_deletes_events_early_only_if_it_is_set_to() -> anyhow::Resul
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_full_disk_and_a_stopped_node_delete_no_events() -> anyhow::Result<()> {
+    let mut hub = Hub::small("full-and-stopped", 3).await?;
+    let has_deleted = |hub: &Hub| {
+        (1..=2).any(|node| hub.fleet.log(node).contains("deleting the oldest events"))
+    };
+    exceed_smallest_size(&hub).await?;
+    let operator = hub.fleet.operator(1);
+    operator.run(&["hub", "set", "disks.when_full=delete"]).await?;
+    restart(&mut hub, 2, &[FULL]).await?;
+    until("--may-stop refuses", WAIT_TIMEOUT, async || {
+        let output = operator.run(&["cluster", "status", "--may-stop", "3"]).await;
+        let output = output.unwrap_or_else(|error| error.to_string());
+        ensure!(output.contains("would refuse new events"), output);
+        Ok(())
+    })
+    .await?;
+
+    println!("the hub refuses events, and keeps those that it has");
+    hub.stop(3).await?;
+    restart(&mut hub, 2, &[FULL]).await?;
+    hub.until_status(REFUSING).await?;
+    // The node first logs this after several of the intervals at which it would delete.
+    hub.until_logged(2, "has no disk space for events").await?;
+    assert!(!has_deleted(&hub));
+
+    println!("with two full disks, it deletes although the third node is down");
+    restart(&mut hub, 1, &[FULL]).await?;
+    until("a deletion", WAIT_TIMEOUT, async || {
+        has_deleted(&hub).then_some(()).ok_or("no node has deleted")
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_change_of_retention_warns_of_the_size_limit_and_needs_no_trusted_clock()
 -> anyhow::Result<()> {
     let mut hub = Hub::small("changed-retention", 1).await?;

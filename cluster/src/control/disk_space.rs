@@ -145,6 +145,8 @@ fn update_hubs(shared: &Shared) {
     let is_full = |node| shared.disk_pressure(node) == DiskPressure::Full;
     let mut hubs = BTreeMap::new();
     let mut paused = BTreeSet::new();
+    shared.disks.expire_notices(|node| shared.reaches(node));
+    let last_known = |node: &NodeId| shared.disks.last_pressure(shared.me, *node);
     for (hub, partition, replicas) in meta.placements() {
         let reachable = replicas.iter().filter(|node| shared.reaches(**node));
         let pressures = Vec::from_iter(reachable.map(|node| shared.disk_pressure(*node)));
@@ -161,7 +163,9 @@ fn update_hubs(shared: &Shared) {
                 .and_then(|group| group.known_leader())
                 .is_some_and(is_full);
         let space: &mut HubSpace = hubs.entry(hub).or_default();
-        space.is_low |= pressure >= DiskPressure::Low;
+        // Absent replicas count here, or one full disk and one restart would delete events at all nodes.
+        let all = replicas.iter().map(last_known).collect();
+        space.is_low |= quorum_pressure(all, replicas.len()) >= DiskPressure::Low;
         space.refuses_events |= pressure >= DiskPressure::Short || has_full_leader;
     }
     *shared.disks.paused.write() = paused;
@@ -182,6 +186,27 @@ fn update_hubs(shared: &Shared) {
             .space
             .send_if_modified(|old| std::mem::replace(old, space) != space);
     }
+}
+
+/// Returns why some partition's quorum would have less disk space without the running node `node`.
+pub(crate) fn why_node_is_needed(shared: &Shared, node: NodeId) -> Option<String> {
+    let meta = shared.meta_state();
+    meta.placements().find_map(|(hub, _, replicas)| {
+        let pressure = |nodes: &[NodeId]| {
+            let pressures = nodes.iter().map(|node| shared.disk_pressure(*node));
+            quorum_pressure(pressures.collect(), replicas.len())
+        };
+        let mut up = Vec::from_iter(replicas.iter().copied().filter(|id| shared.reaches(*id)));
+        let before = pressure(&up);
+        up.retain(|id| *id != node);
+        let after = Some(pressure(&up)).filter(|after| *after > before)?;
+        let fullest = up.iter().find(|id| shared.disk_pressure(**id) == after)?;
+        let when = if after == DiskPressure::Low { "soon " } else { "" };
+        Some(format!(
+            "without node {node}, {} would {when}refuse new events, because the disk of node {fullest} is nearly full",
+            meta.hub_label(hub)
+        ))
+    })
 }
 
 /// Returns the highest pressure within the emptiest majority of a partition's `replicas`, or within all reachable ones

@@ -10,6 +10,7 @@ use roost_engine::GroupId;
 use roost_model::{HubId, NodeId, PartitionId};
 
 use crate::control::clock_sync::format_magnitude;
+use crate::control::disk_space;
 use crate::control::removal::{LeaderReport, check_removable};
 use crate::hub::Hub;
 use crate::ids::partition_group;
@@ -100,6 +101,7 @@ impl Hub {
                 .err()
                 .map(|error| error.to_string())
                 .or_else(|| stores.why_node_is_needed(NodeId(node.id), &meta))
+                .or_else(|| disk_space::why_node_is_needed(shared, NodeId(node.id)))
                 .or_else(|| shared.why_node_must_serve(NodeId(node.id)));
             if !stores.0.contains_key(&NodeId(node.id)) {
                 findings.push(Finding::NoHealthReport(node.id));
