@@ -89,7 +89,8 @@ impl Hub {
             let may_retry = Instant::now() < deadline;
             // A timeline that has reached only some partitions would be replaced, along with its slot.
             if !(may_retry && is_being_created(&before, self.cluster().clock().now())) {
-                match self.try_acquire_slot(name, holder, &before).await {
+                let timeline = common_timeline(&before).unwrap_or_else(rand::random);
+                match self.try_acquire_slot(name, holder, timeline, &before).await {
                     Err(SlotError::Refused(SlotRefusal::OtherTimeline)) if may_retry => {}
                     result => return result,
                 }
@@ -98,13 +99,24 @@ impl Hub {
         }
     }
 
+    /// Replaces `timeline` with a new one, whose only slot is `name`. Fails if another call has replaced it.
+    async fn end_timeline(&self, name: &str, timeline: u128) -> Result<(), SlotError> {
+        let before = self.read_slots().await?;
+        if common_timeline(&before) != Some(timeline) {
+            return Err(SlotRefusal::OtherTimeline.into());
+        }
+        let holder = self.find_slot(name, &before)?.holder;
+        let acquired = self.try_acquire_slot(name, &holder, rand::random(), &before);
+        acquired.await.map(drop)
+    }
+
     async fn try_acquire_slot(
         &self,
         name: &str,
         holder: &str,
+        timeline: u128,
         before: &[PartitionSlots],
     ) -> Result<SlotStatus, SlotError> {
-        let timeline = common_timeline(before).unwrap_or_else(rand::random);
         let restart = before
             .iter()
             .any(|state| state.slots.live(name, timeline).is_err());

@@ -6,7 +6,9 @@
 pub(crate) mod file;
 
 use bincode::{Decode, Encode};
+use roost_cluster::LogField;
 use roost_files::BlockVersion;
+use roost_model::codec::Extension;
 use roost_model::document::SiteRole;
 use roost_model::file::{BlockRecord, FileContent, UploadId};
 use roost_model::{Level, PartitionId, Timestamp};
@@ -44,6 +46,7 @@ pub(crate) enum SiteOperation {
     /// Without `from`, reads from the entry after the partition's promotion.
     ReadLog {
         partition: PartitionId,
+        extension: Extension<LogField>,
         from: Option<u64>,
     },
     /// Advances the standby's slot.

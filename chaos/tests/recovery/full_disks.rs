@@ -164,15 +164,18 @@ async fn a_full_hub_deletes_events_early_only_if_it_is_set_to() -> anyhow::Resul
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_full_disk_and_a_stopped_node_delete_no_events() -> anyhow::Result<()> {
     let mut hub = Hub::small("full-and-stopped", 3).await?;
-    let has_deleted = |hub: &Hub| {
-        (1..=2).any(|node| hub.fleet.log(node).contains("deleting the oldest events"))
-    };
+    let has_deleted =
+        |hub: &Hub| (1..=2).any(|node| hub.fleet.log(node).contains("deleting the oldest events"));
     exceed_smallest_size(&hub).await?;
     let operator = hub.fleet.operator(1);
-    operator.run(&["hub", "set", "disks.when_full=delete"]).await?;
+    operator
+        .run(&["hub", "set", "disks.when_full=delete"])
+        .await?;
     restart(&mut hub, 2, &[FULL]).await?;
     until("--may-stop refuses", WAIT_TIMEOUT, async || {
-        let output = operator.run(&["cluster", "status", "--may-stop", "3"]).await;
+        let output = operator
+            .run(&["cluster", "status", "--may-stop", "3"])
+            .await;
         let output = output.unwrap_or_else(|error| error.to_string());
         ensure!(output.contains("would refuse new events"), output);
         Ok(())

@@ -1,5 +1,4 @@
-//! Node 3 is rolled back to an old disk image while node 1, the only other node with the newer log entries, is down.
-//! Nodes 2 and 3 then write a different log, from which node 1 has diverged.
+//! A node is rolled back to an old disk image, and writes a different log than the one that others have copied.
 
 use std::process::Command;
 
@@ -8,6 +7,7 @@ use rustix::process::Signal;
 
 use crate::hub::{Hub, PARTITIONS, WAIT_TIMEOUT};
 use crate::rescue::fails_to_start;
+use crate::shell::Shell;
 
 /// Returns the number of events with this body, as read through `node`.
 async fn count_events(hub: &Hub, node: u64, body: &[u8]) -> anyhow::Result<usize> {
@@ -23,6 +23,7 @@ async fn count_events(hub: &Hub, node: u64, body: &[u8]) -> anyhow::Result<usize
     Ok(count)
 }
 
+/// Node 3 is rolled back while node 1, the only other node with the newer log entries, is down.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_with_a_diverged_log_exits_and_newer_writes_survive() -> anyhow::Result<()> {
     let mut hub = Hub::new("rolled-back", 3).await?;
@@ -83,4 +84,43 @@ async fn a_node_with_a_diverged_log_exits_and_newer_writes_survive() -> anyhow::
     hub.fleet.until_ready(1).await?;
     assert!(count_events(&hub, 1, b"only at nodes 1 and 3").await? >= hub.devices.len());
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_archive_starts_a_new_timeline_when_its_hub_was_rolled_back() -> anyhow::Result<()> {
+    let mut hub = Hub::small("rolled-back-archive", 1).await?;
+    let shell = Shell::new(&hub.fleet, 1)?;
+    let latest = "restore archive --at latest --out -";
+    let mut follower = shell.follow("archive")?;
+    shell.until_printed(latest, "lamp-0").await?;
+    follower.kill().await?;
+    hub.stop(1).await?;
+    let (data, image) = (hub.fleet.data(1), hub.file("image"));
+    let mut copy = Command::new("cp");
+    assert!(copy.arg("-a").arg(&data).arg(&image).status()?.success());
+
+    println!("a restart alone continues the timeline");
+    hub.start(1..=1).await?;
+    let mut follower = shell.follow("archive")?;
+    shell.run("device create discarded").await?;
+    shell.until_printed(latest, "discarded").await?;
+    follower.kill().await?;
+    assert!(!shell.read("archive.log").contains("gap"));
+
+    println!("the log of the earlier copy grows longer than the archived one");
+    hub.stop(1).await?;
+    hub.fleet.erase(1)?;
+    std::fs::rename(&image, &data)?;
+    hub.start(1..=1).await?;
+    shell.run("device create kept").await?;
+    for _ in 0..200 {
+        hub.post_event(1, b"of the second history").await?;
+    }
+    let _follower = shell.follow("archive")?;
+    shell
+        .until_logged("archive.log", "another timeline")
+        .await?;
+    shell.until_printed(latest, "kept").await?;
+    assert!(!shell.run(latest).await?.contains("discarded"));
+    shell.run("backup verify archive").await.map(drop)
 }

@@ -308,7 +308,8 @@ fn purge_index(shared: &Shared, group: &Group, timings: &RaftTimings) -> Option<
             .reader()
             .slots()
             .ok()?;
-        upto = upto.min(slots.lowest_index().unwrap_or(u64::MAX));
+        // The slot's own entry stays too, so that it can be compared with the subscriber's.
+        upto = upto.min(slots.lowest_index().unwrap_or(u64::MAX).saturating_sub(1));
     }
     Some(upto)
 }

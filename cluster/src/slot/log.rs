@@ -8,9 +8,10 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use bytes::Bytes;
 use openraft::EntryPayload;
+use roost_model::codec::Extension;
 use roost_model::document::SiteRecord;
 use roost_model::{NodeId, PartitionId, codec};
-use roost_partition::{LogPage, SlotChange, SlotRefusal};
+use roost_partition::{EntryDigest, LogPage, SlotChange, SlotRefusal};
 use tokio::time::{Instant, timeout};
 
 use super::SlotError;
@@ -30,10 +31,18 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(15);
 #[derive(Debug, Encode, Decode)]
 struct LogRequest {
     partition: PartitionId,
+    extension: Extension<LogField>,
     slot: String,
     timeline: u128,
     from: u64,
     wait: Duration,
+}
+
+/// The fields of a request for entries since level 10.
+#[derive(Debug, Clone, Copy, Encode, Decode)]
+pub enum LogField {
+    /// The last command that the subscriber has, which precedes the requested entries.
+    Previous(EntryDigest),
 }
 
 #[derive(Debug, Encode, Decode)]
@@ -42,6 +51,8 @@ enum LogResponse {
     Refused(SlotRefusal),
     /// The replica lacks the requested entries, for example because it was restored from a snapshot.
     Purged,
+    /// The log lacks the entry of [`LogField::Previous`], or has another one at its index.
+    Diverged,
 }
 
 impl Hub {
@@ -57,10 +68,28 @@ impl Hub {
         from: u64,
         wait: Duration,
     ) -> Result<LogPage, SlotError> {
+        self.read_log_with(partition, slot, timeline, from, wait, Extension::default())
+            .await
+    }
+
+    /// Like [`Hub::read_log`], but ends the timeline if the subscriber has another history than the log.
+    ///
+    /// # Errors
+    /// [`SlotError`].
+    pub async fn read_log_with(
+        &self,
+        partition: PartitionId,
+        slot: &str,
+        timeline: u128,
+        from: u64,
+        wait: Duration,
+        extension: Extension<LogField>,
+    ) -> Result<LogPage, SlotError> {
         self.require_slots()?;
         let shared = self.shared();
         let request = LogRequest {
             partition,
+            extension,
             slot: slot.to_owned(),
             timeline,
             from,
@@ -85,6 +114,11 @@ impl Hub {
                 }
                 Some(LogResponse::Refused(refusal)) => return Err(refusal.into()),
                 Some(LogResponse::Purged) => purged.push(node),
+                Some(LogResponse::Diverged) => {
+                    Box::pin(self.end_timeline(slot, timeline)).await?;
+                    let cause = "the hub's data was rolled back to an earlier copy".to_owned();
+                    return Box::pin(self.lose_slot(partition, slot, u64::MAX, cause)).await;
+                }
                 None => {}
             }
         }
@@ -93,8 +127,19 @@ impl Hub {
             return Err(SlotError::NoReplica(partition));
         }
         let cause = format!("no replica of partition {partition} has entry {from}");
+        Box::pin(self.lose_slot(partition, slot, from.saturating_sub(1), cause)).await
+    }
+
+    /// Marks a slot as lost unless it has passed `index`, and returns the error for its subscriber.
+    async fn lose_slot(
+        &self,
+        partition: PartitionId,
+        slot: &str,
+        index: u64,
+        cause: String,
+    ) -> Result<LogPage, SlotError> {
         let mark_lost = SlotChange::Lose {
-            index: from.saturating_sub(1),
+            index,
             cause: cause.clone(),
         };
         tracing::warn!(
@@ -137,6 +182,18 @@ async fn read_local(hub: &Hub, request: &LogRequest) -> Option<LogResponse> {
         return Some(LogResponse::Refused(refusal));
     }
     let end = state.applied + 1;
+    if let Some(&LogField::Previous(previous)) = request.extension.0.first() {
+        if request.from > end {
+            return Some(LogResponse::Diverged);
+        }
+        let stored = read_page(&replica, previous.index..request.from).await?;
+        // A purged entry precedes the slot's position, which the subscriber has confirmed in this history.
+        if stored.entries.first().is_some_and(|entry| {
+            entry.position.index == previous.index && entry.digest() != Some(previous)
+        }) {
+            return Some(LogResponse::Diverged);
+        }
+    }
     if request.from > end {
         return Some(LogResponse::Refused(SlotRefusal::PastEnd(state.applied)));
     }

@@ -108,7 +108,7 @@ pub use hub_events::HubEvents;
 pub use import::Import;
 pub use import::ImportProgress;
 pub use index::IndexPath;
-pub use log_entry::LogEntry;
+pub use log_entry::{EntryDigest, LogEntry};
 pub use log_page::LogPage;
 pub use op::{AcknowledgeAlarm, AlarmEvaluation, SiteCommand};
 pub use op::{

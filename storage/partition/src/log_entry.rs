@@ -4,8 +4,10 @@ use bincode::de::Decoder;
 use bincode::enc::Encoder;
 use bincode::error::{DecodeError, EncodeError};
 use bytes::Bytes;
-use roost_model::Timestamp;
+use roost_model::{Level, Timestamp, codec};
+use serde::{Deserialize, Serialize};
 
+use crate::digest::Digest;
 use crate::position::{Payload, Position};
 
 /// A committed entry.
@@ -19,6 +21,17 @@ pub struct LogEntry {
     pub command: Bytes,
 }
 
+/// Identifies an entry by its content. Indexes and terms repeat after a data folder is rolled back, but each command
+/// has the time of its proposal. Two logs with the same digest therefore have the same history up to that entry.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode, Serialize, Deserialize,
+)]
+pub struct EntryDigest {
+    pub index: u64,
+    /// The XXH64 of the command.
+    pub hash: u64,
+}
+
 impl LogEntry {
     pub fn new(position: Position, at: Option<Timestamp>, command: Bytes) -> Self {
         Self {
@@ -26,6 +39,14 @@ impl LogEntry {
             at,
             command,
         }
+    }
+
+    /// Returns `None` for an entry without a command, and below level 10, where no node compares digests.
+    pub fn digest(&self) -> Option<EntryDigest> {
+        (codec::version(&self.command).map(Level)? >= Level::V0_7).then(|| EntryDigest {
+            index: self.position.index,
+            hash: Digest::of(&self.command),
+        })
     }
 
     /// Converts the entry for [`Partition::apply`](crate::Partition::apply).

@@ -15,6 +15,7 @@
 //!                 8, see [`window`]             the index from devices and topics to their events
 //!                 9                             Slots
 //!                 10                            SiteMode, unless it is the default
+//!                 10, 0                         the EntryDigest of the last command that a standby has replayed
 //!                 11, position u16 BE           a batch of the [`tail`]
 //!  0  partition   (no copy, no suffix)          pointer: the current copy
 //!  0  partition   (no copy) 0                   StagedEvents
@@ -134,9 +135,9 @@ pub(crate) const BASE_TABLES: [TableId; 9] = [
     INDEX,
 ];
 
-/// Returns whether a row holds the slots or the site's mode. Both refer to one cluster's log, so backups omit them.
+/// Returns whether a row holds the slots or the site's progress. Both refer to one cluster's log, so backups omit them.
 pub(crate) fn is_site_row(table: TableId, suffix: &[u8]) -> bool {
-    table == PARTITION && matches!(suffix, [slot::TAG | site::TAG])
+    table == PARTITION && matches!(suffix, [slot::TAG] | [site::TAG] | [site::TAG, 0])
 }
 
 /// Returns the tables to open a node's state store with.

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use roost_cluster::{SlotError, SlotRefusal};
+use roost_cluster::{LogField, SlotError, SlotRefusal};
+use roost_model::codec::Extension;
 use roost_model::document::{SiteRecord, SiteRole};
 use roost_model::{ErrorCode, Level, PartitionId, codec};
 use roost_partition::SiteMode;
@@ -75,10 +76,12 @@ impl HubClient {
             SiteOperation::HandOver => self.hand_over(&site, from).await?,
             SiteOperation::ReadLog {
                 partition,
+                extension,
                 from: index,
             } => {
                 check_follower(&site, from)?;
-                self.read_log(&site, from, partition, index).await?
+                self.read_log(&site, from, partition, index, extension)
+                    .await?
             }
             SiteOperation::Advance {
                 positions,
@@ -131,6 +134,7 @@ impl HubClient {
         follower: &SiteSummary,
         partition: PartitionId,
         from: Option<u64>,
+        extension: Extension<LogField>,
     ) -> Result<SiteResponse, HubError> {
         let hub = &self.context.hub;
         if partition.get() >= self.partition_count() {
@@ -142,7 +146,8 @@ impl HubClient {
             Some(from) => from,
             None => self.promotion_index(partition, follower.epoch).await? + 1,
         };
-        let read = hub.read_log(partition, SiteRecord::SLOT, site.timeline, from, LOG_WAIT);
+        let (slot, timeline) = (SiteRecord::SLOT, site.timeline);
+        let read = hub.read_log_with(partition, slot, timeline, from, LOG_WAIT, extension);
         let page = read.await.map_err(slot_error)?;
         Ok(SiteResponse::Page { from, page })
     }

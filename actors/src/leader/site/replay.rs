@@ -5,8 +5,9 @@
 
 use std::time::Duration;
 
-use roost_cluster::HubRecordReader;
+use roost_cluster::{HubRecordReader, LogField};
 use roost_model::Timestamp;
+use roost_model::codec::Extension;
 use roost_model::document::SiteRecord;
 use roost_model::file::UploadId;
 use roost_partition::{FileWrite, LogEntry, LogPage, SiteCommand};
@@ -41,8 +42,14 @@ pub(super) async fn replay_page(
         return Err("the standby's disks are nearly full".to_owned());
     }
     let started_at = Instant::now();
+    let previous = leadership
+        .reader()
+        .last_replayed()
+        .map_err(|error| error.to_string())?;
+    let previous = previous.filter(|previous| Some(previous.index) <= applied);
     let read = SiteOperation::ReadLog {
         partition: leadership.partition(),
+        extension: Extension(Vec::from_iter(previous.map(LogField::Previous))),
         from: applied.map(|index| index + 1),
     };
     let (response, _) = peer.call(read).await.map_err(|error| error.to_string())?;

@@ -6,8 +6,9 @@ use std::time::Duration;
 use actix_web::web::Bytes;
 use futures::stream;
 use roost_admin::slot::{Slot, SlotRequest};
-use roost_cluster::SlotStatus;
+use roost_cluster::{EntryDigest, LogField, SlotStatus};
 use roost_model::Timestamp;
+use roost_model::codec::Extension;
 
 use super::backup;
 use crate::audit::Record;
@@ -115,7 +116,9 @@ pub(crate) async fn dismiss(call: Call) -> HandlerResult {
         ("slot" = String, Query, description = "The slot that retains the entries"),
         ("timeline" = String, Query, description = "The slot's timeline"),
         ("from" = u64, Query, description = "The index of the first entry"),
-        ("wait" = Option<u64>, Query, description = "Seconds to wait for that entry, at most 30; 0 when absent")),
+        ("wait" = Option<u64>, Query, description = "Seconds to wait for that entry, at most 30; 0 when absent"),
+        ("previous" = Option<u64>, Query, description = "The index of the last command that the subscriber has"),
+        ("hash" = Option<u64>, Query, description = "The XXH64 of that command; a mismatch ends the timeline")),
     responses(
         (status = 200, content_type = "application/octet-stream"),
         (status = 404), (status = 409),
@@ -128,8 +131,24 @@ pub(crate) async fn log(call: Call) -> HandlerResult {
     required(&call, "from")?;
     let from = call.query.number("from", 1..=u64::MAX, 1)?;
     let wait = Duration::from_secs(call.query.number("wait", 0..=MAX_WAIT_SECONDS, 0)?);
+    let mut extension = Extension::default();
+    if call
+        .query
+        .get("previous")?
+        .or(call.query.get("hash")?)
+        .is_some()
+    {
+        required(&call, "previous").and(required(&call, "hash"))?;
+        extension.0.push(LogField::Previous(EntryDigest {
+            index: call.query.number("previous", 0..=from - 1, 0)?,
+            hash: call.query.number("hash", 0..=u64::MAX, 0)?,
+        }));
+    }
     let hub = call.edge().unit().clone();
-    let read = Box::pin(async move { hub.read_log(partition, &slot, timeline, from, wait).await });
+    let read = Box::pin(async move {
+        hub.read_log_with(partition, &slot, timeline, from, wait, extension)
+            .await
+    });
     let page = call.on_cluster(|_| read).await??;
     Ok(backup::respond(
         &call,

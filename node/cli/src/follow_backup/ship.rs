@@ -264,11 +264,16 @@ impl Shipper<'_> {
         let number = id.to_string();
         let from = (self.writer.positions()[usize::from(id.get())] + 1).to_string();
         let path = ["admin", "backup", "partitions", &number, "log"];
-        let query = [
+        let mut query = vec![
             ("slot", self.session.options.slot.as_str()),
             ("timeline", self.session.writer.timeline.as_str()),
             ("from", from.as_str()),
         ];
+        let previous = self.writer.last_command(id);
+        let previous = previous.map(|digest| [digest.index, digest.hash].map(|it| it.to_string()));
+        if let Some([index, hash]) = &previous {
+            query.extend([("previous", index.as_str()), ("hash", hash.as_str())]);
+        }
         let mut chunks = Chunks::open(self.session.client.download(&path, &query)).await?;
         let page = chunks.next().await?.context("the response has no page")?;
         ensure!(

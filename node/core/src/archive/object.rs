@@ -5,7 +5,7 @@
 //! body   = the frames of a backup, compressed with LZ4 (format 1) or zstd (2 and 3), then optionally encrypted with age
 //! ```
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
 use std::path::Path;
 
@@ -14,6 +14,7 @@ use bytes::Bytes;
 use lz4_flex::frame::{BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 use ring::digest::{Context, SHA256, digest};
 use roost_model::lineage::HubLineage;
+use roost_partition::EntryDigest;
 use serde::{Deserialize, Serialize};
 
 use super::event_range::EventRange;
@@ -65,6 +66,9 @@ pub(super) struct Footer {
     pub(super) after: Vec<u64>,
     /// Each partition's last index at the end of the segment.
     pub(super) through: Vec<u64>,
+    /// Each partition's last command at the end of the segment, from level 10.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) last_commands: BTreeMap<u16, EntryDigest>,
     /// Whether the object has format 2 or 3, which the following fields need.
     #[serde(skip)]
     pub(super) is_incremental: bool,

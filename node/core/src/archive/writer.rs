@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use roost_cluster::HubRecordReader;
 use roost_model::lineage::HubLineage;
 use roost_model::{PartitionId, Timestamp};
-use roost_partition::LogPage;
+use roost_partition::{EntryDigest, LogEntry, LogPage};
 
 use super::object::{BASE, END, Footer, LOG, Object, hash_recipients, key, write_body};
 use super::plan::advance;
@@ -141,6 +141,7 @@ impl TimelineWriter {
             footer.chain_start = last.footer.chain_start;
             footer.previous = Some(last.digest.clone());
             footer.through.clone_from(&last.footer.through);
+            footer.last_commands.clone_from(&last.footer.last_commands);
             footer.time = last.footer.time;
             footer.devices = last.footer.devices;
         }
@@ -240,6 +241,11 @@ impl LogWriter {
         &self.footer.through
     }
 
+    /// Identifies a partition's last command, including buffered entries.
+    pub fn last_command(&self, id: PartitionId) -> Option<EntryDigest> {
+        self.footer.last_commands.get(&id.get()).copied()
+    }
+
     /// Returns the time up to which the log is complete, including buffered entries.
     pub fn time(&self) -> Timestamp {
         Timestamp(self.times.iter().copied().min().unwrap_or(0))
@@ -316,6 +322,9 @@ impl LogWriter {
     pub fn push_page(&mut self, id: PartitionId, page: &LogPage) -> anyhow::Result<()> {
         let index = usize::from(id.get());
         self.footer.through[index] = advance(self.footer.through[index], page)?;
+        if let Some(digest) = page.entries.iter().rev().find_map(LogEntry::digest) {
+            self.footer.last_commands.insert(id.get(), digest);
+        }
         if let Some(at) = page.replicated_at {
             self.times[index] = self.times[index].max(at.0);
         }

@@ -8,6 +8,7 @@ use roost_model::kv::ForkPoint;
 use super::Context;
 use crate::error::PartitionError;
 use crate::fork::ForkStep;
+use crate::log_entry::EntryDigest;
 use crate::table::PARTITION;
 use crate::table::site::{self, ForkProgress, ForkStage, SiteMode};
 use crate::table::slot::{self, Slots};
@@ -19,6 +20,14 @@ impl Context<'_> {
         self.tx
             .put_unread(PARTITION, &site::KEY_SUFFIX, &mode.to_row());
         self.site = mode;
+    }
+
+    pub(crate) fn set_last_replayed(&mut self, digest: Option<EntryDigest>) {
+        let suffix = &site::REPLAYED_SUFFIX;
+        match digest {
+            Some(digest) => self.tx.put_unread(PARTITION, suffix, &digest.to_row()),
+            None => self.tx.delete_unread(PARTITION, suffix),
+        }
     }
 
     pub(crate) fn slots(&self) -> Result<Slots, PartitionError> {

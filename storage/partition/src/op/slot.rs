@@ -54,7 +54,7 @@ pub enum SlotRefusal {
     InUse(String),
     #[error("the slot is lost: {0}")]
     Lost(String),
-    #[error("the hub has another timeline: it was restored, rescued or created again")]
+    #[error("the hub has another timeline: it was restored, rescued, rolled back or created again")]
     OtherTimeline,
     #[error("the hub may have {0} slots (backup.max_slots): see `roost backup slot list`")]
     TooMany(u32),

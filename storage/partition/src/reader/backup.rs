@@ -11,6 +11,7 @@ use super::Reader;
 use crate::error::PartitionError;
 use crate::event_copy::HeldEvents;
 use crate::export::Export;
+use crate::log_entry::EntryDigest;
 use crate::read_view::ReadView;
 use crate::repair::EventRepair;
 use crate::table::site::SiteMode;
@@ -51,6 +52,14 @@ impl Reader {
     /// Fails on a database error or a corrupt row.
     pub fn site_mode(&self) -> Result<SiteMode, PartitionError> {
         self.read(|rows, _| SiteMode::read(rows))
+    }
+
+    /// Identifies the last command that the partition has replayed from the other site's log.
+    ///
+    /// # Errors
+    /// Fails on a database error or a corrupt row.
+    pub fn last_replayed(&self) -> Result<Option<EntryDigest>, PartitionError> {
+        self.read(|rows, _| EntryDigest::read(rows))
     }
 
     /// Reads about `bytes` of batches from `range`, which must start at a batch boundary, bypassing the cache. Returns

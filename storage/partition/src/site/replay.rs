@@ -71,6 +71,14 @@ pub(super) fn apply(
         // The other site has been promoted, so it has read this site's log up to the seal.
         context.delete_slots()?;
     }
+    let mut replayed = entries.iter().rev().filter(|entry| {
+        last_index < entry.position.index && entry.position.index <= plan.last_index
+    });
+    let digest = replayed.find_map(LogEntry::digest);
+    // A digest from before this site's seal refers to the log of an earlier epoch.
+    if digest.is_some() || applied.is_none() {
+        context.set_last_replayed(digest);
+    }
     apply_batches(plan.batches, context)?;
     let page_time = page_time.filter(|_| plan.end != Some(LogEnd::Diverged));
     context.set_site_mode(SiteMode::Following {

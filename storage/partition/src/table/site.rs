@@ -1,4 +1,4 @@
-//! The row with a partition's mode in a pair of sites.
+//! The rows with a partition's mode in a pair of sites, and with the last command that it has replayed.
 
 use bincode::{Decode, Encode};
 use roost_model::{Timestamp, codec};
@@ -6,10 +6,13 @@ use roost_model::{Timestamp, codec};
 use super::PARTITION;
 use super::rows::Rows;
 use crate::error::PartitionError;
+use crate::log_entry::EntryDigest;
 
 const VERSION: u8 = 1;
 pub(crate) const TAG: u8 = 10;
 pub(crate) const KEY_SUFFIX: [u8; 1] = [TAG];
+/// Stored from level 10.
+pub(crate) const REPLAYED_SUFFIX: [u8; 2] = [TAG, 0];
 
 /// Which commands a partition accepts at this site. `epoch` is the site's epoch in which the mode began.
 ///
@@ -110,13 +113,27 @@ impl SiteMode {
     }
 
     pub(crate) fn read(rows: &Rows) -> Result<Self, PartitionError> {
-        let Some(bytes) = rows.get(PARTITION, &KEY_SUFFIX)? else {
-            return Ok(Self::default());
-        };
-        codec::decode(VERSION, &bytes)
-            .map(|(_, mode)| mode)
-            .map_err(|error| PartitionError::row("partition", error))
+        Ok(read(rows, &KEY_SUFFIX)?.unwrap_or_default())
     }
+}
+
+impl EntryDigest {
+    pub(crate) fn to_row(self) -> Vec<u8> {
+        codec::encode(VERSION, &self)
+    }
+
+    pub(crate) fn read(rows: &Rows) -> Result<Option<Self>, PartitionError> {
+        read(rows, &REPLAYED_SUFFIX)
+    }
+}
+
+fn read<T: Decode<()>>(rows: &Rows, suffix: &[u8]) -> Result<Option<T>, PartitionError> {
+    let Some(bytes) = rows.get(PARTITION, suffix)? else {
+        return Ok(None);
+    };
+    codec::decode(VERSION, &bytes)
+        .map(|(_, value)| Some(value))
+        .map_err(|error| PartitionError::row("partition", error))
 }
 
 impl Default for SiteMode {

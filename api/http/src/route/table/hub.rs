@@ -42,7 +42,8 @@ routes! {
     GET    "/admin/backup/partitions/{p}/rows"         ManageHub      => backup::rows
         ["exact" "noEventIndex"] {extension, at_standby, audit("back up partition"), bounds(NoBody, Unthrottled, NoGrowth)},
     GET    "/admin/backup/partitions/{p}/log"          ManageHub      => slot::log
-        ["slot" "timeline" "from" "wait"] {extension, at_standby, bounds(NoBody, Unthrottled, NoGrowth)},
+        ["slot" "timeline" "from" "wait" "previous" "hash"]
+        {extension, at_standby, bounds(NoBody, Unthrottled, NoGrowth)},
     GET    "/admin/backup/slots"                       ManageHub      => slot::list
         {extension, at_standby, bounds(NoBody, Unthrottled, NoGrowth)},
     GET    "/admin/backup/slots/{name}"                ManageHub      => slot::get

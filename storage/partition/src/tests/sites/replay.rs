@@ -225,3 +225,17 @@ fn a_replay_halts_before_the_entry_in_which_the_primary_has_diverged() {
         assert!(!has_device(&standby, "unshipped"));
     }
 }
+
+#[test]
+fn a_standby_remembers_the_last_command_that_it_has_replayed() {
+    let (mut primary, mut standby) = pair();
+    assert_eq!(standby.reader().last_replayed().unwrap(), None);
+    primary.send_event("dev", "after the base");
+    let last = log_entries(&primary, last_index(&primary), 1)[0].digest();
+    assert!(last.is_some());
+    // The second replay has no entries.
+    for _ in 0..2 {
+        catch_up(&mut standby, &primary, 8);
+        assert_eq!(standby.reader().last_replayed().unwrap(), last);
+    }
+}
