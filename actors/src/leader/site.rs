@@ -26,11 +26,11 @@ use roost_model::file::UploadId;
 use roost_partition::{SiteCommand, SiteMode};
 use tokio::time::{Instant, sleep, timeout};
 
+use self::replay::ReplayError;
 use super::Leadership;
 use super::ending::BATCH;
 use crate::ask::site::Peer;
 use crate::node::Context;
-use crate::wire::error::{HubError, Refused};
 
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// A failure is logged once it has lasted this long, because short ones are part of every failover and election.
@@ -91,8 +91,9 @@ pub(super) async fn reconcile(leadership: &Leadership) {
                 }
             }
             Ok(Step::EndSessions(epoch)) => end_sessions(leadership, epoch).await,
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(error.into()),
         };
+        let result = result.map_err(|error| error.to_string());
         context
             .hub
             .record_replay_result(leadership.partition(), &result);
@@ -170,30 +171,27 @@ async fn follow(
     site: &SiteRecord,
     applied: Option<u64>,
     base: Option<&mut Option<UploadId>>,
-) -> Result<(), String> {
-    let peer = Peer::of(&leadership.context, site).map_err(|error| error.to_string())?;
+) -> Result<(), ReplayError> {
+    let peer = Peer::of(&leadership.context, site)?;
     if let Some(last_copied) = base {
-        Box::pin(files::copy_blocks_of_base(leadership, peer, last_copied)).await?;
+        let copy = files::copy_blocks_of_base(leadership, peer, last_copied);
+        Box::pin(copy).await.map_err(ReplayError::Files)?;
     }
     Box::pin(replay::replay_page(leadership, site, peer, applied)).await
 }
 
-async fn propose(leadership: &Leadership, command: SiteCommand) -> Result<(), String> {
-    leadership.propose(command).await.map_err(describe)
+async fn propose(leadership: &Leadership, command: SiteCommand) -> Result<(), ReplayError> {
+    Ok(leadership.propose(command).await?)
 }
 
 /// Detaches without wills: the devices have not failed, and are about to reconnect.
-async fn end_sessions(leadership: &Leadership, epoch: u64) -> Result<(), String> {
+async fn end_sessions(leadership: &Leadership, epoch: u64) -> Result<(), ReplayError> {
     let sessions = leadership.read(|reader| reader.session_names_where(|_| true));
-    for batch in sessions.await.map_err(describe)?.chunks(BATCH) {
+    for batch in sessions.await?.chunks(BATCH) {
         let detached = leadership.detach_all(batch, DetachReason::Clean);
-        detached.await.map_err(describe)?;
+        detached.await?;
     }
     propose(leadership, SiteCommand::FinishPromotion { epoch }).await
-}
-
-fn describe(refused: Refused) -> String {
-    HubError::from(refused).to_string()
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use futures::future::join_all;
 use roost_admin::monitor::{Problem, ProblemKind};
 use roost_admin::storage::{CopyStatus, DiskStatus, EventStorage, StorageStatus};
 use roost_engine::{GroupId, recent_sync_micros};
-use roost_model::document::{DiskSettings, DocumentKey, WhenFull};
+use roost_model::document::{DiskSettings, DocumentKey, SiteRole, WhenFull};
 use roost_model::duration::to_rough_text;
 use roost_model::{HubId, Level, NodeId};
 use roost_partition::EventUsage;
@@ -300,10 +300,13 @@ fn describe_hub(shared: &Shared, meta: &MetaState, id: HubId) -> Option<Problem>
     let space = *shared.hosted_hub(id)?.space.borrow();
     let hub = meta.hub_label(id);
     if space.refuses_events {
-        let text = format!(
+        let mut text = format!(
             "{hub} refuses new events, because too few nodes have disk space: add space, or lower retention.age or \
              retention.partition_size with `roost hub set`"
         );
+        if meta.site_role(id) == SiteRole::Standby {
+            text += " at the primary, and then run `roost standby create --discard` here";
+        }
         return Some(Problem::error(ProblemKind::Cluster, text));
     }
     let own = shared.disks.own();

@@ -10,13 +10,14 @@ use roost_model::Timestamp;
 use roost_model::codec::Extension;
 use roost_model::document::SiteRecord;
 use roost_model::file::UploadId;
-use roost_partition::{FileWrite, LogEntry, LogPage, SiteCommand};
+use roost_partition::operation::OperationError;
+use roost_partition::{FileWrite, LogEntry, LogPage, PartitionError, SiteCommand};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::files::{self, StagedBlocks};
 use crate::ask::site::{Peer, PeerError, next_chunk};
 use crate::leader::Leadership;
-use crate::wire::error::HubError;
+use crate::wire::error::{HubError, Refused};
 use crate::wire::site::{SiteOperation, SiteResponse};
 
 /// The shortest time between two reads of a standby that has caught up. Each read costs the primary two read barriers.
@@ -30,31 +31,58 @@ const ENTRY_OVERHEAD: usize = 32;
 /// How long the other partitions leave the copying of new settings to the first.
 const COPY_DELAY: Duration = Duration::from_millis(1500);
 
+/// Why a partition has not followed the primary or changed its mode.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ReplayError {
+    #[error(
+        "the standby's disks are nearly full: add space, or shorten the primary's retention and then run \
+         `roost standby create --discard`"
+    )]
+    DisksFull,
+    #[error(transparent)]
+    Peer(#[from] PeerError),
+    #[error(transparent)]
+    Partition(#[from] PartitionError),
+    #[error(transparent)]
+    Refused(#[from] HubError),
+    #[error("the entries from {0} were not accepted: {1}")]
+    Rejected(u64, OperationError),
+    #[error("{0}")]
+    UnreadableEntry(String),
+    #[error("{0}")]
+    Files(String),
+    #[error("cannot copy the settings: {0}")]
+    Settings(String),
+}
+
+impl From<Refused> for ReplayError {
+    fn from(refused: Refused) -> Self {
+        Self::Refused(refused.into())
+    }
+}
+
 /// Replays the next page after the entry `applied`.
 pub(super) async fn replay_page(
     leadership: &Leadership,
     site: &SiteRecord,
     peer: Peer<'_>,
     applied: Option<u64>,
-) -> Result<(), String> {
+) -> Result<(), ReplayError> {
     let hub = &leadership.context.hub;
     if hub.space().refuses_events && !hub.may_replay_into_reserve() {
-        return Err("the standby's disks are nearly full".to_owned());
+        return Err(ReplayError::DisksFull);
     }
     let started_at = Instant::now();
-    let previous = leadership
-        .reader()
-        .last_replayed()
-        .map_err(|error| error.to_string())?;
+    let previous = leadership.reader().last_replayed()?;
     let previous = previous.filter(|previous| Some(previous.index) <= applied);
     let read = SiteOperation::ReadLog {
         partition: leadership.partition(),
         extension: Extension(Vec::from_iter(previous.map(LogField::Previous))),
         from: applied.map(|index| index + 1),
     };
-    let (response, _) = peer.call(read).await.map_err(|error| error.to_string())?;
+    let (response, _) = peer.call(read).await?;
     let SiteResponse::Page { from, page } = response else {
-        return Err(PeerError::unexpected().to_string());
+        return Err(PeerError::unexpected().into());
     };
     await_settings(leadership, site, peer, page.revision).await?;
     let page_time = page.replicated_at;
@@ -93,7 +121,7 @@ struct Batch<'a> {
     staged_bytes: u64,
 }
 
-async fn propose_page(mut batch: Batch<'_>, page: LogPage) -> Result<(), String> {
+async fn propose_page(mut batch: Batch<'_>, page: LogPage) -> Result<(), ReplayError> {
     let leadership = batch.leadership;
     let level = leadership.context.meta_state().level;
     for entry in page.entries {
@@ -101,7 +129,7 @@ async fn propose_page(mut batch: Batch<'_>, page: LogPage) -> Result<(), String>
             Ok(writes) => writes,
             Err(reason) => {
                 batch.flush().await?;
-                return Err(reason);
+                return Err(ReplayError::UnreadableEntry(reason));
             }
         };
         let bytes = entry.command.len() + ENTRY_OVERHEAD;
@@ -126,7 +154,8 @@ async fn propose_page(mut batch: Batch<'_>, page: LogPage) -> Result<(), String>
                     batch.staged.entry(upload).or_default().push(block);
                 }
                 FileWrite::Commit(content) => {
-                    Box::pin(files::copy_content(leadership, batch.peer, content)).await?;
+                    let copy = files::copy_content(leadership, batch.peer, content);
+                    Box::pin(copy).await.map_err(ReplayError::Files)?;
                 }
             }
         }
@@ -141,17 +170,17 @@ fn has_started(leadership: &Leadership, upload: UploadId) -> bool {
 }
 
 impl Batch<'_> {
-    async fn flush(&mut self) -> Result<(), String> {
+    async fn flush(&mut self) -> Result<(), ReplayError> {
         if self.entries.is_empty() {
             return Ok(());
         }
         self.propose(None).await
     }
 
-    async fn propose(&mut self, replicated_at: Option<Timestamp>) -> Result<(), String> {
+    async fn propose(&mut self, replicated_at: Option<Timestamp>) -> Result<(), ReplayError> {
         let staged = std::mem::take(&mut self.staged);
         let copy = files::copy_staged_blocks(self.leadership, self.peer, staged);
-        Box::pin(copy).await?;
+        Box::pin(copy).await.map_err(ReplayError::Files)?;
         let entries = std::mem::take(&mut self.entries);
         let first_index = self.first_index;
         self.first_index += entries.len() as u64;
@@ -163,11 +192,8 @@ impl Batch<'_> {
             entries,
             replicated_at,
         };
-        match self.leadership.try_propose(replay).await {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(_)) => Err(format!("the entries from {first_index} were not accepted")),
-            Err(refused) => Err(HubError::from(refused).to_string()),
-        }
+        let applied = self.leadership.try_propose(replay).await?;
+        applied.map_err(|error| ReplayError::Rejected(first_index, error))
     }
 }
 
@@ -177,7 +203,7 @@ async fn await_settings(
     site: &SiteRecord,
     peer: Peer<'_>,
     revision: u64,
-) -> Result<(), String> {
+) -> Result<(), ReplayError> {
     if site.copied_revision >= revision {
         return Ok(());
     }
@@ -193,7 +219,7 @@ async fn await_settings(
         }
     }
     let copied = Box::pin(copy_settings(leadership, site, peer)).await;
-    copied.map_err(|reason| format!("cannot copy the settings: {reason}"))
+    copied.map_err(ReplayError::Settings)
 }
 
 async fn copy_settings(
