@@ -245,7 +245,7 @@ request::requests! {
         ReadPastAlarms [30, 22] -> [0] Vec<(HistoryPosition, PastAlarm)>, AtLeader, Always, Level::V0_5;
         DryRunAlarmRule [30, 23] -> [0] DryRun, AtLeader, Always, Level::V0_5;
         InspectAlarmRule [30, 24] -> [0] (DryRun, DryRunFindings), AtLeader, Always, Level::V0_6;
-        ReadCoverage [30, 25] -> [0] Vec<(ETag, CoverageCounts)>, AtLeader, Always, Level::V0_6;
+        SurveyAlarmRules [30, 25] -> [0] Vec<(ETag, CoverageCounts)>, AtLeader, Always, Level::V0_6;
         ListUnjudged [30, 26] -> [0] SortedPage<UnjudgedDevice>, AtLeader, Always, Level::V0_6;
         ListUrgentAlarms [30, 27]
             -> [0] SortedPage<(AlarmRecord, Option<ValueCause>)>, AtLeader, Always, Level::V0_6;

@@ -20,7 +20,7 @@ use crate::wire::site::{
 
 /// How long a node of the other site may take to begin its response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The same for [`SiteOperation::Check`], which waits for replay and makes calls of its own.
+/// The same for [`SiteOperation::RunChecks`], which waits for replay and makes calls of its own.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long one chunk may take. The largest has about 15 MiB.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
@@ -94,7 +94,7 @@ impl<'a> Peer<'a> {
         let deadline = Instant::now() + CHECK_TIMEOUT;
         let mut failure = PeerError::unexpected();
         for address in &self.peer.addresses {
-            failure = match Box::pin(peer.call_address(address, SiteOperation::Check)).await {
+            failure = match Box::pin(peer.call_address(address, SiteOperation::RunChecks)).await {
                 Ok((SiteResponse::Findings(findings), _)) => return Ok(findings),
                 Ok(_) => PeerError::unexpected(),
                 Err(error) => error,
@@ -188,7 +188,7 @@ impl<'a> Peer<'a> {
         operation: SiteOperation,
     ) -> Result<(SiteResponse, SiteBody), PeerError> {
         let limit = match operation {
-            SiteOperation::Check => CHECK_TIMEOUT,
+            SiteOperation::RunChecks => CHECK_TIMEOUT,
             _ => RESPONSE_TIMEOUT,
         };
         let request = self.encode(operation);
@@ -266,7 +266,7 @@ impl PeerError {
 /// Asks for the other site's report over a new connection.
 pub(crate) async fn inspect(context: &Context, site: &SiteRecord) -> Result<SiteReport, PeerError> {
     let peer = Peer::of(context, site)?.with_new_connections();
-    match peer.call_all(SiteOperation::Inspect).await? {
+    match peer.call_all(SiteOperation::ReadReport).await? {
         SiteResponse::Report(report) => Ok(report),
         _ => Err(PeerError::unexpected()),
     }

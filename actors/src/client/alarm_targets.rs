@@ -11,7 +11,7 @@ use roost_model::{ETag, ErrorCode, Level};
 use tokio::time::{Instant, sleep};
 
 use super::HubClient;
-use crate::wire::alarms::{ListUnjudged, ReadCoverage};
+use crate::wire::alarms::{ListUnjudged, SurveyAlarmRules};
 use crate::wire::error::HubError;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -41,7 +41,7 @@ impl HubClient {
     ) -> Result<BTreeMap<String, CoverageCounts>, HubError> {
         let deadline = Instant::now() + timeout;
         loop {
-            let all = self.read_coverage(None).await?;
+            let all = self.survey_alarm_rules(None).await?;
             if Instant::now() >= deadline || all.values().all(|counts| !counts.is_partial) {
                 return Ok(all);
             }
@@ -85,7 +85,7 @@ impl HubClient {
         let mut devices = 0;
         while Instant::now() < deadline {
             let counts = self
-                .read_coverage(Some(rule.etag()))
+                .survey_alarm_rules(Some(rule.etag()))
                 .await?
                 .remove(name)
                 .unwrap_or_default();
@@ -100,7 +100,7 @@ impl HubClient {
         ))
     }
 
-    async fn read_coverage(
+    async fn survey_alarm_rules(
         &self,
         raise: Option<ETag>,
     ) -> Result<BTreeMap<String, CoverageCounts>, HubError> {
@@ -109,7 +109,7 @@ impl HubClient {
         if rules.is_empty() || self.level() < Level::V0_6 {
             return Ok(BTreeMap::new());
         }
-        let parts = self.ask_all(ReadCoverage { raise }).await?;
+        let parts = self.ask_all(SurveyAlarmRules { raise }).await?;
         let sums = rules.into_iter().map(|(name, rule)| {
             let (etag, mut sum) = (rule.etag(), CoverageCounts::default());
             for part in &parts {

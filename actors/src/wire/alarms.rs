@@ -36,9 +36,9 @@ pub(crate) struct DryRunAlarmRule {
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct InspectAlarmRule(pub(crate) DryRunAlarmRule);
 
-/// Reads how many devices the rules on values can judge, keyed by the entity tag of each rule.
+/// Counts the devices that each rule on values can judge, keyed by the rule's entity tag, and optionally raises alarms.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct ReadCoverage {
+pub(crate) struct SurveyAlarmRules {
     /// Also begins to raise the alarms of the devices that already meet this rule.
     pub(crate) raise: Option<ETag>,
 }

@@ -39,8 +39,8 @@ pub(crate) struct SiteRequest {
 pub(crate) enum SiteOperation {
     /// Asks for the site's summary.
     Exchange,
-    /// Asks for a [`SiteReport`].
-    Inspect,
+    /// Asks for the site's role and replicated time, and whether it would hand over: a [`SiteReport`].
+    ReadReport,
     /// Asks the primary to become the standby. This commits a planned failover.
     HandOver,
     /// Without `from`, reads from the entry after the partition's promotion.
@@ -70,8 +70,8 @@ pub(crate) enum SiteOperation {
         upload: UploadId,
         block: BlockVersion,
     },
-    /// Asks for [`SiteFindings`]. Both sites need level 9.
-    Check,
+    /// Has the site wait for replay and test the caller's addresses, for [`SiteFindings`]. Both sites need level 9.
+    RunChecks,
 }
 
 #[derive(Debug, Encode, Decode)]

@@ -69,8 +69,8 @@ impl HubClient {
                 context.observe_peer(from).await?;
                 SiteResponse::Summary(context.site_summary(&context.hub.site()))
             }
-            SiteOperation::Inspect => SiteResponse::Report(self.inspect(&site, from).await?),
-            SiteOperation::Check => {
+            SiteOperation::ReadReport => SiteResponse::Report(self.inspect(&site, from).await?),
+            SiteOperation::RunChecks => {
                 SiteResponse::Findings(Box::pin(self.findings(&site, warnings())).await?)
             }
             SiteOperation::HandOver => self.hand_over(&site, from).await?,

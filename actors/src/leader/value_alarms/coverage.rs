@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::leader::{Leadership, ServeAtLeader};
 use crate::node::alarms::RuleGauge;
-use crate::wire::alarms::{ListUnjudged, ListUrgentAlarms, ReadCoverage};
+use crate::wire::alarms::{ListUnjudged, ListUrgentAlarms, SurveyAlarmRules};
 use crate::wire::error::Refused;
 use crate::wire::request::Answer;
 
@@ -54,7 +54,7 @@ impl Leadership {
     }
 }
 
-impl ServeAtLeader for ReadCoverage {
+impl ServeAtLeader for SurveyAlarmRules {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         let Some(survey) = leadership.alarm_survey().await? else {
             return Ok(Vec::new());
