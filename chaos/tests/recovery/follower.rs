@@ -1,6 +1,7 @@
-//! A continuous backup waits for its hub and for unreadable files, and is missed when it has stopped.
+//! A continuous backup waits for its hub and for unreadable files, prunes a full archive, and is missed when it has stopped.
 
 use std::fs;
+use std::process::Stdio;
 
 use anyhow::Context as _;
 use roost_chaos::harness::{Fleet, FleetPlan, scratch, until};
@@ -110,4 +111,40 @@ async fn a_follower_waits_for_its_hub_and_its_files_and_is_missed_after_a_restor
     let _follower = shell.follow("a")?;
     shell.until_logged("a.log", "stored base").await?;
     assert_reported(&fleet, &shell, false).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_archive_that_cannot_be_written_is_pruned() -> anyhow::Result<()> {
+    let folder = scratch(env!("CARGO_TARGET_TMPDIR"), "full-archive");
+    let mut fleet = FleetPlan::new(&folder, 1).prepare().await?;
+    fleet.start_all(1..=1).await?;
+    let shell = Shell::new(&fleet, 1)?;
+    let until_bases = async |is_expected: fn(usize) -> bool| {
+        until("the bases", WAIT_TIMEOUT, async || {
+            let entries = fs::read_dir(folder.join("archive"))?.flatten();
+            let objects = entries
+                .flat_map(|entry| fs::read_dir(entry.path()))
+                .flatten();
+            let names = objects.flatten().map(|object| object.file_name());
+            let count = names
+                .filter(|name| name.to_string_lossy().starts_with("base-"))
+                .count();
+            anyhow::ensure!(is_expected(count), "the archive has {count}");
+            Ok(())
+        })
+        .await
+    };
+    fs::create_dir(folder.join("archive"))?;
+    let follow = "backup archive --follow --interval 100ms --base-every 1s";
+    let mut follower = shell.spawn(follow, "archive.log")?;
+    until_bases(|count| count >= 5).await?;
+    follower.kill().await?;
+
+    let mut prune = shell.command(&format!("{follow} --keep 1s --prune-now"));
+    prune.env("PREPARE", "trap '' XFSZ && ulimit -f 0");
+    let _follower = prune.stderr(Stdio::null()).spawn()?;
+    until_bases(|count| count < 5).await?;
+    shell
+        .until_printed("restore archive --at latest --out -", "")
+        .await
 }

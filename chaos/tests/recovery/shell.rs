@@ -28,12 +28,15 @@ impl Shell {
         })
     }
 
-    /// Builds a command from words that are separated by spaces.
+    /// Builds a command from words that are separated by spaces. Its variable `PREPARE` may hold shell commands to run first.
     pub(crate) fn command(&self, line: &str) -> Command {
         let mut command = Command::new("unshare");
         command
             .args(["--map-root-user", "--mount", "sh", "-c"])
-            .args([r#"mount --bind hosts /etc/hosts && exec "$@""#, "sh"])
+            .args([
+                r#"mount --bind hosts /etc/hosts && eval "$PREPARE" && exec "$@""#,
+                "sh",
+            ])
             .args(["setpriv", "--pdeathsig", "KILL"])
             .arg(&self.binary)
             .args(line.split(' '))

@@ -9,7 +9,7 @@ use roost::archive::{ArchiveRetention, CheckedBases};
 use roost::backup::unencrypted_key_warning;
 use roost::output::reasons;
 use roost_model::Timestamp;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::session::{Backoff, Progress, Session, log};
 use super::ship::hub_record;
@@ -20,6 +20,9 @@ use crate::style;
 const CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 /// The maximum backoff. It is long because each attempt may read the whole hub.
 const MAX_BACKOFF: Duration = Duration::from_secs(600);
+
+/// If the first segment takes longer, the archive is pruned without it.
+const FIRST_SEGMENT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What pruning remembers between attempts.
 #[derive(Default)]
@@ -33,15 +36,16 @@ pub(super) async fn run(session: &Session<'_>) -> Infallible {
     let mut backoff = Backoff::default();
     let mut segment = 0;
     let mut pruning = Pruning::default();
+    if timeout(FIRST_SEGMENT_TIMEOUT, segment_after(session, 0))
+        .await
+        .is_err()
+        && let Err(error) = pruning.make_room(session).await
+    {
+        log(format!("cannot prune: {}", reasons(&error)));
+    }
     loop {
         // Each base is numbered after a stored segment. Wait for a new segment, so that the number is unique.
-        drop(
-            session
-                .progress
-                .subscribe()
-                .wait_for(|stored| stored.segment > segment)
-                .await,
-        );
+        segment_after(session, segment).await;
         let stored = session.stored();
         segment = stored.segment;
         match maintain(session, &stored, &mut pruning).await {
@@ -52,6 +56,11 @@ pub(super) async fn run(session: &Session<'_>) -> Infallible {
             Err(error) => backoff.wait_up_to(MAX_BACKOFF, &error).await,
         }
     }
+}
+
+async fn segment_after(session: &Session<'_>, segment: u64) {
+    let mut progress = session.progress.subscribe();
+    drop(progress.wait_for(|stored| stored.segment > segment).await);
 }
 
 /// Prunes the archive, and takes a base if one is due. Returns the delay until the next call.
@@ -90,12 +99,26 @@ async fn maintain(
 }
 
 impl Pruning {
+    /// Prunes an archive that may be too full to store a segment, or a new retention period.
+    async fn make_room(&mut self, session: &Session<'_>) -> anyhow::Result<()> {
+        let now = session.writer.archived_time().await?;
+        let request = session.options.retention;
+        match request.keep.filter(|_| request.is_immediate) {
+            Some(keep) => self.prune_before(session, now.saturating_sub(keep)).await,
+            None => self.prune(session, now).await,
+        }
+    }
+
     async fn prune(&mut self, session: &Session<'_>, now: Timestamp) -> anyhow::Result<()> {
         let retention = match self.retention {
             Some(retention) => retention,
             None => *self.retention.insert(store_retention(session).await?),
         };
-        let cutoff = now.saturating_sub(retention.period_at(now));
+        self.prune_before(session, now.saturating_sub(retention.period_at(now)))
+            .await
+    }
+
+    async fn prune_before(&self, session: &Session<'_>, cutoff: Timestamp) -> anyhow::Result<()> {
         let pruned = session.writer.prune(cutoff, &self.checked).await?;
         for id in pruned.timelines {
             log(format!(

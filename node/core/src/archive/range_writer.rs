@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use parking_lot::Mutex;
@@ -14,7 +15,7 @@ use roost_partition::compression::STORING_LEVEL;
 use roost_partition::page::{packed_len, unpacked_len};
 
 use super::event_range::EventRange;
-use super::object::{Footer, Object, write_body};
+use super::object::{Footer, LOG, Object, key, write_body};
 use super::prune::CheckedBases;
 use super::timeline::is_damage;
 use super::writer::TimelineWriter;
@@ -24,14 +25,16 @@ use crate::output::{Bar, reasons};
 
 /// A range is full at this size before compression.
 const RANGE_BYTES: usize = 64 << 20;
-/// A base verifies the checksum of one in this many of the ranges that it shares, and the footers of all.
-const SCRUB_RATIO: u32 = 30;
+/// The checksum of each shared range is verified once in this period, or in the retention period if that is shorter.
+const MAX_SCRUB_PERIOD: Duration = Duration::from_secs(30 * 86_400);
 
 /// The events of a base that is being taken. Each partition's events must be added in order.
 #[derive(Debug)]
 pub struct RangeWriter {
     destination: TimelineWriter,
     checked: CheckedBases,
+    /// `None` if all ranges are due.
+    scrub: Option<Scrub>,
     /// The stored ranges that have not been considered yet.
     candidates: BTreeSet<EventRange>,
     /// The ranges of the previous base, which are all of one history.
@@ -43,6 +46,22 @@ pub struct RangeWriter {
     bytes: usize,
     /// The sequence numbers of `frames`.
     events: Range<SequenceNumber>,
+}
+
+/// Spreads the verification of ranges over the bases of a period. Each range is due at a time that depends on its hash.
+#[derive(Debug, Clone, Copy)]
+struct Scrub {
+    /// The starts of the previous base and of this one, in Unix milliseconds.
+    times: [u64; 2],
+    period: Duration,
+}
+
+impl Scrub {
+    fn is_due(self, range: EventRange) -> bool {
+        let period = (self.period.as_millis() as u64).max(1);
+        let [previous, now] = self.times.map(|time| (time + range.hash % period) / period);
+        previous != now
+    }
 }
 
 impl TimelineWriter {
@@ -58,6 +77,25 @@ impl TimelineWriter {
     ) -> anyhow::Result<(Output, RangeWriter)> {
         let timeline = self.scan().await?;
         let newest_base = timeline.bases.keys().next_back().copied();
+        let id = self.timeline.clone();
+        let scrub = self.archive.run(move |archive| {
+            let keep = archive.read_retention()?.1.map(|retention| retention.keep);
+            let period = keep.unwrap_or(Duration::MAX).min(MAX_SCRUB_PERIOD);
+            let start = |base| {
+                Some(
+                    Object::find(archive, &key(&id, LOG, base))
+                        .ok()?
+                        .footer
+                        .time,
+                )
+            };
+            let times = newest_base.and_then(start).zip(start(number));
+            Ok(times.map(|times| Scrub {
+                times: times.into(),
+                period,
+            }))
+        });
+        let scrub = scrub.await?;
         let used = timeline.used_ranges.into_iter();
         let previous = used.filter(|(_, number)| Some(*number) == newest_base);
         let template = Footer {
@@ -70,6 +108,7 @@ impl TimelineWriter {
         let ranges = RangeWriter {
             destination: self.clone(),
             checked: checked.clone(),
+            scrub,
             candidates: timeline.event_ranges.into_keys().collect(),
             previous: previous.map(|(range, _)| range).collect(),
             template,
@@ -163,10 +202,11 @@ impl RangeWriter {
     pub async fn fingerprint(&self, range: EventRange) -> anyhow::Result<Option<Fingerprint>> {
         let name = range.key(&self.destination.timeline);
         let was_damaged = self.checked.0.lock().get(&name) == Some(&false);
+        let is_due = self.scrub.is_none_or(|scrub| scrub.is_due(range));
         let key = name.clone();
         let read = self.destination.archive.run(move |archive| {
             let object = Object::find(archive, &key)?;
-            if was_damaged || rand::random::<u32>().is_multiple_of(SCRUB_RATIO) {
+            if was_damaged || is_due {
                 object.check()?;
             }
             Ok(object.footer)
@@ -255,5 +295,26 @@ impl RangeWriter {
         self.checked.0.lock().remove(&name);
         self.reuse(range);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_range_is_due_once_in_a_period_however_the_bases_are_spaced() {
+        let (period, starts) = (Duration::from_secs(1), [7_300, 7_301, 7_650, 8_299, 8_300]);
+        for hash in (0..1000).chain([u64::MAX]) {
+            let range = EventRange {
+                hash,
+                ..EventRange::default()
+            };
+            let scrubs = starts.windows(2).map(|pair| Scrub {
+                times: [pair[0], pair[1]],
+                period,
+            });
+            assert_eq!(scrubs.filter(|scrub| scrub.is_due(range)).count(), 1);
+        }
     }
 }

@@ -123,7 +123,7 @@ impl Archive {
     }
 
     /// Returns the number of the newest retention object, or 0, and its contents unless they are damaged.
-    fn read_retention(&self) -> anyhow::Result<(u64, Option<ArchiveRetention>)> {
+    pub(super) fn read_retention(&self) -> anyhow::Result<(u64, Option<ArchiveRetention>)> {
         let names = self
             .list_top_level()
             .with_context(|| format!("cannot list {self}"))?;

@@ -82,7 +82,10 @@ impl Archive {
 
     fn lock_blocking(&self, hub: &str) -> anyhow::Result<WriteLock> {
         self.create_folder("")?;
-        self.create(MARKER, |out| out.write_all(hub.as_bytes()))?;
+        // A full archive must be opened without a write, so that it can be pruned.
+        if self.read_text(MARKER)?.is_none() {
+            self.create(MARKER, |out| out.write_all(hub.as_bytes()))?;
+        }
         let owner = self.read(MARKER, 0..self.size(MARKER)?)?;
         let owner = String::from_utf8_lossy(&owner);
         ensure!(

@@ -113,6 +113,16 @@ impl TimelineWriter {
         Ok(last.is_some_and(|last| last.footer.reaches(positions)))
     }
 
+    /// Returns the time up to which the archived log is complete.
+    ///
+    /// # Errors
+    /// The archive is unreadable.
+    pub async fn archived_time(&self) -> anyhow::Result<Timestamp> {
+        let timeline = self.scan().await?;
+        let last = timeline.chains.last().map(|chain| &chain.last);
+        Ok(Timestamp(last.map_or(0, |last| last.footer.time)))
+    }
+
     /// Continues the log, or starts a new chain of segments if the backup slot's `positions` are past the end of the
     /// archived log.
     ///
