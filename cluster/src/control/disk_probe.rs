@@ -14,10 +14,11 @@ use tokio::time::{sleep, timeout};
 use crate::blocking;
 use crate::clock::{Clock as _, SystemClock};
 use crate::config::StorageConfig;
+use crate::event_files::repair::partition_of;
 use crate::replica::raft::log_store::LogStore;
 use crate::replica::storage::{LOG, STATE};
 use crate::shared::{Cluster, Shared};
-use crate::store::{MonitoredStore, Store};
+use crate::store::{Check, Defect, MonitoredStore, Store};
 
 /// The name of the state database among the stores.
 pub(crate) const TABLES: &str = "tables";
@@ -28,8 +29,8 @@ const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// A stall is counted in steps, so that the time for which the process was paused does not count.
 const STALL_STEP: Duration = Duration::from_millis(250);
 
-/// One of the two RocksDB databases. Neither reports defects: leaders track which replicas lag or differ, and a node
-/// that reads damaged data exits.
+/// One of the two RocksDB databases. Their only defects are damaged files of events: leaders track which replicas lag or
+/// differ, and a node that reads other damaged data exits.
 struct Database {
     name: &'static str,
     folder: PathBuf,
@@ -61,6 +62,18 @@ impl Store for Database {
                 }
             }
         })
+    }
+
+    fn defects(&self, _: Check) -> BoxFuture<'_, Vec<Defect>> {
+        let files = Vec::from_iter(self.state.iter().flat_map(StateStore::damaged_files));
+        let defects = files
+            .iter()
+            .filter_map(partition_of)
+            .map(|(hub, id)| Defect {
+                repairable: 1,
+                ..Defect::new(hub, id)
+            });
+        Box::pin(std::future::ready(defects.collect()))
     }
 }
 

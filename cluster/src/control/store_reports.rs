@@ -69,6 +69,15 @@ impl Cluster {
             .collect()
     }
 
+    /// Returns the nodes that know of damage to a hub's events.
+    pub async fn nodes_with_damaged_events(&self, hub: HubId) -> BTreeSet<NodeId> {
+        let reports = self.shared().query_stores(Check::Known).await;
+        let damaged = reports.all().filter(|(_, store)| {
+            store.is_database && store.defects.iter().any(|defect| defect.hub == hub)
+        });
+        damaged.map(|(node, _)| node).collect()
+    }
+
     /// Verifies the data outside the database, such as files, on every replica of a partition. Returns the problems
     /// found.
     pub async fn verify_stores(&self, hub: HubId, partition: PartitionId) -> Vec<String> {

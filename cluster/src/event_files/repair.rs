@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost_engine::{DamagedFile, GroupId};
-use roost_model::NodeId;
+use roost_model::{HubId, NodeId, PartitionId};
 use roost_partition::EventRepair;
 use tokio::time::sleep;
 
@@ -40,10 +40,14 @@ pub(super) async fn repair_all(shared: &Arc<Shared>) {
     }
 }
 
+/// Returns the partition whose events a file has.
+pub(crate) fn partition_of(file: &DamagedFile) -> Option<(HubId, PartitionId)> {
+    partition_of_group(GroupId(u32::from_be_bytes(*file.first_key.first_chunk()?)))
+}
+
 /// Returns the replica that has its events in a file, if it has peers and shares their history.
 fn owner(shared: &Arc<Shared>, file: &DamagedFile) -> Option<(Hub, PartitionHandle)> {
-    let (hub, id) =
-        partition_of_group(GroupId(u32::from_be_bytes(*file.first_key.first_chunk()?)))?;
+    let (hub, id) = partition_of(file)?;
     let hub = Cluster {
         shared: shared.clone(),
     }

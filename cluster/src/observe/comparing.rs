@@ -183,6 +183,7 @@ impl Hub {
                 checksum: None,
             });
         };
+        self.shared().storage.state.clear_block_cache();
         let read =
             blocking::run_in_background(move || reader.fingerprint_at(at, CATCH_UP_TIMEOUT)).await;
         let read = read.map_err(|error| refused(NOT_READY, error))?;

@@ -143,7 +143,7 @@ pub use rejection::{AppendRejection, Rejection};
 pub use released::KeptLetter;
 pub use released::command::{Command, EntryCommand, Envelope, QueueCommand};
 pub use released::outcome::{Answer, Outcome, QueueOutcome};
-pub use repair::EventRepair;
+pub use repair::{EventRepair, check_events};
 pub use repartition::Repartition;
 pub use roost_model::DetachReason;
 pub use scrub::{PendingView, RowCursor, SliceChecksum};

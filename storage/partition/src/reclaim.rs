@@ -92,6 +92,7 @@ impl TrimmedRange {
             .approximate_size(EVENT, &self.to, &self.retained_end)?;
         let tolerated = retained / if is_disk_low { 32 } else { 4 };
         if self.disk_bytes()? >= MIN_BYTES.max(tolerated) {
+            self.store.check_range(EVENT, &self.from, &self.to)?;
             self.store.compact(EVENT, &self.from, &self.to)?;
         }
         Ok(())

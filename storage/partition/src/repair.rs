@@ -1,17 +1,27 @@
-//! Replaces a damaged file of events with the same rows from another replica.
+//! Finds damaged files of events, and replaces each with the same rows from another replica.
 
 use std::ops::Range;
 use std::path::Path;
 
 use bytes::Bytes;
-use roost_engine::{DamagedFile, FileRepair, StateStore};
+use roost_engine::{DamagedFile, EngineError, FileRepair, GroupId, StateStore};
 use roost_model::SequenceNumber;
 
 use crate::chunk;
 use crate::error::PartitionError;
 use crate::shared::{Published, Shared};
-use crate::table::event;
 use crate::table::prefix::Prefix;
+use crate::table::{EVENT, event};
+
+/// Reads a group's events from the disk, so that any damage is among [`StateStore::damaged_files`]. Blocks.
+///
+/// # Errors
+/// Fails if a block is damaged or cannot be read.
+pub fn check_events(store: &StateStore, group: GroupId) -> Result<(), EngineError> {
+    store.clear_block_cache();
+    let last = Prefix::new(group, u32::MAX).start();
+    store.check_range(EVENT, &Prefix::new(group, 0).start(), &last)
+}
 
 /// Collects the retained events of a damaged file.
 #[derive(Debug)]

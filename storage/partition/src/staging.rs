@@ -170,7 +170,8 @@ impl Staging {
             used.sort_by(|left, right| left.start.cmp(&right.start));
             let mut from = Prefix::new(group, 0).start().to_vec();
             for range in used {
-                if store.first_from(table, &from, &range.start)?.is_some() {
+                // The first block may be damaged, which must not keep the replica from opening.
+                if store.first_from(table, &from, &range.start) != Ok(None) {
                     if drop_files {
                         // Otherwise a crash could undo the write that made these rows obsolete.
                         store.flush()?;

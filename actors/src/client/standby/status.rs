@@ -160,6 +160,17 @@ impl HubClient {
                 .is_ok_and(|it| has_handed_over(site, &it.summary));
         if !has_handed_over {
             replay.add_obstacles(lag, &mut obstacles);
+            let context = &self.context;
+            for node in context
+                .cluster
+                .nodes_with_damaged_events(context.hub.id())
+                .await
+            {
+                obstacles.push(format!(
+                    "node {node} of the standby has damaged events: unless another of its nodes repairs them, run \
+                     `roost standby create --discard`"
+                ));
+            }
             status.obstacles = obstacles;
         } else if let Some(failure) = replay.failure() {
             status

@@ -11,9 +11,9 @@ use bincode::{Decode, Encode};
 use bytes::Bytes;
 use futures::future::join_all;
 use openraft::storage::RaftLogStorage as _;
-use roost_engine::GroupId;
+use roost_engine::{EngineError, GroupId};
 use roost_model::{HubId, Level, NodeId, PartitionId};
-use roost_partition::{HeldEvents, Partition, PartitionError, PartitionSettings};
+use roost_partition::{HeldEvents, Partition, PartitionError, PartitionSettings, check_events};
 
 use super::{log_of, stop_replicas};
 use crate::blocking;
@@ -137,6 +137,16 @@ impl EraseReplicas {
         if !has_begun.await {
             return Err(io::Error::other("its meta state lags"));
         }
+        // This reads all events, so it must not hold the lock.
+        let state = shared.storage.state.clone();
+        let count = keeps.len() as u16;
+        let damaged = blocking::run(move || {
+            let groups = (0..count).map(|id| partition_group(self.hub, PartitionId(id)));
+            let checked =
+                groups.filter_map(|group| Some((group, check_events(&state, group).err()?)));
+            BTreeMap::from_iter(checked)
+        });
+        let damaged = damaged.await?;
         let _hosting = shared.hosting.write().await;
         let is_current = shared.meta_state().is_replacing(self.hub, self.staged);
         let Some(hosted) = shared.hosted_hub(self.hub).filter(|_| is_current) else {
@@ -151,8 +161,8 @@ impl EraseReplicas {
             .map_or(0, |own| own.placement.len());
         let destroyed = blocking::run(move || {
             // Erase the state before the logs, because its flush also makes the hub's role in the meta state durable.
-            let held =
-                destroy_rows(&storage, self.hub, old_count, &keeps).map_err(io::Error::other)?;
+            let held = destroy_rows(&storage, self.hub, old_count, &keeps, &damaged)
+                .map_err(io::Error::other)?;
             destroy_logs(&storage, self.hub).map(|groups| (held, groups))
         });
         let (held, groups) = destroyed.await??;
@@ -207,6 +217,7 @@ fn destroy_rows(
     hub: HubId,
     old_count: usize,
     keeps: &[bool],
+    damaged: &BTreeMap<GroupId, EngineError>,
 ) -> Result<BTreeMap<PartitionId, HeldEvents>, PartitionError> {
     let state = &storage.state;
     let mut held = BTreeMap::new();
@@ -220,7 +231,10 @@ fn destroy_rows(
             Partition::destroy(state, group)?;
             continue;
         }
-        let kept = Partition::destroy_except_events(state, group, id)
+        let kept = damaged
+            .get(&group)
+            .map_or(Ok(()), |error| Err(error.clone().into()))
+            .and_then(|()| Partition::destroy_except_events(state, group, id))
             .and_then(|()| Partition::open(state.clone(), group, id, PartitionSettings::default()))
             .and_then(|partition| partition.reader().held_events());
         if let Err(error) = &kept {

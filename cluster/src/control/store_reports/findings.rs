@@ -49,7 +49,8 @@ impl StoreReports {
         let mut problems = Vec::new();
         // Every replica of a partition reports the same lost items.
         let mut lost = BTreeMap::<(&str, HubId), BTreeMap<PartitionId, u64>>::new();
-        for (node, store) in self.all() {
+        // The survey of the disks reports a database's damage, with the paths of its files.
+        for (node, store) in self.all().filter(|(_, store)| !store.is_database) {
             problems.extend(describe_lag(node, store, |_| true));
             for defect in store.defects.iter().filter(|defect| defect.lost > 0) {
                 let count = lost
@@ -152,6 +153,7 @@ fn describe_lag(
     let name = &store.name;
     match lagging.iter().map(|defect| defect.repairable).sum::<u64>() {
         _ if lagging.is_empty() => None,
+        _ if store.is_database => Some(format!("node {node} has damaged events")),
         0 => Some(format!("node {node} has not fetched all {name} yet")),
         count => Some(format!("node {node} lacks {count} of its {name}")),
     }
@@ -260,6 +262,19 @@ mod tests {
             );
             assert_eq!(needed(stores), [1, 2], "{problem}");
         }
+    }
+
+    #[test]
+    fn damaged_events_block_stopping_the_other_nodes() {
+        let damaged = files(|store| {
+            store.is_database = true;
+            store.defects = vec![Defect {
+                repairable: 1,
+                ..Defect::new(HubId(0), PartitionId(0))
+            }];
+        });
+        let healthy = files(|_| {});
+        assert_eq!(needed([&healthy, &damaged, &healthy]), [1, 3]);
     }
 
     #[test]

@@ -22,7 +22,6 @@ use rocksdb::properties::CURRENT_SUPER_VERSION_NUMBER;
 pub(super) use self::plan::Sizes;
 use self::plan::{File, Levels};
 use super::StateStore;
-use super::files::LIVE_BLOB_BYTES;
 use crate::error::EngineError;
 use crate::table::TableId;
 
@@ -30,7 +29,7 @@ impl StateStore {
     /// Compacts the table or shard that needs it most. Blocks, and returns `false` if there was nothing to do.
     ///
     /// # Errors
-    /// Fails if the store is out of service, or a merge finds a damaged file.
+    /// Fails if the store is out of service, or a file that would be rewritten is damaged.
     pub fn compact_next(&self) -> Result<bool, EngineError> {
         self.compact_next_with(Sizes::DEFAULT)
     }
@@ -46,6 +45,11 @@ impl StateStore {
         for (table, levels) in &families {
             let mut has_worked = false;
             for file in levels.moves().into_iter().chain(levels.split()) {
+                if file.level > 0 {
+                    for older in levels.rewritten_with(file) {
+                        self.check_range(*table, &older.first, &older.last)?;
+                    }
+                }
                 has_worked |= self.push_down(*table, file)?;
             }
             if has_worked {
@@ -113,17 +117,11 @@ impl StateStore {
 
     /// Rewrites a range of the last level, and returns whether any file has changed.
     fn rewrite(&self, table: TableId, first: &[u8], last: &[u8]) -> Result<bool, EngineError> {
-        // The small files of releases up to 0.5 refer to blob files, all of which the scan would read.
-        let blobs = self
-            .db()
-            .property_int_value_cf(&self.family(table, first)?, LIVE_BLOB_BYTES)?;
-        if blobs > Some(0) {
+        // Such files cannot be checked.
+        if self.has_blobs(table, first)? {
             return Ok(false);
         }
-        // Damage that a read finds is repaired, whereas a failed compaction stops all writes.
-        let end = [last, &[0]].concat();
-        self.scan(table, first, &end)
-            .try_for_each(|row| row.map(drop))?;
+        self.check_range(table, first, last)?;
         let version = self.file_version();
         self.compact_range(table, first, last, ForceOptimized)?;
         Ok(self.file_version() != version)

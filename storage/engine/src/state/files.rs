@@ -13,7 +13,7 @@ use crate::error::EngineError;
 use crate::files::{self, MissingFile};
 use crate::table::TableId;
 
-pub(super) const LIVE_BLOB_BYTES: &str = "rocksdb.live-blob-file-size";
+const LIVE_BLOB_BYTES: &str = "rocksdb.live-blob-file-size";
 
 impl StateStore {
     /// Creates a writer of files for [`StateStore::ingest`]. `dir` should be on the database's file system, so that
@@ -180,6 +180,12 @@ impl StateStore {
             batch.delete_range(table, from, to);
             self.write(batch)
         })
+    }
+
+    /// Returns whether the table or shard of a key has blob files, which releases up to 0.5 wrote.
+    pub(super) fn has_blobs(&self, table: TableId, key: &[u8]) -> Result<bool, EngineError> {
+        let family = self.family(table, key)?;
+        Ok(self.db().property_int_value_cf(&family, LIVE_BLOB_BYTES)? > Some(0))
     }
 
     /// Returns the size of the files of all tables.

@@ -15,6 +15,13 @@ impl StateStore {
         self.inner.cache.get_usage()
     }
 
+    /// Evicts all blocks that are not in use, so that the next reads verify the files.
+    pub fn clear_block_cache(&self) {
+        let mut cache = self.inner.cache.clone();
+        cache.set_capacity(0);
+        cache.set_capacity(self.inner.options.cache_bytes);
+    }
+
     /// Returns the memory that open table files take outside of the block cache.
     pub fn table_reader_bytes(&self) -> usize {
         let families = self.inner.families.all();

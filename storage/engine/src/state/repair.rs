@@ -1,5 +1,6 @@
-//! Replaces a damaged file of a table with large values, while the store stays in service.
+//! Finds and replaces damaged files of a table with large values, while the store stays in service.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -8,9 +9,13 @@ use rocksdb::{IngestExternalFileOptions, LiveFile};
 use super::StateStore;
 use super::bulk::OpenFile;
 use super::families::Families;
+use super::scan::bounds;
 use crate::error::EngineError;
 use crate::options::{Compaction, STATE_PREFIX_BYTES};
 use crate::table::TableId;
+
+/// An empty file with this suffix after a damaged file's name has that file checked again after a restart.
+const MARKER_SUFFIX: &str = ".damaged";
 
 /// A file in which a read has found a damaged block. All its keys have the same prefix.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,7 +58,7 @@ impl DamagedFile {
 
 impl StateStore {
     /// Keeps the store in service when a read finds damage in a file that can be replaced. The read still fails. The
-    /// caller must watch [`StateStore::damaged_files`].
+    /// caller must watch [`StateStore::damaged_files`]. Reads the files that were damaged before the store was opened.
     pub fn tolerate_damaged_files(&self) {
         let store = Arc::downgrade(&self.inner);
         self.inner.failure.tolerate(move |message| {
@@ -67,11 +72,80 @@ impl StateStore {
             let mut files = inner.families.db().live_files().ok()?.into_iter();
             let file = files.find(|file| message.contains(&file.name))?;
             let file = DamagedFile::of(&inner.families, file)?;
+            let marker = format!("{}{MARKER_SUFFIX}", file.path.display());
             if inner.damaged_files.lock().insert(file) {
                 tracing::error!(error = message, "a file of events is damaged");
+                if let Err(error) = fs::File::create(&marker) {
+                    tracing::warn!(%error, "cannot create {marker}");
+                }
             }
             Some(())
         });
+        self.check_marked_files();
+    }
+
+    /// Removes the markers of the files that are intact again, or gone.
+    fn check_marked_files(&self) {
+        let entries = fs::read_dir(self.db().path()).into_iter().flatten();
+        for marker in entries.flatten().map(|entry| entry.path()) {
+            if let Some(path) = marker.to_string_lossy().strip_suffix(MARKER_SUFFIX)
+                && self
+                    .replaceable_files()
+                    .filter(|file| file.path == Path::new(path))
+                    .all(|file| {
+                        self.check_range(file.table, &file.first_key, &file.last_key)
+                            .is_ok()
+                    })
+            {
+                // A marker that stays only causes another check.
+                let _ = fs::remove_file(&marker);
+            }
+        }
+    }
+
+    fn replaceable_files(&self) -> impl Iterator<Item = DamagedFile> {
+        let files = self.db().live_files().into_iter().flatten();
+        files.filter_map(|file| DamagedFile::of(&self.inner.families, file))
+    }
+
+    /// Reads all blocks of the replaceable files with keys from `first` to `last`, including deleted rows. Damage that
+    /// this finds is repaired, whereas a compaction that finds it stops all writes.
+    ///
+    /// Reads nothing if the table has blob files of releases up to 0.5, to which small files can refer by the gigabyte.
+    ///
+    /// # Errors
+    /// Fails if a block is damaged or cannot be read.
+    pub fn check_range(
+        &self,
+        table: TableId,
+        first: &[u8],
+        last: &[u8],
+    ) -> Result<(), EngineError> {
+        if self.has_blobs(table, first)? {
+            return Ok(());
+        }
+        let (mut from, mut to) = (first.to_vec(), last.to_vec());
+        for file in self.replaceable_files() {
+            if file.table == table && &file.first_key[..] <= last && first <= &file.last_key[..] {
+                (from, to) = (from.min(file.first_key), to.max(file.last_key));
+            }
+        }
+        to.push(0);
+        let mut options = bounds(&from, &to);
+        options.fill_cache(false);
+        #[expect(
+            deprecated,
+            reason = "no other read visits the blocks under a range delete"
+        )]
+        options.set_ignore_range_deletions(true);
+        let family = self.family(table, first)?;
+        let mut rows = self.db().raw_iterator_cf_opt(&family, options);
+        rows.seek_to_first();
+        while rows.valid() {
+            rows.next();
+        }
+        rows.status()
+            .map_err(|error| self.inner.failure.on_read(error))
     }
 
     /// Returns the damaged files that are still part of the database.
@@ -96,11 +170,11 @@ impl StateStore {
         damaged: &DamagedFile,
         dir: &Path,
     ) -> Result<FileRepair, EngineError> {
-        std::fs::create_dir_all(dir)?;
+        fs::create_dir_all(dir)?;
         let path = dir.join("repair.sst");
         // A leftover may be a hard link to a file of the database.
         if path.try_exists()? {
-            std::fs::remove_file(&path)?;
+            fs::remove_file(&path)?;
         }
         Ok(FileRepair {
             store: self.clone(),

@@ -1,6 +1,7 @@
 //! Appends to and trims the event stream.
 
 use bytes::Bytes;
+use roost_engine::EngineError;
 use roost_model::{BatchError, BatchHeader, Level, Record, SequenceNumber, StoredBatch, Timestamp};
 
 use super::Context;
@@ -157,8 +158,11 @@ impl Context<'_> {
         if let Some(start) = self.tail.row_start(sequence) {
             return Ok(start);
         }
-        let (header, _) = table::event::row_of(self.tx.stored(), self.row.begin, sequence)?;
-        Ok(header.base_sequence)
+        match table::event::row_of(self.tx.stored(), self.row.begin, sequence) {
+            // Leaders propose only boundaries, so a replica with a damaged block trims the same events as the others.
+            Err(PartitionError::Engine(EngineError::Corruption(_))) => Ok(sequence),
+            row => Ok(row?.0.base_sequence),
+        }
     }
 
     fn mark_at_or_before(&self, sequence: SequenceNumber) -> Result<Option<Mark>, PartitionError> {

@@ -256,8 +256,7 @@ fn repair_a_file_at(level: Level) {
     send(&mut source, 0, 30);
     let mut target = Replica::new();
     catch_up(&source, &mut target);
-    // Reopening empties the block cache.
-    let mut target = target.crashed();
+    target.reader().fingerprint().unwrap();
     let files = std::fs::read_dir(target.dir.path().join("state")).unwrap();
     let files = files
         .map(|file| file.unwrap().path())
@@ -271,6 +270,7 @@ fn repair_a_file_at(level: Level) {
     std::fs::write(&path, bytes).unwrap();
 
     target.store.tolerate_damaged_files();
+    crate::check_events(&target.store, GROUP).unwrap_err();
     let read = target.reader().fingerprint();
     assert!(
         matches!(

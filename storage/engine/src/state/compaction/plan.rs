@@ -141,7 +141,7 @@ impl Levels {
     }
 
     /// Returns the files that a file may be merged with on its way to the last level.
-    fn rewritten_with(&self, file: &File) -> Vec<&File> {
+    pub(super) fn rewritten_with(&self, file: &File) -> Vec<&File> {
         let (mut first, mut last) = (&file.first, &file.last);
         let mut found = Vec::new();
         for level in &self.files[file.level + 1..] {
