@@ -1,4 +1,4 @@
-//! A continuous backup waits for its hub and for unreadable files, prunes a full archive, and is missed when it has stopped.
+//! A continuous backup waits for its hub and for unreadable files, prunes a full archive, and is missed once it stops.
 
 use std::fs;
 use std::process::Stdio;

@@ -28,7 +28,7 @@ impl Shell {
         })
     }
 
-    /// Builds a command from words that are separated by spaces. Its variable `PREPARE` may hold shell commands to run first.
+    /// Builds a command from words that are separated by spaces. The shell first runs its variable `PREPARE`.
     pub(crate) fn command(&self, line: &str) -> Command {
         let mut command = Command::new("unshare");
         command

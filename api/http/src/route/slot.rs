@@ -132,12 +132,7 @@ pub(crate) async fn log(call: Call) -> HandlerResult {
     let from = call.query.number("from", 1..=u64::MAX, 1)?;
     let wait = Duration::from_secs(call.query.number("wait", 0..=MAX_WAIT_SECONDS, 0)?);
     let mut extension = Extension::default();
-    if call
-        .query
-        .get("previous")?
-        .or(call.query.get("hash")?)
-        .is_some()
-    {
+    if call.query.get("previous")?.is_some() || call.query.get("hash")?.is_some() {
         required(&call, "previous").and(required(&call, "hash"))?;
         extension.0.push(LogField::Previous(EntryDigest {
             index: call.query.number("previous", 0..=from - 1, 0)?,

@@ -20,7 +20,6 @@ use crate::style;
 const CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 /// The maximum backoff. It is long because each attempt may read the whole hub.
 const MAX_BACKOFF: Duration = Duration::from_secs(600);
-
 /// If the first segment takes longer, the archive is pruned without it.
 const FIRST_SEGMENT_TIMEOUT: Duration = Duration::from_secs(5);
 

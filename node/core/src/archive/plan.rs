@@ -255,8 +255,10 @@ impl RestorePlan {
             ) {
                 Err(error) if error.is::<UnusableRange>() && self.is_damaged(range) => {
                     if !self.skips_damaged_events {
-                        return Err(error
-                            .context("events are damaged or missing: if the hub still has them, delete the range and restart `roost backup --follow`, which stores it again; otherwise see --skip-damaged-events"));
+                        return Err(error.context(
+                            "events are damaged or missing (see --skip-damaged-events); if the hub still has them, \
+                             delete the range and restart `roost backup --follow`, which stores it again",
+                        ));
                     }
                     skipped.push((range, error));
                 }

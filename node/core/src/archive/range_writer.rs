@@ -82,12 +82,8 @@ impl TimelineWriter {
             let keep = archive.read_retention()?.1.map(|retention| retention.keep);
             let period = keep.unwrap_or(Duration::MAX).min(MAX_SCRUB_PERIOD);
             let start = |base| {
-                Some(
-                    Object::find(archive, &key(&id, LOG, base))
-                        .ok()?
-                        .footer
-                        .time,
-                )
+                let segment = Object::find(archive, &key(&id, LOG, base)).ok()?;
+                Some(segment.footer.time)
             };
             let times = newest_base.and_then(start).zip(start(number));
             Ok(times.map(|times| Scrub {
