@@ -1,7 +1,7 @@
 //! Maintains the files of events: frees the space of trimmed ones with one flush for all partitions, and starts their
 //! compaction, compression and repair.
 
-pub(crate) mod repair;
+mod repair;
 
 use std::io;
 use std::sync::Arc;

@@ -22,6 +22,11 @@ pub(crate) fn partition_of_group(group: GroupId) -> Option<(HubId, PartitionId)>
     Some((HubId(hub), PartitionId(group.0 as u16)))
 }
 
+/// Returns the partition that has a key of the tables.
+pub(crate) fn partition_of_key(key: &[u8]) -> Option<(HubId, PartitionId)> {
+    partition_of_group(GroupId(u32::from_be_bytes(*key.first_chunk()?)))
+}
+
 /// Formats `node 2` or `nodes 1, 3`.
 pub(crate) fn list_nodes(nodes: impl IntoIterator<Item = NodeId>) -> String {
     let ids = Vec::from_iter(nodes.into_iter().map(|node| node.to_string()));

@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use crate::blocking;
 use crate::clock::{Clock as _, SystemClock};
 use crate::config::StorageConfig;
-use crate::event_files::repair::partition_of;
+use crate::ids::partition_of_key;
 use crate::replica::raft::log_store::LogStore;
 use crate::replica::storage::{LOG, STATE};
 use crate::shared::{Cluster, Shared};
@@ -68,7 +68,7 @@ impl Store for Database {
         let files = Vec::from_iter(self.state.iter().flat_map(StateStore::damaged_files));
         let defects = files
             .iter()
-            .filter_map(partition_of)
+            .filter_map(|file| partition_of_key(&file.first_key))
             .map(|(hub, id)| Defect {
                 repairable: 1,
                 ..Defect::new(hub, id)

@@ -4,13 +4,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_engine::{DamagedFile, GroupId};
-use roost_model::{HubId, NodeId, PartitionId};
+use roost_engine::DamagedFile;
+use roost_model::NodeId;
 use roost_partition::EventRepair;
 use tokio::time::sleep;
 
 use crate::hub::Hub;
-use crate::ids::partition_of_group;
+use crate::ids::partition_of_key;
 use crate::replica::partition::PartitionHandle;
 use crate::shared::{Cluster, Shared};
 use crate::{blocking, metrics};
@@ -40,14 +40,9 @@ pub(super) async fn repair_all(shared: &Arc<Shared>) {
     }
 }
 
-/// Returns the partition whose events a file has.
-pub(crate) fn partition_of(file: &DamagedFile) -> Option<(HubId, PartitionId)> {
-    partition_of_group(GroupId(u32::from_be_bytes(*file.first_key.first_chunk()?)))
-}
-
 /// Returns the replica that has its events in a file, if it has peers and shares their history.
 fn owner(shared: &Arc<Shared>, file: &DamagedFile) -> Option<(Hub, PartitionHandle)> {
-    let (hub, id) = partition_of(file)?;
+    let (hub, id) = partition_of_key(&file.first_key)?;
     let hub = Cluster {
         shared: shared.clone(),
     }
