@@ -17,6 +17,11 @@ async fn a_former_primary_that_returns_acknowledges_nothing() {
     run("standby_return.py", "it-standby-return", "127.0.59.101").await;
 }
 
+#[tokio::test]
+async fn a_standby_reports_damaged_events_and_a_primary_that_was_rolled_back() {
+    run("standby_damage.py", "it-standby-damage", "127.0.59.151").await;
+}
+
 async fn run(script: &str, name: &str, first_address: &str) {
     let folder = scratch(name);
     let ca = folder.join("home/ca.pem");
