@@ -171,7 +171,11 @@ async fn one_full_disk_and_a_stopped_node_delete_no_events() -> anyhow::Result<(
     operator
         .run(&["hub", "set", "disks.when_full=delete"])
         .await?;
-    restart(&mut hub, 2, &[FULL]).await?;
+    // With two thirds of its reserve, a node has no room for events, but does not pause its replicas.
+    let disk = rustix::fs::statvfs(hub.fleet.folder())?;
+    let reserve = disk.f_bavail * disk.f_frsize / 2 * 3;
+    let short = format!("NODE__DISK_RESERVE_BYTES={reserve}");
+    restart(&mut hub, 2, &[&short]).await?;
     until("--may-stop refuses", WAIT_TIMEOUT, async || {
         let output = operator
             .run(&["cluster", "status", "--may-stop", "3"])

@@ -10,6 +10,7 @@ use super::StateStore;
 use super::bulk::OpenFile;
 use super::families::Families;
 use super::scan::bounds;
+use crate::batch::Batch;
 use crate::error::EngineError;
 use crate::options::{Compaction, STATE_PREFIX_BYTES};
 use crate::table::TableId;
@@ -234,6 +235,11 @@ fn replace(store: &StateStore, damaged: &DamagedFile, new: &Path) -> Result<(), 
     );
     // A compaction of the two files would fail on the damaged block.
     db.set_options_cf(family, &[("disable_auto_compactions", "true")])?;
+    // Ingestion looks for overlapping keys from the top down, and would fail on a damaged first block. This tombstone,
+    // whose key no row has, ends that search in level 0.
+    let mut batch = Batch::default();
+    batch.delete(damaged.table, &[&damaged.first_key[..], &[0]].concat());
+    store.write(batch)?;
     let mut options = IngestExternalFileOptions::default();
     options.set_move_files(true);
     db.ingest_external_file_cf_opts(family, &options, vec![new])?;
