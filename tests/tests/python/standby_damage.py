@@ -10,6 +10,7 @@ import subprocess
 import sys
 
 from plain.harness import equal
+from point_in_time import options_of
 from standby.sites import HUB, two_sites
 
 
@@ -49,7 +50,8 @@ def main():
     with two_sites(*sys.argv[1:]) as pair:
         home, away = pair.home, pair.away
         home.rest("PUT", "/devices/sender", {"deviceId": "sender"})
-        for _ in range(40):
+        # Events are reused only from 32 MiB.
+        for _ in range(180):
             body = base64.b64encode(os.urandom(150_000)).decode()
             equal(home.request("POST", "/devices/sender/messages/events", body)[0], 204)
         away.create_standby(home)
@@ -76,9 +78,7 @@ def main():
             for number in range(300):
                 home.rest("PUT", f"/devices/kept-{number}", {"deviceId": f"kept-{number}"})
         wait_for_obstacle(away, "rolled back")
-        backup = away.folder / "standby.backup"
-        away.as_owner("backup", backup, "--no-events")
-        saved = backup.read_bytes()
+        saved = subprocess.check_output([away.binary, "backup", "-", "--no-events", *options_of(away)])
         assert b"discarded" in saved and b"kept-" not in saved
         copy_again(pair)
     print("ok")
