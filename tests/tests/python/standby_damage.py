@@ -5,12 +5,12 @@ python standby_damage.py ROOST FOLDER FIRST_ADDRESS
 
 import base64
 import os
+import re
 import shutil
 import subprocess
 import sys
 
 from plain.harness import equal
-from point_in_time import options_of
 from standby.sites import HUB, two_sites
 
 
@@ -78,8 +78,10 @@ def main():
             for number in range(300):
                 home.rest("PUT", f"/devices/kept-{number}", {"deviceId": f"kept-{number}"})
         wait_for_obstacle(away, "rolled back")
-        saved = subprocess.check_output([away.binary, "backup", "-", "--no-events", *options_of(away)])
-        assert b"discarded" in saved and b"kept-" not in saved
+        backup = away.folder / "standby.backup"
+        away.as_owner("backup", backup, "--no-events")
+        contents = away.run("backup", "verify", backup)
+        assert re.search(r"devices +2\n", contents), contents
         copy_again(pair)
     print("ok")
 
