@@ -246,11 +246,12 @@ fn events_use_zstd_only_once_it_is_enabled() {
 
 #[test]
 fn a_damaged_file_is_replaced_while_the_replica_applies_entries() {
-    repair_a_file_at(Level::V0_6);
-    repair_a_file_at(Level::NEWEST);
+    repair_a_file_at(Level::V0_6, |length| length / 2);
+    repair_a_file_at(Level::NEWEST, |length| length / 2);
+    repair_a_file_at(Level::NEWEST, |_| 100);
 }
 
-fn repair_a_file_at(level: Level) {
+fn repair_a_file_at(level: Level, damaged_offset: fn(usize) -> usize) {
     let mut source = source(0);
     source.level = level;
     send(&mut source, 0, 30);
@@ -265,8 +266,8 @@ fn repair_a_file_at(level: Level) {
         .max_by_key(|path| path.metadata().map_or(0, |file| file.len()))
         .unwrap();
     let mut bytes = std::fs::read(&path).unwrap();
-    let middle = bytes.len() / 2;
-    bytes[middle] ^= 1;
+    let offset = damaged_offset(bytes.len());
+    bytes[offset] ^= 1;
     std::fs::write(&path, bytes).unwrap();
 
     target.store.tolerate_damaged_files();
