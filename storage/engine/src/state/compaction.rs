@@ -117,7 +117,7 @@ impl StateStore {
 
     /// Rewrites a range of the last level, and returns whether any file has changed.
     fn rewrite(&self, table: TableId, first: &[u8], last: &[u8]) -> Result<bool, EngineError> {
-        // Such files cannot be checked.
+        // `check_range` skips a table with blob files, so a rewrite could meet a damaged block.
         if self.has_blobs(table, first)? {
             return Ok(false);
         }
