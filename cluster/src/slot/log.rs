@@ -178,20 +178,18 @@ async fn read_local(hub: &Hub, request: &LogRequest) -> Option<LogResponse> {
         .await?
         .pop()?;
     let state = PartitionSlots::of(&replica)?;
-    if let Err(refusal) = state.slots.live(&request.slot, request.timeline) {
-        return Some(LogResponse::Refused(refusal));
-    }
+    let confirmed = match state.slots.live(&request.slot, request.timeline) {
+        Ok(slot) => slot.index,
+        Err(refusal) => return Some(LogResponse::Refused(refusal)),
+    };
     let end = state.applied + 1;
     if let Some(&LogField::Previous(previous)) = request.extension.0.first() {
         if request.from > end {
             return Some(LogResponse::Diverged);
         }
         let stored = read_page(&replica, previous.index..request.from).await?;
-        // A purged entry precedes the slot's position, which the subscriber has confirmed in this history.
-        if stored.entries.first().is_some_and(|entry| {
-            entry.position.index == previous.index && entry.digest() != Some(previous)
-        }) {
-            return Some(LogResponse::Diverged);
+        if let Some(mismatch) = compare_history(previous, &stored, confirmed) {
+            return Some(mismatch);
         }
     }
     if request.from > end {
@@ -210,6 +208,17 @@ async fn read_local(hub: &Hub, request: &LogRequest) -> Option<LogResponse> {
         page.replicated_at = Some(before_barrier);
     }
     Some(LogResponse::Page(page))
+}
+
+/// Returns the response to a subscriber whose `previous` command this replica cannot vouch for. `stored` is its log from
+/// that index on, and `confirmed` the slot's position, up to which the subscriber is known to have this history.
+fn compare_history(previous: EntryDigest, stored: &LogPage, confirmed: u64) -> Option<LogResponse> {
+    match stored.entries.first() {
+        Some(entry) if entry.position.index == previous.index => {
+            (entry.digest() != Some(previous)).then_some(LogResponse::Diverged)
+        }
+        _ => (previous.index > confirmed).then_some(LogResponse::Purged),
+    }
 }
 
 /// Reads the first entries of `range` that the replica has, a few megabytes at most. Logs a failure.
@@ -261,4 +270,35 @@ pub(crate) async fn serve_peer(hub: Hub, header: Bytes, mut stream: Stream) -> O
         .await
         .ok()?;
     stream.finish().await.ok().map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use roost_model::Level;
+    use roost_partition::{LogEntry, Position};
+
+    use super::*;
+
+    fn page(index: u64, content: u8) -> LogPage {
+        let command = codec::encode(Level::V0_7.0, &content).into();
+        let mut page = LogPage::default();
+        page.entries
+            .push(LogEntry::new(Position { index, term: 1 }, None, command));
+        page
+    }
+
+    #[test]
+    fn a_replica_serves_only_a_subscriber_that_is_known_to_share_its_history() {
+        let previous = page(7, 1).entries[0].digest().unwrap();
+        let compare = |stored, confirmed| compare_history(previous, &stored, confirmed);
+        assert!(compare(page(7, 1), 6).is_none());
+        assert!(matches!(
+            compare(page(7, 2), 6),
+            Some(LogResponse::Diverged)
+        ));
+        for purged in [LogPage::default(), page(8, 1)] {
+            assert!(compare(purged.clone(), 7).is_none());
+            assert!(matches!(compare(purged, 6), Some(LogResponse::Purged)));
+        }
+    }
 }

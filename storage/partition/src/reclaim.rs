@@ -92,7 +92,8 @@ impl TrimmedRange {
             .approximate_size(EVENT, &self.to, &self.retained_end)?;
         let tolerated = retained / if is_disk_low { 32 } else { 4 };
         if self.disk_bytes()? >= MIN_BYTES.max(tolerated) {
-            self.store.check_range(EVENT, &self.from, &self.to)?;
+            self.store
+                .check_before_compaction(EVENT, &self.from, &self.to)?;
             self.store.compact(EVENT, &self.from, &self.to)?;
         }
         Ok(())

@@ -13,12 +13,12 @@ use crate::shared::{Published, Shared};
 use crate::table::prefix::Prefix;
 use crate::table::{EVENT, event};
 
-/// Reads a group's events from the disk, so that any damage is among [`StateStore::damaged_files`]. Blocks.
+/// Reads a group's events, so that any damage is among [`StateStore::damaged_files`]. Blocks. Cached blocks are not
+/// verified again; see [`StateStore::clear_block_cache`].
 ///
 /// # Errors
 /// Fails if a block is damaged or cannot be read.
 pub fn check_events(store: &StateStore, group: GroupId) -> Result<(), EngineError> {
-    store.clear_block_cache();
     let last = Prefix::new(group, u32::MAX).start();
     store.check_range(EVENT, &Prefix::new(group, 0).start(), &last)
 }

@@ -141,6 +141,7 @@ impl EraseReplicas {
         let state = shared.storage.state.clone();
         let count = keeps.len() as u16;
         let damaged = blocking::run(move || {
+            state.clear_block_cache();
             let groups = (0..count).map(|id| partition_group(self.hub, PartitionId(id)));
             let checked =
                 groups.filter_map(|group| Some((group, check_events(&state, group).err()?)));

@@ -46,8 +46,11 @@ impl StateStore {
             let mut has_worked = false;
             for file in levels.moves().into_iter().chain(levels.split()) {
                 if file.level > 0 {
-                    for older in levels.rewritten_with(file) {
-                        self.check_range(*table, &older.first, &older.last)?;
+                    let older = levels.rewritten_with(file).into_iter();
+                    let ranges = older.map(|older| (&older.first, &older.last));
+                    if let Some((first, last)) = ranges.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
+                    {
+                        self.check_before_compaction(*table, first, last)?;
                     }
                 }
                 has_worked |= self.push_down(*table, file)?;
@@ -117,7 +120,7 @@ impl StateStore {
 
     /// Rewrites a range of the last level, and returns whether any file has changed.
     fn rewrite(&self, table: TableId, first: &[u8], last: &[u8]) -> Result<bool, EngineError> {
-        // `check_range` skips a table with blob files, so a rewrite could meet a damaged block.
+        // A merge is optional, and checking it would read all the blobs that its files refer to.
         if self.has_blobs(table, first)? {
             return Ok(false);
         }

@@ -109,10 +109,27 @@ impl StateStore {
         files.filter_map(|file| DamagedFile::of(&self.inner.families, file))
     }
 
-    /// Reads all blocks of the replaceable files with keys from `first` to `last`, including deleted rows. Damage that
-    /// this finds is repaired, whereas a compaction that finds it stops all writes.
+    /// Checks a range that is about to be compacted. Damage that this finds is repaired, whereas a compaction that finds
+    /// it stops all writes.
     ///
-    /// Reads nothing if the table has blob files of releases up to 0.5, to which small files can refer by the gigabyte.
+    /// Reads nothing if the table has blob files of releases up to 0.5. A small file can refer to gigabytes of them,
+    /// which a compaction would not read.
+    ///
+    /// # Errors
+    /// As [`StateStore::check_range`].
+    pub fn check_before_compaction(
+        &self,
+        table: TableId,
+        first: &[u8],
+        last: &[u8],
+    ) -> Result<(), EngineError> {
+        if self.has_blobs(table, first)? {
+            return Ok(());
+        }
+        self.check_range(table, first, last)
+    }
+
+    /// Reads all blocks of the replaceable files with keys from `first` to `last`, including deleted rows.
     ///
     /// # Errors
     /// Fails if a block is damaged or cannot be read.
@@ -122,9 +139,6 @@ impl StateStore {
         first: &[u8],
         last: &[u8],
     ) -> Result<(), EngineError> {
-        if self.has_blobs(table, first)? {
-            return Ok(());
-        }
         let (mut from, mut to) = (first.to_vec(), last.to_vec());
         for file in self.replaceable_files() {
             if file.table == table && &file.first_key[..] <= last && first <= &file.last_key[..] {

@@ -271,6 +271,7 @@ fn repair_a_file_at(level: Level, damaged_offset: fn(usize) -> usize) {
     std::fs::write(&path, bytes).unwrap();
 
     target.store.tolerate_damaged_files();
+    target.store.clear_block_cache();
     crate::check_events(&target.store, GROUP).unwrap_err();
     let read = target.reader().fingerprint();
     assert!(

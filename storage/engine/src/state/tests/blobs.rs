@@ -36,23 +36,53 @@ fn a_quiet_prefix_does_not_keep_the_files_of_a_busy_one() {
     assert_eq!(store.scan(LARGE, &key(0, 0), &key(3, 0)).count(), 4);
 }
 
-#[test]
-fn existing_blobs_stay_readable_until_their_rows_are_dropped() {
-    let dir = TempDir::new().unwrap();
-    let store = open(&dir.path().join("db"));
-    let staging = dir.path().join("staging");
-    let db = store.db();
-    let family = &store.family(LARGE, b"").unwrap();
-    db.set_options_cf(family, &[("enable_blob_files", "true")])
-        .unwrap();
+/// Opens a store with ten rows of the group 1 in a blob file.
+fn open_with_blobs(dir: &Path) -> StateStore {
+    let store = open(dir);
+    let set_blobs = |value| {
+        let family = &store.family(LARGE, b"").unwrap();
+        let options = [("enable_blob_files", value)];
+        store.db().set_options_cf(family, &options).unwrap();
+    };
+    set_blobs("true");
     let mut batch = Batch::default();
     for row in 0..10 {
         batch.put(LARGE, &[1, row], &random_bytes(row.into(), 4000));
     }
     store.write(batch).unwrap();
     store.flush().unwrap();
-    db.set_options_cf(family, &[("enable_blob_files", "false")])
-        .unwrap();
+    set_blobs("false");
+    store
+}
+
+#[test]
+fn damage_is_found_in_a_table_that_has_blobs() {
+    let dir = TempDir::new().unwrap();
+    let store = open_with_blobs(&dir.path().join("db"));
+    ingest(&store, &dir.path().join("staging"), &[2], 10);
+    let mut files = store.db().live_files().unwrap().into_iter();
+    let file = files.find(|file| file.start_key == Some(vec![2, 0]));
+    let path = format!("{}{}", store.db().path().display(), file.unwrap().name);
+    let mut bytes = std::fs::read(&path).unwrap();
+    bytes[20] ^= 1;
+    std::fs::write(&path, bytes).unwrap();
+    store.clear_block_cache();
+    store.check_range(LARGE, &[1], &[1, 9]).unwrap();
+    store.check_before_compaction(LARGE, &[2], &[3]).unwrap();
+    let found = store.check_range(LARGE, &[2], &[3]);
+    assert!(
+        matches!(found, Err(EngineError::Corruption(_))),
+        "{found:?}"
+    );
+}
+
+#[test]
+fn existing_blobs_stay_readable_until_their_rows_are_dropped() {
+    let dir = TempDir::new().unwrap();
+    let store = open_with_blobs(&dir.path().join("db"));
+    let staging = dir.path().join("staging");
+    let db = store.db();
+    let family = &store.family(LARGE, b"").unwrap();
     ingest(&store, &staging, &[0, 2], 10);
     db.compact_range_cf(family, None::<&[u8]>, None::<&[u8]>);
     for group in 0..3 {
