@@ -19,6 +19,8 @@ const TABLE_FILES: f64 = 24.0;
 /// The rates at a threshold, and the lowest one, in bytes per second.
 const MAX_RATE: f64 = (128 << 20) as f64;
 const MIN_RATE: f64 = (256 << 10) as f64;
+/// The rate at four times a threshold, below which another node should lead.
+const HAND_OVER_RATE: f64 = MAX_RATE / 16.0;
 /// What an operation counts for besides its own size, because a short patch rewrites a whole twin.
 const ROW_BYTES: usize = 4 << 10;
 /// How far a follower may be ahead of the rate.
@@ -54,6 +56,12 @@ impl Pacer {
 
     pub(crate) fn is_active(&self) -> bool {
         self.events.state.lock().is_some()
+    }
+
+    /// Returns whether the backlog has grown although writes were slowed, as it does when a compaction hangs.
+    pub(crate) fn is_far_behind(&self) -> bool {
+        let state = *self.events.state.lock();
+        state.is_some_and(|(rate, _)| rate < HAND_OVER_RATE)
     }
 
     /// Returns the longest time that a proposal would wait now.
@@ -168,6 +176,7 @@ mod tests {
     async fn the_rate_of_events_falls_with_their_backlog_and_other_operations_never_wait() {
         for (backlog, seconds) in [(64, 0), (128, 1), (256, 4), (512, 16), (1 << 20, 128)] {
             let pacer = behind_by(backlog);
+            assert_eq!(pacer.is_far_behind(), backlog > 256);
             pacer.admit_proposal(&[], 32 * MIB).await;
             let other = [DeleteCheckpoint {
                 group: String::new(),

@@ -18,6 +18,7 @@ const HOLD_TIME: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut delayed_at: Option<Instant> = None;
+    let mut last_pending = None;
     loop {
         sleep(CHECK_INTERVAL).await;
         let state = shared.storage.state.clone();
@@ -26,7 +27,9 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         };
         shared.disks.pacer.set_backlog(backlog);
         let delay = shared.disks.pacer.delay();
-        let is_stalled = shared.storage.state.stalled_after().is_some();
+        let pending = shared.storage.state.pending_after();
+        let is_stalled = pending.is_some() && pending == last_pending;
+        last_pending = pending;
         if delay >= NOTABLE_DELAY || is_stalled {
             if delayed_at.replace(Instant::now()).is_none() {
                 tracing::warn!(

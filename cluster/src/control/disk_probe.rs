@@ -55,10 +55,11 @@ impl Store for Database {
             }
             // RocksDB can stop writes on a disk that answers the probe.
             if let Some(state) = &self.state
-                && let stalled @ Some(_) = state.stalled_after()
+                && let pending @ Some(_) = state.pending_after()
             {
-                while state.stalled_after() == stalled {
-                    sleep(STALL_STEP).await;
+                while state.pending_after() == pending {
+                    // An ordinary write must not count as a step of a stall.
+                    sleep(STALL_STEP / 10).await;
                 }
             }
         })

@@ -68,10 +68,10 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             })
             .collect();
         join_all(reconciliations).await;
-        let busy = lagging_nodes(&shared, &led);
+        let mut busy = lagging_nodes(&shared, &led);
         // One transfer at a time: writes stall during a transfer, and concurrent transfers take longer.
         for (group, replicas) in led {
-            if transfer_to_preferred(&shared, group, replicas, &busy).await {
+            if transfer_to_preferred(&shared, group, replicas, &mut busy).await {
                 break;
             }
         }
@@ -235,33 +235,38 @@ fn lagging_nodes(shared: &Shared, led: &[(&Group, &[NodeId])]) -> BTreeSet<NodeI
         .collect()
 }
 
-/// Transfers leadership to the preferred node unless it is in `busy`. Returns whether a transfer started.
+/// Transfers leadership to the preferred node unless it is in `busy`, to which it adds nodes with slow tables. Returns
+/// whether a transfer started.
 async fn transfer_to_preferred(
     shared: &Shared,
     group: &Group,
     replicas: &[NodeId],
-    busy: &BTreeSet<NodeId>,
+    busy: &mut BTreeSet<NodeId>,
 ) -> bool {
     let meta = shared.meta_state();
     let voters = group.voters();
-    // A leader that is no longer in the placement accepts any successor.
-    let candidates = if replicas.contains(&shared.me) {
-        1
+    let preferred = "the placement prefers that node";
+    // A leader that is far behind, or no longer in the placement, accepts any successor.
+    let (candidates, cause) = if shared.disks.pacer.is_far_behind() {
+        (replicas.len(), "the storage of this node is behind")
+    } else if replicas.contains(&shared.me) {
+        (1, preferred)
     } else {
-        replicas.len()
+        (replicas.len(), preferred)
     };
-    let successor = replicas.iter().take(candidates).find(|node| {
-        **node != shared.me
-            && voters.contains(node)
-            && !busy.contains(node)
-            && has_started(&meta, **node)
-    });
-    match successor {
-        Some(to) if !shared.has_stalled_tables(*to).await => {
-            transfer(shared, group, *to, "the placement prefers that node").await
+    for &node in replicas.iter().take(candidates) {
+        if node != shared.me
+            && voters.contains(&node)
+            && !busy.contains(&node)
+            && has_started(&meta, node)
+        {
+            if !shared.has_slow_tables(node).await {
+                return transfer(shared, group, node, cause).await;
+            }
+            busy.insert(node);
         }
-        _ => false,
     }
+    false
 }
 
 /// Returns whether `voter` can take leadership now. Requires a heartbeat acknowledged since it reconnected: a restarted

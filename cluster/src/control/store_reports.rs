@@ -15,7 +15,7 @@ use crate::net::message_kinds;
 use crate::net::peer_call::{self, PeerCall, PeerCallError};
 use crate::net::rpc::Refused;
 use crate::shared::{Cluster, Shared};
-use crate::store::{Check, Defect, Space, StoreHealth};
+use crate::store::{Check, Defect, HealthField, Space, StoreHealth};
 
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -116,15 +116,17 @@ impl Shared {
         })
     }
 
-    /// Returns whether a node reports a pending write to its tables. Its log is current even so.
-    pub(crate) async fn has_stalled_tables(&self, node: NodeId) -> bool {
+    /// Returns whether a node reports a pending write to its tables, or a backlog. Its log is current even so.
+    pub(crate) async fn has_slow_tables(&self, node: NodeId) -> bool {
         let stores = self
             .query_stores_of(node, Check::Known)
             .await
             .unwrap_or_default();
-        stores
-            .iter()
-            .any(|store| store.name == TABLES && !store.stall.is_zero())
+        let is_behind = |field: &HealthField| matches!(field, HealthField::Backlog(_));
+        stores.iter().any(|store| {
+            store.name == TABLES
+                && (!store.stall.is_zero() || store.extension.0.iter().any(is_behind))
+        })
     }
 
     async fn query_stores_of(&self, node: NodeId, check: Check) -> Option<Vec<StoreHealth>> {

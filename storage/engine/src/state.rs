@@ -82,8 +82,8 @@ struct Inner {
     /// The value of `writes` that the last flush covered. Locked during a flush.
     flushed: Mutex<u64>,
     stall_wrapper: OnceLock<StallWrapper>,
-    /// The number of writes that RocksDB is delaying.
-    stalled_writes: AtomicU64,
+    /// The number of writes that have begun and not returned.
+    pending_writes: AtomicU64,
     zstd_tables: Mutex<BTreeSet<TableId>>,
     damaged_files: Mutex<BTreeSet<DamagedFile>>,
 }
@@ -136,7 +136,7 @@ impl StateStore {
             written_bytes: metrics::state_bytes(),
             flushed: Mutex::new(0),
             stall_wrapper: OnceLock::new(),
-            stalled_writes: AtomicU64::new(0),
+            pending_writes: AtomicU64::new(0),
             zstd_tables: Mutex::default(),
             damaged_files: Mutex::default(),
         };
@@ -152,18 +152,14 @@ impl StateStore {
     /// out of service.
     pub fn write(&self, batch: Batch) -> Result<(), EngineError> {
         self.inner.failure.check()?;
-        let written = match self.write_rows(&batch, false)? {
-            Err(error) if error.kind() == ErrorKind::Incomplete => {
-                let mut written = Ok(Ok(()));
-                let wait = self.inner.stall_wrapper.get().copied();
-                self.inner.stalled_writes.fetch_add(1, Ordering::Relaxed);
-                wait.unwrap_or(|write| write())(&mut || written = self.write_rows(&batch, true));
-                self.inner.stalled_writes.fetch_sub(1, Ordering::Relaxed);
-                written?
-            }
-            written => written,
-        };
-        self.poison_on_error(written)?;
+        self.inner.pending_writes.fetch_add(1, Ordering::Relaxed);
+        let mut written = self.write_rows(&batch, false);
+        if matches!(&written, Ok(Err(error)) if error.kind() == ErrorKind::Incomplete) {
+            let wait = self.inner.stall_wrapper.get().copied();
+            wait.unwrap_or(|write| write())(&mut || written = self.write_rows(&batch, true));
+        }
+        self.inner.pending_writes.fetch_sub(1, Ordering::Relaxed);
+        self.poison_on_error(written?)?;
         self.inner.writes.fetch_add(1, Ordering::AcqRel);
         self.inner.written_bytes.increment(batch.byte_len() as u64);
         Ok(())
@@ -175,10 +171,11 @@ impl StateStore {
         self.inner.stall_wrapper.get_or_init(|| wrapper);
     }
 
-    /// Returns the number of finished writes, if another one is stalled. It stays the same while the store is stuck.
-    pub fn stalled_after(&self) -> Option<u64> {
-        let is_stalled = self.inner.stalled_writes.load(Ordering::Relaxed) > 0;
-        is_stalled.then(|| self.inner.writes.load(Ordering::Acquire))
+    /// Returns the number of finished writes, if another one is pending. It stays the same while the store is stuck,
+    /// whether RocksDB delays writes on purpose or one of its threads hangs with a lock.
+    pub fn pending_after(&self) -> Option<u64> {
+        let is_pending = self.inner.pending_writes.load(Ordering::Relaxed) > 0;
+        is_pending.then(|| self.inner.writes.load(Ordering::Acquire))
     }
 
     /// Writes `batch`. Unless `may_wait` is set, a write that would be stalled changes nothing and fails as incomplete.

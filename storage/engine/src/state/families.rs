@@ -202,3 +202,32 @@ fn family_named<'a>(db: &'a Database, name: &str) -> Result<Family<'a>, EngineEr
     db.cf_handle(name)
         .ok_or_else(|| EngineError::damaged(format!("column family {name} is missing")))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::batch::Batch;
+    use crate::state::StateStore;
+
+    #[test]
+    fn a_write_that_waits_for_a_lock_counts_as_pending() {
+        let dir = tempfile::TempDir::new().unwrap();
+        let tables = [TableSpec {
+            name: "large",
+            large_values: true,
+        }];
+        let store = StateStore::open(dir.path(), &tables, StateOptions::default()).unwrap();
+        let mut batch = Batch::default();
+        batch.put(TableId(0), b"key", b"value");
+        store.inner.families.open.with_dependent(|_, handles| {
+            std::thread::scope(|scope| {
+                let _locked = handles.shards.write();
+                scope.spawn(|| store.write(batch).unwrap());
+                while store.pending_after().is_none() {
+                    std::thread::yield_now();
+                }
+            });
+        });
+        assert_eq!(store.pending_after(), None);
+    }
+}

@@ -58,6 +58,6 @@ fn a_stalled_write_runs_in_the_wrapper_and_completes() {
         put(&store, &[(SMALL, &format!("{written:05}"), &value)]);
         written += 1;
     }
-    assert_eq!(store.stalled_after(), None);
+    assert_eq!(store.pending_after(), None);
     assert_eq!(keys(store.scan(SMALL, b"", b"~")).len(), written);
 }
