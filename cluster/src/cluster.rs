@@ -402,7 +402,7 @@ impl Shared {
         self.spawn(
             self.server
                 .clone()
-                .pace_replicas(self.config.raft.heartbeat, self.network.lateness().clone()),
+                .pace_replicas(self.config.raft.heartbeat, self.network.clone()),
         );
         self.spawn(crate::hub::reading::announce::announce_readers(
             self.clone(),

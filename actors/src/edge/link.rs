@@ -172,6 +172,7 @@ impl LinkTask {
                 metrics::link_recovered(&self.context.hub, elapsed);
                 let leader = self.pipe.as_ref().map(Pipe::leader);
                 tracing::info!(
+                    hub = self.context.hub.label(),
                     %partition,
                     leader = leader.map(tracing::field::display),
                     took_ms = elapsed.as_millis() as u64,

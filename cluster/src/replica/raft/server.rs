@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::{Buf as _, Bytes};
 use dashmap::DashMap;
 use futures::StreamExt as _;
+use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, VoteRequest};
 use roost_engine::GroupId;
 use roost_model::NodeId;
@@ -27,10 +28,9 @@ use super::types::{LogId, TypeConfig, proposal_bytes};
 use crate::budget::{BackgroundBudget, LatencySource, has_device_write};
 use crate::disk::Disks;
 use crate::ids::META_GROUP;
-use crate::lateness::Lateness;
 use crate::net::message_kinds;
 use crate::net::refusal::{BEHIND, MALFORMED, NO_SUCH_GROUP, STOPPED, refused};
-use crate::net::rpc::{Refused, Stream};
+use crate::net::rpc::{Network, Refused, Stream};
 use crate::replica::pipeline::Pipeline;
 
 /// Maximum requests per append stream that may wait for the disk.
@@ -124,15 +124,21 @@ impl RaftServer {
     }
 
     /// Drives the heartbeats and election timeouts of all replicas.
-    pub(crate) async fn pace_replicas(self, heartbeat: Duration, lateness: Lateness) {
+    pub(crate) async fn pace_replicas(self, heartbeat: Duration, network: Network) {
+        let lateness = network.lateness();
         loop {
             let late_before = lateness.total();
             tokio::time::sleep(heartbeat).await;
             let was_late = lateness.total() >= late_before + heartbeat;
+            let is_overloaded = !lateness.recent().is_zero();
             for replica in self.groups.iter() {
+                let raft = &replica.raft;
+                let leader = || raft.server_metrics().borrow_watched().current_leader;
+                let is_leader_delayed =
+                    is_overloaded && leader().is_some_and(|leader| network.is_up(NodeId(leader)));
                 replica
                     .pacemaker
-                    .beat(&replica.raft, replica.prior_log_end, was_late);
+                    .beat(raft, replica.prior_log_end, was_late, is_leader_delayed);
             }
         }
     }
