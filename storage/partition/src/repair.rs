@@ -4,23 +4,37 @@ use std::ops::Range;
 use std::path::Path;
 
 use bytes::Bytes;
-use roost_engine::{DamagedFile, EngineError, FileRepair, GroupId, StateStore};
-use roost_model::SequenceNumber;
+use roost_engine::{DamagedFile, FileRepair, GroupId, StateStore};
+use roost_model::{PartitionId, SequenceNumber};
 
 use crate::chunk;
 use crate::error::PartitionError;
 use crate::shared::{Published, Shared};
+use crate::table::partition_row::PartitionRow;
 use crate::table::prefix::Prefix;
+use crate::table::rows::Rows;
 use crate::table::{EVENT, event};
 
-/// Reads a group's events, so that any damage is among [`StateStore::damaged_files`]. Blocks. Cached blocks are not
+/// Reads a replica's events, so that any damage is among [`StateStore::damaged_files`]. Blocks. Cached blocks are not
 /// verified again; see [`StateStore::clear_block_cache`].
+///
+/// If all events are staged, they were read before they were kept, or have just been written. Only known damage counts
+/// then, so that the rounds of a large copy do not read it again and again.
 ///
 /// # Errors
 /// Fails if a block is damaged or cannot be read.
-pub fn check_events(store: &StateStore, group: GroupId) -> Result<(), EngineError> {
-    let last = Prefix::new(group, u32::MAX).start();
-    store.check_range(EVENT, &Prefix::new(group, 0).start(), &last)
+pub fn check_events(
+    store: &StateStore,
+    group: GroupId,
+    id: PartitionId,
+) -> Result<(), PartitionError> {
+    let [first, last] = [0, u32::MAX].map(|copy| Prefix::new(group, copy).start());
+    let row = PartitionRow::read(&Rows::current(store, group)?, id)?;
+    let is_own = |file: &DamagedFile| (&first[..]..=&last[..]).contains(&&file.first_key[..]);
+    if row.begin < row.next || store.damaged_files().iter().any(is_own) {
+        store.check_range(EVENT, &first, &last)?;
+    }
+    Ok(())
 }
 
 /// Collects the retained events of a damaged file.

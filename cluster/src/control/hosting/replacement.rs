@@ -11,7 +11,7 @@ use bincode::{Decode, Encode};
 use bytes::Bytes;
 use futures::future::join_all;
 use openraft::storage::RaftLogStorage as _;
-use roost_engine::{EngineError, GroupId};
+use roost_engine::GroupId;
 use roost_model::{HubId, Level, NodeId, PartitionId};
 use roost_partition::{HeldEvents, Partition, PartitionError, PartitionSettings, check_events};
 
@@ -137,14 +137,15 @@ impl EraseReplicas {
         if !has_begun.await {
             return Err(io::Error::other("its meta state lags"));
         }
-        // This reads all events, so it must not hold the lock.
+        // This may read all events, so it must not hold the lock.
         let state = shared.storage.state.clone();
         let count = keeps.len() as u16;
         let damaged = blocking::run(move || {
             state.clear_block_cache();
-            let groups = (0..count).map(|id| partition_group(self.hub, PartitionId(id)));
-            let checked =
-                groups.filter_map(|group| Some((group, check_events(&state, group).err()?)));
+            let checked = (0..count).map(PartitionId).filter_map(|id| {
+                let group = partition_group(self.hub, id);
+                Some((group, check_events(&state, group, id).err()?))
+            });
             BTreeMap::from_iter(checked)
         });
         let damaged = damaged.await?;
@@ -218,7 +219,7 @@ fn destroy_rows(
     hub: HubId,
     old_count: usize,
     keeps: &[bool],
-    damaged: &BTreeMap<GroupId, EngineError>,
+    damaged: &BTreeMap<GroupId, PartitionError>,
 ) -> Result<BTreeMap<PartitionId, HeldEvents>, PartitionError> {
     let state = &storage.state;
     let mut held = BTreeMap::new();
@@ -234,7 +235,7 @@ fn destroy_rows(
         }
         let kept = damaged
             .get(&group)
-            .map_or(Ok(()), |error| Err(error.clone().into()))
+            .map_or(Ok(()), |error| Err(error.clone()))
             .and_then(|()| Partition::destroy_except_events(state, group, id))
             .and_then(|()| Partition::open(state.clone(), group, id, PartitionSettings::default()))
             .and_then(|partition| partition.reader().held_events());

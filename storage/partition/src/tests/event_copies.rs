@@ -272,7 +272,7 @@ fn repair_a_file_at(level: Level, damaged_offset: fn(usize) -> usize) {
 
     target.store.tolerate_damaged_files();
     target.store.clear_block_cache();
-    crate::check_events(&target.store, GROUP).unwrap_err();
+    crate::check_events(&target.store, GROUP, PARTITION).unwrap_err();
     let read = target.reader().fingerprint();
     assert!(
         matches!(

@@ -83,6 +83,7 @@ pub(super) async fn copy(
         Box::pin(transfer.request(CopyStep::Prepare, &[], 0)).await?;
     }
     let held = Box::pin(transfer.copy_old_events()).await?;
+    eprintln!("copying the devices and the newest events");
     let registered = transfer.source.register_standby(registration).await;
     transfer.site = primary.site(&registered.context("cannot take the slot at the primary")?);
     let (_, base) = Box::pin(transfer.request(CopyStep::Finish, &held, 0)).await?;
@@ -139,9 +140,11 @@ impl Transfer<'_> {
         let size = Box::pin(self.measure(&held))
             .await
             .context("cannot read the primary")?;
+        let (missing, reused) = (HumanBytes(size.missing), HumanBytes(size.reused));
         if *least_missing == u64::MAX {
-            let (missing, reused) = (HumanBytes(size.missing), HumanBytes(size.reused));
             eprintln!("copying about {missing} of events, and reusing {reused}");
+        } else {
+            eprintln!("copying about {missing} of further events");
         }
         *least_missing = size.missing.min(*least_missing);
         Box::pin(self.request(CopyStep::Events, &held, size.missing)).await?;
