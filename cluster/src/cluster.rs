@@ -342,6 +342,8 @@ impl Shared {
                 leader_last_seen: Mutex::default(),
                 server_certificates: Mutex::default(),
                 restart_check: Arc::default(),
+                event_files: tokio::sync::Mutex::default(),
+                damaged_replicas: parking_lot::Mutex::default(),
                 addresses: Default::default(),
                 hosting: Default::default(),
                 was_contacted: Default::default(),

@@ -2,6 +2,7 @@
 //! compaction, compression and repair.
 
 mod repair;
+pub(crate) mod skip;
 
 use std::io;
 use std::sync::Arc;
@@ -25,6 +26,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     shared.storage.state.tolerate_damaged_files();
     loop {
         sleep(CHECK_INTERVAL).await;
+        let _files = shared.event_files.lock().await;
         repair::repair_all(&shared).await;
         if let Err(error) = reclaim(&shared).await {
             tracing::warn!(%error, "cannot free the disk space of trimmed events");

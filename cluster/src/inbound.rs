@@ -16,6 +16,7 @@ use crate::control::{
     addresses, bootstrap, clock_sync, disk_space, divergence, drain, failover, hosting, hub_admin,
     membership, moves, removal, report, server_certificates, store_reports, usage,
 };
+use crate::event_files::skip;
 use crate::hub::reading::barrier;
 use crate::net::message_kinds;
 use crate::net::peer_call::serve;
@@ -244,6 +245,9 @@ async fn handle_slow_call(
         }
         message_kinds::DISK_REPORT => {
             serve(payload, |call| disks::handle_request(shared, call)).await
+        }
+        message_kinds::DAMAGED_EVENTS => {
+            serve(payload, |call| skip::handle_request(shared, call)).await
         }
         message_kinds::RESTART_REPORT => {
             serve(payload, |call| restart::handle_request(shared, call)).await

@@ -12,6 +12,7 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use parking_lot::{Mutex, RwLock};
 use roost_engine::GroupId;
 use roost_model::{HubId, Incarnation, Level, NodeId, Timestamp};
+use roost_partition::Reader;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -117,6 +118,10 @@ pub(crate) struct Shared {
     pub(crate) addresses: LocalAddresses,
     /// Held while replicas are opened or closed. Writers of staged events share it.
     pub(crate) hosting: tokio::sync::RwLock<()>,
+    /// Held while files of events are replaced, or compacted to free space.
+    pub(crate) event_files: tokio::sync::Mutex<()>,
+    /// The replicas that stay closed until their damaged events are repaired.
+    pub(crate) damaged_replicas: Mutex<BTreeMap<GroupId, Reader>>,
     /// Whether any peer has contacted this process, which shows that its address in the meta state is reachable.
     pub(crate) was_contacted: AtomicBool,
     /// Why this restored or rescued node does not serve, if it does not.

@@ -1,11 +1,13 @@
-//! A damaged block of old events does not stop its node, which repairs it if it has a peer.
+//! A damaged block of old events does not stop its node, which repairs it from a peer, or gives it up on request.
 
 use std::fs;
 use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
+use reqwest::{Method, StatusCode};
 use roost_chaos::harness::until;
+use serde_json::json;
 
 use crate::hub::{Hub, WAIT_TIMEOUT};
 
@@ -94,4 +96,67 @@ async fn a_single_node_remembers_a_damaged_block_and_trims_it() -> anyhow::Resul
     })
     .await?;
     hub.post_event(1, b"afterwards").await
+}
+
+/// Stops a node, and damages one of the events that it reads when it starts, in a file below level 0.
+async fn damage_recent_events(hub: &mut Hub, node: u64) -> anyhow::Result<()> {
+    // Twelve flushes make the node split its flushed files.
+    for _ in 0..13 {
+        post_random_events(hub, 1).await?;
+        hub.stop(node).await?;
+        hub.fleet.start_all(node..=node).await?;
+        hub.fleet.until_ready(node).await?;
+    }
+    let path = until("a split", WAIT_TIMEOUT, async || {
+        let path = largest_file(hub, node)?;
+        ensure!(path.extension() == Some("sst".as_ref()) && path.metadata()?.len() > 1_500_000);
+        Ok(path)
+    })
+    .await?;
+    hub.stop(node).await?;
+    let file = fs::File::options().write(true).open(path)?;
+    Ok(file.write_all_at(b"damage", 700_000)?)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_that_cannot_be_opened_is_repaired_from_a_peer() -> anyhow::Result<()> {
+    let mut hub = Hub::small("damaged-closed", 3).await?;
+    damage_recent_events(&mut hub, 3).await?;
+    hub.start(3..=3).await?;
+    hub.until_logged(3, "stays closed until its events are repaired")
+        .await?;
+    hub.wait_until_healthy(1..=3).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_single_node_starts_with_a_damaged_block_and_gives_it_up_on_request() -> anyhow::Result<()>
+{
+    let mut hub = Hub::small("damaged-skipped", 1).await?;
+    damage_recent_events(&mut hub, 1).await?;
+    hub.fleet.start_all(1..=1).await?;
+    hub.until_status("see `roost cluster skip-damaged-events`")
+        .await?;
+    hub.post_event(1, b"afterwards").await?;
+
+    println!("nothing is given up without a confirmation");
+    let (operator, owner) = (hub.fleet.operator(1), hub.fleet.service(1)?);
+    let skip = ["cluster", "skip-damaged-events", "--yes"];
+    operator.run(&skip[..2]).await.unwrap_err();
+    let request = owner.authorized(Method::POST, "/admin/cluster/damaged-events/skip");
+    let response = request.json(&json!([])).send().await?;
+    assert_eq!(response.status(), StatusCode::CONFLICT);
+    owner.events(0, 0).await.unwrap_err();
+
+    let printed = operator.run(&skip).await?;
+    println!("{printed}");
+    assert!(printed.contains("gave up 1 event"), "{printed}");
+    hub.stop(1).await?;
+    hub.start(1..=1).await?;
+    let events = hub.fleet.service(1)?.events(0, 0).await?;
+    let kept = Vec::from_iter(events.iter().map(|event| event.sequence_number));
+    let lost = Vec::from_iter((0..15).filter(|number| !kept.contains(number)));
+    assert_eq!((kept.len(), lost.len()), (14, 1));
+    assert!(printed.contains(&format!("events {0} to {0}, enqueued from", lost[0])));
+    operator.run(&["backup", &hub.file("backup")]).await?;
+    Ok(())
 }

@@ -20,10 +20,10 @@ use bytes::{Buf as _, Bytes};
 use futures::future::join_all;
 use openraft::RaftState;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use roost_engine::GroupId;
+use roost_engine::{EngineError, GroupId};
 use roost_model::document::SiteRole;
 use roost_model::{HubId, Level, NodeId, PartitionId, SequenceNumber};
-use roost_partition::{HeldEvents, Partition, PartitionSettings};
+use roost_partition::{HeldEvents, Partition, PartitionError, PartitionSettings};
 use tokio::sync::watch;
 
 use self::eraser::Eraser;
@@ -203,10 +203,26 @@ async fn open(
         if let Some(first) = first_event {
             roost_partition::begin_stream_at(&store, group_id, id, first)?;
         }
-        Partition::open(store, group_id, id, settings)
+        match Partition::open(store.clone(), group_id, id, settings.clone()) {
+            Err(PartitionError::Engine(EngineError::Corruption(_))) => {
+                Partition::open_damaged(store, group_id, id, settings).map(|it| (it, true))
+            }
+            opened => opened.map(|it| (it, false)),
+        }
     });
-    let partition = opened.await?.map_err(io::Error::other)?;
+    let (partition, is_damaged) = opened.await?.map_err(io::Error::other)?;
     let reader = partition.reader();
+    let meta = shared.meta_state();
+    // Only a single node knows that all stored sessions have ended.
+    if is_damaged && (meta.nodes.len() > 1 || meta.site_role(hub) != SiteRole::Primary) {
+        let previous = shared.damaged_replicas.lock().insert(group_id, reader);
+        if previous.is_none() {
+            let name = meta.group_name(group_id);
+            tracing::warn!("the replica of {name} stays closed until its events are repaired");
+        }
+        return Ok(());
+    }
+    shared.damaged_replicas.lock().remove(&group_id);
     let machine = Machine::Partition(Box::new(partition));
     let group = shared.open_group(group_id, machine).await?;
     divergence::watch(shared, &group);

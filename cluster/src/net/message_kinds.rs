@@ -72,6 +72,8 @@ pub(crate) const ERASE_EXCEPT_EVENTS: u8 = 50;
 pub(crate) const REPLAY_PROGRESS: u8 = 51;
 /// Call: asks whether the peer would start again, and with which certificates. Since level 9.
 pub(crate) const RESTART_REPORT: u8 = 55;
+/// Call: lists the damaged events that only the peer has, or gives them up. Since level 10.
+pub(crate) const DAMAGED_EVENTS: u8 = 56;
 
 /// Stream: append requests of a group and their responses, in order.
 pub(crate) const APPEND_STREAM: u8 = 1;

@@ -230,7 +230,7 @@ impl DiskReport {
             )
         });
         let damaged = (!self.damaged_files.is_empty()).then(|| {
-            format!("node {node} has damaged events, which it repairs as soon as another replica can send them: {}", self.damaged_files.join(", "))
+            format!("node {node} has damaged events, which it repairs as soon as another replica can send them; without one, see `roost cluster skip-damaged-events`: {}", self.damaged_files.join(", "))
         });
         let file = self.missing_file.clone();
         let is_file_lost = file.as_ref().is_some_and(|file| file.is_lost);

@@ -1,6 +1,8 @@
-//! The part of the cluster's status that describes disk space.
+//! The part of the cluster's status that describes disk space, and damage to the disks.
 
+use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// The use of the disks. Nodes before release 0.6 report nothing.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -24,6 +26,20 @@ pub struct CopyStatus {
     /// An estimate; `None` until the cluster's upgrade to 0.6 is finished.
     pub total_bytes: Option<u64>,
     pub seconds_left: Option<u64>,
+}
+
+/// Consecutive events that the only replica of their partition cannot read.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema, Encode, Decode)]
+#[serde(rename_all = "camelCase")]
+pub struct DamagedEvents {
+    pub hub: String,
+    pub partition: u16,
+    pub first_sequence_number: u64,
+    pub last_sequence_number: u64,
+    /// The earliest time at which they can have been enqueued, if it is known.
+    pub not_before: Option<String>,
+    /// The latest time at which they can have been enqueued.
+    pub not_after: Option<String>,
 }
 
 /// The data disk of one node.

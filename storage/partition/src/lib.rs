@@ -73,6 +73,7 @@ mod released;
 mod repair;
 mod repartition;
 pub mod retention;
+mod salvage;
 mod scrub;
 mod session;
 mod session_summary;
@@ -110,7 +111,7 @@ pub use import::ImportProgress;
 pub use index::IndexPath;
 pub use log_entry::{EntryDigest, LogEntry};
 pub use log_page::LogPage;
-pub use op::{AcknowledgeAlarm, AlarmEvaluation, SiteCommand};
+pub use op::{AcknowledgeAlarm, AlarmEvaluation, SiteCommand, WriteSessions};
 pub use op::{
     AddTargets, AlarmChange, AnnounceStream, AppendEvents, Appended, Attach, Attached, BuildIndex,
     CatalogCommand, CommitFile, Connect, CreateIdentity, DeleteCheckpoint, DeleteDeadLetters,
@@ -146,6 +147,7 @@ pub use released::outcome::{Answer, Outcome, QueueOutcome};
 pub use repair::{EventRepair, check_events};
 pub use repartition::Repartition;
 pub use roost_model::DetachReason;
+pub use salvage::LostEvents;
 pub use scrub::{PendingView, RowCursor, SliceChecksum};
 pub use session::{EndedSession, SessionState};
 pub use session_summary::{BucketDigests, EpochBlock, EpochSet, SessionBucket, SessionSummary};

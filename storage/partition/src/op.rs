@@ -44,6 +44,7 @@ mod subscribe;
 mod trim_events;
 mod update_identity;
 mod update_twin;
+mod write_sessions;
 
 pub use alarm::{AcknowledgeAlarm, AlarmChange, ChangeAlarms};
 pub use alarm_evaluation::{AlarmEvaluation, EvaluateAlarms};
@@ -96,3 +97,4 @@ pub use subscribe::{Subscribe, Subscribed};
 pub use trim_events::{TrimEvents, Trimmed};
 pub use update_identity::{UpdateIdentity, Updated};
 pub use update_twin::{TwinUpdated, UpdateTwin};
+pub use write_sessions::WriteSessions;

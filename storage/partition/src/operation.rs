@@ -60,6 +60,7 @@ macros::operations! {
     Connect [23] -> (op::Attached, Generation), Level::DOCUMENTS, it.attach.size_hint();
     PublishDueWills [25, 4] -> (), Level::V0_4;
     RecordCloseCause [25, 5] -> (), Level::V0_4, it.cause.len();
+    WriteSessions [30] -> (), Level::V0_7;
 
     AppendEvents [5] -> op::Appended, Level::FIRST, it.records.len();
     SetCheckpoint [6] -> Checkpoint, Level::FIRST;

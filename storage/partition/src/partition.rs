@@ -68,9 +68,33 @@ impl Partition {
         id: PartitionId,
         settings: PartitionSettings,
     ) -> Result<Self, PartitionError> {
+        Self::load(store, group, id, settings, false)
+    }
+
+    /// Like [`Partition::open`], but passes over damaged events. The sessions then lack the progress that those record,
+    /// so entries may be applied only if the replica has no peers and none of the sessions is still connected.
+    ///
+    /// # Errors
+    /// As [`Partition::open`].
+    pub fn open_damaged(
+        store: StateStore,
+        group: GroupId,
+        id: PartitionId,
+        settings: PartitionSettings,
+    ) -> Result<Self, PartitionError> {
+        Self::load(store, group, id, settings, true)
+    }
+
+    fn load(
+        store: StateStore,
+        group: GroupId,
+        id: PartitionId,
+        settings: PartitionSettings,
+        skips_damage: bool,
+    ) -> Result<Self, PartitionError> {
         hub::ensure_event_shard(&store, group)?;
         let rows = Rows::current(&store, group)?;
-        let loaded = recovery::load(&rows, id)?;
+        let loaded = recovery::load(&rows, id, skips_damage)?;
         let staging = Staging::read(&rows)?;
         staging.clear_unused(&rows, &loaded.row, true)?;
         let published = Published {

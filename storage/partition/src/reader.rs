@@ -7,6 +7,7 @@
 mod alarms;
 mod backup;
 mod checkpoints;
+mod damage;
 mod entries;
 mod events;
 mod feedback;

@@ -45,30 +45,32 @@ pub struct EventRepair {
     missing: Range<SequenceNumber>,
 }
 
+/// Returns the retained events of a file, or `None` unless all its rows are this replica's events, retained or trimmed.
+pub(crate) fn events_in(shared: &Shared, file: &DamagedFile) -> Option<Range<SequenceNumber>> {
+    let Published { prefix, row } = shared.published();
+    let prefix = prefix.stream();
+    let end = prefix.key(&event::suffix(shared.tail().start_or(row.next)));
+    let sequence_of = |key: &[u8]| event::sequence_of(prefix.suffix(key));
+    (file.first_key[..] >= prefix.start()[..] && file.last_key < end)
+        .then(|| sequence_of(&file.first_key).max(row.begin)..sequence_of(&file.last_key).next())
+}
+
 impl EventRepair {
-    /// Returns `None` unless all rows of the file are this replica's events, retained or trimmed.
+    /// Returns `None` if [`events_in`] does.
     pub(crate) fn begin(
         store: &StateStore,
         shared: &Shared,
         file: &DamagedFile,
         staging: &Path,
     ) -> Result<Option<Self>, PartitionError> {
-        let Published { prefix, row } = shared.published();
-        let prefix = prefix.stream();
-        if file.first_key[..] < prefix.start()[..]
-            || file.last_key >= prefix.key(&event::suffix(shared.tail().start_or(row.next)))
-        {
+        let prefix = shared.published().prefix.stream();
+        let Some(missing) = events_in(shared, file) else {
             return Ok(None);
-        }
-        let sequence_of = |key: &[u8]| {
-            let bytes = prefix.suffix(key).first_chunk().copied();
-            SequenceNumber(bytes.map_or(0, u64::from_be_bytes))
         };
         Ok(Some(Self {
-            missing: sequence_of(&file.first_key).max(row.begin)
-                ..sequence_of(&file.last_key).next(),
             file: store.repair_file(file, staging)?,
             prefix,
+            missing,
         }))
     }
 
@@ -83,10 +85,14 @@ impl EventRepair {
     /// Fails if the page does not begin with the first missing event, or on a file error.
     pub fn push(&mut self, mut page: Bytes) -> Result<(), PartitionError> {
         while let Some((_, suffix, value)) = chunk::take_row(&mut page)? {
-            event::advance(&mut self.missing.start, &suffix, &value)?;
-            self.file.put(&self.prefix.key(&suffix), &value)?;
+            self.push_row(&suffix, &value)?;
         }
         Ok(())
+    }
+
+    pub(crate) fn push_row(&mut self, suffix: &[u8], value: &[u8]) -> Result<(), PartitionError> {
+        event::advance(&mut self.missing.start, suffix, value)?;
+        Ok(self.file.put(&self.prefix.key(suffix), value)?)
     }
 
     /// Replaces the file. Returns `false`, and can be repeated, if an open view prevents that.

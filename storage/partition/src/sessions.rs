@@ -41,7 +41,7 @@ struct Entry {
     state: SessionState,
     /// Whether the stored row is older than `state`.
     dirty: bool,
-    /// Whether `state` may lack the progress of lost events. Never set in a replica.
+    /// Whether `state` may lack the progress of lost events. Never set in a replica that has peers.
     allows_gaps: bool,
 }
 

@@ -6,6 +6,7 @@ mod backups;
 mod bulk;
 mod certificates;
 mod checkpoints;
+mod damage;
 mod edge;
 mod event_copies;
 mod events;

@@ -2,6 +2,7 @@
 
 mod address;
 mod cluster;
+mod damaged_events;
 mod drain;
 mod healing;
 mod hub_move;
@@ -36,6 +37,10 @@ routes! {
         {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     PUT    "/admin/cluster/healing"                    Operator       => healing::put
         {extension, audit("change self-healing"), bounds(Buffered, Unthrottled, NoGrowth)},
+    GET    "/admin/cluster/damaged-events"             Operator       => damaged_events::list
+        {extension, bounds(NoBody, Unthrottled, NoGrowth)},
+    POST   "/admin/cluster/damaged-events/skip"        Operator       => damaged_events::skip
+        {extension, audit("skip damaged events"), bounds(Buffered, Unthrottled, NoGrowth)},
     GET    "/admin/hubs"                               Operator       => hubs::list
         {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     POST   "/admin/hubs"                               Operator       => hubs::create

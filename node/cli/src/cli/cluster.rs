@@ -1,8 +1,9 @@
-//! `roost cluster status`, `verify`, `diagnose`, `join`, `remove`, `healing`, `upgrade` and `key`
+//! `roost cluster` and its subcommands
 
 mod diagnose;
 mod healing;
 mod key;
+mod skip_damaged_events;
 mod status;
 mod upgrade;
 mod verify;
@@ -46,6 +47,7 @@ pub(super) struct ClusterArgs {
 enum ClusterCommand {
     Status(status::StatusArgs),
     Verify(verify::VerifyArgs),
+    SkipDamagedEvents(skip_damaged_events::SkipArgs),
     Diagnose(diagnose::DiagnoseArgs),
     Join(JoinArgs),
     Remove(RemoveArgs),
@@ -88,6 +90,7 @@ impl ClusterArgs {
         match self.command {
             ClusterCommand::Status(args) => args.execute().await,
             ClusterCommand::Verify(args) => args.execute().await,
+            ClusterCommand::SkipDamagedEvents(args) => args.execute().await,
             ClusterCommand::Diagnose(args) => args.execute().await,
             ClusterCommand::Join(args) => args.execute().await,
             ClusterCommand::Remove(args) => args.execute().await,

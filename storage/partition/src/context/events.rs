@@ -76,7 +76,7 @@ impl Context<'_> {
 
     /// Writes the dirty session rows and a [`Mark`], and closes the current window (a range of events) of the
     /// per-device event index.
-    fn write_sessions(&mut self) {
+    pub(crate) fn write_sessions(&mut self) {
         // Trims and copies rely on a row that starts at each mark.
         self.tail.spill(self.tx.batch_mut());
         let tx = &mut self.tx;

@@ -42,7 +42,7 @@ impl Partition {
             store: store.clone(),
             prefix: new,
         };
-        let loaded = recovery::load(&rows, self.id)?;
+        let loaded = recovery::load(&rows, self.id, false)?;
         if loaded.applied != staged.applied {
             return Err(SnapshotError::CountMismatch.into());
         }

@@ -1,10 +1,8 @@
 //! Reads for [backups](crate::backup) and other copies.
 
 use std::ops::Range;
-use std::path::Path;
 
 use bytes::Bytes;
-use roost_engine::DamagedFile;
 use roost_model::SequenceNumber;
 
 use super::Reader;
@@ -13,7 +11,6 @@ use crate::event_copy::HeldEvents;
 use crate::export::Export;
 use crate::log_entry::EntryDigest;
 use crate::read_view::ReadView;
-use crate::repair::EventRepair;
 use crate::table::site::SiteMode;
 use crate::table::slot::{self, Slots};
 use crate::table::{BACKUP_TABLES, BASE_TABLES, PARTITION};
@@ -94,17 +91,5 @@ impl Reader {
         let (view, own_end) = self.read(|rows, row| staging.view(rows, row))?;
         drop(staging);
         HeldEvents::read(&view, own_end)
-    }
-
-    /// Begins to repair a file in the directory `staging`. Returns `None` unless it holds this replica's events.
-    ///
-    /// # Errors
-    /// Fails on a file error.
-    pub fn repair_events(
-        &self,
-        file: &DamagedFile,
-        staging: &Path,
-    ) -> Result<Option<EventRepair>, PartitionError> {
-        EventRepair::begin(&self.store, &self.shared, file, staging)
     }
 }

@@ -1,6 +1,7 @@
 //! Rows of events: one [pack] or plain batch each, keyed by the sequence number of its first event.
 //!
-//! A batch without records is a *gap*: its numbers were skipped by a [fork](crate::fork()), and readers step over it.
+//! A batch without records is a *gap*: its numbers were skipped by a [fork](crate::fork()), or its events were
+//! [damaged](crate::salvage) and given up. Readers step over it.
 
 use bytes::{Bytes, BytesMut};
 use roost_model::{BatchHeader, SequenceNumber, StoredBatch};
@@ -12,6 +13,11 @@ use crate::pack::{self, Batches};
 
 pub(crate) fn suffix(sequence: SequenceNumber) -> [u8; 8] {
     sequence.get().to_be_bytes()
+}
+
+/// Returns the number with which a key suffix begins, or 0 if it is too short.
+pub(crate) fn sequence_of(suffix: &[u8]) -> SequenceNumber {
+    SequenceNumber(suffix.first_chunk().copied().map_or(0, u64::from_be_bytes))
 }
 
 /// Returns the start of a row's value. The records follow it.

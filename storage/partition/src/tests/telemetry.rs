@@ -49,7 +49,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-fn fleet(level: Level) -> Replica {
+pub(super) fn fleet(level: Level) -> Replica {
     let mut replica = Replica::new();
     replica.level = level;
     for name in SENDERS.iter() {
@@ -58,7 +58,7 @@ fn fleet(level: Level) -> Replica {
     replica
 }
 
-fn sender(replica: &Replica, index: usize) -> IdentityRecord {
+pub(super) fn sender(replica: &Replica, index: usize) -> IdentityRecord {
     replica
         .reader()
         .identity(&id(&SENDERS[index]))
@@ -104,7 +104,7 @@ fn pages(
     }
 }
 
-fn assert_index_equals_scan(replica: &Replica, budget: &HistorySettings) {
+pub(super) fn assert_index_equals_scan(replica: &Replica, budget: &HistorySettings) {
     let batches = replica
         .reader()
         .events(SequenceNumber::FIRST, usize::MAX, usize::MAX)

@@ -210,6 +210,8 @@ POST   /.well-known/est/simplereenroll
 POST   /.well-known/est/{ca}/simplereenroll
 GET    /admin/cluster/healing                                          O
 PUT    /admin/cluster/healing                                          O
+GET    /admin/cluster/damaged-events                                   O
+POST   /admin/cluster/damaged-events/skip                              O
 POST   /devices/{id}/modules/$edgeHub/devicesAndModulesInTargetDeviceScope e
 POST   /devices/{id}/modules/$edgeHub/getDeviceAndModuleOnBehalfOf     e
 GET    /devices/{id}/modules/$edgeHub/devicesAndModulesInDeviceScope   e

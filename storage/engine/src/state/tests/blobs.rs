@@ -67,7 +67,6 @@ fn damage_is_found_in_a_table_that_has_blobs() {
     bytes[20] ^= 1;
     std::fs::write(&path, bytes).unwrap();
     store.clear_block_cache();
-    store.check_range(LARGE, &[1], &[1, 9]).unwrap();
     store.check_before_compaction(LARGE, &[2], &[3]).unwrap();
     let found = store.check_range(LARGE, &[2], &[3]);
     assert!(

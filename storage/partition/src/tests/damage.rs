@@ -1,0 +1,130 @@
+//! A replica without peers gives up the events of damaged blocks.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use roost_model::document::HistorySettings;
+use roost_model::{Level, SequenceNumber};
+
+use super::backups::restored;
+use super::event_copies::{catch_up, trim};
+use super::support::disk::random_text;
+use super::support::{GROUP, PARTITION, Replica, one_shot, settings};
+use super::telemetry::{assert_index_equals_scan, fleet, sender};
+use crate::{LostEvents, Partition, WriteSessions};
+
+/// Returns a copy whose events lie in one file below level 0, and that file's path.
+fn copy_of(source: &Replica) -> (Replica, PathBuf) {
+    let mut copy = Replica::new();
+    catch_up(source, &mut copy);
+    (copy.level, copy.now) = (source.level, source.now);
+    copy.log.clone_from(&source.log);
+    let files = fs::read_dir(copy.dir.path().join("state")).unwrap();
+    let path = files
+        .map(|file| file.unwrap().path())
+        .filter(|path| path.extension() == Some("sst".as_ref()))
+        .max_by_key(|path| path.metadata().map_or(0, |file| file.len()));
+    (copy, path.unwrap())
+}
+
+fn flip(replica: &Replica, path: &Path, offsets: &[usize]) {
+    let mut bytes = fs::read(path).unwrap();
+    offsets.iter().for_each(|offset| bytes[*offset] ^= 1);
+    fs::write(path, bytes).unwrap();
+    replica.store.tolerate_damaged_files();
+    replica.store.clear_block_cache();
+    crate::check_events(&replica.store, GROUP, PARTITION).unwrap_err();
+}
+
+fn give_up(replica: &Replica) -> Vec<LostEvents> {
+    let (reader, file) = (replica.reader(), &replica.store.damaged_files()[0]);
+    assert!(!reader.needs_to_open(file));
+    let listed = reader.lost_events(file).unwrap();
+    let repair = reader.repair_events(file, &replica.staging());
+    let mut repair = repair.unwrap().unwrap();
+    assert_eq!(reader.salvage_into(&mut repair).unwrap(), listed);
+    assert!(repair.install().unwrap());
+    assert_eq!(replica.store.damaged_files(), []);
+    listed
+}
+
+#[test]
+fn only_the_events_of_damaged_blocks_are_lost_and_every_reader_passes_the_gap() {
+    for level in [Level::V0_6, Level::NEWEST] {
+        let mut source = fleet(level);
+        for number in 0..300 {
+            let body = random_text(number, 1000);
+            let record = one_shot(&sender(&source, number as usize % 4), &body);
+            source.append(&[record]);
+        }
+        for offsets in [&[10][..], &[100_000], &[45_000, 150_000]] {
+            let (mut replica, path) = copy_of(&source);
+            flip(&replica, &path, offsets);
+            let lost = give_up(&replica);
+            assert_eq!(lost.len(), offsets.len(), "{lost:?}");
+
+            let mut expected = source.bodies();
+            let time_of = |at| {
+                let batches = source.reader().events(SequenceNumber(at), 1, 1).unwrap();
+                batches[0].header.enqueued_at
+            };
+            for lost in lost.iter().rev() {
+                let (start, end) = (lost.events.start.get(), lost.events.end.get());
+                assert!(end - start < 50, "one block of 32 KiB: {lost:?}");
+                assert_eq!(lost.not_before, start.checked_sub(1).map(time_of));
+                assert_eq!(lost.not_after, time_of(end));
+                expected.drain(start as usize..end as usize);
+            }
+            assert_eq!(replica.bodies(), expected);
+            assert_eq!(replica.crashed().bodies(), expected);
+            assert_index_equals_scan(&replica, &HistorySettings::default());
+            assert_eq!(restored(&mut replica, |_, _| {}).bodies(), expected);
+            catch_up(&replica, &mut Replica::new());
+
+            trim(&mut replica, lost[0].events.start.get() + 10);
+            assert!(replica.reader().bounds().begin > lost[0].events.start);
+            catch_up(&replica, &mut Replica::new());
+        }
+    }
+}
+
+#[test]
+fn damage_among_trimmed_events_loses_nothing() {
+    let mut source = fleet(Level::NEWEST);
+    for number in 0..200 {
+        source.append(&[one_shot(&sender(&source, 0), &random_text(number, 1000))]);
+    }
+    let (mut replica, path) = copy_of(&source);
+    trim(&mut replica, 100);
+    let expected = replica.bodies();
+    flip(&replica, &path, &[10]);
+    assert_eq!(give_up(&replica), []);
+    assert_eq!(replica.bodies(), expected);
+}
+
+#[test]
+fn the_log_is_applied_after_a_start_with_damage_among_the_last_events() {
+    let mut source = fleet(Level::NEWEST);
+    source.attach("a");
+    let body = random_text(1, 3000);
+    source.send_event("a", &body);
+    let (mut replica, path) = copy_of(&source);
+    source.send_event("a", "acknowledged, and only in the log");
+    flip(&replica, &path, &[100]);
+
+    let store = &replica.store;
+    Partition::open(store.clone(), GROUP, PARTITION, settings()).unwrap_err();
+    replica.partition =
+        Partition::open_damaged(store.clone(), GROUP, PARTITION, settings()).unwrap();
+    replica.partition.apply(source.log.clone()).unwrap();
+    (replica.log, replica.now) = (source.log.clone(), source.now);
+    let file = &replica.store.damaged_files()[0];
+    assert!(replica.reader().needs_to_open(file));
+
+    replica.execute(WriteSessions).unwrap();
+    assert_eq!(give_up(&replica).len(), 1);
+    let restarted = replica.crashed();
+    assert_eq!(restarted.bodies(), source.bodies()[1..]);
+    let sessions = |replica: &Replica| replica.reader().sessions().unwrap();
+    assert_eq!(sessions(&restarted), sessions(&replica));
+}
