@@ -32,6 +32,10 @@ impl From<rocksdb::Error> for EngineError {
         let text: Arc<str> = error.to_string().into();
         match error.kind() {
             rocksdb::ErrorKind::Corruption => EngineError::Corruption(text),
+            // A disk reports a sector that it cannot read as `EIO`, of which RocksDB passes on only the text.
+            _ if text.contains(".sst: Input/output error") && text.contains("While pread") => {
+                EngineError::Corruption(text)
+            }
             _ => EngineError::Io(text),
         }
     }

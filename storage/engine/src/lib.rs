@@ -36,7 +36,7 @@ pub use metrics::describe;
 pub use options::{Compaction, LogOptions, StateOptions, max_open_files};
 pub use seeded::SeededBug;
 pub use seeded::SeededSiteBug;
-pub use state::{Backlog, DamagedFile, FileRepair};
+pub use state::{Backlog, DamagedFile, FileRepair, files_to_remove};
 pub use state::{BulkWriter, Cursor, Row, Scan, StateStore, View};
 pub use sync_times::recent_sync_micros;
 pub use table::{Shard, TableId, TableSpec};

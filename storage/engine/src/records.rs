@@ -20,6 +20,7 @@
 mod contents;
 mod end;
 mod fragment;
+pub(crate) mod manifest;
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};

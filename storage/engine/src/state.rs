@@ -13,6 +13,7 @@ mod cursor;
 mod families;
 mod files;
 mod memory;
+mod removal;
 mod repair;
 mod scan;
 mod shards;
@@ -39,6 +40,7 @@ pub use backlog::Backlog;
 pub use bulk::BulkWriter;
 pub use cursor::Cursor;
 use families::{Database, Families, Family};
+pub use removal::files_to_remove;
 pub use repair::{DamagedFile, FileRepair};
 pub use scan::{Row, Scan};
 pub use view::View;
@@ -114,7 +116,8 @@ impl StateStore {
         Self::open_with(path, tables, options, Compaction::Automatic)
     }
 
-    /// Like [`StateStore::open`], with a choice of who compacts.
+    /// Like [`StateStore::open`], with a choice of who compacts. Either must be followed by
+    /// [`StateStore::recover_removed_rows`] if files can have been damaged.
     pub fn open_with(
         path: &Path,
         tables: &[TableSpec],
@@ -122,12 +125,31 @@ impl StateStore {
         compaction: Compaction,
     ) -> Result<StateStore, EngineError> {
         records::recover(path)?;
+        let inspect = || Self::open_files(path, tables, options.clone(), None);
+        loop {
+            removal::remove_marked_files(path, inspect)?;
+            match Self::open_files(path, tables, options.clone(), Some(compaction)) {
+                Err(EngineError::Corruption(message))
+                    if message.contains(".sst")
+                        && inspect().is_ok_and(|store| store.mark_for_removal(&message)) => {}
+                opened => return opened,
+            }
+        }
+    }
+
+    /// Opens the database as it is. See [`Families::open`] for `compaction`.
+    fn open_files(
+        path: &Path,
+        tables: &[TableSpec],
+        options: StateOptions,
+        compaction: Option<Compaction>,
+    ) -> Result<StateStore, EngineError> {
         let cache = block_cache(options.cache_bytes);
         let inner = Inner {
             families: Arc::new(Families::open(path, tables, &options, &cache, compaction)?),
             family_set: RwLock::default(),
             options,
-            compaction,
+            compaction: compaction.unwrap_or(Compaction::Scheduled),
             compacted: Mutex::default(),
             cache,
             failure: Arc::default(),
@@ -190,7 +212,10 @@ impl StateStore {
             match change {
                 Change::Put { key, value } => rows.put_cf(family, key, value),
                 Change::Delete { key } => rows.delete_cf(family, key),
-                Change::DeleteRange { from, to } => rows.delete_range_cf(family, from, to),
+                Change::DeleteRange { from, to } => {
+                    self.forget_missing_rows(table, from, to);
+                    rows.delete_range_cf(family, from, to);
+                }
             }
         }
         let mut options = WriteOptions::default();
@@ -329,9 +354,13 @@ impl StateStore {
         &self,
         result: Result<T, impl Into<EngineError>>,
     ) -> Result<T, EngineError> {
-        result
-            .map_err(Into::into)
-            .inspect_err(|error| self.inner.failure.set(error))
+        result.map_err(Into::into).inspect_err(|error| {
+            // Writes fail with the error of a compaction that has met a damaged block.
+            if let EngineError::Corruption(message) = error {
+                self.mark_for_removal(message);
+            }
+            self.inner.failure.set(error);
+        })
     }
 }
 

@@ -1,10 +1,16 @@
-//! Parses records just far enough to decide whether two of them belong to one write.
+//! Parses records just far enough to tell their writes apart, and to remove a file from a manifest.
 
 // Field tags of a manifest record (an "edit"), from RocksDB's `version_edit.h`.
 const COMPARATOR: u64 = 1;
 const LOG_NUMBER: u64 = 2;
 const NEXT_FILE_NUMBER: u64 = 3;
+const LAST_SEQUENCE: u64 = 4;
+const DELETED_FILE: u64 = 6;
 const PREVIOUS_LOG_NUMBER: u64 = 9;
+const MIN_LOG_NUMBER: u64 = 10;
+const FAMILY: u64 = 200;
+const ADDED_FAMILY: u64 = 201;
+const MAX_FAMILY: u64 = 203;
 const DATABASE_ID: u64 = (1 << 13) + 1;
 
 /// The kind of records in a file.
@@ -32,20 +38,49 @@ impl Contents {
     }
 }
 
-fn next_file_number(mut edit: &[u8]) -> Option<u64> {
+fn next_file_number(edit: &[u8]) -> Option<u64> {
+    varint(&mut field(edit, NEXT_FILE_NUMBER)?)
+}
+
+/// Returns the id of the column family that an edit creates, if it has this name.
+pub(super) fn added_family(edit: &[u8], name: &str) -> Option<u64> {
+    let added = string(&mut field(edit, ADDED_FAMILY)?)?;
+    varint(&mut field(edit, FAMILY)?).filter(|_| added == name.as_bytes())
+}
+
+/// Encodes an edit that removes a table file.
+pub(super) fn deleted_file(family: u64, level: u64, number: u64) -> Vec<u8> {
+    let mut edit = Vec::new();
+    for mut value in [DELETED_FILE, level, number, FAMILY, family] {
+        while value >= 0x80 {
+            edit.push(value as u8 | 0x80);
+            value >>= 7;
+        }
+        edit.push(value as u8);
+    }
+    edit
+}
+
+/// Returns the rest of an edit after a tag, unless a field that describes files precedes it.
+fn field(mut edit: &[u8], wanted: u64) -> Option<&[u8]> {
     loop {
         match varint(&mut edit)? {
-            NEXT_FILE_NUMBER => return varint(&mut edit),
-            LOG_NUMBER | PREVIOUS_LOG_NUMBER => {
+            tag if tag == wanted => return Some(edit),
+            LOG_NUMBER | PREVIOUS_LOG_NUMBER | NEXT_FILE_NUMBER | LAST_SEQUENCE
+            | MIN_LOG_NUMBER | FAMILY | MAX_FAMILY => {
                 varint(&mut edit)?;
             }
             COMPARATOR | DATABASE_ID => {
-                let length = varint(&mut edit)?.try_into().ok()?;
-                edit = edit.get(length..)?;
+                string(&mut edit)?;
             }
             _ => return None,
         }
     }
+}
+
+fn string<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length: usize = varint(bytes)?.try_into().ok()?;
+    bytes.split_off(..length)
 }
 
 /// Decodes an unsigned LEB128 varint.

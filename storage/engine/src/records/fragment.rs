@@ -16,7 +16,7 @@ const POLYNOMIAL: u32 = 0x82f6_3b78;
 /// A fragment with a valid checksum.
 pub(super) struct Fragment<'a> {
     kind: u8,
-    body: &'a [u8],
+    pub(super) body: &'a [u8],
 }
 
 // === impl Fragment ===
@@ -47,6 +47,31 @@ impl<'a> Fragment<'a> {
     pub(super) fn is_end(&self) -> bool {
         matches!(self.kind, WHOLE | LAST)
     }
+}
+
+/// Returns the bytes that append a record, which is smaller than a block, to a file of `length` bytes.
+pub(super) fn encode_record(length: usize, record: &[u8]) -> Vec<u8> {
+    let left = BLOCK - length % BLOCK;
+    match left.checked_sub(HEADER) {
+        None => [vec![0; left], encode(WHOLE, record)].concat(),
+        Some(room) if room >= record.len() => encode(WHOLE, record),
+        Some(room) => [
+            encode(FIRST, &record[..room]),
+            encode(LAST, &record[room..]),
+        ]
+        .concat(),
+    }
+}
+
+fn encode(kind: u8, body: &[u8]) -> Vec<u8> {
+    let length = (body.len() as u16).to_le_bytes();
+    [
+        &checksum(kind, body).to_le_bytes()[..],
+        &length,
+        &[kind],
+        body,
+    ]
+    .concat()
 }
 
 /// Returns whether the fragment at the start of `bytes` extends past their end.
@@ -129,13 +154,15 @@ mod tests {
 
     use super::*;
 
-    fn encode(kind: u8, body: &[u8]) -> Vec<u8> {
-        let length = u16::try_from(body.len()).unwrap();
-        let mut bytes = checksum(kind, body).to_le_bytes().to_vec();
-        bytes.extend(length.to_le_bytes());
-        bytes.push(kind);
-        bytes.extend(body);
-        bytes
+    #[test]
+    fn no_fragment_of_an_appended_record_crosses_a_block() {
+        for left in 1..40 {
+            let bytes = encode_record(BLOCK - left, b"twelve bytes");
+            let (this, next) = bytes.split_at(left.min(bytes.len()));
+            let fragments = [this, next].into_iter().filter_map(Fragment::read);
+            let bodies = Vec::from_iter(fragments.map(|fragment| fragment.body));
+            assert_eq!(bodies.concat(), b"twelve bytes", "{left}");
+        }
     }
 
     proptest! {

@@ -52,14 +52,17 @@ struct Handles<'a> {
 // === impl Families ===
 
 impl Families {
-    /// Opens or creates the database with these tables and their existing shards.
+    /// Opens or creates the database with these tables and their existing shards. Without a `compaction` it is
+    /// read-only, and opens even if table files are damaged or missing.
     pub(super) fn open(
         path: &Path,
         specs: &[TableSpec],
         options: &StateOptions,
         cache: &Cache,
-        compaction: Compaction,
+        compaction: Option<Compaction>,
     ) -> Result<Families, EngineError> {
+        let is_writable = compaction.is_some();
+        let compaction = compaction.unwrap_or(Compaction::Scheduled);
         let write_buffers = options.write_buffers();
         let mut database = options.database()?;
         database.set_write_buffer_manager(&write_buffers);
@@ -82,8 +85,13 @@ impl Families {
                 for_shard(options.table(&specs[shard.table.0], cache, compaction)),
             )
         });
-        let db =
-            Database::open_cf_descriptors(&database, path, table_families.chain(shard_families))?;
+        let families = table_families.chain(shard_families);
+        let db = if is_writable {
+            Database::open_cf_descriptors(&database, path, families)?
+        } else {
+            database.set_paranoid_checks(false);
+            Database::open_cf_descriptors_read_only(&database, path, families, false)?
+        };
         let open = OpenDatabase::try_new(db, |db| {
             let tables = specs.iter().map(|spec| family_named(db, spec.name));
             let shards = shards().map(|(name, shard)| Ok((shard, family_named(db, name)?)));

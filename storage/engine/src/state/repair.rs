@@ -18,13 +18,15 @@ use crate::table::TableId;
 /// An empty file with this suffix after a damaged file's name has that file checked again after a restart.
 const MARKER_SUFFIX: &str = ".damaged";
 
-/// A file in which a read has found a damaged block. All its keys have the same prefix.
+/// A file in which a read has found a damaged block, or a range of rows that is missing since its file was
+/// [removed](super::removal). All its keys have the same prefix.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DamagedFile {
     pub path: PathBuf,
     pub first_key: Vec<u8>,
     pub last_key: Vec<u8>,
-    table: TableId,
+    pub is_removed: bool,
+    pub(super) table: TableId,
 }
 
 /// Writes the file that replaces a damaged one. It must get every live row from the first key to the last.
@@ -43,17 +45,22 @@ impl std::fmt::Debug for FileRepair {
 }
 
 impl DamagedFile {
-    /// Returns `None` for a file that cannot be replaced. RocksDB cannot drop files of level 0.
-    fn of(families: &Families, file: LiveFile) -> Option<Self> {
-        let table = families.large_table(&file.column_family_name)?;
-        let (first_key, last_key) = (file.start_key?, file.end_key?);
-        let has_one_prefix = last_key.starts_with(first_key.get(..STATE_PREFIX_BYTES)?);
-        (file.level > 0 && has_one_prefix).then(|| Self {
+    /// Returns `None` unless the file belongs to a table with large values. It may have several prefixes.
+    pub(super) fn of_any_level(families: &Families, file: &LiveFile) -> Option<Self> {
+        Some(Self {
+            table: families.large_table(&file.column_family_name)?,
             path: families.db().path().join(file.name.trim_start_matches('/')),
-            first_key,
-            last_key,
-            table,
+            first_key: file.start_key.clone()?,
+            last_key: file.end_key.clone()?,
+            is_removed: false,
         })
+    }
+
+    /// Returns `None` for a file that cannot be replaced. RocksDB cannot drop files of level 0.
+    fn of(families: &Families, file: &LiveFile) -> Option<Self> {
+        let found = Self::of_any_level(families, file)?;
+        let prefix = found.first_key.get(..STATE_PREFIX_BYTES)?;
+        (file.level > 0 && found.last_key.starts_with(prefix)).then_some(found)
     }
 }
 
@@ -72,7 +79,10 @@ impl StateStore {
             }
             let mut files = inner.families.db().live_files().ok()?.into_iter();
             let file = files.find(|file| message.contains(&file.name))?;
-            let file = DamagedFile::of(&inner.families, file)?;
+            let Some(file) = DamagedFile::of(&inner.families, &file) else {
+                StateStore { inner }.mark_for_removal(message);
+                return None;
+            };
             let marker = format!("{}{MARKER_SUFFIX}", file.path.display());
             if inner.damaged_files.lock().insert(file) {
                 tracing::error!(error = message, "a file of events is damaged");
@@ -106,7 +116,7 @@ impl StateStore {
 
     fn replaceable_files(&self) -> impl Iterator<Item = DamagedFile> {
         let files = self.db().live_files().into_iter().flatten();
-        files.filter_map(|file| DamagedFile::of(&self.inner.families, file))
+        files.filter_map(|file| DamagedFile::of(&self.inner.families, &file))
     }
 
     /// Checks a range that is about to be compacted. Damage that this finds is repaired, whereas a compaction that finds
@@ -163,14 +173,14 @@ impl StateStore {
             .map_err(|error| self.inner.failure.on_read(error))
     }
 
-    /// Returns the damaged files that are still part of the database.
+    /// Returns the damaged files that are still part of the database, and the missing rows of removed ones.
     pub fn damaged_files(&self) -> Vec<DamagedFile> {
         let mut damaged = Vec::from_iter(self.inner.damaged_files.lock().iter().cloned());
         if !damaged.is_empty()
             && let Ok(live) = self.db().live_files()
         {
             let names = || live.iter().map(|file| file.name.trim_start_matches('/'));
-            damaged.retain(|file| names().any(|name| file.path.ends_with(name)));
+            damaged.retain(|file| file.is_removed || names().any(|name| file.path.ends_with(name)));
         }
         damaged
     }
@@ -258,6 +268,9 @@ fn replace(store: &StateStore, damaged: &DamagedFile, new: &Path) -> Result<(), 
     options.set_move_files(true);
     db.ingest_external_file_cf_opts(family, &options, vec![new])?;
     db.delete_file_in_range_cf(family, &damaged.first_key, &damaged.last_key)?;
+    if damaged.is_removed {
+        store.inner.damaged_files.lock().remove(damaged);
+    }
     if store.damaged_files().contains(damaged) {
         let path = damaged.path.display();
         return Err(EngineError::damaged(format!("{path} cannot be replaced")));
