@@ -69,9 +69,9 @@ async fn maintain(
     pruning: &mut Pruning,
 ) -> anyhow::Result<Duration> {
     let options = session.options;
-    let base = session.writer.newest_base().await?;
+    let base = session.writer.newest_base(&pruning.checked).await?;
     // The slot must not report new restorable times for a base that has lost events.
-    let base = base.filter(|base| base.has_all_ranges);
+    let base = base.filter(|base| base.is_whole);
     session
         .progress
         .send_modify(|progress| progress.base = base.map(|base| base.ended));

@@ -166,10 +166,20 @@ async fn a_change_of_keys_is_detected_regardless_of_their_order() {
     fixture.ship(0, 1).await;
     fixture.add_base(1, 1);
     fixture.writer.recipients.reverse();
-    let base = fixture.writer.newest_base().await.unwrap().unwrap();
+    let base = fixture
+        .writer
+        .newest_base(&CheckedBases::default())
+        .await
+        .unwrap()
+        .unwrap();
     assert!(base.has_current_keys);
     fixture.writer.recipients[0] = new_recipient();
-    let base = fixture.writer.newest_base().await.unwrap().unwrap();
+    let base = fixture
+        .writer
+        .newest_base(&CheckedBases::default())
+        .await
+        .unwrap()
+        .unwrap();
     assert!(!base.has_current_keys);
 }
 
@@ -241,7 +251,14 @@ async fn the_error_for_a_missing_or_bad_segment_names_it_and_the_last_restorable
                 .await
                 .contains("2 is missing")
         );
-        assert_eq!(fixture.writer.newest_base().await.unwrap(), None);
+        assert_eq!(
+            fixture
+                .writer
+                .newest_base(&CheckedBases::default())
+                .await
+                .unwrap(),
+            None
+        );
     }
 }
 

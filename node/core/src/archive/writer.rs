@@ -11,8 +11,10 @@ use roost_model::lineage::HubLineage;
 use roost_model::{PartitionId, Timestamp};
 use roost_partition::{EntryDigest, LogEntry, LogPage};
 
+use super::event_range::EventRange;
 use super::object::{BASE, END, Footer, LOG, Object, hash_recipients, key, write_body};
 use super::plan::advance;
+use super::prune::CheckedBases;
 use super::store::{Archive, is_timeline};
 use super::timeline::Timeline;
 use crate::backup::{Frame, Kind, Output, Recipient};
@@ -40,8 +42,8 @@ pub struct Base {
     pub ended: Timestamp,
     /// Whether the base has the same recipients as the writer.
     pub has_current_keys: bool,
-    /// Whether all ranges with its events exist.
-    pub has_all_ranges: bool,
+    /// Whether all ranges with its events exist, and neither they nor the base are known to be damaged.
+    pub is_whole: bool,
 }
 
 /// Buffers the next segment, and stores it.
@@ -171,20 +173,20 @@ impl TimelineWriter {
     ///
     /// # Errors
     /// The archive is unreadable.
-    pub async fn newest_base(&self) -> anyhow::Result<Option<Base>> {
+    pub async fn newest_base(&self, checked: &CheckedBases) -> anyhow::Result<Option<Base>> {
         let timeline = self.scan().await?;
         let newest = timeline
             .open_chain()
             .and_then(|chain| chain.bases.last_key_value());
+        let is_damaged = |id: &str| checked.0.lock().get(id) == Some(&false);
+        let is_usable = |range: &EventRange| {
+            timeline.event_ranges.contains_key(range) && !is_damaged(&range.key(&self.timeline))
+        };
         Ok(newest.map(|(&number, base)| Base {
             number,
             ended: Timestamp(base.footer.time),
             has_current_keys: base.footer.recipients_sha256 == hash_recipients(&self.recipients),
-            has_all_ranges: base
-                .footer
-                .ranges
-                .iter()
-                .all(|range| timeline.event_ranges.contains_key(range)),
+            is_whole: !is_damaged(&base.digest) && base.footer.ranges.iter().all(is_usable),
         }))
     }
 

@@ -98,6 +98,28 @@ async fn a_damaged_range_or_one_for_other_recipients_is_not_reused() {
 }
 
 #[tokio::test]
+async fn a_base_with_a_range_that_was_found_damaged_is_not_whole() {
+    let fixture = Fixture::new();
+    fixture.ship(0, 4).await;
+    fixture.add_base_of(1, &[]);
+    let range = fixture.add_range(0, 10).await;
+    fixture.add_base_of(3, &[range]);
+    fs::write(fixture.range_path(range), "damaged").unwrap();
+    let (writer, checked) = (&fixture.writer, CheckedBases::default());
+    let is_whole = async || {
+        writer
+            .newest_base(&checked)
+            .await
+            .unwrap()
+            .unwrap()
+            .is_whole
+    };
+    assert!(is_whole().await);
+    writer.prune(Timestamp::MAX, &checked).await.unwrap();
+    assert!(!is_whole().await);
+}
+
+#[tokio::test]
 async fn a_chain_continues_in_the_new_format_which_names_a_removed_base_or_last_segment() {
     let fixture = Fixture::new();
     fixture.ship(0, 1).await;
