@@ -23,7 +23,6 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 const COMPACTION_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) async fn run(shared: Arc<Shared>) {
-    shared.storage.state.tolerate_damaged_files();
     loop {
         sleep(CHECK_INTERVAL).await;
         let _files = shared.event_files.lock().await;

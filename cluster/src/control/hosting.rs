@@ -20,10 +20,10 @@ use bytes::{Buf as _, Bytes};
 use futures::future::join_all;
 use openraft::RaftState;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use roost_engine::{EngineError, GroupId};
+use roost_engine::GroupId;
 use roost_model::document::SiteRole;
 use roost_model::{HubId, Level, NodeId, PartitionId, SequenceNumber};
-use roost_partition::{HeldEvents, Partition, PartitionError, PartitionSettings};
+use roost_partition::{HeldEvents, Partition, PartitionSettings};
 use tokio::sync::watch;
 
 use self::eraser::Eraser;
@@ -204,7 +204,7 @@ async fn open(
             roost_partition::begin_stream_at(&store, group_id, id, first)?;
         }
         match Partition::open(store.clone(), group_id, id, settings.clone()) {
-            Err(PartitionError::Engine(EngineError::Corruption(_))) => {
+            Err(error) if error.is_unreadable_data() && !store.damaged_files().is_empty() => {
                 Partition::open_damaged(store, group_id, id, settings).map(|it| (it, true))
             }
             opened => opened.map(|it| (it, false)),
@@ -213,8 +213,8 @@ async fn open(
     let (partition, is_damaged) = opened.await?.map_err(io::Error::other)?;
     let reader = partition.reader();
     let meta = shared.meta_state();
-    // Only a single node knows that all stored sessions have ended.
-    if is_damaged && (meta.nodes.len() > 1 || meta.site_role(hub) != SiteRole::Primary) {
+    // Only a single node knows that all stored sessions have ended. A standby does not replay while they go on.
+    if is_damaged && meta.nodes.len() > 1 {
         let previous = shared.damaged_replicas.lock().insert(group_id, reader);
         if previous.is_none() {
             let name = meta.group_name(group_id);

@@ -49,6 +49,14 @@ impl StoreReports {
             .collect()
     }
 
+    /// Returns the nodes whose tables have a defect that `is_relevant`.
+    fn nodes_with_damage(&self, is_relevant: impl Fn(&Defect) -> bool) -> BTreeSet<NodeId> {
+        self.all()
+            .filter(|(_, store)| store.is_database && store.defects.iter().any(&is_relevant))
+            .map(|(node, _)| node)
+            .collect()
+    }
+
     fn all(&self) -> impl Iterator<Item = (NodeId, &StoreHealth)> {
         self.0
             .iter()
@@ -72,10 +80,7 @@ impl Cluster {
     /// Returns the nodes that know of damage to a hub's events.
     pub async fn nodes_with_damaged_events(&self, hub: HubId) -> BTreeSet<NodeId> {
         let reports = self.shared().query_stores(Check::Known).await;
-        let damaged = reports.all().filter(|(_, store)| {
-            store.is_database && store.defects.iter().any(|defect| defect.hub == hub)
-        });
-        damaged.map(|(node, _)| node).collect()
+        reports.nodes_with_damage(|defect| defect.hub == hub)
     }
 
     /// Verifies the data outside the database, such as files, on every replica of a partition. Returns the problems
@@ -92,9 +97,16 @@ impl Cluster {
             .filter(|node| !reports.0.contains_key(node));
         let unresponsive =
             unresponsive.map(|node| format!("node {node} has not verified its stores"));
+        // Checksums do not show the events that are missing at all replicas.
+        let damaged = reports.nodes_with_damage(|it| (it.hub, it.partition) == (hub, partition));
         reports
             .describe_defects(&meta)
             .into_iter()
+            .chain(
+                damaged
+                    .iter()
+                    .map(|node| format!("node {node} has damaged events")),
+            )
             .chain(unresponsive)
             .collect()
     }

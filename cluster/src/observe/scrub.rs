@@ -86,12 +86,13 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     }
 }
 
-/// Compares the next slice. Records nothing unless at least two replicas are caught up and all of those respond.
+/// Compares the next slice. Records nothing unless at least two replicas are caught up and all of those respond. An only
+/// replica is read too, which finds damaged blocks.
 async fn compare_slice(shared: &Shared, partition: &PartitionHandle) -> Option<()> {
     let group = &partition.inner.group;
     let mut nodes = group.voters();
     nodes.retain(|node| is_up_and_caught_up(shared, group, *node));
-    (nodes.len() > 1).then_some(())?;
+    (nodes.len() >= group.voters().len().clamp(1, 2)).then_some(())?;
     let applied = || partition.reader().position().map(|last| last.index);
     let before = applied()?;
     sleep(APPLY_RATE_WINDOW).await;

@@ -61,6 +61,7 @@ impl ClusterBuilder {
             base.copy_files(&path)?;
         }
         let state = StateStore::open(&path, &roost_partition::tables(), StateOptions::default())?;
+        storage::tolerate_damaged_events(&state)?;
         // The new cluster has the newest level.
         roost_partition::enable_zstd(&state)?;
         Ok(ClusterBuilder {

@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 
 use openraft::entry::RaftEntry as _;
-use roost_engine::{GroupId, LogOptions, StateOptions, StateStore};
+use roost_engine::{EngineError, GroupId, LogOptions, StateOptions, StateStore};
 use roost_model::{HubId, Level, NodeId, PartitionId, Timestamp};
 use roost_partition::operation::OperationBatch;
 use roost_partition::{Applied, Partition, PartitionSettings, Payload, Position};
@@ -27,7 +27,7 @@ pub(super) struct Survivor {
     pub(super) node: NodeId,
     pub(super) state: StateStore,
     logs: roost_engine::LogStore,
-    /// Whether the newest file of its log is missing, so that the node cannot start.
+    /// Whether its log is damaged or lacks its newest file, so that the node cannot start.
     pub(super) has_lost_log: bool,
 }
 
@@ -84,9 +84,14 @@ impl Survivor {
         )?;
         storage::check_release(&state, dir)?;
         let (node, _) = storage::owner(&state)?.ok_or_else(no_data)?;
-        let has_lost_log = remains.is_some();
-        let open = || roost_engine::LogStore::open(&dir.join(LOG), LogOptions::default());
-        let logs = remains.map_or_else(open, Ok)?;
+        storage::tolerate_damaged_events(&state)?;
+        let (logs, has_lost_log) = match remains {
+            Some(remains) => (remains, true),
+            None => match roost_engine::LogStore::open(&dir.join(LOG), LogOptions::default()) {
+                Err(EngineError::Corruption(_)) => (storage::lost_log::open_copy(dir)?, true),
+                logs => (logs?, false),
+            },
+        };
         Ok(Survivor {
             node,
             state,
@@ -243,16 +248,18 @@ pub(super) fn open_for_replay(
     open_partition(state, hub, id)
 }
 
+/// Opens a partition whose sessions will all be ended, so that damaged events need not prevent it.
 pub(super) fn open_partition(
     state: &StateStore,
     hub: HubId,
     id: PartitionId,
 ) -> Result<Partition, RecoveryError> {
     let group = partition_group(hub, id);
-    Ok(Partition::open(
-        state.clone(),
-        group,
-        id,
-        PartitionSettings::default(),
-    )?)
+    let settings = PartitionSettings::default;
+    match Partition::open(state.clone(), group, id, settings()) {
+        Err(error) if error.is_unreadable_data() && !state.damaged_files().is_empty() => Ok(
+            Partition::open_damaged(state.clone(), group, id, settings())?,
+        ),
+        opened => Ok(opened?),
+    }
 }

@@ -5,6 +5,7 @@ pub(crate) mod lost_log;
 pub(crate) mod origin;
 pub(crate) mod switch;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -14,9 +15,10 @@ use roost_engine::{
     StateStore,
 };
 use roost_model::{Incarnation, NodeId, codec};
+use roost_partition::PartitionError;
 
 use crate::config::StorageConfig;
-use crate::ids::META_GROUP;
+use crate::ids::{META_GROUP, partition_of_group};
 use crate::meta;
 use crate::meta::start::Start;
 use crate::replica::node_jitter;
@@ -173,6 +175,9 @@ impl Storage {
         }
         check_release(&state, dir)?;
         check_not_diverged(&state)?;
+        if compaction == Compaction::Scheduled {
+            tolerate_damaged_events(&state)?;
+        }
         let incarnation = next_incarnation(&state, dir, me)?;
         let start = Start::next(&state, incarnation)?;
         // Cleared only now that the folder is known to be this node's.
@@ -189,6 +194,23 @@ impl Storage {
             had_wal,
         };
         Ok((storage, log_drive))
+    }
+}
+
+/// Keeps a store that was just opened in service despite damaged events, and finds those that are missing.
+pub(crate) fn tolerate_damaged_events(state: &StateStore) -> Result<(), EngineError> {
+    state.tolerate_damaged_files();
+    let partition_of = |group| partition_of_group(group).map(|(_, id)| id);
+    roost_partition::recover_removed_events(state, partition_of).map_err(|error| match error {
+        PartitionError::Engine(error) => error,
+        error => EngineError::Corruption(error.to_string().into()),
+    })
+}
+
+impl StorageConfig {
+    /// Returns the damaged files of events that the node's next start will remove.
+    pub fn files_to_remove(&self) -> BTreeSet<PathBuf> {
+        roost_engine::files_to_remove(&self.dir.join(STATE))
     }
 }
 

@@ -255,6 +255,11 @@ impl Fetch<'_> {
             if !is_transient
                 || failing_since.get_or_insert_with(Instant::now).elapsed() > RETRY_TIMEOUT
             {
+                if is_transient && kind == Kind::Events {
+                    return Err(error.context(format!(
+                        "cannot read the events of partition {id}; `roost cluster status` shows whether they are damaged"
+                    )));
+                }
                 return Err(error);
             }
             if has_read && kind == Kind::Rows {

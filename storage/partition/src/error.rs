@@ -45,6 +45,16 @@ pub enum PartitionError {
     Snapshot(#[from] SnapshotError),
 }
 
+impl PartitionError {
+    /// Returns whether a read has met a damaged block, or the missing events of a removed file.
+    pub fn is_unreadable_data(&self) -> bool {
+        matches!(
+            self,
+            Self::Engine(EngineError::Corruption(_)) | Self::EventMissing(_)
+        )
+    }
+}
+
 /// An error in a snapshot stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotError {

@@ -37,7 +37,6 @@ use crate::table::partition_row::{self, PartitionRow};
 use crate::table::pending_will::{self, PendingWill};
 use crate::table::rows::Rows;
 use crate::table::site::{self, ForkProgress, SiteMode};
-use crate::table::stream::Stream;
 use crate::table::{self, IDENTITY, PARTITION, SESSION, entry, membership, slot};
 
 /// When all floors were zero: 2025-01-01.
@@ -298,9 +297,7 @@ pub fn save_last_messages(
         let (suffix, state) = session?;
         sessions.insert(&suffix, table::session::decode(&state)?);
     }
-    for batch in Stream::open(&rows, &row)?.batches_from(row.sessions_written_at.max(row.begin)) {
-        sessions.replay(&batch?)?;
-    }
+    stream::read_last_batches(&rows, &row, |batch| sessions.replay(batch))?;
     for (key, state) in sessions.iter() {
         let suffix = entry::suffix(&Key::new(
             Keyspace::LastMessage,

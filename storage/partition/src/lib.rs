@@ -148,6 +148,7 @@ pub use repair::{EventRepair, check_events};
 pub use repartition::Repartition;
 pub use roost_model::DetachReason;
 pub use salvage::LostEvents;
+pub use salvage::removed_files::recover_removed_events;
 pub use scrub::{PendingView, RowCursor, SliceChecksum};
 pub use session::{EndedSession, SessionState};
 pub use session_summary::{BucketDigests, EpochBlock, EpochSet, SessionBucket, SessionSummary};

@@ -22,7 +22,7 @@ use crate::table::{EVENT, event};
 /// then, so that the rounds of a large copy do not read it again and again.
 ///
 /// # Errors
-/// Fails if a block is damaged or cannot be read.
+/// Fails if a block is damaged or cannot be read, or if events are known to be missing.
 pub fn check_events(
     store: &StateStore,
     group: GroupId,
@@ -31,7 +31,13 @@ pub fn check_events(
     let [first, last] = [0, u32::MAX].map(|copy| Prefix::new(group, copy).start());
     let row = PartitionRow::read(&Rows::current(store, group)?, id)?;
     let is_own = |file: &DamagedFile| (&first[..]..=&last[..]).contains(&&file.first_key[..]);
-    if row.begin < row.next || store.damaged_files().iter().any(is_own) {
+    let mut damaged = store.damaged_files();
+    damaged.retain(is_own);
+    if let Some(file) = damaged.iter().find(|file| file.is_removed) {
+        let suffix = file.first_key.get(Prefix::LEN..).unwrap_or_default();
+        return Err(PartitionError::EventMissing(event::sequence_of(suffix)));
+    }
+    if row.begin < row.next || !damaged.is_empty() {
         store.check_range(EVENT, &first, &last)?;
     }
     Ok(())

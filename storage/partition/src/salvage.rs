@@ -1,11 +1,13 @@
-//! Reads the events around damaged blocks, and puts [gaps](crate::table::event) in place of those within them.
+//! Reads the events around damaged blocks and missing rows, and puts [gaps](crate::table::event) in place of the others.
+
+pub(crate) mod removed_files;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 use bytes::Bytes;
 use roost_engine::EngineError;
-use roost_model::{BatchHeader, SequenceNumber, Timestamp};
+use roost_model::{BatchHeader, SequenceNumber, StoredBatch, Timestamp};
 
 use crate::error::PartitionError;
 use crate::table::mark::Mark;
@@ -17,10 +19,32 @@ use crate::table::{EVENT, event};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LostEvents {
     pub events: Range<SequenceNumber>,
-    /// The enqueue time of the event before them. Unknown if they are the first of their file.
+    /// The enqueue time of the event before them, if that can be read.
     pub not_before: Option<Timestamp>,
     /// The enqueue time of the event after them, or of the partition's last event.
     pub not_after: Timestamp,
+}
+
+/// Visits the batches from the start of a row to the end of the stream. If `skips_damage` is set, those that cannot be
+/// read are gaps.
+pub(crate) fn read_batches(
+    stream: &Stream<'_>,
+    mut from: SequenceNumber,
+    skips_damage: bool,
+    mut visit: impl FnMut(&StoredBatch) -> Result<(), PartitionError>,
+) -> Result<(), PartitionError> {
+    if skips_damage {
+        let end = stream.tail.start_or(stream.row.next);
+        read_rows(stream, from..end, |suffix, value| {
+            event::decode(suffix, value)?
+                .iter()
+                .try_for_each(&mut visit)
+        })?;
+        from = end;
+    }
+    stream
+        .batches_from(from)
+        .try_for_each(|batch| visit(&batch?))
 }
 
 /// Passes the key suffix and value of each row that begins in `range` to `visit`. A row must begin at its start.
@@ -31,12 +55,15 @@ pub(crate) fn read_rows(
     range: Range<SequenceNumber>,
     mut visit: impl FnMut(&[u8], Bytes) -> Result<(), PartitionError>,
 ) -> Result<Vec<LostEvents>, PartitionError> {
-    let (mut at, mut not_before, mut lost) = (range.start, None, Vec::new());
+    let (mut at, mut lost) = (range.start, Vec::new());
+    let before = (at > stream.row.begin).then(|| stream.header_of(SequenceNumber(at.get() - 1)));
+    let mut not_before = before.and_then(Result::ok).map(|header| header.enqueued_at);
     while at < range.end {
         let (start, suffix) = (at, event::suffix(at));
         let found = stream.rows.get(EVENT, &suffix);
-        if !is_damaged(&found) {
-            let value = found?.ok_or(PartitionError::EventMissing(at))?;
+        if !is_damaged(&found)
+            && let Some(value) = found?
+        {
             not_before = Some(event::decode_header(&suffix, &value)?.enqueued_at);
             event::advance(&mut at, &suffix, &value)?;
             visit(&suffix, value)?;

@@ -34,6 +34,8 @@ pub(crate) struct Sessions {
     dirty: Vec<Box<[u8]>>,
     index: SessionIndex,
     relays: Relays,
+    /// Whether [`Sessions::allow_gaps`] has ever been called.
+    has_allowed_gaps: bool,
 }
 
 #[derive(Debug)]
@@ -207,7 +209,13 @@ impl Sessions {
         for entry in self.by_key.values_mut() {
             entry.allows_gaps = true;
         }
+        self.has_allowed_gaps = true;
         !self.by_key.is_empty()
+    }
+
+    /// Returns whether a session that may skip sequence numbers is still attached.
+    pub(crate) fn allows_gaps(&self) -> bool {
+        self.has_allowed_gaps && self.by_key.values().any(|entry| entry.allows_gaps)
     }
 
     /// Checks a record's epoch and sequence number, and advances the session if the record is to be stored.
@@ -277,6 +285,11 @@ impl Sessions {
 
     /// Replays a stored batch, advancing sessions as [`Sessions::admit`] did.
     pub(crate) fn replay(&mut self, batch: &StoredBatch) -> Result<(), PartitionError> {
+        if table::event::is_gap(batch) {
+            // The rest of the log continues after the lost events, and must not be refused as out of order.
+            self.allow_gaps();
+            return Ok(());
+        }
         for record in batch {
             let (_, record) = record.map_err(|error| PartitionError::row("event", error))?;
             let epoch = record.epoch();

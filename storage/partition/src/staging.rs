@@ -130,8 +130,21 @@ impl Staging {
         window::retain(rows, row.begin, own_end, &mut batch)?;
         StagedEvents::put(&mut batch, rows.prefix.group(), kept.as_ref());
         rows.store.write(batch)?;
-        (self.events, self.claim) = (kept, Weak::new());
-        self.clear_unused(rows, row, drop_files)
+        self.claim = Weak::new();
+        let old = std::mem::replace(&mut self.events, kept);
+        self.clear_unused(rows, row, drop_files)?;
+        // Events of another history may get the same keys. The deleted ones must not reappear if their tombstone is lost
+        // with a damaged file.
+        if let Some((old, kept)) = old.zip(self.events.as_ref())
+            && drop_files
+            && old.copy == kept.copy
+            && kept.range.end < old.range.end
+        {
+            let stream = Prefix::new(rows.prefix.group(), old.copy);
+            let from = stream.key(&event::suffix(kept.range.end));
+            rows.store.compact(EVENT, &from, &stream.end())?;
+        }
+        Ok(())
     }
 
     /// Deletes the group's rows that are neither current nor staged, such as other copies and trimmed events.

@@ -39,6 +39,8 @@ pub(super) enum ReplayError {
          `roost standby create --discard`"
     )]
     DisksFull,
+    #[error("the standby's last events are damaged: run `roost standby create --discard`")]
+    LastEventsDamaged,
     #[error(transparent)]
     Peer(#[from] PeerError),
     #[error(transparent)]
@@ -71,6 +73,9 @@ pub(super) async fn replay_page(
     let hub = &leadership.context.hub;
     if hub.space().refuses_events && !hub.may_replay_into_reserve() {
         return Err(ReplayError::DisksFull);
+    }
+    if leadership.reader().lacks_session_progress() {
+        return Err(ReplayError::LastEventsDamaged);
     }
     let started_at = Instant::now();
     let previous = leadership.reader().last_replayed()?;

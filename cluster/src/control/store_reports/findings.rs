@@ -39,7 +39,7 @@ impl StoreReports {
             let HealthField::Backlog(bytes) = store.extension.0.first()?;
             Some(format!(
                 "the storage of node {node} is behind, so it delays acknowledgements: {} MiB await compaction",
-                bytes >> 20
+                bytes.div_ceil(1 << 20)
             ))
         });
         self.all().filter_map(warning).chain(backlogs).collect()

@@ -20,9 +20,12 @@ pub(super) fn marker(dir: &Path) -> PathBuf {
 pub(super) fn check(dir: &Path, me: NodeId) -> Result<(), EngineError> {
     match find_lost_wal(&dir.join(LOG), &marker(dir))? {
         Some(file) => {
-            let file = file.display();
+            let (file, marker) = (file.display(), marker(dir));
             Err(error(
-                &format!("{file} is missing or empty, and the node did not stop normally"),
+                &format!(
+                    "{file} is missing or empty, and the node did not stop normally according to {}",
+                    marker.display()
+                ),
                 me,
             ))
         }
@@ -30,12 +33,14 @@ pub(super) fn check(dir: &Path, me: NodeId) -> Result<(), EngineError> {
     }
 }
 
-/// Opens what remains of a log for which [`check`] fails, or returns `None` for an intact log. It works on a copy, because
-/// opening the original would hide the loss, and make it permanent.
+/// Opens what remains of a log for which [`check`] fails, or returns `None` for a complete log.
 pub(crate) fn open_remains(dir: &Path) -> Result<Option<LogStore>, EngineError> {
-    if find_lost_wal(&dir.join(LOG), &marker(dir))?.is_none() {
-        return Ok(None);
-    }
+    let lost = find_lost_wal(&dir.join(LOG), &marker(dir))?;
+    lost.map(|_| open_copy(dir)).transpose()
+}
+
+/// Opens a copy of the log, or an empty one if it is damaged. Opening the original would hide a loss, and make it permanent.
+pub(crate) fn open_copy(dir: &Path) -> Result<LogStore, EngineError> {
     let copy = dir.join(STAGING).join(LOG);
     let open = |files: Vec<DirEntry>| {
         if copy.exists() {
@@ -50,8 +55,8 @@ pub(crate) fn open_remains(dir: &Path) -> Result<Option<LogStore>, EngineError> 
     let files = fs::read_dir(dir.join(LOG)).into_iter().flatten().flatten();
     match open(files.collect()) {
         // The tables are consistent without any log.
-        Err(EngineError::Corruption(_)) => open(Vec::new()).map(Some),
-        opened => opened.map(Some),
+        Err(EngineError::Corruption(_)) => open(Vec::new()),
+        opened => opened,
     }
 }
 
@@ -62,7 +67,7 @@ pub(super) fn error(finding: &str, me: NodeId) -> EngineError {
             "{finding}, so node {me} has lost acknowledged writes; a clean-up job or an incomplete copy is the likely \
              cause. Put the file back if you have it. Otherwise, if the other nodes have a quorum, run \
              `roost cluster remove --id {me}` and join under a new id; if not, use `roost rescue` or `roost restore`. \
-             See \"Removed files\" in docs/operations/disks.md"
+             A node can do without a file of events: see \"Removed files\" in docs/operations/disks.md"
         )
         .into(),
     )

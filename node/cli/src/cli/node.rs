@@ -2,9 +2,12 @@
 
 mod drain;
 
+use std::env;
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, anyhow};
 use clap::{Args, Subcommand};
 use roost::daemon::config::{LogConfig, NodeConfig, unknown_variables};
 use roost::daemon::log::Log;
@@ -61,15 +64,43 @@ impl NodeArgs {
             (Ok(log), Err(_)) => log,
             (Err(error), _) => return Err(config.err().map_or(error, Into::into)),
         };
+        let mut restarts = false;
         let outcome = match config {
-            Ok(config) => run_logged(config, file).await,
+            Ok(config) => {
+                let (storage, node) = (config.storage.clone(), config.cluster.node_id);
+                let known = storage.files_to_remove();
+                let outcome = run_logged(config, file).await;
+                // A file that this start has failed to remove must not cause another one.
+                restarts = outcome.is_err() && !storage.files_to_remove().is_subset(&known);
+                outcome.map_err(|error| explain_damage(error, node, restarts))
+            }
             Err(error) => Err(error.into()),
         };
         match &outcome {
             Ok(()) => drop(log),
             Err(error) => log.finish_with(error),
         }
+        if restarts && let Ok(program) = env::current_exe() {
+            // If this fails, the service manager starts the node again.
+            let _ = Command::new(program).args(env::args_os().skip(1)).exec();
+        }
         exit_immediately(outcome.is_err().into())
+    }
+}
+
+/// Adds the remedy to an error that damaged data has caused, unless it has one. Only its text has passed the layers.
+fn explain_damage(error: anyhow::Error, node: u64, restarts: bool) -> anyhow::Error {
+    let text = format!("{error:#}");
+    if restarts {
+        error.context("restarting to remove a damaged file of events")
+    } else if text.contains("storage is damaged") && !text.contains("roost restore") {
+        anyhow!(
+            "{text}. If the other nodes have a quorum, run `roost cluster remove --id {node}` and join under a new id. \
+             If not, use `roost restore`, or `roost rescue` if only the folder `log` is damaged. See \"Damaged tables \
+             and logs\" in docs/operations/disks.md"
+        )
+    } else {
+        error
     }
 }
 

@@ -1,7 +1,6 @@
 //! Appends to and trims the event stream.
 
 use bytes::Bytes;
-use roost_engine::EngineError;
 use roost_model::{BatchError, BatchHeader, Level, Record, SequenceNumber, StoredBatch, Timestamp};
 
 use super::Context;
@@ -160,7 +159,7 @@ impl Context<'_> {
         }
         match table::event::row_of(self.tx.stored(), self.row.begin, sequence) {
             // Leaders propose only boundaries, so a replica with a damaged block trims the same events as the others.
-            Err(PartitionError::Engine(EngineError::Corruption(_))) => Ok(sequence),
+            Err(error) if error.is_unreadable_data() => Ok(sequence),
             row => Ok(row?.0.base_sequence),
         }
     }

@@ -1,9 +1,10 @@
 //! Moves the end of the event stream ahead, with everything that points to it.
 
 use roost_engine::Batch;
-use roost_model::{BatchHeader, ETag, Level, SequenceNumber, Timestamp};
+use roost_model::{BatchHeader, ETag, Level, SequenceNumber, StoredBatch, Timestamp};
 
 use crate::error::PartitionError;
+use crate::salvage;
 use crate::table::alarm::{self, AlarmCursor};
 use crate::table::mark::{self, Mark};
 use crate::table::partition_row::PartitionRow;
@@ -74,6 +75,21 @@ fn advance_alarm_cursor(
     Ok(())
 }
 
+fn start_of_last_batches(row: &PartitionRow) -> SequenceNumber {
+    row.sessions_written_at.max(row.begin).min(row.next)
+}
+
+/// Visits the batches since the sessions were written. Known damage among them does not prevent a rescue.
+pub(super) fn read_last_batches(
+    rows: &Rows,
+    row: &PartitionRow,
+    visit: impl FnMut(&StoredBatch) -> Result<(), PartitionError>,
+) -> Result<(), PartitionError> {
+    let is_damaged = !rows.store.damaged_files().is_empty();
+    let stream = Stream::open(rows, row)?;
+    salvage::read_batches(&stream, start_of_last_batches(row), is_damaged, visit)
+}
+
 /// Stores the event index's open window (the range of events that is not indexed on disk yet), extended over the
 /// sequence numbers that are skipped up to `next`.
 ///
@@ -87,12 +103,11 @@ fn close_window(
     if Window::up_to(rows, row.next).next().transpose()?.is_none() {
         return Ok(());
     }
-    let first = row.sessions_written_at.max(row.begin).min(row.next);
-    let mut window = OpenWindow::new(first);
-    for stored in Stream::open(rows, row)?.batches_from(first) {
-        let stored = stored?;
+    let mut window = OpenWindow::new(start_of_last_batches(row));
+    read_last_batches(rows, row, |stored| {
         window.add(&stored.header, &stored.records);
-    }
+        Ok(())
+    })?;
     window.range.end = next;
     // The cluster's level is unknown here, so the window gets no topic postings.
     for (suffix, value) in window.into_rows(Level::V0_4) {

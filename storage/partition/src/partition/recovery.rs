@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use roost_model::{PartitionId, StoredBatch};
+use roost_model::PartitionId;
 
 use crate::error::PartitionError;
 use crate::index::Catalog;
@@ -15,7 +15,7 @@ use crate::table::site::SiteMode;
 use crate::table::stream::Stream;
 use crate::table::tail::Tail;
 use crate::table::window::OpenWindow;
-use crate::table::{self, SESSION, event};
+use crate::table::{self, SESSION};
 
 /// The desired properties version of a session loaded from disk, whose row does not store one. It never equals the
 /// version last sent to the device, so the session is resynchronized when its node and the leader next compare
@@ -49,31 +49,13 @@ pub(super) fn load(
     }
     let mut open_window = OpenWindow::new(row.sessions_written_at);
     let stream = Stream::open(rows, &row)?;
-    let mut replay = |batch: &StoredBatch| {
+    salvage::read_batches(&stream, row.sessions_written_at, skips_damage, |batch| {
         if batch.header.base_sequence != open_window.range.end {
             return Err(PartitionError::EventMissing(open_window.range.end));
         }
         open_window.add(&batch.header, &batch.records);
-        if event::is_gap(batch) {
-            // The rest of the log continues after the lost events, and must not be refused as out of order.
-            sessions.allow_gaps();
-            return Ok(());
-        }
         sessions.replay(batch)
-    };
-    let mut from = row.sessions_written_at;
-    if skips_damage {
-        let end = stream.tail.start_or(row.next);
-        salvage::read_rows(&stream, from..end, |suffix, value| {
-            event::decode(suffix, value)?
-                .iter()
-                .try_for_each(&mut replay)
-        })?;
-        from = end;
-    }
-    for batch in stream.batches_from(from) {
-        replay(&batch?)?;
-    }
+    })?;
     if open_window.range.end != row.next {
         return Err(PartitionError::EventMissing(open_window.range.end));
     }

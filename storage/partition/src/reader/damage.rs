@@ -33,6 +33,12 @@ impl Reader {
             .is_some_and(|events| events.end > self.row().sessions_written_at)
     }
 
+    /// Returns whether the replica was [opened](crate::Partition::open_damaged) without the progress of a session that
+    /// is still attached.
+    pub fn lacks_session_progress(&self) -> bool {
+        self.shared.sessions.read().allows_gaps()
+    }
+
     /// Returns the events of a file that cannot be read. Reads all of them.
     ///
     /// # Errors

@@ -3,8 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use roost_engine::{GroupId, StateOptions, StateStore};
 use roost_model::document::HistorySettings;
 use roost_model::{Level, SequenceNumber};
+use tempfile::TempDir;
 
 use super::backups::restored;
 use super::event_copies::{catch_up, trim};
@@ -19,12 +21,17 @@ fn copy_of(source: &Replica) -> (Replica, PathBuf) {
     catch_up(source, &mut copy);
     (copy.level, copy.now) = (source.level, source.now);
     copy.log.clone_from(&source.log);
-    let files = fs::read_dir(copy.dir.path().join("state")).unwrap();
+    let path = largest_file(&copy.dir);
+    (copy, path)
+}
+
+fn largest_file(dir: &TempDir) -> PathBuf {
+    let files = fs::read_dir(dir.path().join("state")).unwrap();
     let path = files
         .map(|file| file.unwrap().path())
         .filter(|path| path.extension() == Some("sst".as_ref()))
         .max_by_key(|path| path.metadata().map_or(0, |file| file.len()));
-    (copy, path.unwrap())
+    path.unwrap()
 }
 
 fn flip(replica: &Replica, path: &Path, offsets: &[usize]) {
@@ -120,11 +127,87 @@ fn the_log_is_applied_after_a_start_with_damage_among_the_last_events() {
     (replica.log, replica.now) = (source.log.clone(), source.now);
     let file = &replica.store.damaged_files()[0];
     assert!(replica.reader().needs_to_open(file));
+    assert!(replica.reader().lacks_session_progress());
 
     replica.execute(WriteSessions).unwrap();
     assert_eq!(give_up(&replica).len(), 1);
     let restarted = replica.crashed();
     assert_eq!(restarted.bodies(), source.bodies()[1..]);
+    assert!(!restarted.reader().lacks_session_progress());
     let sessions = |replica: &Replica| replica.reader().sessions().unwrap();
     assert_eq!(sessions(&restarted), sessions(&replica));
+}
+
+/// Flips a bit in a flushed file that has the events of two partitions, and restarts as a node does.
+#[test]
+fn a_flushed_file_is_removed_and_only_its_damaged_block_is_missing() {
+    const OTHER: GroupId = GroupId(GROUP.0 + 1);
+    for (offset, lost_events) in [(Some(10), 1..50), (Some(120_000), 1..50), (None, 90..101)] {
+        let mut replica = Replica::new();
+        let mut expected = Vec::new();
+        for group in [OTHER, GROUP] {
+            replica.switch_to(group);
+            replica.log.clear();
+            replica.level = Level::NEWEST;
+            let device = replica.create("a");
+            for number in 0..100 {
+                replica.append(&[one_shot(&device, &random_text(number, 1000))]);
+            }
+            expected.push((group, replica.bodies()));
+        }
+        replica.store.flush().unwrap();
+        let path = largest_file(&replica.dir);
+        let mut bytes = fs::read(&path).unwrap();
+        // Without an offset, the footer is damaged.
+        let offset = offset.unwrap_or(bytes.len() - 3);
+        bytes[offset] ^= 1;
+        let copy = TempDir::new().unwrap();
+        replica
+            .store
+            .copy_files(&copy.path().join("state"))
+            .unwrap();
+        let path = copy.path().join("state").join(path.file_name().unwrap());
+        fs::remove_file(&path).unwrap();
+        fs::write(&path, bytes).unwrap();
+
+        let open = || {
+            let path = copy.path().join("state");
+            let store = StateStore::open(&path, &crate::tables(), StateOptions::default()).unwrap();
+            store.tolerate_damaged_files();
+            crate::recover_removed_events(&store, |_| Some(PARTITION)).unwrap();
+            store
+        };
+        let store = open();
+        for group in [GROUP, OTHER] {
+            let _ = crate::check_events(&store, group, PARTITION);
+        }
+        drop(store);
+        drop(open());
+        assert!(!path.exists() && path.with_added_extension("remove").exists());
+
+        let store = open();
+        let mut lost_in_all = 0;
+        for (group, mut bodies) in expected {
+            let partition = Partition::open_damaged(store.clone(), group, PARTITION, settings());
+            let reader = partition.unwrap().reader();
+            for file in store.damaged_files().iter().rev() {
+                let Some(mut repair) = reader.repair_events(file, copy.path()).unwrap() else {
+                    continue;
+                };
+                crate::check_events(&store, group, PARTITION).unwrap_err();
+                let [lost] = &reader.salvage_into(&mut repair).unwrap()[..] else {
+                    panic!("one range is missing");
+                };
+                let lost = lost.events.start.get() as usize..lost.events.end.get() as usize;
+                assert!(lost_events.contains(&lost.len()), "{lost:?}");
+                lost_in_all += bodies.drain(lost).len();
+                assert!(repair.install().unwrap());
+            }
+            assert_eq!(super::support::bodies(&reader), bodies);
+        }
+        assert!(lost_in_all > 0);
+        drop(store);
+        assert_eq!(open().damaged_files(), []);
+        assert!(!path.with_added_extension("remove").exists());
+    }
 }
