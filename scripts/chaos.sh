@@ -17,6 +17,7 @@ chaos=${CARGO_TARGET_DIR:-${ROOST_CACHE:-$HOME/.cache/roost}/target}/release/roo
 "$chaos" membership
 "$chaos" standby
 REMOVED_FILES=all scripts/it.sh recovery removed_files
+FLIPPED_BITS=0..75 scripts/it.sh recovery flipped_bits
 scripts/cargo.sh test --release --ignore-rust-version --workspace --lib -- --ignored stories::restores
 # The development build has the debug assertions that check the core's invariants.
 ALL_SEEDS=1 scripts/dev-cargo.sh test --lib -- sim::stories

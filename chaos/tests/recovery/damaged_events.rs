@@ -98,19 +98,18 @@ async fn a_single_node_remembers_a_damaged_block_and_trims_it() -> anyhow::Resul
     hub.post_event(1, b"afterwards").await
 }
 
-/// Stops a node, and damages one of the events that it reads when it starts, in a file below level 0.
+/// Stops the last node, and damages one of the events that it reads when it starts, in a file below level 0.
 async fn damage_recent_events(hub: &mut Hub, node: u64) -> anyhow::Result<()> {
-    // Twelve flushes make the node split its flushed files.
-    for _ in 0..13 {
-        post_random_events(hub, 1).await?;
-        hub.stop(node).await?;
-        hub.fleet.start_all(node..=node).await?;
-        hub.fleet.until_ready(node).await?;
-    }
-    let path = until("a split", WAIT_TIMEOUT, async || {
-        let path = largest_file(hub, node)?;
-        ensure!(path.extension() == Some("sst".as_ref()) && path.metadata()?.len() > 1_500_000);
-        Ok(path)
+    post_random_events(hub, 13).await?;
+    // A node flushes when it stops, and then moves a large file of one partition down.
+    hub.stop(node).await?;
+    hub.fleet.start(node, 1..=node)?;
+    hub.fleet.until_ready(node).await?;
+    let path = largest_file(hub, node)?;
+    let log = hub.fleet.data(node).join("state/LOG");
+    until("the file's move", WAIT_TIMEOUT, async || {
+        ensure!(fs::read_to_string(&log)?.contains("trivial_move"));
+        Ok(())
     })
     .await?;
     hub.stop(node).await?;
@@ -120,9 +119,9 @@ async fn damage_recent_events(hub: &mut Hub, node: u64) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_that_cannot_be_opened_is_repaired_from_a_peer() -> anyhow::Result<()> {
-    let mut hub = Hub::small("damaged-closed", 3).await?;
+    let mut hub = Hub::with_partitions("damaged-closed", 3, 1).await?;
     damage_recent_events(&mut hub, 3).await?;
-    hub.start(3..=3).await?;
+    hub.fleet.start(3, 1..=3)?;
     hub.until_logged(3, "stays closed until its events are repaired")
         .await?;
     hub.wait_until_healthy(1..=3).await
@@ -159,4 +158,51 @@ async fn a_single_node_starts_with_a_damaged_block_and_gives_it_up_on_request() 
     assert!(printed.contains(&format!("events {0} to {0}, enqueued from", lost[0])));
     operator.run(&["backup", &hub.file("backup")]).await?;
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_starts_without_a_lost_file_of_events_when_it_is_told_to() -> anyhow::Result<()> {
+    let mut hub = Hub::small("lost-events", 1).await?;
+    post_random_events(&hub, 3).await?;
+    hub.stop(1).await?;
+    let path = largest_file(&hub, 1)?;
+    fs::remove_file(&path)?;
+    hub.fleet.start(1, [1])?;
+    hub.until_failed(1, &path.to_string_lossy()).await?;
+
+    fs::File::create(path.with_added_extension("remove"))?;
+    hub.fleet.start_all(1..=1).await?;
+    let operator = hub.fleet.operator(1);
+    operator.verify().await.unwrap_err();
+    let skip = ["cluster", "skip-damaged-events", "--yes"];
+    let printed = operator.run(&skip).await?;
+    assert!(printed.contains("events 0 to 3,"), "{printed}");
+    hub.post_event(1, b"afterwards").await?;
+    assert_eq!(hub.fleet.service(1)?.events(0, 0).await?.len(), 1);
+    hub.wait_until_healthy(1..=1).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rescue_keeps_the_tables_of_a_node_with_a_damaged_log_and_damaged_events()
+-> anyhow::Result<()> {
+    let mut hub = Hub::small("damaged-rescue", 1).await?;
+    damage_recent_events(&mut hub, 1).await?;
+    let manifest = fs::read_to_string(hub.fleet.data(1).join("log/CURRENT"))?;
+    let manifest = hub.fleet.data(1).join("log").join(manifest.trim());
+    let file = fs::File::options().write(true).open(manifest)?;
+    file.write_all_at(b"damage", 50)?;
+    hub.fleet.start(1, [1])?;
+    hub.until_failed(1, "`roost rescue` if only the folder `log`")
+        .await?;
+
+    let (config, name) = (hub.file("node-1.toml"), hub.fleet.hub());
+    hub.roost(&["rescue", "--config", &config, "--confirm", name])
+        .await?;
+    hub.fleet.start_all(1..=1).await?;
+    let operator = hub.fleet.operator(1);
+    operator.verify().await.unwrap_err();
+    let skip = ["cluster", "skip-damaged-events", "--yes"];
+    assert!(operator.run(&skip).await?.contains("gave up 1 event"));
+    assert_eq!(hub.fleet.service(1)?.events(0, 0).await?.len(), 13);
+    hub.check_devices(1).await
 }

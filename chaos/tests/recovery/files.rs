@@ -1,7 +1,10 @@
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
+use anyhow::ensure;
 use roost_chaos::harness::until;
 
 use crate::hub::{Hub, WAIT_TIMEOUT};
@@ -29,6 +32,39 @@ pub(crate) fn files_below(folder: &Path) -> Vec<PathBuf> {
     }
     found.sort();
     found
+}
+
+pub(crate) fn copy_folder(from: &Path, to: &Path) -> anyhow::Result<()> {
+    if to.exists() {
+        fs::remove_dir_all(to)?;
+    }
+    ensure!(
+        Command::new("cp")
+            .arg("-a")
+            .args([from, to])
+            .status()?
+            .success()
+    );
+    Ok(())
+}
+
+/// Groups the files below a folder by their names without numbers and hashes, such as `state/*.sst`.
+pub(crate) fn by_kind(folder: &Path) -> BTreeMap<String, Vec<PathBuf>> {
+    let mut kinds = BTreeMap::<_, Vec<_>>::new();
+    let is_separator = |c: char| !c.is_alphanumeric();
+    for file in files_below(folder) {
+        let name = file.strip_prefix(folder).unwrap_or(&file).to_string_lossy();
+        let words = name.split_inclusive(is_separator).map(|word| {
+            let rest = word.trim_start_matches(|c: char| c.is_ascii_hexdigit());
+            if rest.chars().all(is_separator) {
+                format!("*{rest}")
+            } else {
+                word.to_owned()
+            }
+        });
+        kinds.entry(words.collect()).or_default().push(file);
+    }
+    kinds
 }
 
 pub(crate) async fn until_blocks(folder: &Path, expected: usize) -> anyhow::Result<()> {

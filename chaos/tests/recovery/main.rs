@@ -5,6 +5,7 @@ mod backup;
 mod damaged_events;
 mod failover;
 mod files;
+mod flipped_bits;
 mod follower;
 mod full_disks;
 mod health;

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::{env, fs};
 
 use anyhow::{Context as _, bail, ensure};
@@ -17,7 +16,7 @@ use reqwest::Method;
 use roost_chaos::harness::until;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::files::files_below;
+use crate::files::{self, copy_folder};
 use crate::hub::{Hub, WAIT_TIMEOUT, get};
 use crate::removed_logs::Damage;
 use crate::shell::Shell;
@@ -58,36 +57,9 @@ impl Subject {
     }
 }
 
-fn copy_folder(from: &Path, to: &Path) -> anyhow::Result<()> {
-    if to.exists() {
-        fs::remove_dir_all(to)?;
-    }
-    ensure!(
-        Command::new("cp")
-            .arg("-a")
-            .args([from, to])
-            .status()?
-            .success()
-    );
-    Ok(())
-}
-
-/// Groups the files below a folder by their names without numbers and hashes, such as `state/*.sst`.
+/// Like [`files::by_kind`], with [`LAST_SEGMENT`].
 fn files_by_kind(folder: &Path) -> BTreeMap<String, Vec<PathBuf>> {
-    let mut kinds = BTreeMap::<_, Vec<_>>::new();
-    let is_separator = |c: char| !c.is_alphanumeric();
-    for file in files_below(folder) {
-        let name = file.strip_prefix(folder).unwrap_or(&file).to_string_lossy();
-        let words = name.split_inclusive(is_separator).map(|word| {
-            let rest = word.trim_start_matches(|c: char| c.is_ascii_hexdigit());
-            if rest.chars().all(is_separator) {
-                format!("*{rest}")
-            } else {
-                word.to_owned()
-            }
-        });
-        kinds.entry(words.collect()).or_default().push(file);
-    }
+    let mut kinds = files::by_kind(folder);
     if let Some(last) = kinds
         .get("*/log-*")
         .and_then(|segments| segments.iter().max())

@@ -2,16 +2,31 @@
 
 use anyhow::ensure;
 use reqwest::Method;
-use roost_chaos::harness::{FleetPlan, Logs, Signal, scratch, until};
+use roost_chaos::harness::{Fleet, FleetPlan, Logs, Signal, scratch, until};
 
 use crate::hub::{Hub, WAIT_TIMEOUT};
+
+pub(crate) async fn until_exit(fleet: &mut Fleet, node: u64) -> anyhow::Result<()> {
+    let exited = || std::future::ready(fleet.ended(node).ok().flatten().ok_or("it is running"));
+    until("the node's exit", WAIT_TIMEOUT, exited)
+        .await
+        .map(drop)
+}
 
 impl Hub {
     /// Starts a hub with as many partitions as nodes, and one device.
     pub(crate) async fn small(name: &str, nodes: u16) -> anyhow::Result<Hub> {
+        Self::with_partitions(name, nodes, nodes).await
+    }
+
+    pub(crate) async fn with_partitions(
+        name: &str,
+        nodes: u16,
+        partitions: u16,
+    ) -> anyhow::Result<Hub> {
         let folder = scratch(env!("CARGO_TARGET_TMPDIR"), name);
         let plan = FleetPlan {
-            partitions: nodes,
+            partitions,
             logs: Logs::Usual,
             ..FleetPlan::new(&folder, nodes.into())
         };
@@ -65,11 +80,7 @@ impl Hub {
     /// Stops a node normally.
     pub(crate) async fn stop(&mut self, node: u64) -> anyhow::Result<()> {
         self.fleet.signal(node, Signal::TERM)?;
-        let exited =
-            || std::future::ready(self.fleet.ended(node).ok().flatten().ok_or("it is running"));
-        until("the node's exit", WAIT_TIMEOUT, exited)
-            .await
-            .map(drop)
+        until_exit(&mut self.fleet, node).await
     }
 
     /// Waits until `roost cluster status` prints `text`, whether or not it passes.
