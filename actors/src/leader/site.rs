@@ -17,6 +17,7 @@ pub(super) mod coordinator;
 mod files;
 mod replay;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use roost_cluster::PartitionHandle;
@@ -66,6 +67,7 @@ pub(super) async fn reconcile(leadership: &Leadership) {
     let mut meta = context.meta.clone();
     let mut log_at = None;
     let mut last_copied_upload = None;
+    let mut lost_uploads = BTreeSet::new();
     loop {
         meta.mark_unchanged();
         // Read the role first: the coordinator derives it from the modes, so the mode is then at least as new.
@@ -87,7 +89,7 @@ pub(super) async fn reconcile(leadership: &Leadership) {
                     biased;
                     // A forced promotion must not wait for a primary that hangs.
                     _ = context.hub.wait_for_site_role(|role| role != SiteRole::Standby) => Ok(()),
-                    result = Box::pin(follow(leadership, &site, applied, base)) => result,
+                    result = Box::pin(follow(leadership, &site, applied, base, &mut lost_uploads)) => result,
                 }
             }
             Ok(Step::EndSessions(epoch)) => end_sessions(leadership, epoch).await,
@@ -171,12 +173,15 @@ async fn follow(
     site: &SiteRecord,
     applied: Option<u64>,
     base: Option<&mut Option<UploadId>>,
+    lost: &mut BTreeSet<UploadId>,
 ) -> Result<(), ReplayError> {
     let peer = Peer::of(&leadership.context, site)?;
     if let Some(last_copied) = base {
         let copy = files::copy_blocks_of_base(leadership, peer, last_copied);
         Box::pin(copy).await.map_err(ReplayError::Files)?;
     }
+    let copy = files::copy_lost_contents(leadership, peer, lost);
+    Box::pin(copy).await.map_err(ReplayError::Files)?;
     Box::pin(replay::replay_page(leadership, site, peer, applied)).await
 }
 

@@ -153,10 +153,7 @@ async fn a_standby_is_not_ready_until_it_is_copied_again() -> anyhow::Result<()>
                 operator.run(&create).await?;
             }
             verified?;
-            operator
-                .run(&["standby", "promote", name, "--yes"])
-                .await
-                .map(drop)
+            operator.run(&["standby", "promote", name]).await.map(drop)
         };
         if survives(&mut site, 1, &flip, check).await? {
             ensure!(read_events(&owner).await? == original && has_upload(&owner).await);

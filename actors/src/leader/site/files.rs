@@ -1,6 +1,6 @@
 //! Copies the bytes of files from the primary to a quorum of the standby's replicas.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -52,6 +52,27 @@ pub(super) async fn copy_content(
         }
         imported => imported.map_err(|error| failed(error.to_string())),
     }
+}
+
+/// Copies the contents that no node of this site has any more. `tried` has those that need no further attempt.
+pub(super) async fn copy_lost_contents(
+    leadership: &Leadership,
+    peer: Peer<'_>,
+    tried: &mut BTreeSet<UploadId>,
+) -> Result<(), String> {
+    let progress = &leadership.context.files.progress;
+    let lost = (progress.borrow().get(&leadership.partition())).map(|it| it.lost.clone());
+    let lost = BTreeSet::from_iter(lost.unwrap_or_default());
+    tried.retain(|upload| lost.contains(upload));
+    for upload in &lost - tried {
+        let read = leadership.read(move |reader| reader.local_file(upload));
+        let file = read.await;
+        if let Some(file) = file.map_err(|refused| HubError::from(refused).to_string())? {
+            copy_content(leadership, peer, file.content).await?;
+        }
+        tried.insert(upload);
+    }
+    Ok(())
 }
 
 /// Copies the recorded blocks, or newer versions of them.

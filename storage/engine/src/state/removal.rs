@@ -132,8 +132,8 @@ impl StateStore {
         Ok(self.record_missing(&suspects, Vec::from_iter(missing.into_values()))?)
     }
 
-    /// Stops reporting missing rows that are being deleted anyway. The next open updates the stored ranges.
-    pub(super) fn forget_missing_rows(&self, table: TableId, from: &[u8], to: &[u8]) {
+    /// Stops reporting the missing rows of a range that is no longer needed. The next open updates the stored ranges.
+    pub fn forget_missing_rows(&self, table: TableId, from: &[u8], to: &[u8]) {
         self.inner.damaged_files.lock().retain(|file| {
             !(file.is_removed && file.table == table && (from..to).contains(&&file.last_key[..]))
         });
