@@ -12,6 +12,7 @@ use tokio::runtime::Handle;
 
 use self::hub_queue::{HubQueue, catch_panic};
 use crate::backup;
+use crate::control::hosting::replacement;
 use crate::control::{
     addresses, bootstrap, clock_sync, disk_space, divergence, drain, failover, hosting, hub_admin,
     membership, moves, removal, report, server_certificates, store_reports, usage,
@@ -226,13 +227,10 @@ async fn handle_slow_call(
             serve(payload, |call| site::progress::handle_request(shared, call)).await
         }
         message_kinds::ERASE_REPLICAS => {
-            serve(payload, |call| {
-                hosting::replacement::handle_request(shared, call)
-            })
-            .await
+            serve(payload, |call| replacement::handle_request(shared, call)).await
         }
         message_kinds::ERASE_EXCEPT_EVENTS => {
-            hosting::replacement::handle_except_events(shared, payload).await
+            replacement::handle_except_events(shared, payload).await
         }
         message_kinds::DRAIN => {
             serve(payload, |call| drain::handle_request(shared, from, call)).await

@@ -3,24 +3,17 @@
 //! Each timeline keeps its newest intact base that ended by the cutoff, and everything after it. An earlier timeline
 //! that ended by the cutoff is deleted entirely, but only if the current hub descends from its hub and is restorable.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
-use std::sync::Arc;
 
 use anyhow::Context;
-use parking_lot::Mutex;
 use roost_model::Timestamp;
 
 use super::event_range::EventRange;
 use super::object::{BASE, END, LOG, Object, key};
 use super::store::Archive;
 use super::timeline::{Chain, Timeline, is_damage};
-use super::writer::TimelineWriter;
-
-/// Remembers whether each base (by its digest) and each range (by its key) that pruning has read is intact, so that a
-/// refused delete causes no further download.
-#[derive(Debug, Clone, Default)]
-pub struct CheckedBases(pub(super) Arc<Mutex<BTreeMap<String, bool>>>);
+use super::writer::{CheckedBases, TimelineWriter};
 
 /// The result of [`TimelineWriter::prune`].
 #[derive(Debug, Default)]

@@ -16,9 +16,8 @@ use roost_partition::page::{packed_len, unpacked_len};
 
 use super::event_range::EventRange;
 use super::object::{Footer, LOG, Object, key, write_body};
-use super::prune::CheckedBases;
 use super::timeline::is_damage;
-use super::writer::TimelineWriter;
+use super::writer::{CheckedBases, TimelineWriter};
 use crate::backup::page::{self, Fingerprint};
 use crate::backup::{Frame, Output};
 use crate::output::{Bar, reasons};

@@ -1,5 +1,6 @@
 //! Appends log segments and bases (full backups) to a timeline. A timeline is a hub's history between two restores.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
@@ -14,7 +15,6 @@ use roost_partition::{EntryDigest, LogEntry, LogPage};
 use super::event_range::EventRange;
 use super::object::{BASE, END, Footer, LOG, Object, hash_recipients, key, write_body};
 use super::plan::advance;
-use super::prune::CheckedBases;
 use super::store::{Archive, is_timeline};
 use super::timeline::Timeline;
 use crate::backup::{Frame, Kind, Output, Recipient};
@@ -45,6 +45,11 @@ pub struct Base {
     /// Whether all ranges with its events exist, and neither they nor the base are known to be damaged.
     pub is_whole: bool,
 }
+
+/// Remembers whether each base (by its digest) and each range (by its key) that pruning has read is intact, so that a
+/// refused delete causes no further download.
+#[derive(Debug, Clone, Default)]
+pub struct CheckedBases(pub(super) Arc<Mutex<BTreeMap<String, bool>>>);
 
 /// Buffers the next segment, and stores it.
 #[derive(Debug)]
