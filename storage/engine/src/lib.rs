@@ -18,6 +18,7 @@ mod files;
 mod log;
 mod metrics;
 mod options;
+mod properties;
 mod records;
 mod seeded;
 mod state;

@@ -41,6 +41,7 @@ use crate::failure::{Failed, Failure};
 use crate::files;
 use crate::metrics::LogMetrics;
 use crate::options::LogOptions;
+use crate::properties::name_file;
 use crate::records;
 pub use drive::LogDrive;
 use flusher::Flusher;
@@ -136,11 +137,8 @@ impl LogStore {
             ColumnFamilyDescriptor::new(layout::ENTRIES, options.entries()),
             ColumnFamilyDescriptor::new(layout::MARKS, options.family()),
         ];
-        let db = Arc::new(DB::open_cf_descriptors(
-            &options.database()?,
-            path,
-            families,
-        )?);
+        let db = DB::open_cf_descriptors(&options.database()?, path, families);
+        let db = Arc::new(db.map_err(|error| name_file(path, error))?);
         let groups = recovery::load(&db)?;
         let cache = Arc::new(CacheShare::new(options.cache_bytes, groups.len()));
         let queue = Arc::new(Queue::new(options.queue_bytes));

@@ -34,6 +34,7 @@ use crate::error::EngineError;
 use crate::failure::{Failed, Failure};
 use crate::metrics;
 use crate::options::{Compaction, StateOptions};
+use crate::properties::name_file;
 use crate::records;
 use crate::table::{TableId, TableSpec};
 pub use backlog::Backlog;
@@ -128,7 +129,8 @@ impl StateStore {
         let inspect = || Self::open_files(path, tables, options.clone(), None);
         loop {
             removal::remove_marked_files(path, inspect)?;
-            match Self::open_files(path, tables, options.clone(), Some(compaction)) {
+            let opened = Self::open_files(path, tables, options.clone(), Some(compaction));
+            match opened.map_err(|error| name_file(path, error)) {
                 Err(EngineError::Corruption(message))
                     if message.contains(".sst")
                         && inspect().is_ok_and(|store| store.mark_for_removal(&message)) => {}
@@ -354,7 +356,8 @@ impl StateStore {
         &self,
         result: Result<T, impl Into<EngineError>>,
     ) -> Result<T, EngineError> {
-        result.map_err(Into::into).inspect_err(|error| {
+        let result = result.map_err(|error| name_file(self.db().path(), error));
+        result.inspect_err(|error| {
             // Writes fail with the error of a compaction that has met a damaged block.
             if let EngineError::Corruption(message) = error {
                 self.mark_for_removal(message);

@@ -13,6 +13,7 @@ use super::scan::bounds;
 use crate::batch::Batch;
 use crate::error::EngineError;
 use crate::options::{Compaction, STATE_PREFIX_BYTES};
+use crate::properties::name_file;
 use crate::table::TableId;
 
 /// An empty file with this suffix after a damaged file's name has that file checked again after a restart.
@@ -78,9 +79,10 @@ impl StateStore {
                 return Some(());
             }
             let mut files = inner.families.db().live_files().ok()?.into_iter();
-            let file = files.find(|file| message.contains(&file.name))?;
-            let Some(file) = DamagedFile::of(&inner.families, &file) else {
-                StateStore { inner }.mark_for_removal(message);
+            let file = files.find(|file| message.contains(&file.name));
+            let Some(file) = file.and_then(|file| DamagedFile::of(&inner.families, &file)) else {
+                let error = name_file(inner.families.db().path(), EngineError::damaged(message));
+                StateStore { inner }.mark_for_removal(&error.to_string());
                 return None;
             };
             let marker = format!("{}{MARKER_SUFFIX}", file.path.display());

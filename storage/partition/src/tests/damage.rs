@@ -142,7 +142,7 @@ fn the_log_is_applied_after_a_start_with_damage_among_the_last_events() {
 #[test]
 fn a_flushed_file_is_removed_and_only_its_damaged_block_is_missing() {
     const OTHER: GroupId = GroupId(GROUP.0 + 1);
-    for (offset, lost_events) in [(Some(10), 1..50), (Some(120_000), 1..50), (None, 90..101)] {
+    for place in ["start", "middle", "properties", "footer"] {
         let mut replica = Replica::new();
         let mut expected = Vec::new();
         for group in [OTHER, GROUP] {
@@ -158,9 +158,15 @@ fn a_flushed_file_is_removed_and_only_its_damaged_block_is_missing() {
         replica.store.flush().unwrap();
         let path = largest_file(&replica.dir);
         let mut bytes = fs::read(&path).unwrap();
-        // Without an offset, the footer is damaged.
-        let offset = offset.unwrap_or(bytes.len() - 3);
-        bytes[offset] ^= 1;
+        let first_property = bytes.windows(13).position(|it| it == b"rocksdb.block");
+        let (offset, lost_events) = match place {
+            "start" => (10, 1..50),
+            "middle" => (120_000, 1..50),
+            // "rocksdb.rlock" sorts after later keys, and that error names no file.
+            "properties" => (first_property.unwrap() + 8, 90..101),
+            _ => (bytes.len() - 3, 90..101),
+        };
+        bytes[offset] ^= 0x10;
         let copy = TempDir::new().unwrap();
         replica
             .store
