@@ -23,6 +23,7 @@ pub use self::record::{HubRecord, HubRecordReader, InvalidHubRecord};
 use crate::blocking;
 use crate::budget::BackgroundBudget;
 use crate::hub::Hub;
+use crate::hub::reading::Fitness;
 use crate::meta::MetaState;
 use crate::net::message_kinds;
 use crate::net::rpc::{Lane, Stream};
@@ -248,7 +249,14 @@ impl Hub {
                 .ok()?;
                 Source::Rows(Box::new(export.map_err(log_failure).ok()?))
             }
-            BackupPart::Events(id, range) => Source::Events(reader(*id).await?, range.clone()),
+            BackupPart::Events(id, range) => {
+                // Stored events never change. Replicas that wait for a repair may be needed for a quorum.
+                let without_quorum = || {
+                    let reader = self.reading_replica(*id, Fitness::Whole)?.reader().clone();
+                    (range.end <= reader.bounds().next).then_some(reader)
+                };
+                Source::Events(reader(*id).await.or_else(without_quorum)?, range.clone())
+            }
         };
         let (send, chunks) = mpsc::channel(READ_AHEAD);
         let budget = self.shared().budget.clone();

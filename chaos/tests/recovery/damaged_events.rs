@@ -128,6 +128,22 @@ async fn a_replica_that_cannot_be_opened_is_repaired_from_a_peer() -> anyhow::Re
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_replicas_that_cannot_be_opened_are_repaired_without_a_leader() -> anyhow::Result<()> {
+    let mut hub = Hub::with_partitions("damaged-majority", 3, 1).await?;
+    post_random_events(&hub, 3).await?;
+    for node in [2, 3] {
+        hub.stop(node).await?;
+        let path = largest_file(&hub, node)?;
+        let file = fs::File::options().write(true).open(path)?;
+        file.write_all_at(b"damage", 100_000)?;
+    }
+    hub.start(2..=3).await?;
+    hub.wait_until_healthy(1..=3).await?;
+    assert_eq!(hub.fleet.service(3)?.events(0, 0).await?.len(), 4);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_single_node_starts_with_a_damaged_block_and_gives_it_up_on_request() -> anyhow::Result<()>
 {
     let mut hub = Hub::small("damaged-skipped", 1).await?;
@@ -169,6 +185,7 @@ async fn a_node_starts_without_a_lost_file_of_events_when_it_is_told_to() -> any
     fs::remove_file(&path)?;
     hub.fleet.start(1, [1])?;
     hub.until_failed(1, &path.to_string_lossy()).await?;
+    assert!(hub.fleet.log(1).contains("`.remove` after it"));
 
     fs::File::create(path.with_added_extension("remove"))?;
     hub.fleet.start_all(1..=1).await?;

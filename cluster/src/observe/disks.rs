@@ -151,7 +151,8 @@ pub(crate) async fn handle_request(
         let progress = shared.server.received(partition.inner.group.id)?;
         Some((partition.unit(), partition.id().get(), progress))
     }));
-    let damaged = shared.storage.state.damaged_files();
+    let mut damaged = shared.storage.state.damaged_files();
+    damaged.dedup_by(|next, previous| next.path == previous.path);
     let now = shared.time.now();
     let replicas = blocking::run(move || {
         let measured = partitions.iter().filter_map(|partition| {

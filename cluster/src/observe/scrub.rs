@@ -17,6 +17,7 @@ use roost_partition::{RowCursor, SliceChecksum};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::control::membership::{is_up_and_caught_up, leads};
+use crate::ids::partition_of_key;
 use crate::net::message_kinds;
 use crate::net::peer_call::{self, PeerCall};
 use crate::net::refusal::{NOT_READY, refused};
@@ -166,6 +167,11 @@ pub(crate) async fn handle_request(
         .hosted_hub(request.hub)
         .and_then(|hub| hub.replica(request.partition));
     let replica = replica.ok_or_else(|| refused(NOT_READY, "the partition is not open here"))?;
+    let own = Some((request.hub, request.partition));
+    let mut damaged = shared.storage.state.damaged_files().into_iter();
+    if damaged.any(|file| file.is_removed && partition_of_key(&file.first_key) == own) {
+        return Err(refused(NOT_READY, "missing events await their repair"));
+    }
     replica.inner.scrub.lock().cursor = request.from.clone();
     let view = replica.reader().view_at(request.index);
     let Some(view) = view.map_err(|error| refused(NOT_READY, error))? else {

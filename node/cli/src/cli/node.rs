@@ -94,8 +94,15 @@ fn explain_damage(error: anyhow::Error, node: u64, restarts: bool) -> anyhow::Er
     if restarts {
         error.context("restarting to remove a damaged file of events")
     } else if text.contains("storage is damaged") && !text.contains("roost restore") {
+        let is_incomplete = text.contains("No such file") || text.contains("size mismatch");
+        let first = if is_incomplete && text.contains("/state/") {
+            "Put the file back if you have it. If not, create an empty file with its path and `.remove` after it: the \
+             node then starts if the file held only events. Otherwise, if"
+        } else {
+            "If"
+        };
         anyhow!(
-            "{text}. If the other nodes have a quorum, run `roost cluster remove --id {node}` and join under a new id. \
+            "{text}. {first} the other nodes have a quorum, run `roost cluster remove --id {node}` and join under a new id. \
              If not, use `roost restore`, or `roost rescue` if only the folder `log` is damaged. See \"Damaged tables \
              and logs\" in docs/operations/disks.md"
         )

@@ -96,7 +96,7 @@ impl Context<'_> {
             OpenWindow::new(mark.sequence),
         );
         debug_assert_eq!(closed.range.end, mark.sequence);
-        if self.level >= Level::V0_4 {
+        if self.level >= Level::V0_4 && !closed.range.is_empty() {
             for (suffix, value) in closed.into_rows(self.level) {
                 self.tx.put(PARTITION, &suffix, value);
             }

@@ -347,9 +347,14 @@ impl OpenWindow {
         }
     }
 
-    /// Adds the postings of the next batch.
+    /// Adds the postings of the next batch. The window starts again after a batch that could not be read, so that
+    /// readers scan up to there and meet the damage.
     pub(crate) fn add(&mut self, header: &BatchHeader, records: &[u8]) {
         debug_assert_eq!(header.base_sequence, self.range.end, "a gap in the stream");
+        if records.is_empty() {
+            *self = Self::new(header.next_sequence());
+            return;
+        }
         let offset = header.base_sequence.get() - self.range.start.get();
         let mut previous = None;
         for (position, (key, record)) in (offset..).zip(Record::frames(records)) {

@@ -1,6 +1,7 @@
 //! A replica without peers gives up the events of damaged blocks.
 
 use std::fs;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use roost_engine::{GroupId, StateOptions, StateStore};
@@ -12,7 +13,7 @@ use super::backups::restored;
 use super::event_copies::{catch_up, trim};
 use super::support::disk::random_text;
 use super::support::{GROUP, PARTITION, Replica, one_shot, settings};
-use super::telemetry::{assert_index_equals_scan, fleet, sender};
+use super::telemetry::{assert_index_equals_scan, fleet, query_of, sender};
 use crate::{LostEvents, Partition, WriteSessions};
 
 /// Returns a copy whose events lie in one file below level 0, and that file's path.
@@ -109,6 +110,19 @@ fn damage_among_trimmed_events_loses_nothing() {
     assert_eq!(replica.bodies(), expected);
 }
 
+/// The index lacks the events that could not be read at the start, so a query must not rely on it.
+fn assert_history_fails(replica: &Replica) {
+    let (query, budget) = (
+        query_of(replica, &sender(replica, 2)),
+        HistorySettings::default(),
+    );
+    let visit = |_, _, _| ControlFlow::Continue(());
+    let scan = replica
+        .reader()
+        .scan_events_within(&query, &budget, 100, visit);
+    assert!(scan.is_err_and(|error| error.is_unreadable_data()));
+}
+
 #[test]
 fn the_log_is_applied_after_a_start_with_damage_among_the_last_events() {
     let mut source = fleet(Level::NEWEST);
@@ -129,11 +143,14 @@ fn the_log_is_applied_after_a_start_with_damage_among_the_last_events() {
     assert!(replica.reader().needs_to_open(file));
     assert!(replica.reader().lacks_session_progress());
 
+    assert_history_fails(&replica);
     replica.execute(WriteSessions).unwrap();
+    assert_history_fails(&replica);
     assert_eq!(give_up(&replica).len(), 1);
     let restarted = replica.crashed();
     assert_eq!(restarted.bodies(), source.bodies()[1..]);
     assert!(!restarted.reader().lacks_session_progress());
+    assert_index_equals_scan(&restarted, &HistorySettings::default());
     let sessions = |replica: &Replica| replica.reader().sessions().unwrap();
     assert_eq!(sessions(&restarted), sessions(&replica));
 }

@@ -74,7 +74,7 @@ fn send(replica: &mut Replica, senders: &[usize]) {
     assert_eq!(replica.append(&records).exceptions, []);
 }
 
-fn query_of(replica: &Replica, sender: &IdentityRecord) -> EventQuery {
+pub(super) fn query_of(replica: &Replica, sender: &IdentityRecord) -> EventQuery {
     EventQuery::of_identity(
         PARTITION,
         &sender.identity,
