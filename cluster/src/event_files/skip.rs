@@ -115,7 +115,13 @@ async fn at_this_node(
             DamageRequest::List => list(shared, &replica, &file).await,
             DamageRequest::Skip(confirmed) => skip(shared, &replica, &file, confirmed).await,
         };
-        for lost in found.map_err(|error| format!("{}: {error}", file.path.display()))? {
+        let others = match request {
+            DamageRequest::Skip(_) if !all.is_empty() => {
+                "; the events of other files were given up"
+            }
+            _ => "",
+        };
+        for lost in found.map_err(|error| format!("{}: {error}{others}", file.path.display()))? {
             // A damaged block within the keys of a removed file is found twice.
             if !all.iter().any(|listed| contains(listed, &lost)) {
                 all.retain(|listed| !contains(&lost, listed));

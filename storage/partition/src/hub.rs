@@ -34,12 +34,19 @@ pub fn destroy_unit(store: &StateStore, hub: HubId) -> Result<(), PartitionError
     // A range delete in the shard could start a compaction there, which would hold on to its files.
     let mut shared_tables = PARTITION_TABLES.to_vec();
     shared_tables.retain(|&table| !store.has_shard(Shard { table, prefix }));
-    let mut batch = Batch::default();
-    for table in &shared_tables {
-        batch.delete_range(*table, &from, &to);
+    let delete_rows = || {
+        let mut batch = Batch::default();
+        for table in &shared_tables {
+            batch.delete_range(*table, &from, &to);
+        }
+        store.write(batch).and_then(|()| store.flush())
+    };
+    delete_rows()?;
+    if shared_tables.contains(&EVENT) {
+        // A compaction would read these files, and fail on a damaged one. One of them may hold the tombstone.
+        store.drop_files_in_range(EVENT, &from, &to)?;
+        delete_rows()?;
     }
-    store.write(batch)?;
-    store.flush()?;
     for table in shared_tables {
         store.compact(table, &from, &to)?;
     }

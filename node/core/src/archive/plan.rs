@@ -16,7 +16,7 @@ use roost_partition::{LogPage, PartitionBackup};
 
 use super::event_range::EventRange;
 use super::object::{self, Damaged, LOG, Object, decode, decode_body};
-use super::range_reader::{UnusableRange, read_range};
+use super::range_reader::{RANGE_REMEDY, UnusableRange, read_range};
 use super::select::{RestoreTime, select, warn_of_other_hub};
 use super::store::Archive;
 use super::timeline::{Chain, Timeline, format_time, is_damage};
@@ -255,10 +255,9 @@ impl RestorePlan {
             ) {
                 Err(error) if error.is::<UnusableRange>() && self.is_damaged(range) => {
                     if !self.skips_damaged_events {
-                        return Err(error.context(
-                            "events are damaged or missing (see --skip-damaged-events); if the hub still has them, \
-                             delete the range and restart `roost backup --follow`, which stores it again",
-                        ));
+                        return Err(error.context(format!(
+                            "events are damaged or missing (see --skip-damaged-events); {RANGE_REMEDY}"
+                        )));
                     }
                     skipped.push((range, error));
                 }

@@ -10,6 +10,9 @@ use super::object::{Object, decode};
 use super::store::Archive;
 use crate::backup::{Backup, Found, FrameReader, page};
 
+pub(super) const RANGE_REMEDY: &str = "if the hub still has the events, delete the range and restart \
+                                       `roost backup --follow`, which stores it again";
+
 /// The context of an error that is caused by a range, rather than by the code that consumes it.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot use {name}")]

@@ -13,7 +13,7 @@ use super::event_range::EventRange;
 use super::late_files::{FileEnd, FileTracker};
 use super::object::{self, Damaged, LOG, Object, decode};
 use super::plan::{LogItem, read_segment};
-use super::range_reader::read_range;
+use super::range_reader::{RANGE_REMEDY, read_range};
 use super::store::{Archive, is_failed_request};
 use super::timeline::{Chain, Timeline, format_time};
 use crate::backup::{Backup, Found, read_frames};
@@ -179,7 +179,8 @@ impl Verifier<'_> {
                 None => Object::find(self.archive, &name).and_then(|object| object.check()),
             };
             if let Err(error) = checked {
-                self.result.problems.push(reasons(&error));
+                let problem = format!("{}; {RANGE_REMEDY}", reasons(&error));
+                self.result.problems.push(problem);
             }
             self.bytes += size;
             self.bar.set_position(self.bytes);

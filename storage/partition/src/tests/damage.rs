@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use roost_engine::{GroupId, StateOptions, StateStore};
 use roost_model::document::HistorySettings;
-use roost_model::{Level, SequenceNumber};
+use roost_model::{HubId, Level, SequenceNumber};
 use tempfile::TempDir;
 
 use super::backups::restored;
@@ -94,6 +94,31 @@ fn only_the_events_of_damaged_blocks_are_lost_and_every_reader_passes_the_gap() 
             catch_up(&replica, &mut Replica::new());
         }
     }
+}
+
+#[test]
+fn a_hub_with_a_damaged_block_can_be_erased() {
+    let mut source = fleet(Level::NEWEST);
+    let group = GroupId(1 << 16);
+    source.switch_to(group);
+    source.log.clear();
+    let device = source.create("a");
+    for number in 0..100 {
+        source.append(&[one_shot(&device, &random_text(number, 1000))]);
+    }
+    let store = source.store.clone();
+    store.flush().unwrap();
+    store.compact(crate::table::EVENT, &[0], &[0xff]).unwrap();
+    let path = largest_file(&source.dir);
+    let mut bytes = fs::read(&path).unwrap();
+    bytes[50_000] ^= 1;
+    fs::write(&path, bytes).unwrap();
+    store.tolerate_damaged_files();
+    crate::check_events(&store, group, PARTITION).unwrap_err();
+
+    crate::destroy_unit(&store, HubId(0)).unwrap();
+    assert!(!path.exists());
+    assert_eq!(store.damaged_files(), []);
 }
 
 #[test]

@@ -45,7 +45,10 @@ impl SkipArgs {
         let response = client.send_json(Method::POST, &PATH, &*damaged).await?;
         let skipped: Received<Vec<DamagedEvents>> = response.json().await?;
         match skipped.iter().map(count).sum::<u64>() {
-            0 => outln!("no events need to be given up"),
+            0 => outln!(
+                "no events were given up. Only those of a partition with one replica can be; if several have the same \
+                 damage, see \"Damaged events\" in docs/operations/disks.md"
+            ),
             1 => outln!("gave up 1 event"),
             total => outln!("gave up {total} events"),
         }
