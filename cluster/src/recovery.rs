@@ -63,7 +63,7 @@ pub enum RecoveryError {
     #[error("partition {0} of the backup is inconsistent: {1}")]
     Inconsistent(PartitionId, String),
     /// The restore would leave the running node too little disk space.
-    #[error("node {0} has too little free disk space for the hub")]
+    #[error("node {0} has too little free disk space for the hub; 256 MiB must remain free")]
     NoRoom(NodeId),
     /// The running cluster rejected the change or did not respond.
     #[error(transparent)]
