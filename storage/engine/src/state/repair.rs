@@ -20,7 +20,7 @@ use crate::table::TableId;
 const MARKER_SUFFIX: &str = ".damaged";
 
 /// A file in which a read has found a damaged block, or a range of rows that is missing since its file was
-/// [removed](super::removal). All its keys have the same prefix.
+/// removed. All its keys have the same prefix.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DamagedFile {
     pub path: PathBuf,

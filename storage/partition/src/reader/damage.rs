@@ -1,4 +1,4 @@
-//! Reads for the [repair](crate::repair) of damaged files of events.
+//! Reads for the [`repair`] of damaged files of events.
 
 use std::ops::Range;
 use std::path::Path;

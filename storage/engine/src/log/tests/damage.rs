@@ -236,29 +236,33 @@ fn a_flipped_bit_never_silently_loses_synced_entries() {
 
 #[test]
 fn a_missing_file_is_an_error() {
-    let dir = TempDir::new().unwrap();
     let options = LogOptions {
         write_buffer_bytes: 64 << 10,
         ..LogOptions::default()
     };
-    {
-        let store = LogStore::open(dir.path(), options.clone()).unwrap();
-        let log = store.group(GroupId(1)).unwrap();
-        // The vote stays unflushed in a separate memtable, which keeps all WAL files from being deleted.
-        wait(|done| log.save_vote(Bytes::from_static(b"vote"), done));
+    // A flush can end before the store is closed. The oldest file is then obsolete, or the only one.
+    for _ in 0..20 {
+        let dir = TempDir::new().unwrap();
         let mut index = 1;
-        while files(dir.path()).len() < 3 {
-            wait(|done| log.append(index, vec![Bytes::from(vec![7; 10_000])], done));
-            index += 1;
+        {
+            let store = LogStore::open(dir.path(), options.clone()).unwrap();
+            let log = store.group(GroupId(1)).unwrap();
+            while files(dir.path()).len() < 3 {
+                wait(|done| log.append(index, vec![Bytes::from(vec![7; 10_000])], done));
+                index += 1;
+            }
         }
+        let [oldest, _, ..] = &files(dir.path())[..] else {
+            continue;
+        };
+        fs::remove_file(oldest).unwrap();
+        let log = match LogStore::open(dir.path(), options.clone()) {
+            Err(EngineError::Corruption(_)) => return,
+            opened => opened.unwrap().group(GroupId(1)).unwrap(),
+        };
+        assert_eq!(texts(&log, 1..index).len() as u64, index - 1);
     }
-    let oldest = files(dir.path()).remove(0);
-    fs::remove_file(oldest).unwrap();
-    let opened = LogStore::open(dir.path(), options);
-    assert!(
-        matches!(opened, Err(EngineError::Corruption(_))),
-        "{opened:?}"
-    );
+    panic!("no removed file was reported");
 }
 
 /// A flush of the entries adds an edit to the manifest, which may span two pages. The files that the edit replaces are
