@@ -3,8 +3,8 @@
 //! The lock is released however its process exits, so the PID in the file is valid exactly while the file is locked.
 
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
-use std::io::{self, Read, Seek, Write};
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
+use std::io::{self, Read, Seek};
+use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -103,12 +103,11 @@ impl Instance {
                 }
             }
         }
-        let mut write = || {
-            file.set_len(0)?;
-            file.rewind()?;
-            writeln!(file, "{}", std::process::id())
-        };
-        write().map_err(unusable)?;
+        // Overwrite first: a full disk may not give back the block that a truncation frees.
+        let line = format!("{}\n", std::process::id());
+        file.write_all_at(line.as_bytes(), 0)
+            .and_then(|()| file.set_len(line.len() as u64))
+            .map_err(unusable)?;
         Ok(Self {
             _locked: file,
             directory: directory.to_owned(),
@@ -205,6 +204,8 @@ mod tests {
         );
         drop(first);
         assert_eq!(running(&directory), None);
-        Instance::claim(&directory).await.unwrap();
+        std::fs::write(directory.join(FILE), "4000000000\n").unwrap();
+        let _second = Instance::claim(&directory).await.unwrap();
+        assert_eq!(running(&directory), Some(std::process::id()));
     }
 }
