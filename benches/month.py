@@ -84,6 +84,7 @@ PARTS = {
     "archive-log": month_copies.archive_log,
     "returning": month_copies.returning,
     "new-node": month_copies.new_node,
+    "repair": month_copies.repair,
     "standby": month_copies.standby,
     "nats": month_peers.nats,
     "kafka": month_peers.kafka,

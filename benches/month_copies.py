@@ -1,4 +1,4 @@
-"""The parts of month.py that copy events: backups, archives, nodes and standbys."""
+"""The parts of month.py that copy events: backups, archives, nodes, repairs and standbys."""
 
 import os
 import signal
@@ -15,7 +15,7 @@ from month_hub import TIMEOUT, Bench, at_nodes
 from node_counters import metrics
 from side_by_side.systems import SecondRoost
 from standby import HUB, Operator, addresses, wait_until
-from sustained import folder_bytes
+from sustained import MIB, folder_bytes
 
 BASES = 7
 
@@ -153,6 +153,24 @@ def new_node(bench: Bench) -> None:
             hub.roost("cluster", "remove", "--id", "3")
             wait_for("node 4", node, lambda: all_partitions(hub, lambda status: set(status["voters"]) == {1, 2, 4}))
             hub.roost("cluster", "status", "--wait", f"{TIMEOUT}s")
+
+
+def repair(bench: Bench) -> None:
+    with bench.full_hub() as hub:
+        stop_third_node(hub)
+        file = max((hub.system.folder / "node-3/state").glob("*.sst"), key=lambda file: file.stat().st_size)
+        damaged = bytearray(file.read_bytes())
+        damaged[len(damaged) // 2] ^= 1
+        # The other nodes have links to the original.
+        file.unlink()
+        file.write_bytes(damaged)
+        # With this marker, the node finds the damage as it starts.
+        file.with_suffix(".sst.damaged").touch()
+        bench.record("size of a damaged file, MiB", len(damaged) / MIB, 0)
+        log = hub.system.folder / "node-3.log"
+        with ExitStack() as stack, bench.beside_load(hub, "its node's start and the repair"):
+            node = stack.enter_context(running_node(hub, 3))
+            wait_for("the repair", node, lambda: "a damaged file of events is repaired" in log.read_text())
 
 
 def standby(bench: Bench) -> None:
