@@ -14,10 +14,11 @@ import { notifyFailure } from "../parts/overlay";
 import { isCondition } from "../parts/search";
 import { rowCheckbox, type Selection, SelectionActions } from "../parts/selection";
 import { type Order, Table } from "../parts/table";
-import type { FleetField } from "../schemas";
+import type { AlarmRule, FleetField } from "../schemas";
+import { MOST_ALARMS, useAlarms } from "./alarms/list";
 import { muteEditor } from "./alarms/mutes";
 import { fleetThresholdEditor } from "./alarms/threshold";
-import { columnsEditor, defaultFields, fleetColumns } from "./fleet/columns";
+import { chosenColumns, columnsEditor, defaultFields, fleetColumns } from "./fleet/columns";
 import { Comparison } from "./fleet/comparison";
 import { exportFleet, readFleet } from "./fleet/query";
 
@@ -27,6 +28,8 @@ const FIELDS_REFRESH_MS = 15_000;
 interface View {
   /** The selected devices. */
   ids: string[];
+  /** The devices on this page that have a value. */
+  senders: string[];
   where?: string;
   /** The labels of the numeric columns, by field. */
   choices: Fields;
@@ -35,13 +38,14 @@ interface View {
   isBoolean: (field: string) => boolean;
 }
 
-function Actions({ ids, where, choices, field, isBoolean }: View): Content {
+function Actions({ ids, senders, where, choices, field, isBoolean }: View): Content {
   const hasSelection = ids.length > 0;
   const scopes = {
     ...(hasSelection && { [`deviceId IN [${ids.map(quote).join(", ")}]`]: plural(ids.length, "selected device") }),
     ...(where && { [where]: "All devices that match the search" }),
     "": "All devices",
   };
+  const samples = hasSelection ? ids : senders;
   return (
     <>
       <Button look="primary" onClick={hasSelection && field ? () => setParams({ compare: field }) : undefined}>
@@ -49,7 +53,9 @@ function Actions({ ids, where, choices, field, isBoolean }: View): Content {
       </Button>
       {field &&
         may("write-configurations") &&
-        editorButton("Set threshold", "Set a threshold", () => fleetThresholdEditor(field, choices, scopes, isBoolean))}
+        editorButton("Set threshold", "Set a threshold", () =>
+          fleetThresholdEditor({ column: field, choices, scopes, samples, isBoolean }),
+        )}
       {hasSelection && may("write-twins") && editorButton("Mute", "Mute alarms", () => muteEditor([{ deviceIds: ids }]))}
       {hasSelection && <Button onClick={() => setParams({ selected: "", compare: "" })}>Deselect</Button>}
     </>
@@ -71,13 +77,17 @@ export function Fleet({ params }: Place): VNode {
   const filter = { where, alarms: params.alarms && "true" };
   const sampled = useApi<FleetField[]>(withParams("/fleet/fields", { where }), FIELDS_REFRESH_MS);
   const known = sampled.data ?? [];
-  const fields = params.fields ? [...new Set(params.fields.split("\n"))] : defaultFields(known);
-  const columns = fleetColumns(fields);
+  const rules = useApi<AlarmRule[]>("/alarms/rules", FIELDS_REFRESH_MS);
+  const remembered = chosenColumns.use();
+  const chosen = params.fields || remembered;
+  const fields = chosen ? [...new Set(chosen.split("\n"))] : defaultFields(known, rules.data ?? []);
+  const alarms = useAlarms("/alarms", { max: MOST_ALARMS }, { order: "urgency" }).data ?? [];
+  const columns = fleetColumns(fields, alarms);
   const sort = columns.find((column) => column[3] === params.sort)?.[3];
   const order = orderOf(sort ?? "deviceId", Boolean(sort && params.desc), fields);
   const query = { ...filter, field: fields, sort, descending: order.isDescending ? "true" : "", max: PAGE_SIZE };
   const rows = usePages(
-    Boolean(params.fields || sampled.data || sampled.error) && JSON.stringify(query),
+    Boolean(chosen || [sampled, rules].every(({ data, error }) => data ?? error)) && JSON.stringify(query),
     async (cursor) => {
       const page = await readFleet({ ...query, cursor });
       return { ...page, rows: page.devices, next: page.cursor };
@@ -86,7 +96,8 @@ export function Fleet({ params }: Place): VNode {
   );
   const ids = toList(params.selected, " ");
   const shown = rows.data?.map((row) => row.deviceId) ?? [];
-  const selection: Selection = { ids, shown, onChange: (chosen) => setParams({ selected: chosen.join(" ") }) };
+  const selection: Selection = { ids, shown, onChange: (keys) => setParams({ selected: keys.join(" ") }) };
+  const senders = rows.data?.flatMap((row) => (Object.keys(row.values).length ? row.deviceId : [])) ?? [];
   const isBoolean = (name: string): boolean =>
     Boolean(rows.data?.some(({ values }) => typeof values[name]?.value === "boolean"));
   const numeric = fields.filter((name) => isBoolean(name) || known.find((one) => one.name === name)?.numeric !== false);
@@ -116,7 +127,7 @@ export function Fleet({ params }: Place): VNode {
           />
         </div>
         <SelectionActions {...selection} noun="device" hint="Select devices to compare or mute them">
-          <Actions ids={ids} where={where} choices={choices} field={field} isBoolean={isBoolean} />
+          <Actions ids={ids} senders={senders} where={where} choices={choices} field={field} isBoolean={isBoolean} />
         </SelectionActions>
         {rows.complete === false && <Notice tone="info" title="Reading older messages. Some values are still missing" />}
         <Table

@@ -14,9 +14,9 @@ import { Icon } from "../parts/icon";
 import { Card, type Content, Empty, ErrorNotice, Heading, Notice, Tabs } from "../parts/layout";
 import { Table } from "../parts/table";
 import { ago, badge, soft } from "../parts/values";
-import type { AlarmPage, Overview as Document, OverviewHistory, Slot } from "../schemas";
+import type { Alarm, Overview as Document, OverviewHistory, Slot } from "../schemas";
 import { isKafka } from "./load";
-import { cause, severityBadge, source } from "./alarms/list";
+import { cause, muteBadge, severityBadge, source, useAlarms } from "./alarms/list";
 
 const SPANS: Record<string, number | undefined> = { "10m": 10 * MINUTE, "1h": HOUR };
 const SHOWN_ALARMS = 5;
@@ -106,21 +106,24 @@ function Numbers({ data, samples }: { data: Document; samples: Sample[] }): VNod
   );
 }
 
+const handling = (alarm: Alarm): Content => [alarm.acknowledgedTime && badge("acknowledged"), " ", muteBadge(alarm)];
+
 function OpenAlarms(): Content {
-  const { data } = useApi<AlarmPage>(may("read-twins") && `/alarms?max=${SHOWN_ALARMS}`);
+  const { data } = useAlarms(may("read-twins") && "/alarms", { max: SHOWN_ALARMS }, { order: "urgency" });
   return (
-    data?.alarms[0] && (
+    data?.[0] && (
       <Card title="Open alarms" actions={<a href="#/alarms">All alarms</a>}>
         <Table
           label="Open alarms"
           stacked
-          rows={{ data: data.alarms }}
+          rows={{ data }}
           columns={[
             ["Device", source, "capped narrow"],
             ["Rule", (alarm) => alarm.rule, "wrap"],
             ["Severity", severityBadge],
             ["Cause", cause, "wrap"],
             ["Raised", (alarm) => ago(alarm.since), "minor"],
+            data.some((alarm) => alarm.acknowledgedTime ?? alarm.mutedUntil) && ["Handling", handling, "untitled"],
           ]}
         />
       </Card>

@@ -9,7 +9,7 @@ import { Button, type Fields } from "./controls";
 import { type Input, InputField } from "./input";
 import { type Content, ErrorNotice, Notice } from "./layout";
 import { closeDialog, copyButton, dialog, dismissDialog, keepVisible, notify, notifyFailure } from "./overlay";
-import { showWarnings } from "./warnings";
+import { showWarnings, Warnings } from "./warnings";
 
 export type Inputs = (Input | false)[];
 export type Files = Record<string, File | undefined>;
@@ -31,6 +31,8 @@ export interface EditorProps {
   intro?: Content;
   initial?: Record<string, string | undefined>;
   inputs?: Inputs | ((values: Fields) => Inputs);
+  /** Shown above the fields. */
+  warnings?: (values: Fields) => string[];
   /** May throw while the form is incomplete. Passwords are replaced by `SECRET`. */
   command: (values: Fields) => string;
   /** Must succeed with the present values before the form can be submitted. Returns what to show. */
@@ -99,7 +101,10 @@ function commandText({ command, initial }: EditorProps, inputs: Input[], values:
 function resolve({ inputs = [], initial }: EditorProps, typed: Fields): { inputs: Input[]; values: Fields } {
   const all = { ...initial, ...typed } as Fields;
   const shown = (typeof inputs === "function" ? inputs(all) : inputs).filter((input) => input !== false);
-  const values = shown.map(({ name, choices = {} }) => [name, all[name] ?? Object.keys(choices)[0] ?? ""]);
+  const values = shown.map((input) => [
+    input.name,
+    all[input.name] ?? input.initial ?? Object.keys(input.choices ?? {})[0] ?? "",
+  ]);
   return { inputs: shown, values: Object.fromEntries(values) };
 }
 
@@ -207,6 +212,7 @@ export function Editor(props: EditorProps & { title?: string; onClose?: () => vo
     <form ref={form} class="stack editor" method="post" onSubmit={onSubmit} spellcheck={false} autocapitalize="off">
       {isIncomplete && <Notice tone="info" title={INCOMPLETE} />}
       {intro && <div>{intro}</div>}
+      <Warnings warnings={props.warnings?.(values)} />
       {inputs.length > 0 && <div class="fields">{inputs.filter((input) => !input.advanced).map(field)}</div>}
       {advanced.length > 0 && (
         <details>

@@ -11,6 +11,8 @@ export interface Input {
   /** Labels by value. Makes it a drop-down list. */
   choices?: Record<string, string>;
   suggestions?: string[];
+  /** Its value until something is typed, if that depends on other fields. */
+  initial?: string;
   placeholder?: string;
   hint?: Content;
   required?: boolean;

@@ -19,6 +19,11 @@ export const bodyPreview = ({ body, bodyText }: Event | DeviceMessage): VNode =>
 const system = (event: Event, name: string): string | undefined =>
   event.systemProperties[`iothub-${name}`] as string | undefined;
 
+function source(event: Event): VNode {
+  const text = event.properties["mqtt-topic"] ?? system(event, "message-source");
+  return <span title={text}>{soft(text)}</span>;
+}
+
 export const eventColumns = (hasDevice: boolean): (Column<Event> | false)[] => [
   ["Time", (event) => at(event.enqueuedTimeUtc)],
   hasDevice && [
@@ -26,6 +31,6 @@ export const eventColumns = (hasDevice: boolean): (Column<Event> | false)[] => [
     (event) => device(system(event, "connection-device-id"), system(event, "connection-module-id")),
     "capped narrow",
   ],
-  ["Source", (event) => soft(event.properties["mqtt-topic"] ?? system(event, "message-source")), "minor"],
+  ["Source", source, "capped narrow minor"],
   ["Body", bodyPreview, "clip"],
 ];

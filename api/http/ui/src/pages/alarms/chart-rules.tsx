@@ -39,11 +39,12 @@ async function loadRules(id: string): Promise<AlarmRule[]> {
   return rules.filter((_, index) => isWatching[index]);
 }
 
+export const useDeviceRules = (id: string): AlarmRule[] =>
+  useLoad(may("read-twins") && id, () => loadRules(id), RULES_REFRESH_MS).data ?? [];
+
 /** Returns a function that lists a field's thresholds, and the other rules on it whose alarms are open. */
-export function useChartRules(subject: Subject): (field: ChartField) => ChartRule[] {
-  const mayRead = may("read-twins");
-  const rules = useLoad(mayRead && subject.id, () => loadRules(subject.id), RULES_REFRESH_MS).data ?? [];
-  const alarms = useAlarms(mayRead && "/alarms", { device: subject.id }).data ?? [];
+export function useChartRules(subject: Subject, rules: AlarmRule[]): (field: ChartField) => ChartRule[] {
+  const alarms = useAlarms(may("read-twins") && "/alarms", { device: subject.id }).data ?? [];
   return (field) => {
     const spellings = operands(field, subject.id);
     const thresholds = rules.flatMap(({ name, raiseWhen }): ChartRule[] => {

@@ -2,17 +2,22 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { splitName } from "../../core/field-name";
-import { cell, clock, duration, plural } from "../../core/format";
+import { cell, clock, count, duration, plural } from "../../core/format";
 import { apiExact, orEarlier, PAGE_SIZE } from "../../core/http";
 import { type Paged, usePages } from "../../core/load";
 import { type Params, withParams } from "../../core/location";
 import { may } from "../../core/session";
+import { Button } from "../../parts/controls";
 import { type Content, Empty } from "../../parts/layout";
+import { notifyFailure } from "../../parts/overlay";
 import { rowCheckbox, SelectionActions } from "../../parts/selection";
 import { type Column, Table } from "../../parts/table";
 import { ago, at, badge, code, device, soft, wholeWords } from "../../parts/values";
 import type { Alarm, AlarmPage } from "../../schemas";
 import { acknowledgeButton, alarmButtons } from "./actions";
+
+/** The most alarms on a page of the hub, and in one request that acts on them. */
+export const MOST_ALARMS = 1000;
 
 const REASONS = new Map([
   ["messageReceived", "A message arrived"],
@@ -38,30 +43,31 @@ export const source = ({ deviceId, sensor }: Pick<Alarm, "deviceId" | "sensor">)
   </>
 );
 
-const fieldLabel = (operand: string): string =>
-  operand.replace(/^\$body\./, "").replace(/^field\('(.*)'\)$/, (_, name) => splitName(name)[0]);
+const fieldLabel = (operand: string, id: string): string =>
+  operand.replace(/^\$body\./, "").replace(/^field\('(.*)'\)$/, (_, name) => splitName(name, id)[0]);
 
-const pairs = (values: Alarm["values"] = {}): string =>
+const pairs = (id: string, values: Alarm["values"] = {}): string =>
   Object.entries(values)
-    .map(([name, value]) => `${fieldLabel(name)} = ${cell(value)}`)
+    .map(([name, value]) => `${fieldLabel(name, id)} = ${cell(value)}`)
     .join(", ");
 
 /** The values that raised an alarm, or the start of the silence. */
-export function cause({ raiseWhen, values, field, lastMessageTime, sensorTime }: Alarm): Content {
-  if (field) return `No ${fieldLabel(field)} ${lastMessageTime ? `since ${clock(lastMessageTime)}` : "yet"}`;
-  if (!raiseWhen) return lastMessageTime ? `Silent since ${clock(lastMessageTime)}` : "No message yet";
+export function cause({ deviceId, raiseWhen, values, field, lastMessageTime, sensorTime }: Alarm): Content {
+  const since = lastMessageTime ? `since ${clock(lastMessageTime)}` : "yet";
+  if (field) return `No ${fieldLabel(field, deviceId)} ${since}`;
+  if (!raiseWhen) return lastMessageTime ? `Silent ${since}` : "No message yet";
   return (
     <span title={raiseWhen}>
-      {code(wholeWords(pairs(values) || raiseWhen))}
+      {code(wholeWords(pairs(deviceId, values) || raiseWhen))}
       {sensorTime && soft(` measured at ${clock(sensorTime)}`)}
     </span>
   );
 }
 
 /** A single value needs no name, because the cause beside it has one. */
-function latest({ latestValues, latestTime }: Alarm): Content {
+function latest({ deviceId, latestValues, latestTime }: Alarm): Content {
   const values = Object.values(latestValues ?? {});
-  const text = values.length === 1 ? cell(values[0]) : pairs(latestValues);
+  const text = values.length === 1 ? cell(values[0]) : pairs(deviceId, latestValues);
   return text && [code(wholeWords(text)), soft([" · ", ago(latestTime)])];
 }
 
@@ -72,9 +78,11 @@ export function acknowledgement(alarm: Alarm): Content {
   return clearedTime || !may("write-twins") ? soft("Not acknowledged") : acknowledgeButton([alarm]);
 }
 
+export const muteBadge = ({ mutedUntil }: Alarm): Content => mutedUntil && badge(`muted until ${clock(mutedUntil)}`);
+
 const handling = (alarm: Alarm): Content => (
   <>
-    {acknowledgement(alarm)} {alarm.mutedUntil && badge(`muted until ${clock(alarm.mutedUntil)}`)}
+    {acknowledgement(alarm)} {muteBadge(alarm)}
     {alarm.notes?.map(({ text, by, time }, index) => (
       <div key={index}>
         “{text}” {soft([by, ", ", ago(time)])}
@@ -87,7 +95,7 @@ const handling = (alarm: Alarm): Content => (
 export const useAlarms = (route: string | false, filter: Params, optional?: Params): Paged<Alarm> =>
   usePages(route && withParams(route, filter), async (cursor) => {
     const read = (more?: Params): Promise<AlarmPage> =>
-      apiExact(withParams(route as string, { ...filter, ...more, max: PAGE_SIZE, cursor }));
+      apiExact(withParams(route as string, { max: PAGE_SIZE, ...filter, ...more, cursor }));
     const page = await (optional ? orEarlier(read(optional), read) : read());
     return { rows: page.alarms, next: page.cursor, total: page.total };
   });
@@ -111,14 +119,34 @@ export function OpenAlarms({ filter, hasDevice = false, empty }: Props): VNode {
   const rows = useAlarms("/alarms", filter, { order: "urgency", latest: "true" });
   const alarms = rows.data ?? [];
   const [keys, onChange] = useState<string[]>([]);
-  const selected = alarms.filter((alarm) => keys.includes(keyOf(alarm)));
+  const query = withParams("/alarms", { ...filter, order: "urgency", max: MOST_ALARMS });
+  const [matches, setMatches] = useState({ query, alarms: [] as Alarm[] });
+  const known = [...(matches.query === query ? matches.alarms : []), ...alarms];
+  const byKey = new Map(known.map((alarm) => [keyOf(alarm), alarm]));
+  const selected = keys.flatMap((key) => byKey.get(key) ?? []);
   const selection = { ids: selected.map(keyOf), shown: alarms.map(keyOf), onChange };
+  const selectMatches = async (): Promise<void> => {
+    const page = await apiExact<AlarmPage>(query);
+    setMatches({ query, alarms: page.alarms });
+    onChange(page.alarms.map(keyOf));
+  };
+  const matching = rows.total ?? 0;
+  const selectAll = matching > alarms.length && (
+    <Button onClick={() => selectMatches().catch(notifyFailure)}>
+      Select {matching > MOST_ALARMS ? `the first ${count(MOST_ALARMS)}` : `all ${count(matching)}`} matches
+    </Button>
+  );
   const canSelect = may("write-twins") && alarms.length > 0;
   const total = rows.total ? `${plural(rows.total, "alarm")}. ` : "";
   return (
     <>
       {canSelect && (
-        <SelectionActions {...selection} noun="alarm" hint={`${total}Select to acknowledge, mute or clear`}>
+        <SelectionActions
+          {...selection}
+          noun="alarm"
+          hint={`${total}Select to acknowledge, mute or clear`}
+          selectAll={selectAll}
+        >
           {selected.length > 0 && alarmButtons(selected, () => onChange([]))}
         </SelectionActions>
       )}

@@ -6,11 +6,12 @@ import type { Fields } from "../../parts/controls";
 import type { EditorProps } from "../../parts/editor";
 import type { Input } from "../../parts/input";
 import { type Content, Notice } from "../../parts/layout";
+import { notify } from "../../parts/overlay";
 import { Table } from "../../parts/table";
 import { at, soft } from "../../parts/values";
 import { Warnings } from "../../parts/warnings";
 import type { AlarmRule } from "../../schemas";
-import { offerToRaise, ruleRoute } from "./coverage";
+import { judgedDevices, offerToRaise, otherPaths, ruleRoute } from "./coverage";
 import { cause } from "./list";
 
 /** The alarms of a dry run that are listed. */
@@ -49,8 +50,9 @@ const option = (name: string, label: string, placeholder: string, hint: string):
 });
 
 export const PER = option("per", "One alarm per", "$body.id", "Tells the sensors of a gateway apart.");
+export const TIME_FROM = option("timeFrom", "Time of a reading", "$body.time", "For readings that arrive late.");
 const VALUE_OPTIONS: Input[] = [
-  option("timeFrom", "Time of a reading", "$body.time", "For readings that arrive late."),
+  TIME_FROM,
   option("clearAfter", "Clear after", "1h", "If no message meets the condition for this long."),
   option("keepFor", "Keep open for", "5m", "The minimum duration of an alarm."),
   { name: "everyItem", label: "Test every item that field() selects", type: "checkbox", advanced: true },
@@ -117,7 +119,6 @@ export function ruleActions(toRule: (values: Fields) => Partial<Fields>, stored?
   };
   return {
     submit: isStored ? "Save" : "Create",
-    done: "The rule is saved",
     command(values) {
       const rule = toRule(values);
       return roost("alarm rule create", [rule.name?.trim()], {
@@ -135,7 +136,9 @@ export function ruleActions(toRule: (values: Fields) => Partial<Fields>, stored?
     isDryRunOptional: true,
     dryRun: async (values) => dryRunReport(await put(values, "?dryRun=true")),
     async run(values) {
-      const saved = await put(values);
+      const rule = await put(values);
+      const saved = { ...rule, warnings: [...(rule.warnings ?? []), ...(await otherPaths(rule))] };
+      notify(rule.coverage ? `The rule is saved. It judges ${judgedDevices(rule.coverage)}` : "The rule is saved");
       offerToRaise(saved);
       return saved;
     },

@@ -1,13 +1,19 @@
 // The forms that create an alarm rule from a device's chart or a column of the fleet.
 import { DEVICE_ID, splitName, withoutId } from "../../core/field-name";
 import { api, quote } from "../../core/http";
+import { encode } from "../../core/location";
 import type { Fields } from "../../parts/controls";
 import { type EditorProps, FieldError, type Inputs } from "../../parts/editor";
-import type { AlarmRule, Event } from "../../schemas";
+import type { AlarmRule, Event, TelemetryPage } from "../../schemas";
+import { fieldsOf, splitAtPosition, timedArrays } from "../device/fields";
 import type { Subject } from "../device/subject";
-import { DEVICES, HOLD_FOR, NAME, PER, ruleActions, SEVERITY } from "./rule";
+import { DEVICES, HOLD_FOR, NAME, PER, ruleActions, SEVERITY, TIME_FROM } from "./rule";
+import { sensorMember } from "./sensors";
 
 const LONGEST_NAME = 64;
+const MOST_NAMED_SENSORS = 4;
+/** The form for a column examines the messages of this many devices. */
+const MOST_SAMPLES = 12;
 /** What may follow `$body` in a condition. */
 const PATH = /^(\.[\p{L}\d_-]+|\[\d+\])*$/u;
 
@@ -109,41 +115,115 @@ function limitInputs({ side = "above" }: Fields, latest?: unknown): Inputs {
   ];
 }
 
-export async function thresholdEditor(subject: Subject, field: ChartField): Promise<EditorProps> {
-  const left = moduleTerm(subject) + operands(field, subject.id)[0];
+/** The options without which a rule would miss readings of a field, and the reasons for them. */
+interface Advice {
+  warnings: string[];
+  /** The operand that selects all items of the field's array. */
+  items?: string;
+  per?: string;
+  timeFrom?: string;
+}
+
+function adviceFor({ name, events }: ChartField, id: string): Advice {
+  // These options take no term that selects messages.
+  const operand = (field: string): string | undefined =>
+    operands({ name: field, events }, id)[0]?.replace(/^.* AND (?=\$body)/s, "");
+  const [array = "", position, path] = splitAtPosition(name);
+  const all = `${array}[*]${path}`;
+  const timed = events.map((event) => timedArrays([...fieldsOf(event)].map(([name, value]) => ({ name, value }))));
+  const time = position && timed.find((arrays) => arrays.has(array))?.get(array);
+  const readsItems = position === "*" || time || (position && sensorMember(name, events)?.name.startsWith(`${array}[`));
+  const member = sensorMember(readsItems ? all : name, events);
+  const warnings = [];
+  if (readsItems && position !== "*") {
+    const [own, every] = [name, all].map((field) => splitName(field)[0]);
+    warnings.push(`The field ${own} is only one item of each message. “Test every item” reads ${every}.`);
+  }
+  if (member) {
+    const { name: key, sensors } = member;
+    const examples = sensors.toSorted().slice(0, MOST_NAMED_SENSORS).join(", ");
+    warnings.push(
+      `The device ${id} sends several sensors: its field ${splitName(key)[0]} takes ${sensors.length} values in turn, ` +
+        `such as ${examples}. Without “One alarm per”, one sensor's normal reading would end another's alarm.`,
+    );
+  }
   return {
-    ...ruleActions((values) => ({ ...values, ...conditions(left, values) })),
+    warnings,
+    items: readsItems ? operand(all) : undefined,
+    per: member && operand(member.name),
+    timeFrom: time && operand(`${array}[*]${time}`),
+  };
+}
+
+function adviceInputs({ everyItem = "on" }: Fields, { items, per, timeFrom }: Advice): Inputs {
+  const readsItems = Boolean(items && everyItem);
+  return [
+    Boolean(items) && { name: "everyItem", label: "Test every item", type: "checkbox", initial: "on" },
+    { ...PER, advanced: !per, initial: readsItems || !per?.includes("[*]") ? per : undefined },
+    readsItems && { ...TIME_FROM, advanced: !timeFrom, initial: timeFrom },
+  ];
+}
+
+export async function thresholdEditor(subject: Subject, field: ChartField): Promise<EditorProps> {
+  const advice = adviceFor(field, subject.id);
+  const left = ({ everyItem }: Fields): string =>
+    moduleTerm(subject) + (everyItem ? advice.items : operands(field, subject.id)[0]);
+  return {
+    ...ruleActions((values) => ({ ...values, ...conditions(left(values), values) })),
     initial: {
       name: freeName(field.name, subject.id, await readRules()),
       targetCondition: `deviceId = ${quote(subject.id)}`,
     },
-    inputs: (values) => [...limitInputs(values, field.latest), NAME, SEVERITY, DEVICES, PER],
+    warnings: () => advice.warnings,
+    inputs: (values) => [...limitInputs(values, field.latest), NAME, SEVERITY, DEVICES, ...adviceInputs(values, advice)],
   };
 }
 
-/** `choices` has the labels of fields, and `scopes` those of conditions on devices. */
-export async function fleetThresholdEditor(
-  column: string,
-  choices: Fields,
-  scopes: Fields,
-  isBoolean: (field: string) => boolean,
-): Promise<EditorProps> {
-  const rules = await readRules();
-  const suggested = (values: Fields): string => freeName(values.column ?? column, "threshold", rules);
+/** Returns the advice for each column, from the device whose messages need the most options. */
+async function adviceByColumn(columns: string[], ids: string[]): Promise<Map<string, Advice | undefined>> {
+  const read = async (id: string): Promise<Advice[]> => {
+    const { events } = await api<TelemetryPage>(`/devices/${encode(id)}/telemetry?fields=true`);
+    return columns.map((column) => adviceFor({ name: column.replaceAll(DEVICE_ID, () => id), events }, id));
+  };
+  const samples = await Promise.all(ids.slice(0, MOST_SAMPLES).map((id) => read(id).catch((): Advice[] => [])));
+  const weight = (advice?: Advice): number => 2 * Number(Boolean(advice?.per)) + Number(Boolean(advice?.timeFrom));
+  const pick = (index: number): Advice | undefined =>
+    samples.map((sample) => sample[index]).sort((a, b) => weight(b) - weight(a))[0];
+  return new Map(columns.map((column, index) => [column, pick(index)]));
+}
+
+export interface FleetThreshold {
+  column: string;
+  /** The labels of the columns. */
+  choices: Fields;
+  /** The labels of conditions on devices. */
+  scopes: Fields;
+  /** The devices whose messages are examined. */
+  samples: string[];
+  isBoolean: (field: string) => boolean;
+}
+
+export async function fleetThresholdEditor(view: FleetThreshold): Promise<EditorProps> {
+  const { column, choices, scopes, samples, isBoolean } = view;
+  const [rules, advised] = await Promise.all([readRules(), adviceByColumn(Object.keys(choices), samples)]);
+  const chosen = (values: Fields): string => values.column ?? column;
+  const advice = (values: Fields): Advice => advised.get(chosen(values)) ?? { warnings: [] };
+  const suggested = (values: Fields): string => freeName(chosen(values), "threshold", rules);
   return {
     ...ruleActions((values) => ({
       ...values,
-      ...conditions(fieldCall(values.column ?? column), values),
+      ...conditions((values.everyItem && advice(values).items) || fieldCall(chosen(values)), values),
       name: values.name?.trim() || suggested(values),
     })),
     initial: { column },
+    warnings: (values) => advice(values).warnings,
     inputs: (values) => [
       { name: "column", label: "Value", choices, half: true },
       { name: "targetCondition", label: "Devices", choices: scopes, half: true },
-      ...limitInputs(values, isBoolean(values.column ?? column) || undefined),
+      ...limitInputs(values, isBoolean(chosen(values)) || undefined),
       { ...NAME, required: false, placeholder: suggested(values) },
       SEVERITY,
-      PER,
+      ...adviceInputs(values, advice(values)),
     ],
   };
 }

@@ -133,7 +133,7 @@ export function History(subject: Subject): VNode {
       )}
       <Charts {...subject} latest={latest.data} period={period} field={params.field} />
       <div class="split reverse">
-        <LatestValues latest={latest} />
+        <LatestValues id={subject.id} latest={latest} />
         <Messages {...subject} period={period} />
       </div>
     </>

@@ -1,9 +1,9 @@
 // The latest value of each of a device's fields, and charts of the numeric ones.
 import type { VNode } from "preact";
-import { splitName } from "../../core/field-name";
+import { readsField, shortName, splitName } from "../../core/field-name";
 import { cell, clock, NONE, sum } from "../../core/format";
 import { api, apiExact, type Failure, retryThrottled } from "../../core/http";
-import { type Loaded, type Preview, part, useLoad } from "../../core/load";
+import { type Loaded, type Preview, part, useApi, useLoad } from "../../core/load";
 import { deviceLink, linkWith, withParams } from "../../core/location";
 import { MINUTE, type Range, SECOND, timeStep } from "../../core/scale";
 import { may, now } from "../../core/session";
@@ -12,10 +12,10 @@ import { editorButton } from "../../parts/editor";
 import { Card, Empty, ErrorNotice } from "../../parts/layout";
 import { Table } from "../../parts/table";
 import { ago, code, wholeWords } from "../../parts/values";
-import type { Event, LatestTelemetry, TelemetryPage, TelemetrySeries } from "../../schemas";
-import { ruleLegend, useChartRules } from "../alarms/chart-rules";
+import type { AlarmRule, Event, LatestTelemetry, TelemetryPage, TelemetrySeries } from "../../schemas";
+import { ruleLegend, useChartRules, useDeviceRules } from "../alarms/chart-rules";
 import { thresholdEditor } from "../alarms/threshold";
-import { fieldsOf, numberIn, withoutPositions } from "./fields";
+import { fieldsOf, isMetadata, numberIn, withoutPositions } from "./fields";
 import type { Subject } from "./subject";
 
 const MOST_CHARTS = 12;
@@ -142,20 +142,39 @@ interface ChartsProps extends Subject {
   field?: string;
 }
 
+/** Returns whether numbers both rise and fall, unlike a constant or a counter. */
+function varies(values: number[]): boolean {
+  const steps = values.slice(1).map((value, index) => Math.sign(value - (values[index] ?? 0)));
+  return steps.includes(1) && steps.includes(-1);
+}
+
+/** Returns the numeric fields: those that rules read, then those that vary, and metadata last. */
+function chartedFields(id: string, latest: Reading[], events: Event[], rules: AlarmRule[]): string[] {
+  const messages = events.map(fieldsOf);
+  const rank = ({ name, value }: Reading): number => {
+    if (rules.some(({ raiseWhen }) => readsField(raiseWhen ?? "", name, id))) return 0;
+    if (isMetadata(name)) return 4;
+    if (name.includes("[*]") || varies(messages.flatMap((fields) => numberIn(fields.get(name)) ?? []))) return 1;
+    // Many strings are ids or versions.
+    return typeof value === "string" ? 3 : 2;
+  };
+  const numeric = latest.filter(isNumeric).filter(({ name }) => !(name.includes("[*]") && isMetadata(name)));
+  const ranks = new Map(numeric.map((reading) => [reading.name, rank(reading)]));
+  return [...ranks.keys()].sort((a, b) => (ranks.get(a) ?? 0) - (ranks.get(b) ?? 0));
+}
+
 export function Charts({ id, module, path, latest = [], period, field }: ChartsProps): VNode {
-  // Strings come last, because many of them are ids or versions.
-  const rank = ({ value }: Reading): number => Number(typeof value === "string");
-  const numeric = latest
-    .filter(isNumeric)
-    .sort((a, b) => rank(a) - rank(b))
-    .map((reading) => reading.name);
-  const names = field ? [field] : numeric.slice(0, MOST_CHARTS);
+  const deviceRules = useDeviceRules(id);
+  // The order is decided once, so that charts do not move while they are read.
+  const sample = useApi<TelemetryPage>(!field && latest.length > 0 && `/devices/${path}/telemetry?fields=true`, 0);
+  const ordered = sample.data || sample.error ? chartedFields(id, latest, sample.data?.events ?? [], deviceRules) : [];
+  const names = field ? [field] : ordered.slice(0, MOST_CHARTS);
   const refresh = seriesRefresh(period);
-  const key = names.length > 0 && JSON.stringify([path, period, names]);
+  const key = names.length > 0 && JSON.stringify([path, period, names.toSorted()]);
   const { data, error } = useLoad<Series>(key, (preview) => loadSeries(path, period, names, preview), refresh);
   const incomplete = data?.cursor && (error ? "Earlier values are missing" : "Loading earlier values…");
   const subject = { id, module, path };
-  const rulesOf = useChartRules(subject);
+  const rulesOf = useChartRules(subject, deviceRules);
   const zoom = ({ from, to }: Range): void =>
     location.assign(withParams(deviceLink(id, "telemetry"), { module, field, from: iso(from), to: iso(to) }));
   return (
@@ -168,7 +187,7 @@ export function Charts({ id, module, path, latest = [], period, field }: ChartsP
             const points = pointsOf(data, name);
             const reading = latest.find((one) => one.name === name);
             const charted = { name, events: data.events, latest: reading?.value };
-            const [title, topic] = splitName(name);
+            const [title, topic] = splitName(name, id);
             const rules = rulesOf(charted);
             const label = rules.some((rule) => rule.limit) ? "Add threshold" : "Set threshold";
             return (
@@ -203,22 +222,24 @@ export function Charts({ id, module, path, latest = [], period, field }: ChartsP
   );
 }
 
-export const LatestValues = ({ latest }: { latest: Loaded<Reading[]> }): VNode => (
-  <Card title="Latest values" note="In the last 100 messages">
-    <Table
-      label="Latest values"
-      rows={latest}
-      empty={<Empty title="No values">The fields of messages appear here.</Empty>}
-      columns={[
-        [
-          "Field",
-          (row) =>
-            isNumeric(row) ? <a href={linkWith({ field: row.name })}>{wholeWords(row.name)}</a> : wholeWords(row.name),
-          "wrap",
-        ],
-        ["Value", (row) => code(wholeWords(cell(row.value))), "wrap"],
-        ["Sent", (row) => ago(row.time)],
-      ]}
-    />
-  </Card>
-);
+export function LatestValues({ id, latest }: { id: string; latest: Loaded<Reading[]> }): VNode {
+  const names = latest.data?.map(({ name }) => name) ?? [];
+  const label = (row: Reading): VNode => {
+    const text = wholeWords(shortName(row.name, names, id));
+    return <span title={row.name}>{isNumeric(row) ? <a href={linkWith({ field: row.name })}>{text}</a> : text}</span>;
+  };
+  return (
+    <Card title="Latest values" note="In the last 100 messages">
+      <Table
+        label="Latest values"
+        rows={latest}
+        empty={<Empty title="No values">The fields of messages appear here.</Empty>}
+        columns={[
+          ["Field", label, "wrap"],
+          ["Value", (row) => code(wholeWords(cell(row.value))), "wrap"],
+          ["Sent", (row) => ago(row.time)],
+        ]}
+      />
+    </Card>
+  );
+}
