@@ -1,6 +1,7 @@
 //! The dashboard in Chromium. The scenarios are in `tests/tests/browser/stories.js`; they start a cluster of their own
 //! at 127.0.84.1, because they kill a node. The scenarios of `single_sign_on.js` use a cluster at 127.0.84.11, and
-//! those of `other_providers.js` one at 127.0.84.61. Those of `fleet.js` need an empty hub, at 127.0.84.101.
+//! those of `other_providers.js` one at 127.0.84.61. Those of `fleet.js` need an empty hub, at 127.0.84.101,
+//! and those of `mixed_fleet.js` another, at 127.0.84.111.
 
 use std::path::Path;
 use std::process::Command;
@@ -55,6 +56,12 @@ fn the_dashboard_scenarios_pass_in_a_browser() {
 fn a_first_device_is_connected_and_a_fleet_is_imported_sorted_and_exported() {
     let last = "an exported list imports again";
     run_scenarios("fleet.js", "it-dashboard-fleet", &[python()], last);
+}
+
+#[test]
+fn the_values_and_alarms_of_a_mixed_fleet_are_shown() {
+    let last = "among many alarms";
+    run_scenarios("mixed_fleet.js", "it-dashboard-mixed", &[], last);
 }
 
 #[test]
