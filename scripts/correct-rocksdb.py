@@ -37,6 +37,18 @@ CORRECTIONS = [
         "return ShouldKeepFooterlessBlobFile(fs_.get(), file_options_, blob_file_path);",
         "return false;",
     ),
+    # The error for a damaged blob names neither its file nor its row. storage/engine/src/state/blobs.rs needs both.
+    (
+        "db/version_set.cc",
+        1,
+        "blob_index.compression(), prefetch_buffer, value, bytes_read);\n",
+        """blob_index.compression(), prefetch_buffer, value, bytes_read);
+  if (s.IsCorruption() || (s.IsIOError() && s.ToString().find("Input/output error") != std::string::npos)) {
+    const std::string file = BlobFileName(cfd_->ioptions().cf_paths.front().path, blob_file_number);
+    return Status::Corruption(s.getState(), file + "@" + user_key.ToString(true));
+  }
+""",
+    ),
 ]
 
 

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::FileExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
 use reqwest::{Method, StatusCode};
@@ -21,7 +21,11 @@ async fn post_random_events(hub: &Hub, count: usize) -> anyhow::Result<()> {
 }
 
 fn largest_file(hub: &Hub, node: u64) -> anyhow::Result<PathBuf> {
-    let files = fs::read_dir(hub.fleet.data(node).join("state"))?.flatten();
+    largest_in(&hub.fleet.data(node).join("state"))
+}
+
+fn largest_in(folder: &Path) -> anyhow::Result<PathBuf> {
+    let files = fs::read_dir(folder)?.flatten();
     let largest = files.max_by_key(|file| file.metadata().map_or(0, |file| file.len()));
     Ok(largest.context("the node has no files")?.path())
 }
@@ -222,4 +226,69 @@ async fn a_rescue_keeps_the_tables_of_a_node_with_a_damaged_log_and_damaged_even
     assert!(operator.run(&skip).await?.contains("gave up 1 event"));
     assert_eq!(hub.fleet.service(1)?.events(0, 0).await?.len(), 13);
     hub.check_devices(1).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rescue_keeps_the_writes_before_the_damage_in_a_log() -> anyhow::Result<()> {
+    for extension in ["log", "sst"] {
+        let mut hub = Hub::small("damaged-log", 1).await?;
+        post_random_events(&hub, 8).await?;
+        hub.fleet.kill(1)?;
+        let folder = hub.fleet.data(1).join("log");
+        if extension == "sst" {
+            // Opening the log moves its entries into a table file.
+            hub.assert_fails(
+                &["rescue", "--config", &hub.file("node-1.toml")],
+                "start them",
+            )
+            .await?;
+        }
+        let path = largest_in(&folder)?;
+        assert_eq!(path.extension(), Some(extension.as_ref()));
+        let file = fs::File::options().write(true).open(&path)?;
+        file.write_all_at(b"damage", 700_000)?;
+        hub.fleet.start(1, [1])?;
+        hub.until_failed(1, "`roost rescue` if only the folder `log`")
+            .await?;
+
+        let (config, name) = (hub.file("node-1.toml"), hub.fleet.hub());
+        hub.roost(&["rescue", "--config", &config, "--confirm", name])
+            .await?;
+        hub.start(1..=1).await?;
+        // The device's creation, and three of the eight messages.
+        assert_eq!(hub.fleet.service(1)?.events(0, 0).await?.len(), 4);
+        hub.check_devices(1).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn events_that_all_replicas_lack_are_given_up_after_a_rescue() -> anyhow::Result<()> {
+    let mut hub = Hub::with_partitions("damaged-everywhere", 3, 1).await?;
+    post_random_events(&hub, 3).await?;
+    for node in 1..=3 {
+        hub.stop(node).await?;
+        let file = fs::File::options()
+            .write(true)
+            .open(largest_file(&hub, node)?)?;
+        file.write_all_at(b"damage", 300_000)?;
+    }
+    let (config, name) = (hub.file("node-1.toml"), hub.fleet.hub());
+    hub.roost(&[
+        "rescue",
+        "--config",
+        &config,
+        "--lost",
+        "2,3",
+        "--confirm",
+        name,
+    ])
+    .await?;
+    hub.fleet.start_all(1..=1).await?;
+    let operator = hub.fleet.operator(1);
+    operator.verify().await.unwrap_err();
+    let skip = ["cluster", "skip-damaged-events", "--yes"];
+    assert!(operator.run(&skip).await?.contains("gave up 1 event"));
+    assert_eq!(hub.fleet.service(1)?.events(0, 0).await?.len(), 3);
+    hub.wait_until_healthy(1..=1).await
 }

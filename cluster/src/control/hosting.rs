@@ -203,12 +203,7 @@ async fn open(
         if let Some(first) = first_event {
             roost_partition::begin_stream_at(&store, group_id, id, first)?;
         }
-        match Partition::open(store.clone(), group_id, id, settings.clone()) {
-            Err(error) if error.is_unreadable_data() && !store.damaged_files().is_empty() => {
-                Partition::open_damaged(store, group_id, id, settings).map(|it| (it, true))
-            }
-            opened => opened.map(|it| (it, false)),
-        }
+        Partition::open_damaged(store, group_id, id, settings)
     });
     let (partition, is_damaged) = opened.await?.map_err(io::Error::other)?;
     let reader = partition.reader();

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::future::join_all;
+use roost_engine::files_to_remove;
 use roost_model::{HubId, HubName, NodeId, PartitionId, Timestamp};
 use roost_partition::{Partition, SiteMode};
 use tokio::time::timeout;
@@ -18,7 +19,7 @@ use crate::ids::partition_group;
 use crate::meta::MetaState;
 use crate::net::transport::Transport;
 use crate::replica::confirm::is_majority;
-use crate::replica::storage::switch;
+use crate::replica::storage::{STATE, switch};
 use crate::storage_error::StorageError;
 
 /// How long a node may take to prove that it is alive.
@@ -66,7 +67,7 @@ impl Replicas {
         let startable = self
             .0
             .iter()
-            .filter(|(index, _)| !survivors[*index].has_lost_log);
+            .filter(|(index, _)| !survivors[*index].has_lost_log());
         let nodes = startable.map(|(_, replica)| replica.node.get()).collect();
         self.best()
             .is_some_and(|(_, best)| is_majority(&best.voters, &nodes))
@@ -81,6 +82,24 @@ impl Rescue {
     /// # Errors
     /// A folder is empty, in use, damaged, or of another node or cluster.
     pub fn inspect(
+        config: &ClusterSettings,
+        dir: &Path,
+        others: &[PathBuf],
+    ) -> Result<Rescue, RecoveryError> {
+        let folders = || [dir].into_iter().chain(others.iter().map(PathBuf::as_path));
+        let marked =
+            || BTreeSet::from_iter(folders().flat_map(|dir| files_to_remove(&dir.join(STATE))));
+        loop {
+            let known = marked();
+            match Self::read_folders(config, dir, others) {
+                // As when a node restarts, the next attempt removes a damaged file of events.
+                Err(_) if !marked().is_subset(&known) => {}
+                inspected => return inspected,
+            }
+        }
+    }
+
+    fn read_folders(
         config: &ClusterSettings,
         dir: &Path,
         others: &[PathBuf],
@@ -172,12 +191,12 @@ impl Rescue {
         !groups.all(|replicas| replicas.has_majority(&self.survivors))
     }
 
-    /// Returns the survivors whose newest log file is missing.
+    /// Returns the survivors whose log is damaged or lacks its newest file.
     pub fn nodes_with_lost_log(&self) -> impl Iterator<Item = NodeId> {
         let damaged = self
             .survivors
             .iter()
-            .filter(|survivor| survivor.has_lost_log);
+            .filter(|survivor| survivor.has_lost_log());
         damaged.map(|survivor| survivor.node)
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use openraft::entry::RaftEntry as _;
 use roost_engine::{EngineError, GroupId, LogOptions, StateOptions, StateStore};
@@ -27,8 +28,9 @@ pub(super) struct Survivor {
     pub(super) node: NodeId,
     pub(super) state: StateStore,
     logs: roost_engine::LogStore,
-    /// Whether its log is damaged or lacks its newest file, so that the node cannot start.
-    pub(super) has_lost_log: bool,
+    has_lost_log: AtomicBool,
+    /// Whether a replay ends at a damaged entry, rather than failing.
+    skips_damage: bool,
 }
 
 /// A survivor's replica of one group.
@@ -64,7 +66,8 @@ impl Survivor {
             node,
             state: storage.state.clone(),
             logs: storage.log.clone(),
-            has_lost_log: false,
+            has_lost_log: false.into(),
+            skips_damage: false,
         }
     }
 
@@ -96,8 +99,29 @@ impl Survivor {
             node,
             state,
             logs,
-            has_lost_log,
+            has_lost_log: has_lost_log.into(),
+            skips_damage: true,
         })
+    }
+
+    /// Returns whether the log is damaged or lacks its newest file, so that the node cannot start. Damaged entries count
+    /// once a replay has reached them.
+    pub(super) fn has_lost_log(&self) -> bool {
+        self.has_lost_log.load(Ordering::Relaxed)
+    }
+
+    /// Returns `None` for a read of the log that has found damage.
+    fn unless_damaged<T>(&self, read: io::Result<T>) -> io::Result<Option<T>> {
+        let cause = read.as_ref().err().and_then(io::Error::get_ref);
+        if self.skips_damage
+            && matches!(
+                cause.and_then(|it| it.downcast_ref()),
+                Some(EngineError::Corruption(_))
+            )
+        {
+            return Ok(None);
+        }
+        read.map(Some)
     }
 
     /// Returns the survivor's replica of the meta group, and the state at the end of its log.
@@ -142,8 +166,8 @@ impl Survivor {
         }))
     }
 
-    /// Passes all entries after `applied` to `apply`. The commit index on disk lags, so any of them may have been
-    /// acknowledged.
+    /// Passes all entries after `applied` to `apply`, up to the first damaged one. The commit index on disk lags, so any of
+    /// them may have been acknowledged.
     pub(super) fn replay(
         &self,
         group: GroupId,
@@ -152,11 +176,21 @@ impl Survivor {
     ) -> Result<(), RecoveryError> {
         let log = LogStore::new(self.logs.group(group)?);
         let last = log.last_log_id()?.as_ref().map(position);
+        let mut max_entries = u64::MAX;
         // Rows that were installed from a snapshot may be ahead of the log.
         while let Some(last) = last.filter(|_| last > applied) {
             let from = applied.map_or(0, |applied| applied.index + 1);
-            let entries = log.read(from..last.index + 1)?.into_iter();
+            let end = from.saturating_add(max_entries).min(last.index + 1);
+            let Some(entries) = self.unless_damaged(log.read(from..end))? else {
+                self.has_lost_log.store(true, Ordering::Relaxed);
+                // Single entries are read up to the damage.
+                if std::mem::replace(&mut max_entries, 1) == 1 {
+                    break;
+                }
+                continue;
+            };
             let entries: Vec<_> = entries
+                .into_iter()
                 .map(|entry| Ok((position(&entry.log_id()), payload(&entry)?)))
                 .collect::<io::Result<_>>()?;
             if entries
@@ -203,7 +237,7 @@ impl Survivor {
         let completeness =
             if !is_full_replica || Some(last) < log.prior_log_end()?.as_ref().map(position) {
                 Completeness::Partial
-            } else if !self.has_lost_log
+            } else if !self.has_lost_log()
                 && log
                     .vote()?
                     .is_some_and(|vote| vote.committed && vote.leader_id.voted_for == me)
@@ -224,7 +258,9 @@ impl Survivor {
     fn last_write(&self, group: GroupId, last: u64) -> Result<Option<Timestamp>, RecoveryError> {
         let log = LogStore::new(self.logs.group(group)?);
         for index in (last.saturating_sub(MAX_SEARCHED_ENTRIES)..=last).rev() {
-            let entry = log.read(index..index + 1)?.pop();
+            let entry = self
+                .unless_damaged(log.read(index..index + 1))?
+                .and_then(|mut it| it.pop());
             if let Some(Payload::Command(bytes)) = entry.as_ref().map(payload).transpose()? {
                 return Ok(Some(
                     OperationBatch::decode(&bytes).map_err(io::Error::other)?.at,
@@ -255,11 +291,5 @@ pub(super) fn open_partition(
     id: PartitionId,
 ) -> Result<Partition, RecoveryError> {
     let group = partition_group(hub, id);
-    let settings = PartitionSettings::default;
-    match Partition::open(state.clone(), group, id, settings()) {
-        Err(error) if error.is_unreadable_data() && !state.damaged_files().is_empty() => Ok(
-            Partition::open_damaged(state.clone(), group, id, settings())?,
-        ),
-        opened => Ok(opened?),
-    }
+    Ok(Partition::open_damaged(state.clone(), group, id, PartitionSettings::default())?.0)
 }

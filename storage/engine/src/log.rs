@@ -34,7 +34,7 @@ use std::thread::JoinHandle;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use rocksdb::properties::LIVE_SST_FILES_SIZE;
-use rocksdb::{ColumnFamilyDescriptor, DB};
+use rocksdb::{ColumnFamilyDescriptor, DB, Options};
 
 use crate::error::EngineError;
 use crate::failure::{Failed, Failure};
@@ -99,7 +99,26 @@ impl LogStore {
     /// [`EngineError`] when the directory cannot be used or its contents are damaged. A last write torn by a crash or
     /// power cut is not an error: it was never acknowledged, and is truncated.
     pub fn open(path: &Path, options: LogOptions) -> Result<LogStore, EngineError> {
-        LogStore::open_with(path, options, |flusher| {
+        LogStore::open_threaded(path, &options.database()?, options)
+    }
+
+    /// Opens a log without its first damaged write and all later ones. It deletes those, so `path` should be a copy.
+    ///
+    /// # Errors
+    /// As [`LogStore::open`], for damage outside the write-ahead log.
+    #[doc(hidden)]
+    pub fn open_truncated(path: &Path, options: LogOptions) -> Result<LogStore, EngineError> {
+        let mut database = options.database()?;
+        database.set_track_and_verify_wals_in_manifest(!records::truncate_at_damage(path)?);
+        LogStore::open_threaded(path, &database, options)
+    }
+
+    fn open_threaded(
+        path: &Path,
+        database: &Options,
+        options: LogOptions,
+    ) -> Result<LogStore, EngineError> {
+        LogStore::open_with(path, database, options, |flusher| {
             Ok((Writer::Thread(flusher.start()?), ()))
         })
         .map(|(store, ())| store)
@@ -120,7 +139,7 @@ impl LogStore {
             disposable: true,
             ..options
         };
-        LogStore::open_with(path, options, |flusher| {
+        LogStore::open_with(path, &options.database()?, options, |flusher| {
             let flusher = Arc::new(flusher);
             let drive = LogDrive::new(Arc::clone(&flusher));
             Ok((Writer::Driven(flusher), drive))
@@ -129,6 +148,7 @@ impl LogStore {
 
     fn open_with<T>(
         path: &Path,
+        database: &Options,
         options: LogOptions,
         start_writer: impl FnOnce(Flusher) -> Result<(Writer, T), EngineError>,
     ) -> Result<(LogStore, T), EngineError> {
@@ -137,7 +157,7 @@ impl LogStore {
             ColumnFamilyDescriptor::new(layout::ENTRIES, options.entries()),
             ColumnFamilyDescriptor::new(layout::MARKS, options.family()),
         ];
-        let db = DB::open_cf_descriptors(&options.database()?, path, families);
+        let db = DB::open_cf_descriptors(database, path, families);
         let db = Arc::new(db.map_err(|error| name_file(path, error))?);
         let groups = recovery::load(&db)?;
         let cache = Arc::new(CacheShare::new(options.cache_bytes, groups.len()));

@@ -27,7 +27,10 @@ pub(crate) fn name_file(database: &Path, error: impl Into<EngineError>) -> Engin
     }
 }
 
-/// Only an ingestion opens a single table file. A second file that does not exist ends it before it copies anything.
+/// Returns `message` with the path of the table file that causes it.
+///
+/// RocksDB opens a single file only to ingest it. Each file is therefore ingested into a scratch database, together with a
+/// path that does not exist, so that the ingestion fails before it copies anything.
 fn find(database: &Path, message: &str) -> Option<String> {
     let scratch = DB::open_default(database.join(SCRATCH)).ok()?;
     let mut files = records::numbered_files(database, "sst").ok()?.into_iter();

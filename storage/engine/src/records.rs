@@ -58,6 +58,19 @@ pub(crate) fn recover(database: &Path) -> Result<(), EngineError> {
     Ok(File::open(database)?.sync_all()?)
 }
 
+/// Deletes the first damaged record of the write-ahead log and all later ones. Returns whether there was one.
+pub(crate) fn truncate_at_damage(database: &Path) -> io::Result<bool> {
+    let mut logs = numbered_files(database, "log")?.into_iter();
+    while let Some((_, log)) = logs.next() {
+        if let Some(length) = end::length_before_break(&log)? {
+            File::options().write(true).open(log)?.set_len(length)?;
+            logs.try_for_each(|(_, later)| fs::remove_file(later))?;
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// Finds torn writes: at most one in the write-ahead log and one in the manifest.
 fn find_torn_writes(database: &Path) -> Result<Vec<TornWrite>, EngineError> {
     let Some(manifest) = current_manifest(database)? else {

@@ -6,6 +6,7 @@
 //! [`StateStore::drop_shard`] change files and so are durable at once.
 
 mod backlog;
+mod blobs;
 mod bulk;
 mod compaction;
 mod compression;
@@ -215,7 +216,7 @@ impl StateStore {
                 Change::Put { key, value } => rows.put_cf(family, key, value),
                 Change::Delete { key } => rows.delete_cf(family, key),
                 Change::DeleteRange { from, to } => {
-                    self.forget_missing_rows(table, from, to);
+                    self.forget_missing_rows(table, |key| (from..to).contains(&key));
                     rows.delete_range_cf(family, from, to);
                 }
             }

@@ -71,8 +71,9 @@ impl Partition {
         Self::load(store, group, id, settings, false)
     }
 
-    /// Like [`Partition::open`], but passes over damaged events. The sessions then lack the progress that those record,
-    /// so entries may be applied only if the replica has no peers and none of the sessions is still connected.
+    /// Like [`Partition::open`], but passes over damaged events, and returns whether it did. The sessions then lack the
+    /// progress that those record, so entries may be applied only if the replica has no peers and none of the sessions is
+    /// still connected.
     ///
     /// # Errors
     /// As [`Partition::open`].
@@ -81,8 +82,13 @@ impl Partition {
         group: GroupId,
         id: PartitionId,
         settings: PartitionSettings,
-    ) -> Result<Self, PartitionError> {
-        Self::load(store, group, id, settings, true)
+    ) -> Result<(Self, bool), PartitionError> {
+        match Self::open(store.clone(), group, id, settings.clone()) {
+            Err(error) if error.is_unreadable_data() && !store.damaged_files().is_empty() => {
+                Ok((Self::load(store, group, id, settings, true)?, true))
+            }
+            opened => Ok((opened?, false)),
+        }
     }
 
     fn load(

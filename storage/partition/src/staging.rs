@@ -183,7 +183,8 @@ impl Staging {
             used.sort_by(|left, right| left.start.cmp(&right.start));
             let mut from = Prefix::new(group, 0).start().to_vec();
             for range in used {
-                store.forget_missing_rows(table, &from, &range.start);
+                store
+                    .forget_missing_rows(table, |key| (&from[..]..&range.start[..]).contains(&key));
                 // The first block may be damaged, which must not keep the replica from opening.
                 if store.first_from(table, &from, &range.start) != Ok(None) {
                     if drop_files {

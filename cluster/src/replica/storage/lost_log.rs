@@ -39,7 +39,8 @@ pub(crate) fn open_remains(dir: &Path) -> Result<Option<LogStore>, EngineError> 
     lost.map(|_| open_copy(dir)).transpose()
 }
 
-/// Opens a copy of the log, or an empty one if it is damaged. Opening the original would hide a loss, and make it permanent.
+/// Opens a copy of the log up to its first damaged write, or an empty log if other files are damaged. Opening the original
+/// would hide a loss, and make it permanent.
 pub(crate) fn open_copy(dir: &Path) -> Result<LogStore, EngineError> {
     let copy = dir.join(STAGING).join(LOG);
     let open = |files: Vec<DirEntry>| {
@@ -50,7 +51,7 @@ pub(crate) fn open_copy(dir: &Path) -> Result<LogStore, EngineError> {
         for file in files.iter().filter(|file| file.path().is_file()) {
             fs::copy(file.path(), copy.join(file.file_name()))?;
         }
-        LogStore::open(&copy, LogOptions::default())
+        LogStore::open_truncated(&copy, LogOptions::default())
     };
     let files = fs::read_dir(dir.join(LOG)).into_iter().flatten().flatten();
     match open(files.collect()) {

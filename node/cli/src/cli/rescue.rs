@@ -103,7 +103,7 @@ impl RescueArgs {
         let lost = list(rescue.lost());
         for node in rescue.nodes_with_lost_log() {
             warn(&format!(
-                "node {node} has lost its newest log file to removal or damage, and the writes in it. A backup may be newer"
+                "node {node} has lost the end of its log to removal or damage, and the writes in it. A backup may be newer"
             ));
         }
         if self.lost.is_empty() && self.confirm.is_none() {

@@ -55,6 +55,13 @@ impl Fixture {
         Self { folder, writer }
     }
 
+    async fn newest_base(&self) -> Option<Base> {
+        self.writer
+            .newest_base(&CheckedBases::default())
+            .await
+            .unwrap()
+    }
+
     /// Starts a writer whose slot is at `slot`, and stores one segment for each entry up to `last`.
     async fn ship(&self, slot: u64, last: u64) {
         let mut log = self.writer.resume(&[slot]).await.unwrap();
@@ -166,20 +173,10 @@ async fn a_change_of_keys_is_detected_regardless_of_their_order() {
     fixture.ship(0, 1).await;
     fixture.add_base(1, 1);
     fixture.writer.recipients.reverse();
-    let base = fixture
-        .writer
-        .newest_base(&CheckedBases::default())
-        .await
-        .unwrap()
-        .unwrap();
+    let base = fixture.newest_base().await.unwrap();
     assert!(base.has_current_keys);
     fixture.writer.recipients[0] = new_recipient();
-    let base = fixture
-        .writer
-        .newest_base(&CheckedBases::default())
-        .await
-        .unwrap()
-        .unwrap();
+    let base = fixture.newest_base().await.unwrap();
     assert!(!base.has_current_keys);
 }
 
@@ -251,14 +248,7 @@ async fn the_error_for_a_missing_or_bad_segment_names_it_and_the_last_restorable
                 .await
                 .contains("2 is missing")
         );
-        assert_eq!(
-            fixture
-                .writer
-                .newest_base(&CheckedBases::default())
-                .await
-                .unwrap(),
-            None
-        );
+        assert_eq!(fixture.newest_base().await, None);
     }
 }
 

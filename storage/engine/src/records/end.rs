@@ -48,7 +48,25 @@ struct RecordStart {
 impl End {
     /// Reads a file to its end.
     pub(super) fn find(path: &Path, contents: Contents) -> io::Result<End> {
-        let mut reader = Reader {
+        let mut reader = Reader::open(path, contents)?;
+        match reader.find_break()? {
+            Some(broken) => reader.classify_break(broken),
+            None => Ok(reader.end()),
+        }
+    }
+}
+
+/// Returns the length of the complete records before the first broken fragment of a write-ahead log, if it has one.
+pub(super) fn length_before_break(path: &Path) -> io::Result<Option<u64>> {
+    let mut reader = Reader::open(path, Contents::Changes)?;
+    Ok(reader.find_break()?.map(|_| reader.valid_len))
+}
+
+// === impl Reader ===
+
+impl Reader {
+    fn open(path: &Path, contents: Contents) -> io::Result<Self> {
+        Ok(Self {
             file: File::open(path)?,
             contents,
             block: Vec::with_capacity(BLOCK),
@@ -56,19 +74,19 @@ impl End {
             valid_len: 0,
             last: None,
             first_after_tear: None,
-        };
-        while reader.next_block()? {
-            if let Some(broken) = reader.scan_block() {
-                return reader.classify_break(broken);
+        })
+    }
+
+    /// Reads up to the first broken fragment, and returns its offset in the current block.
+    fn find_break(&mut self) -> io::Result<Option<usize>> {
+        while self.next_block()? {
+            if let Some(broken) = self.scan_block() {
+                return Ok(Some(broken));
             }
         }
-        Ok(reader.end())
+        Ok(None)
     }
-}
 
-// === impl Reader ===
-
-impl Reader {
     fn next_block(&mut self) -> io::Result<bool> {
         self.block_offset += self.block.len() as u64;
         self.block.clear();

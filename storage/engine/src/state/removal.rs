@@ -132,11 +132,12 @@ impl StateStore {
         Ok(self.record_missing(&suspects, Vec::from_iter(missing.into_values()))?)
     }
 
-    /// Stops reporting the missing rows of a range that is no longer needed. The next open updates the stored ranges.
-    pub fn forget_missing_rows(&self, table: TableId, from: &[u8], to: &[u8]) {
-        self.inner.damaged_files.lock().retain(|file| {
-            !(file.is_removed && file.table == table && (from..to).contains(&&file.last_key[..]))
-        });
+    /// Stops reporting the ranges of missing rows whose last key `is_deleted`. The next open updates the stored ranges.
+    pub fn forget_missing_rows(&self, table: TableId, is_deleted: impl Fn(&[u8]) -> bool) {
+        self.inner
+            .damaged_files
+            .lock()
+            .retain(|file| !(file.is_removed && file.table == table && is_deleted(&file.last_key)));
     }
 
     fn open_previous(&self) -> Result<Option<Self>, EngineError> {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use rocksdb::{IngestExternalFileOptions, LiveFile};
 
 use super::StateStore;
+use super::blobs::DamagedBlob;
 use super::bulk::OpenFile;
 use super::families::Families;
 use super::scan::bounds;
@@ -19,8 +20,8 @@ use crate::table::TableId;
 /// An empty file with this suffix after a damaged file's name has that file checked again after a restart.
 const MARKER_SUFFIX: &str = ".damaged";
 
-/// A file in which a read has found a damaged block, or a range of rows that is missing since its file was
-/// removed. All its keys have the same prefix.
+/// A file in which a read has found a damaged block, or a range of rows that is missing because its file was
+/// removed or its blobs are damaged. All its keys have the same prefix.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DamagedFile {
     pub path: PathBuf,
@@ -73,6 +74,10 @@ impl StateStore {
         self.inner.failure.tolerate(move |message| {
             let inner = store.upgrade()?;
             // RocksDB names the file only in the text of its error.
+            if let Some(blob) = DamagedBlob::parse(message) {
+                StateStore { inner }.note_damaged_blob(blob);
+                return Some(());
+            }
             let is_named = |file: &DamagedFile| message.contains(&*file.path.to_string_lossy());
             // A scan may still read a file that has been replaced.
             if inner.damaged_files.lock().iter().any(is_named) {
@@ -81,16 +86,14 @@ impl StateStore {
             let mut files = inner.families.db().live_files().ok()?.into_iter();
             let file = files.find(|file| message.contains(&file.name));
             let Some(file) = file.and_then(|file| DamagedFile::of(&inner.families, &file)) else {
+                // The search for an unnamed file opens all files, so it is not repeated.
+                inner.failure.check().ok()?;
                 let error = name_file(inner.families.db().path(), EngineError::damaged(message));
                 StateStore { inner }.mark_for_removal(&error.to_string());
                 return None;
             };
-            let marker = format!("{}{MARKER_SUFFIX}", file.path.display());
-            if inner.damaged_files.lock().insert(file) {
-                tracing::error!(error = message, "a file of events is damaged");
-                if let Err(error) = fs::File::create(&marker) {
-                    tracing::warn!(%error, "cannot create {marker}");
-                }
+            if inner.damaged_files.lock().insert(file.clone()) {
+                mark_damaged(&file.path, message);
             }
             Some(())
         });
@@ -102,6 +105,7 @@ impl StateStore {
         let entries = fs::read_dir(self.db().path()).into_iter().flatten();
         for marker in entries.flatten().map(|entry| entry.path()) {
             if let Some(path) = marker.to_string_lossy().strip_suffix(MARKER_SUFFIX)
+                && !DamagedBlob::parse(path).is_some_and(|blob| self.note_damaged_blob(blob))
                 && self
                     .replaceable_files()
                     .filter(|file| file.path == Path::new(path))
@@ -168,11 +172,21 @@ impl StateStore {
         let family = self.family(table, first)?;
         let mut rows = self.db().raw_iterator_cf_opt(&family, options);
         rows.seek_to_first();
-        while rows.valid() {
-            rows.next();
+        loop {
+            while rows.valid() {
+                rows.next();
+            }
+            let Err(error) = rows.status() else {
+                return Ok(());
+            };
+            match DamagedBlob::parse(error.as_ref()) {
+                // No compaction reads the blob of a deleted row.
+                Some(blob) if self.db().get_cf(&family, &blob.key).is_ok() => {
+                    rows.seek([&blob.key[..], &[0]].concat());
+                }
+                _ => return Err(self.inner.failure.on_read(error)),
+            }
         }
-        rows.status()
-            .map_err(|error| self.inner.failure.on_read(error))
     }
 
     /// Returns the damaged files that are still part of the database, and the missing rows of removed ones.
@@ -251,6 +265,15 @@ impl FileRepair {
             }
             Ok(())
         })
+    }
+}
+
+/// Logs new damage, and has it checked again after a restart.
+pub(super) fn mark_damaged(path: &Path, error: &str) {
+    tracing::error!(error, "a file of events is damaged");
+    let marker = format!("{}{MARKER_SUFFIX}", path.display());
+    if let Err(error) = fs::File::create(&marker) {
+        tracing::warn!(%error, "cannot create {marker}");
     }
 }
 

@@ -48,8 +48,8 @@ impl StateStore {
         if !self.has_shard(shard) {
             return Ok(());
         }
-        let from = shard.prefix.to_be_bytes();
-        self.forget_missing_rows(shard.table, &from, &[&from[..], &[0xff; 32]].concat());
+        let prefix = shard.prefix.to_be_bytes();
+        self.forget_missing_rows(shard.table, |key| key.starts_with(&prefix));
         self.poison_on_error(self.inner.families.drop_shard(shard))
     }
 

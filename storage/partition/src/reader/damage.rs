@@ -27,7 +27,8 @@ impl Reader {
         EventRepair::begin(&self.store, &self.shared, file, staging)
     }
 
-    /// Returns whether opening the replica would read a file, which [`WriteSessions`](crate::WriteSessions) ends.
+    /// Returns whether the file has events that the replica reads when it is opened, to restore the progress of its sessions.
+    /// After [`WriteSessions`](crate::WriteSessions), it reads none of the earlier events.
     pub fn needs_to_open(&self, file: &DamagedFile) -> bool {
         repair::events_in(&self.shared, file)
             .is_some_and(|events| events.end > self.row().sessions_written_at)

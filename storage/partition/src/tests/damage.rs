@@ -160,8 +160,9 @@ fn the_log_is_applied_after_a_start_with_damage_among_the_last_events() {
 
     let store = &replica.store;
     Partition::open(store.clone(), GROUP, PARTITION, settings()).unwrap_err();
-    replica.partition =
-        Partition::open_damaged(store.clone(), GROUP, PARTITION, settings()).unwrap();
+    replica.partition = Partition::open_damaged(store.clone(), GROUP, PARTITION, settings())
+        .unwrap()
+        .0;
     replica.partition.apply(source.log.clone()).unwrap();
     (replica.log, replica.now) = (source.log.clone(), source.now);
     let file = &replica.store.damaged_files()[0];
@@ -237,7 +238,7 @@ fn a_flushed_file_is_removed_and_only_its_damaged_block_is_missing() {
         let mut lost_in_all = 0;
         for (group, mut bodies) in expected {
             let partition = Partition::open_damaged(store.clone(), group, PARTITION, settings());
-            let reader = partition.unwrap().reader();
+            let reader = partition.unwrap().0.reader();
             for file in store.damaged_files().iter().rev() {
                 let Some(mut repair) = reader.repair_events(file, copy.path()).unwrap() else {
                     continue;

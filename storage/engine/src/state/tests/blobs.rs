@@ -36,8 +36,8 @@ fn a_quiet_prefix_does_not_keep_the_files_of_a_busy_one() {
     assert_eq!(store.scan(LARGE, &key(0, 0), &key(3, 0)).count(), 4);
 }
 
-/// Opens a store with ten rows of the group 1 in a blob file.
-fn open_with_blobs(dir: &Path) -> StateStore {
+/// Opens a store with ten rows in a blob file.
+fn open_with_blobs(dir: &Path, key: fn(u8) -> Vec<u8>) -> StateStore {
     let store = open(dir);
     let set_blobs = |value| {
         let family = &store.family(LARGE, b"").unwrap();
@@ -47,7 +47,7 @@ fn open_with_blobs(dir: &Path) -> StateStore {
     set_blobs("true");
     let mut batch = Batch::default();
     for row in 0..10 {
-        batch.put(LARGE, &[1, row], &random_bytes(row.into(), 4000));
+        batch.put(LARGE, &key(row), &random_bytes(row.into(), 4000));
     }
     store.write(batch).unwrap();
     store.flush().unwrap();
@@ -58,7 +58,7 @@ fn open_with_blobs(dir: &Path) -> StateStore {
 #[test]
 fn damage_is_found_in_a_table_that_has_blobs() {
     let dir = TempDir::new().unwrap();
-    let store = open_with_blobs(&dir.path().join("db"));
+    let store = open_with_blobs(&dir.path().join("db"), |row| vec![1, row]);
     ingest(&store, &dir.path().join("staging"), &[2], 10);
     let mut files = store.db().live_files().unwrap().into_iter();
     let file = files.find(|file| file.start_key == Some(vec![2, 0]));
@@ -78,7 +78,7 @@ fn damage_is_found_in_a_table_that_has_blobs() {
 #[test]
 fn existing_blobs_stay_readable_until_their_rows_are_dropped() {
     let dir = TempDir::new().unwrap();
-    let store = open_with_blobs(&dir.path().join("db"));
+    let store = open_with_blobs(&dir.path().join("db"), |row| vec![1, row]);
     let staging = dir.path().join("staging");
     let db = store.db();
     let family = &store.family(LARGE, b"").unwrap();
@@ -108,4 +108,51 @@ fn a_blob_file_that_a_crash_left_unfinished_is_deleted() {
     std::fs::write(&unfinished, random_bytes(1, 4000)).unwrap();
     let _store = open(dir.path());
     assert_eq!(unfinished.exists(), cfg!(uncorrected_rocksdb));
+}
+
+#[cfg(not(uncorrected_rocksdb))]
+#[test]
+fn rows_with_damaged_blobs_are_missing_until_they_are_replaced() {
+    let key = |row: u8| vec![0, 0, 0, 0, 0, 0, 0, 1, row];
+    // One value, two neighbours, and the header of the file.
+    for (offsets, first, last) in [
+        (&[10_000][..], 2, 2),
+        (&[10_000, 14_000], 2, 3),
+        (&[0], 0, 9),
+    ] {
+        let dir = TempDir::new().unwrap();
+        let path = dir.path().join("db");
+        drop(open_with_blobs(&path, key));
+        let (_, blob) = crate::records::numbered_files(&path, "blob")
+            .unwrap()
+            .remove(0);
+        let mut bytes = std::fs::read(&blob).unwrap();
+        offsets.iter().for_each(|offset| bytes[*offset] ^= 1);
+        std::fs::write(&blob, bytes).unwrap();
+        let reopen = || {
+            let store = open(&path);
+            store.tolerate_damaged_files();
+            store
+        };
+        reopen().get(LARGE, &key(last)).unwrap_err();
+
+        let store = reopen();
+        store.check_range(LARGE, &key(0), &key(9)).unwrap_err();
+        let [damaged] = &store.damaged_files()[..] else {
+            panic!("{:?}", store.damaged_files());
+        };
+        assert_eq!(
+            (&damaged.path, &damaged.first_key, &damaged.last_key),
+            (&blob, &key(first), &key(last))
+        );
+        // As when events are given up, one row replaces all.
+        let mut repair = store.repair_file(damaged, dir.path()).unwrap();
+        repair.put(&key(first), b"gap").unwrap();
+        assert!(repair.install().unwrap());
+        store.check_range(LARGE, &key(0), &key(9)).unwrap();
+        let rows = store.scan(LARGE, &key(0), &key(10)).map(Result::unwrap);
+        assert_eq!(rows.count(), usize::from(10 - (last - first)));
+        drop((repair, store));
+        assert_eq!(reopen().damaged_files(), []);
+    }
 }

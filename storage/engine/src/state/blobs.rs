@@ -1,0 +1,98 @@
+//! Finds the rows whose values are damaged in the blob files of releases up to 0.5.
+//!
+//! Such rows count as missing, and are [replaced](super::repair) like those of a removed file. Only a RocksDB with the
+//! patches of `scripts/correct-rocksdb.py` names them. With any other, the damage puts the store out of service.
+
+use rocksdb::ReadOptions;
+
+use super::repair::mark_damaged;
+use super::scan::bounds;
+use super::{DamagedFile, StateStore};
+use crate::options::STATE_PREFIX_BYTES;
+use crate::table::TableId;
+
+/// The place of a damaged value. Errors and markers end with it, as `N.blob@KEY` with the key in hexadecimal.
+pub(super) struct DamagedBlob {
+    name: String,
+    pub(super) key: Vec<u8>,
+}
+
+impl DamagedBlob {
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let name = text.rsplit('/').next()?;
+        let (_, digits) = name.split_once(".blob@")?;
+        let byte = |at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
+        Some(Self {
+            name: name.to_owned(),
+            key: (0..digits.len())
+                .step_by(2)
+                .map(byte)
+                .collect::<Option<_>>()?,
+        })
+    }
+}
+
+impl StateStore {
+    /// Adds a row and its damaged neighbours to [`StateStore::damaged_files`]. Returns `false` if the row has been replaced
+    /// or deleted.
+    pub(super) fn note_damaged_blob(&self, blob: DamagedBlob) -> bool {
+        let is_known =
+            |it: &DamagedFile| it.is_removed && it.first_key <= blob.key && blob.key <= it.last_key;
+        if self.inner.damaged_files.lock().iter().any(is_known) {
+            return true;
+        }
+        let key = &blob.key;
+        let prefix = &key[..key.len().min(STATE_PREFIX_BYTES)];
+        let fails = |table: &TableId| {
+            let family = self.family(*table, key);
+            family.is_ok_and(|family| self.db().get_cf(&family, key).is_err())
+        };
+        let specs = self.inner.families.specs().iter().enumerate();
+        let large = specs.filter(|(_, spec)| spec.large_values);
+        let Some(table) = large.map(|(index, _)| TableId(index)).find(fails) else {
+            return false;
+        };
+        // Returns the first or the last row within the bounds, if that is damaged.
+        let damaged_end = |options: ReadOptions, is_last: bool| {
+            let family = self.family(table, key).ok()?;
+            let mut rows = self.db().raw_iterator_cf_opt(&family, options);
+            if is_last {
+                rows.seek_to_last();
+            } else {
+                rows.seek_to_first();
+            }
+            DamagedBlob::parse(rows.status().err()?.as_ref())
+                .filter(|it| it.key.starts_with(prefix))
+        };
+        let mut first_key = key.clone();
+        while let Some(previous) = damaged_end(bounds(prefix, &first_key), true) {
+            first_key = previous.key;
+        }
+        let mut last = DamagedBlob {
+            name: blob.name.clone(),
+            key: key.clone(),
+        };
+        while let Some(next) = damaged_end(after(&last.key), false) {
+            last = next;
+        }
+        // A trim deletes the last row last, so the marker names that.
+        let location = self.db().path().join(&last.name);
+        let damaged = DamagedFile {
+            path: location.with_extension("blob"),
+            first_key,
+            last_key: last.key,
+            is_removed: true,
+            table,
+        };
+        if self.inner.damaged_files.lock().insert(damaged) {
+            mark_damaged(&location, &format!("cannot read {}", location.display()));
+        }
+        true
+    }
+}
+
+fn after(key: &[u8]) -> ReadOptions {
+    let mut options = ReadOptions::default();
+    options.set_iterate_lower_bound([key, &[0]].concat());
+    options
+}
