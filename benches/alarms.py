@@ -4,6 +4,7 @@
 import argparse
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -41,6 +42,14 @@ VALUE_RULES = [
     {"raiseWhen": "$body.status = 'fault' AND $body.temperature > 36"},
     {"raiseWhen": "abs($body.temperature - 22) > 20 OR $body.humidity > 99"},
 ]
+MEASURED = ["temperature", "humidity", "co2", "battery", "pressure"]
+# Each measurement has the sources of a mixed fleet. The last one reads the messages of `roost-load`.
+SOURCES = [
+    {"topic": "tele/{deviceId}/SENSOR", "path": "{sensor}.NAME"},
+    {"topic": "zigbee2mqtt/{sensor}", "path": "NAME"},
+    {"topic": "application/+/device/{sensor}/event/up", "path": "object.NAME"},
+    {"path": "NAME"},
+]
 HOT = {"temperature": 39}
 COLUMNS = ["temperature", "humidity", "pressure", "co2", "battery", "rssi", "status", "site", "firmware", "seq"]
 MESSAGES = "roost_mqtt_messages_total"
@@ -51,6 +60,7 @@ PAUSED_SHARE, PAUSE_PERIOD = 0.2, 0.25
 CONTROL_TOLERANCE = 0.1
 CONTROL = f"control: nodes stopped {PAUSED_SHARE:.0%} of the time"
 NEITHER, RULES, BOTH = "neither rules nor table", "ten rules", "ten rules, and ten columns each second"
+MEASUREMENT_RULES = "ten rules on measurements"
 IDLE_CORES = 0.3
 
 
@@ -193,21 +203,30 @@ def wait_until_idle(hub: DevHub, seconds: int = 5) -> None:
     print(f"warning: the nodes are still busy after {seconds} s", file=sys.stderr)
 
 
-def set_value_rules(hub: DevHub, are_wanted: bool, count: int) -> None:
+def on_measurement(rule: dict[str, str]) -> dict[str, str]:
+    """Returns the rule with a measurement in place of each field. A measurement has no text, and a rule only one."""
+    text = json.dumps(rule).replace("$body.status = 'fault'", "$body.temperature > 50")
+    text = text.replace("$body.humidity > 99", "$body.temperature > 99")
+    return dict(json.loads(re.sub(r"\$body\.(\w+)", lambda found: f"measurement('{found[1]}')", text)))
+
+
+def set_value_rules(hub: DevHub, situation: str, count: int) -> None:
     """Creates or deletes the rules. Returns once the leaders have examined all `count` devices."""
     stored = partial(hub.call, "GET", "/alarms/rules")
-    if not are_wanted:
-        for rule in stored():
-            hub.roost("alarm", "rule", "delete", rule["name"])
-    elif not stored():
-        # Each request waits for a trial of its rule.
-        with ThreadPoolExecutor(len(VALUE_RULES)) as pool:
-            list(pool.map(partial(hub.call, "PUT"), [f"{RULE}-{n}" for n in range(len(VALUE_RULES))], VALUE_RULES))
+    of_situation = {RULES: VALUE_RULES, BOTH: VALUE_RULES, MEASUREMENT_RULES: list(map(on_measurement, VALUE_RULES))}
+    wanted = of_situation.get(situation, [])
+    if [rule["raiseWhen"] for rule in stored()] == [rule["raiseWhen"] for rule in wanted]:
+        return
+    for rule in stored():
+        hub.roost("alarm", "rule", "delete", rule["name"])
+    # Each request waits for a trial of its rule.
+    with ThreadPoolExecutor(len(VALUE_RULES)) as pool:
+        list(pool.map(partial(hub.call, "PUT"), [f"{RULE}-{n}" for n in range(len(wanted))], wanted))
 
-        def is_ready(rule: Any) -> bool:
-            return bool(rule["matchedDevices"] >= count and rule["coverage"]["complete"])
+    def is_ready(rule: Any) -> bool:
+        return bool(rule["matchedDevices"] >= count and rule["coverage"]["complete"])
 
-        until("the rules' coverage", lambda: all(map(is_ready, stored())), 0.5)
+    until("the rules' coverage", lambda: all(map(is_ready, stored())), 0.5)
 
 
 def pause(pids: list[int]) -> None:
@@ -238,7 +257,7 @@ def measure_ingest(hub: DevHub, situation: str, seconds: int) -> Ingest:
             stack.enter_context(repeating(partial(pause, pids), PAUSE_PERIOD))
         cpu_before = cpu_seconds(pids)
         report = publish(hub, seconds)
-        evaluated += report["acked_in_all"] if situation in (RULES, BOTH) else 0
+        evaluated += report["acked_in_all"] if situation not in (CONTROL, NEITHER) else 0
         catching_up = milliseconds(lambda: until("the rules", lambda: metrics(hub)[EVALUATED] >= evaluated, 0.05))
     return Ingest(
         report["acked_in_all"] / (WARM_UP + seconds + catching_up / 1000),
@@ -281,6 +300,32 @@ def measure_pages(hub: DevHub, count: int) -> None:
     print_delays(f"a sorted page of {count:,} devices", delays)
 
 
+def measure_measurements(hub: DevHub, count: int) -> None:
+    """Defines the measurements, and restarts the hub, so that the first page finds no cache."""
+    for name in MEASURED:
+        hub.call("PUT", f"/measurements/{name}", {"sources": json.loads(json.dumps(SOURCES).replace("NAME", name))})
+    hub.system.stop()
+    hub.system.resume()
+    hub.roost("cluster", "status", "--wait")
+    wait_until_idle(hub, 30)
+    with closing(Client(hub)) as client:
+
+        def page(name: str) -> None:
+            query = urlencode({"measurement": MEASURED, "sort": f"readings.{name}", "descending": "true"}, doseq=True)
+            found = until("a page", lambda: (it := client.call("GET", f"/fleet/values?{query}"))["complete"] and it)
+            if found["total"] != count or len(found["devices"][0]["readings"]) != len(MEASURED):
+                raise SystemExit("the table lacks devices or readings")
+
+        def preview(name: str) -> None:
+            if not client.call("PUT", f"/measurements/{name}?dryRun=true", {})["proposals"]:
+                raise SystemExit(f"nothing is proposed for {name}")
+
+        delays = {"the first page, after a start": [milliseconds(page, MEASURED[0])]}
+        delays["sorted by another column"] = [milliseconds(page, name) for name in MEASURED]
+        delays["a preview with proposals"] = [milliseconds(preview, name) for name in MEASURED]
+    print_delays(f"five measurements of {count:,} devices", delays)
+
+
 def measure_delays(hub: DevHub, options: argparse.Namespace) -> None:
     delays: dict[str, list[float]] = {}
     names = (f"sensor-{number:07}" for number in range(options.devices))
@@ -306,13 +351,14 @@ def values(hub: DevHub, options: argparse.Namespace) -> None:
     hub = with_readings(hub, options.devices)
     wait_until_idle(hub, 30)
     measure_pages(hub, options.devices)
+    measure_measurements(hub, options.devices)
     # The first load creates its devices and fills the caches.
     publish(hub, options.seconds)
-    runs: dict[str, list[Ingest]] = {situation: [] for situation in (CONTROL, NEITHER, RULES, BOTH)}
+    runs: dict[str, list[Ingest]] = {situation: [] for situation in (CONTROL, NEITHER, RULES, BOTH, MEASUREMENT_RULES)}
     for turn in range(options.rounds):
         # Reversing every other round cancels a steady drift.
         for situation in reversed(runs) if turn % 2 else runs:
-            set_value_rules(hub, situation in (RULES, BOTH), options.devices)
+            set_value_rules(hub, situation, options.devices)
             runs[situation].append(measure_ingest(hub, situation, options.seconds))
             print(f"round {turn + 1}, {situation}: {runs[situation][-1].per_second:,.0f} msg/s", file=sys.stderr)
         if turn == 0:

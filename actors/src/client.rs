@@ -25,6 +25,7 @@ mod import;
 mod jobs;
 mod kafka;
 mod known_users;
+mod measurements;
 mod method;
 mod module_owner;
 mod oidc;

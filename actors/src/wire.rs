@@ -8,7 +8,7 @@
 //!
 //! Tags and the order of fields are the encoding, so neither changes, and no tag is used again.
 //! Requests to leaders and requests to nodes are numbered separately. A new request takes one free
-//! tag (the next are 52 and 23) and may answer under `[0]`. [`crate::ask`] sends it only to nodes
+//! tag (the next are 58 and 23) and may answer under `[0]`. [`crate::ask`] sends it only to nodes
 //! whose release supports its level. No message names its hub: the cluster layer carries that.
 
 pub(crate) mod alarms;
@@ -62,7 +62,7 @@ use roost_model::kv::Entry;
 use roost_model::page::SortedPage;
 use roost_model::plain::RetainedPage;
 use roost_model::routing::SetAside;
-use roost_model::telemetry::FleetPage;
+use roost_model::telemetry::{FleetPage, MeasurementPreview, SensorRow};
 use roost_model::{ETag, FeedbackBatch, Grant, Level, LockToken, SymmetricKeys, Timestamp};
 use roost_partition::{
     DeadLetterView, EpochBlock, FileOutcome, Gaps, SessionBucket, WaitingMessage, operation,
@@ -245,13 +245,20 @@ request::requests! {
         ReadPastAlarms [30, 22] -> [0] Vec<(HistoryPosition, PastAlarm)>, AtLeader, Always, Level::V0_5;
         DryRunAlarmRule [30, 23] -> [0] DryRun, AtLeader, Always, Level::V0_5;
         InspectAlarmRule [30, 24] -> [0] (DryRun, DryRunFindings), AtLeader, Always, Level::V0_6;
+        InspectMeasurementRule [54] -> [0] (DryRun, DryRunFindings), AtLeader, Always, Level::V0_7;
         SurveyAlarmRules [30, 25] -> [0] Vec<(ETag, CoverageCounts)>, AtLeader, Always, Level::V0_6;
         ListUnjudged [30, 26] -> [0] SortedPage<UnjudgedDevice>, AtLeader, Always, Level::V0_6;
+        ListUrgentAlarmsByPrefix [55]
+            -> [0] SortedPage<(AlarmRecord, Option<ValueCause>)>, AtLeader, Always, Level::V0_7;
+        ReadPastAlarmsByPrefix [56] -> [0] Vec<(HistoryPosition, PastAlarm)>, AtLeader, Always, Level::V0_7;
         ListUrgentAlarms [30, 27]
             -> [0] SortedPage<(AlarmRecord, Option<ValueCause>)>, AtLeader, Always, Level::V0_6;
     }
     fleet {
         ReadFleet [30, 29] -> [0] FleetPage, AtLeader, Always, Level::V0_6;
+        ReadSensors [52] -> [0] FleetPage<SensorRow>, AtLeader, Always, Level::V0_7;
+        ListVaryingFields [57] -> [0] BTreeSet<String>, AtLeader, Always, Level::V0_7;
+        PreviewMeasurement [53] -> [0] MeasurementPreview, AtLeader, Always, Level::V0_7;
     }
     kafka {
         CoordinateGroup [49]

@@ -15,7 +15,7 @@ use roost_model::{ErrorCode, Identity, Level, PartitionId, Precondition, Timesta
 use roost_partition::operation::HandleAlarms;
 
 use super::HubClient;
-use crate::wire::alarms::ListUrgentAlarms;
+use crate::wire::alarms::{ListUrgentAlarms, ListUrgentAlarmsByPrefix};
 use crate::wire::error::HubError;
 
 const MAX_HANDLED_ALARMS: usize = 1000;
@@ -31,10 +31,12 @@ impl HubClient {
     pub async fn urgent_alarms(
         &self,
         filter: AlarmFilter,
+        device_prefix: &str,
         range: PageRange,
         with_latest_values: bool,
     ) -> Result<SortedPage<(AlarmRecord, Option<ValueCause>)>, HubError> {
         self.require_level(Level::V0_6, "sorted lists of alarms")?;
+        self.require_device_prefix(device_prefix)?;
         if let Some(rule) = &filter.rule {
             self.alarm_rule(rule)?;
         }
@@ -49,10 +51,14 @@ impl HubClient {
             self.identity(&Identity::device(device)).await?;
             return self.ask(partition, request).await;
         }
-        self.ask_all(request)
-            .await?
-            .into_iter()
-            .for_each(|part| page.merge(part));
+        let parts = match device_prefix {
+            "" => self.ask_all(request).await?,
+            prefix => {
+                self.ask_all(ListUrgentAlarmsByPrefix(request, prefix.to_owned()))
+                    .await?
+            }
+        };
+        parts.into_iter().for_each(|part| page.merge(part));
         Ok(page)
     }
 

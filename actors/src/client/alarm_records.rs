@@ -14,7 +14,10 @@ use roost_model::{DeviceId, ErrorCode, Level, Timestamp};
 use roost_partition::AcknowledgeAlarm;
 
 use super::HubClient;
-use crate::wire::alarms::{DryRunAlarmRule, InspectAlarmRule, ReadPastAlarms};
+use crate::wire::alarms::{
+    DryRunAlarmRule, InspectAlarmRule, InspectMeasurementRule, ReadPastAlarms,
+    ReadPastAlarmsByPrefix,
+};
 use crate::wire::error::HubError;
 
 const DRY_RUN_PERIOD: Duration = Duration::from_secs(24 * 3600);
@@ -89,13 +92,14 @@ impl HubClient {
     pub async fn alarm_history(
         &self,
         rule: Option<&str>,
-        device: Option<&DeviceId>,
+        (device, device_prefix): (Option<&DeviceId>, &str),
         before: Option<HistoryPosition>,
         limit: usize,
     ) -> Result<(Vec<PastAlarm>, Option<HistoryPosition>), HubError> {
         if self.level() < Level::V0_5 {
             return Ok((Vec::new(), None));
         }
+        self.require_device_prefix(device_prefix)?;
         let limit = limit.clamp(1, MAX_HISTORY_PAGE);
         let mut partitions = BTreeSet::from_iter(self.all_partitions());
         if let Some(device) = device {
@@ -111,7 +115,16 @@ impl HubClient {
         };
         let requests = partitions
             .into_iter()
-            .map(|partition| self.ask(partition, request.clone()));
+            .map(async |partition| match device_prefix {
+                "" => self.ask(partition, request.clone()).await,
+                prefix => {
+                    self.ask(
+                        partition,
+                        ReadPastAlarmsByPrefix(request.clone(), prefix.to_owned()),
+                    )
+                    .await
+                }
+            });
         let mut found = Vec::from_iter(try_join_all(requests).await?.into_iter().flatten());
         found.sort_by_key(|(position, _)| Reverse(*position));
         let last = (found.len() > limit).then(|| found[limit - 1].0);
@@ -139,6 +152,10 @@ impl HubClient {
         }
         let partitions = u64::from(self.partition_count().max(1));
         let now = self.context.cluster.clock().now();
+        let measurement = rule
+            .measurement()
+            .map(|name| self.measurement(&name))
+            .transpose()?;
         let request = DryRunAlarmRule {
             name: name.to_owned(),
             rule: Box::new(rule),
@@ -154,12 +171,26 @@ impl HubClient {
             return Ok((result, None));
         }
         let mut findings = DryRunFindings::default();
-        for (part, found) in self.ask_all(InspectAlarmRule(request)).await? {
+        let parts = match measurement {
+            Some(it) => {
+                self.ask_all(InspectMeasurementRule(request, Some(Box::new(it))))
+                    .await?
+            }
+            None => self.ask_all(InspectAlarmRule(request)).await?,
+        };
+        for (part, found) in parts {
             result.merge(part);
             findings.coverage.merge(found.coverage);
             findings.warnings.extend(found.warnings);
         }
         Ok((result, Some(findings)))
+    }
+
+    pub(super) fn require_device_prefix(&self, prefix: &str) -> Result<(), HubError> {
+        match prefix {
+            "" => Ok(()),
+            _ => self.require_level(Level::V0_7, "devicePrefix"),
+        }
     }
 
     async fn alarms_of(&self, device: &DeviceId, rule: &str) -> Result<Vec<AlarmRecord>, HubError> {

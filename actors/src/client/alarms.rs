@@ -118,6 +118,7 @@ impl HubClient {
     ) -> Result<AlarmRule, HubError> {
         self.require_alarms()?;
         let mut rules = AlarmRules::default();
+        rules.measurements = self.measurements()?;
         self.add_alarm_rule(&mut rules, name, spec)?;
         rules
             .by_name
@@ -133,6 +134,9 @@ impl HubClient {
     ) -> Result<(), HubError> {
         let mut spec = spec.clone();
         spec.target_condition = self.condition_to_store(&spec.target_condition, Source::Devices);
+        if spec.reads_measurement() {
+            self.require_measurements()?;
+        }
         rules
             .save(name, &spec, self.context.cluster.clock().now())
             .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use roost_model::document::{FormerPartitions, HistorySettings};
-use roost_model::telemetry::{EventQuery, LatestValues, ScanSummary, Series};
+use roost_model::telemetry::{EventQuery, LatestValues, ReadingHistory, ScanSummary, Series};
 use roost_model::{ByteSize, ErrorCode, Identity, Level, MessageSource, Timestamp};
 use tokio::time::Instant;
 
@@ -165,6 +165,25 @@ impl HubClient {
         Ok((into_series(scanned.collector)?, scanned.summary))
     }
 
+    /// Adds the readings in the newest messages of `query` to a page, within its limit and the hub's budget.
+    ///
+    /// # Errors
+    /// As [`HubClient::history_page`].
+    pub async fn history_readings(
+        &self,
+        query: &EventQuery,
+        readings: ReadingHistory,
+    ) -> Result<(ReadingHistory, ScanSummary), HubError> {
+        let collector = Collector::Readings(readings);
+        let scanned = self
+            .scan_history(query, self.context.section()?, collector)
+            .await?;
+        match scanned.collector {
+            Collector::Readings(readings) => Ok((readings, scanned.summary)),
+            _ => Err(wrong_response()),
+        }
+    }
+
     fn series_collector(&self, series: Series) -> Collector {
         if self.level() >= Level::V0_5 {
             Collector::ExactSeries(series.into())
@@ -241,6 +260,7 @@ fn needs_more(collector: &Collector) -> bool {
     match collector {
         Collector::Events { limit, events } => events.len() < *limit,
         Collector::Latest(latest) => latest.needs_more(),
+        Collector::Readings(_) => true,
         Collector::Series(series) => !series.has_too_many_points(),
         Collector::ExactSeries(series) => !series.has_too_many_points(),
     }

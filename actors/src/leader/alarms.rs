@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 use super::{Leadership, ServeAtLeader};
 use crate::node::alarms::RuleGauge;
 use crate::node::offload;
-use crate::wire::alarms::{CountAlarms, ReadLastMessages, ReadPastAlarms};
+use crate::wire::alarms::{CountAlarms, ReadLastMessages, ReadPastAlarms, ReadPastAlarmsByPrefix};
 use crate::wire::error::{Refused, storage_error};
 use crate::wire::request::Answer;
 
@@ -202,11 +202,25 @@ impl ServeAtLeader for CountAlarms {
 
 impl ServeAtLeader for ReadPastAlarms {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        ReadPastAlarmsByPrefix(self, String::new())
+            .serve(leadership)
+            .await
+    }
+}
+
+impl ServeAtLeader for ReadPastAlarmsByPrefix {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let Self(request, prefix) = self;
         leadership.barrier().await?;
         leadership
             .read(move |reader| {
-                let (rule, device) = (self.rule.as_deref(), self.device.as_ref());
-                reader.past_alarms(rule, device, self.before, self.limit as usize)
+                let devices = (request.device.as_ref(), prefix.as_str());
+                reader.past_alarms(
+                    request.rule.as_deref(),
+                    devices,
+                    request.before,
+                    request.limit as usize,
+                )
             })
             .await
     }

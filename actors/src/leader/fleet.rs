@@ -2,16 +2,20 @@
 
 use std::time::Duration;
 
-use roost_partition::FleetTable;
+use roost_model::Timestamp;
+use roost_partition::{FleetTable, PartitionError, Reader};
 use tokio::sync::{Mutex, Notify};
 use tokio::time::{Instant, timeout};
 
 use super::{Leadership, ServeAtLeader};
-use crate::wire::fleet::ReadFleet;
+use crate::wire::error::Refused;
+use crate::wire::fleet::{ListVaryingFields, PreviewMeasurement, ReadFleet, ReadSensors};
 use crate::wire::request::Answer;
 
 /// How long one request reads messages. The next one continues.
 const READ_TIME: Duration = Duration::from_millis(600);
+/// How long a preview reads messages. Its sample is smaller if that does not suffice.
+const PREVIEW_TIME: Duration = Duration::from_secs(2);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 #[derive(Debug, Default)]
@@ -39,21 +43,55 @@ pub(super) async fn expire_cache(leadership: Leadership) {
 
 impl ServeAtLeader for ReadFleet {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        let deadline = Instant::now() + READ_TIME;
-        leadership.barrier().await?;
-        let cache = &leadership.state.fleet;
-        cache.used.notify_one();
-        let mut cached = cache.table.lock().await;
-        let (mut table, now) = (std::mem::take(&mut *cached), leadership.now());
-        let page;
-        (page, *cached) = leadership
-            .read(move |reader| {
-                Ok((
-                    table.query(reader, &self.0, now, &|| Instant::now() < deadline)?,
-                    table,
-                ))
-            })
-            .await?;
-        Ok(page)
+        let page = ReadSensors(self.0, Vec::new()).serve(leadership).await?;
+        Ok(page.map(|sensor| sensor.row))
     }
+}
+
+impl ServeAtLeader for ReadSensors {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let deadline = Instant::now() + READ_TIME;
+        with_table(leadership, move |table, reader, now| {
+            table.query(reader, (&self.0, &self.1), now, &|| {
+                Instant::now() < deadline
+            })
+        })
+        .await
+    }
+}
+
+impl ServeAtLeader for ListVaryingFields {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        with_table(leadership, move |table, reader, now| {
+            table.varying_fields(reader, &self.0, now)
+        })
+        .await
+    }
+}
+
+impl ServeAtLeader for PreviewMeasurement {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let deadline = Instant::now() + PREVIEW_TIME;
+        with_table(leadership, move |table, reader, now| {
+            table.preview(reader, &self.0, now, &|| Instant::now() < deadline)
+        })
+        .await
+    }
+}
+
+/// Runs `read` on the cached table, which an error discards.
+async fn with_table<T: Send + 'static>(
+    leadership: &Leadership,
+    read: impl FnOnce(&mut FleetTable, &Reader, Timestamp) -> Result<T, PartitionError> + Send + 'static,
+) -> Result<T, Refused> {
+    leadership.barrier().await?;
+    let cache = &leadership.state.fleet;
+    cache.used.notify_one();
+    let mut cached = cache.table.lock().await;
+    let (mut table, now) = (std::mem::take(&mut *cached), leadership.now());
+    let result;
+    (result, *cached) = leadership
+        .read(move |reader| Ok((read(&mut table, reader, now)?, table)))
+        .await?;
+    Ok(result)
 }

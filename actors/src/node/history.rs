@@ -88,6 +88,7 @@ fn scan(reader: &Reader, request: ScanEvents, max_misses: u64) -> Result<Scanned
                 Collector::Latest(latest) => latest.add(time, &record),
                 Collector::Series(series) => series.add(time, &record),
                 Collector::ExactSeries(series) => series.add(time, &record),
+                Collector::Readings(readings) => readings.add(time, &record),
                 Collector::Events { limit, events } => {
                     if events.len() >= *limit || page_bytes >= PAGE_BYTES {
                         return ControlFlow::Break(());

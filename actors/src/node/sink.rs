@@ -31,6 +31,10 @@ pub const ALERT_LIFETIME: Duration = Duration::from_secs(15 * 60);
 /// request has failed or is unanswered.
 pub type AcceptingSince = Option<tokio::time::Instant>;
 
+/// Returns a hub's mutes, and the current time.
+pub type MuteSource =
+    std::sync::Arc<dyn Fn() -> (roost_model::alarm::AlarmMutes, Timestamp) + Send + Sync>;
+
 /// Opens sinks, which are the connections and files that routed messages are written to. The simulation has its own
 /// implementation.
 pub trait Connector: Debug + Send + Sync {
@@ -276,6 +280,9 @@ pub trait Sink: Send {
 
     /// Limits cleared alarms to the instances that are still in the given state when the request is made.
     fn allow_resolving(&mut self, _instances: &[AcceptingSince]) {}
+
+    /// Makes the sink of an Alertmanager keep a silence for each mute, until it is dropped. Only the first call counts.
+    fn follow_mutes(&mut self, _mutes: &MuteSource) {}
 
     /// Returns the problems since the last call that did not stop delivery. The texts contain no secrets.
     fn take_warnings(&mut self) -> Vec<String> {

@@ -4,6 +4,7 @@ use bincode::{Decode, Encode};
 use roost_model::alarm::{AlarmFilter, HistoryPosition};
 use roost_model::document::AlarmRule;
 use roost_model::page::PageRange;
+use roost_model::telemetry::Measurement;
 use roost_model::{DeviceId, ETag, Timestamp};
 
 /// Reads a partition's alarm counts, keyed by the creation time of each alarm rule.
@@ -36,6 +37,13 @@ pub(crate) struct DryRunAlarmRule {
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct InspectAlarmRule(pub(crate) DryRunAlarmRule);
 
+/// Like [`InspectAlarmRule`], with the definition of the measurement that the rule reads, if any.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct InspectMeasurementRule(
+    pub(crate) DryRunAlarmRule,
+    pub(crate) Option<Box<Measurement>>,
+);
+
 /// Counts the devices that each rule on values can judge, keyed by the rule's entity tag, and optionally raises alarms.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct SurveyAlarmRules {
@@ -57,3 +65,11 @@ pub(crate) struct ListUrgentAlarms {
     pub(crate) range: PageRange,
     pub(crate) with_latest_values: bool,
 }
+
+/// Like [`ListUrgentAlarms`], for the devices whose ids begin with a text.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ListUrgentAlarmsByPrefix(pub(crate) ListUrgentAlarms, pub(crate) String);
+
+/// Like [`ReadPastAlarms`], for the devices whose ids begin with a text.
+#[derive(Debug, Clone, Encode, Decode)]
+pub(crate) struct ReadPastAlarmsByPrefix(pub(crate) ReadPastAlarms, pub(crate) String);

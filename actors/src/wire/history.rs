@@ -2,7 +2,9 @@
 
 use bincode::{Decode, Encode};
 use roost_model::document::HistorySettings;
-use roost_model::telemetry::{EventQuery, ExactSeries, LatestValues, ScanSummary, Series};
+use roost_model::telemetry::{
+    EventQuery, ExactSeries, LatestValues, ReadingHistory, ScanSummary, Series,
+};
 use roost_model::{Record, SequenceNumber, Timestamp};
 
 /// Runs a query at any replica, so that only its result crosses the network.
@@ -27,6 +29,8 @@ pub(crate) enum Collector {
     Series(Series),
     /// Since level 8.
     ExactSeries(ExactSeries),
+    /// Since level 10.
+    Readings(ReadingHistory),
 }
 
 /// The response to [`ScanEvents`].

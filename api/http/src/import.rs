@@ -18,6 +18,7 @@ mod preview;
 mod reader;
 mod removed_tags;
 mod report;
+mod similar_tags;
 mod work;
 
 use std::convert::Infallible;

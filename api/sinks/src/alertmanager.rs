@@ -5,6 +5,7 @@
 
 mod alert;
 mod instance;
+mod silences;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +16,12 @@ use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
 use reqwest::header::{CONTENT_TYPE, HeaderMap};
 use reqwest::{Client, RequestBuilder, StatusCode};
-use roost_actors::sink::{AcceptingSince, Destination, Report, Step};
+use roost_actors::sink::{AcceptingSince, Destination, MuteSource, Report, Step};
 use roost_model::routing::{Endpoint, FailureKind, RoutedMessage, Subject as _};
 use roost_model::{HubName, Timestamp};
+use tokio::sync::mpsc;
 use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
 use url::Url;
 
 use crate::dial::{Dialer, Server};
@@ -30,7 +33,8 @@ use crate::protocol_sink::{ProtocolSink, Verdict};
 use crate::tls::Tls;
 use crate::transport::Transport;
 use alert::Alert;
-use instance::{Alerts, Instance};
+use instance::{AcceptingPeriod, Alerts, Instance};
+use silences::Silences;
 
 const API_PATH: &str = "/api/v2/alerts";
 const NO_ALERTS: &[u8] = b"[]";
@@ -58,6 +62,10 @@ struct Alertmanager {
     may_resolve: Vec<AcceptingSince>,
     /// Whether every instance accepted the last successful request.
     are_all_up: bool,
+    /// One for each instance, until their tasks are started.
+    silences: Vec<Silences>,
+    silence_tasks: Vec<AbortOnDropHandle<()>>,
+    warnings: Option<mpsc::Receiver<String>>,
 }
 
 impl Settings {
@@ -92,6 +100,7 @@ impl Settings {
     ) -> Result<Box<dyn ProtocolSink>, SinkError> {
         let clients = self.clients(dialer)?;
         let settings = Arc::new(self);
+        let silences = settings.silences(&clients, &to.hub);
         let instances = (settings.urls.iter().zip(clients))
             .map(|(url, client)| Instance::start(Arc::clone(&settings), client, url.clone()));
         Ok(Box::new(Alertmanager {
@@ -99,11 +108,19 @@ impl Settings {
             instances: instances.collect(),
             may_resolve: Vec::new(),
             are_all_up: true,
+            silences,
+            silence_tasks: Vec::new(),
+            warnings: None,
         }))
     }
 
-    /// Posts an empty list to each instance, which makes it check the path and the credentials.
-    pub(crate) async fn probe(self, dialer: &Dialer, report: &mut Report) -> Result<(), SinkError> {
+    /// Posts an empty list to each instance, which makes it check the path and the credentials, and reads its silences.
+    pub(crate) async fn probe(
+        self,
+        hub: &HubName,
+        dialer: &Dialer,
+        report: &mut Report,
+    ) -> Result<(), SinkError> {
         let clients = self.clients(dialer)?;
         let requests = Vec::from_iter(self.urls.iter().zip(&clients).map(|(url, client)| {
             timeout(
@@ -111,10 +128,13 @@ impl Settings {
                 self.post(client, url, NO_ALERTS, Timestamp(0)),
             )
         }));
-        let mut failures = Vec::new();
+        let (mut accepting, mut failures) = (Vec::new(), Vec::new());
         for (url, answer) in self.urls.iter().zip(join_all(requests).await) {
             match answer {
-                Ok(Ok(())) => report.pass(Step::Right, format!("{} accepts alerts", server(url))),
+                Ok(Ok(())) => {
+                    report.pass(Step::Right, format!("{} accepts alerts", server(url)));
+                    accepting.push(url.clone());
+                }
                 Ok(Err(failure)) => failures.push(failure),
                 Err(_) => failures.push(SinkError::new(
                     FailureKind::Timeout,
@@ -128,7 +148,26 @@ impl Settings {
         for failure in failures {
             report.warn(Step::Right, failure.reason, &["url"]);
         }
+        let mut silences = Arc::new(self).silences(&clients, hub);
+        silences.retain(|it| accepting.contains(&it.url));
+        for warning in join_all(silences.iter().map(Silences::probe))
+            .await
+            .into_iter()
+            .flatten()
+        {
+            report.warn(Step::Right, warning, &["url"]);
+        }
         Ok(())
+    }
+
+    fn silences(self: &Arc<Self>, clients: &[Client], hub: &HubName) -> Vec<Silences> {
+        let instances = self.urls.iter().cloned().zip(clients.iter().cloned());
+        Vec::from_iter(instances.map(|(url, client)| Silences {
+            settings: Arc::clone(self),
+            client,
+            url,
+            hub: hub.clone(),
+        }))
     }
 
     fn clients(&self, dialer: &Dialer) -> Result<Vec<Client>, SinkError> {
@@ -197,7 +236,9 @@ impl Alertmanager {
             first.map(|first| first.application_property("opType") == Some("alarmCleared"));
         let request = |index: usize| match (is_cleared, self.may_resolve.get(index)) {
             (Some(false), _) => Alerts::Firing(body.clone()),
-            (Some(true), Some(Some(since))) => Alerts::Resolved(body.clone(), *since),
+            (Some(true), Some(Some(since))) => {
+                Alerts::Resolved(body.clone(), AcceptingPeriod(*since))
+            }
             _ => Alerts::None,
         };
         (0..self.instances.len()).map(request).collect()
@@ -270,6 +311,21 @@ impl ProtocolSink for Alertmanager {
             .iter()
             .map(Instance::accepting_since)
             .collect()
+    }
+
+    fn follow_mutes(&mut self, mutes: &MuteSource) {
+        if self.warnings.is_none() {
+            let (sender, receiver) = mpsc::channel(MAX_INSTANCES);
+            self.warnings = Some(receiver);
+            for silences in self.silences.drain(..) {
+                let task = tokio::spawn(silences.follow(Arc::clone(mutes), sender.clone()));
+                self.silence_tasks.push(AbortOnDropHandle::new(task));
+            }
+        }
+    }
+
+    fn take_warnings(&mut self) -> Vec<String> {
+        std::iter::from_fn(|| self.warnings.as_mut()?.try_recv().ok()).collect()
     }
 
     fn allow_resolving(&mut self, instances: &[AcceptingSince]) {

@@ -125,7 +125,9 @@ impl Test<'_> {
                 report.skip(Step::Login, reason);
                 Box::pin(async { Ok(()) })
             }
-            Settings::Alertmanager(settings) => Box::pin(settings.probe(dialer, report)),
+            Settings::Alertmanager(settings) => {
+                Box::pin(settings.probe(&destination.hub, dialer, report))
+            }
             Settings::Influxdb(settings) => Box::pin(settings.probe(dialer, report)),
             Settings::Kafka(settings) => Box::pin(settings.probe(destination, dialer, report)),
             Settings::Files(settings) => {

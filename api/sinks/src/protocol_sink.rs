@@ -1,7 +1,7 @@
 //! The interface of each protocol's sink. It keeps the causes of failures, for which the released [`Sink`] has no room.
 
 use futures::future::BoxFuture;
-use roost_actors::sink::{self, AcceptingSince, Sink};
+use roost_actors::sink::{self, AcceptingSince, MuteSource, Sink};
 use roost_model::Timestamp;
 use roost_model::routing::{Failure, RoutedMessage};
 
@@ -31,6 +31,8 @@ pub(crate) trait ProtocolSink: Send {
     }
 
     fn allow_resolving(&mut self, _instances: &[AcceptingSince]) {}
+
+    fn follow_mutes(&mut self, _mutes: &MuteSource) {}
 
     fn file_bytes(&self) -> u64 {
         0
@@ -98,6 +100,10 @@ impl Sink for SinkAdapter {
 
     fn allow_resolving(&mut self, instances: &[AcceptingSince]) {
         self.0.allow_resolving(instances);
+    }
+
+    fn follow_mutes(&mut self, mutes: &MuteSource) {
+        self.0.follow_mutes(mutes);
     }
 
     fn file_bytes(&self) -> u64 {

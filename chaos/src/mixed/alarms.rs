@@ -1,10 +1,11 @@
-//! A device whose value crosses a threshold with every message. Whichever node is killed, its alarm events must be
-//! exactly those that its stored messages call for, each with the value that raised it.
+//! A gateway whose sensors take turns, and cross a threshold with every reading. Whichever node is killed, each sensor's
+//! alarm events must be exactly those that its stored messages call for, each with the value that raised it. A muted sensor
+//! must have none.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use reqwest::Method;
 use roost_model::{DeviceId, partition_of};
 use serde_json::{Value, json};
@@ -16,6 +17,10 @@ use crate::load::AUDITED_BY_SENDER;
 
 const DEVICE: &str = "mixed-alarm";
 const RULE: &str = "/alarms/rules/odd";
+const MEASUREMENT: &str = "/measurements/n";
+/// A number belongs to the sensor with its remainder. The count is odd, so that each gets odd and even numbers in turn.
+const SENSORS: u64 = 3;
+const MUTED_SENSOR: u64 = 0;
 const SEND_INTERVAL: Duration = Duration::from_millis(100);
 /// The fewest alarms that a run must raise.
 const MIN_RAISED: usize = 10;
@@ -29,6 +34,13 @@ pub(super) struct Alarms {
     sender: JoinSet<()>,
 }
 
+/// The numbers in a sensor's stored messages, and the transitions of its alarm.
+#[derive(Debug, Default)]
+struct Sensor {
+    numbers: Vec<u64>,
+    transitions: Vec<Transition>,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Transition {
     /// Raised by the message with this number.
@@ -37,13 +49,19 @@ enum Transition {
 }
 
 impl Alarms {
-    /// Creates the rule and starts the device. Returns once the rule has raised an alarm.
+    /// Creates the measurement, the rule and the mute, and starts the device. Returns once the rule has raised an alarm.
     pub(super) async fn start(fleet: &Fleet, nodes: u64) -> anyhow::Result<Self> {
         let node = fleet.service(1)?;
         let device: DeviceId = DEVICE.parse()?;
         let token = node.create_device(&device).await?.token();
-        let rule = json!({"raiseWhen": "$body.n % 2 = 1", "targetCondition": format!("deviceId = '{DEVICE}'")});
+        let measurement = json!({"sources": [{"path": "n", "sensor": "probe"}]});
+        node.call::<Value>(Method::PUT, MEASUREMENT, Some(&measurement))
+            .await?;
+        let rule = json!({"raiseWhen": "measurement('n') % 2 = 1", "targetCondition": format!("deviceId = '{DEVICE}'")});
         node.call::<Value>(Method::PUT, RULE, Some(&rule)).await?;
+        let mute = json!({"rule": "odd", "sensor": MUTED_SENSOR.to_string(), "duration": "1d"});
+        node.call::<Value>(Method::POST, "/alarms/mutes", Some(&mute))
+            .await?;
         let services: anyhow::Result<Arc<[_]>> = (1..=nodes).map(|id| fleet.service(id)).collect();
         let mut sender = JoinSet::new();
         sender.spawn(count(BackEnd::new(services?, 0), token));
@@ -66,8 +84,17 @@ impl Alarms {
         self.stop_device().await;
         // The rule lags behind the stream, so a difference counts only if it stays.
         let agreement = until("the alarms of all messages", WAIT_TIMEOUT, async || {
-            let (numbers, found) = self.read().await?;
-            compare(&numbers, &found)
+            for (sensor, found) in (0..).zip(self.read().await?) {
+                let is_muted = sensor == MUTED_SENSOR;
+                ensure!(
+                    found.transitions.is_empty() == is_muted,
+                    "sensor {sensor} has {:?}",
+                    found.transitions
+                );
+                compare(&found.numbers, &found.transitions)
+                    .with_context(|| format!("sensor {sensor}"))?;
+            }
+            Ok(())
         });
         let violation = agreement.await.err();
         let deletion = self.node.authorized(Method::DELETE, RULE).send().await?;
@@ -77,7 +104,8 @@ impl Alarms {
 
     async fn wait_for_raised(&self, minimum: usize) -> anyhow::Result<()> {
         until("alarms", WAIT_TIMEOUT, async || {
-            let (_, found) = self.read().await?;
+            let found =
+                Vec::from_iter(self.read().await?.into_iter().flat_map(|it| it.transitions));
             let raised = found.iter().filter(|one| **one != Transition::Cleared);
             ensure!(raised.count() >= minimum, "only {found:?}");
             Ok(())
@@ -85,22 +113,29 @@ impl Alarms {
         .await
     }
 
-    /// Returns the numbers of the device's stored messages, and the transitions of its alarm.
-    async fn read(&self) -> anyhow::Result<(Vec<u64>, Vec<Transition>)> {
-        let (mut numbers, mut transitions) = (Vec::new(), Vec::new());
+    async fn read(&self) -> anyhow::Result<[Sensor; SENSORS as usize]> {
+        let mut sensors: [Sensor; SENSORS as usize] = Default::default();
         let events = self.node.events(self.partition, 0).await?;
         for event in events.iter().filter(|event| event.device() == DEVICE) {
             let body: Value = serde_json::from_slice(&event.body()?)?;
+            let name = body["sensor"].as_str().and_then(|name| name.parse().ok());
+            let Some(sensor) = name.or(body["probe"].as_u64()) else {
+                continue;
+            };
+            let Sensor {
+                numbers,
+                transitions,
+            } = &mut sensors[sensor as usize];
             match event.property("opType") {
                 Some("alarmRaised") => {
-                    let number = body["values"]["$body.n"].as_u64();
+                    let number = body["values"]["measurement('n')"].as_u64();
                     transitions.push(Transition::Raised(number.unwrap_or_default()));
                 }
                 Some("alarmCleared") => transitions.push(Transition::Cleared),
                 _ => numbers.extend(body["n"].as_u64()),
             }
         }
-        Ok((numbers, transitions))
+        Ok(sensors)
     }
 }
 
@@ -113,7 +148,7 @@ async fn count(mut back_end: BackEnd, token: String) {
             node.request(Method::POST, &path)
                 .header("Authorization", &token)
                 .header(&property, "true")
-                .body(json!({"n": number}).to_string())
+                .body(json!({"n": number, "probe": number % SENSORS}).to_string())
         };
         back_end.send_request(request).await;
         tokio::time::sleep(SEND_INTERVAL).await;

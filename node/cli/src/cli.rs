@@ -37,6 +37,7 @@ mod keys;
 mod lag;
 mod login;
 mod manual;
+mod measurement;
 mod method;
 mod module;
 mod monitor_events;
@@ -121,6 +122,7 @@ enum Command {
     MonitorEvents(monitor_events::MonitorEventsArgs),
     Telemetry(telemetry::TelemetryArgs),
     Fleet(fleet::FleetArgs),
+    Measurement(measurement::MeasurementArgs),
     Events(events::EventsArgs),
     ConsumerGroup(consumer_group::ConsumerGroupArgs),
     Kafka(kafka::KafkaArgs),
@@ -201,6 +203,7 @@ impl Cli {
             Command::MonitorEvents(args) => block_on(args.execute()),
             Command::Telemetry(args) => block_on(args.execute()),
             Command::Fleet(args) => block_on(args.execute()),
+            Command::Measurement(args) => block_on(args.execute()),
             Command::Events(args) => block_on(args.execute()),
             Command::ConsumerGroup(args) => block_on(args.execute()),
             Command::Kafka(args) => block_on(args.execute()),

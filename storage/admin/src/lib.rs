@@ -25,6 +25,7 @@ mod hub_move;
 pub mod issuance;
 pub mod kafka;
 mod login;
+pub mod measurement;
 pub mod monitor;
 pub mod oidc;
 mod policy;

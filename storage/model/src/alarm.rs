@@ -11,6 +11,7 @@ mod members;
 mod mutes;
 mod reading;
 mod record;
+mod semantics;
 
 use std::time::Duration;
 
@@ -28,6 +29,7 @@ pub use self::reading::{MessageReader, Reading};
 pub use self::record::{
     AlarmCause, AlarmRecord, AlarmValues, HistoryPosition, PastAlarm, ValueCause,
 };
+pub use self::semantics::RuleSemantics;
 use crate::codec::CodecError;
 use crate::document::AlarmRule;
 pub use crate::document::Severity;

@@ -37,7 +37,7 @@ use bincode::{Decode, Encode};
 use thiserror::Error;
 
 pub use self::access::{AccessSettings, NetworkList, PolicyList};
-pub use self::alarms::{AlarmRule, AlarmRules, AlarmSettings};
+pub use self::alarms::{AlarmRule, AlarmRules, AlarmSettings, find_measurement};
 pub use self::alarms::{
     AlarmRuleSpec, AlarmTrigger, RuleOptions, Severity, ValueRule, ValueTrigger,
 };
@@ -138,7 +138,8 @@ impl DocumentKind {
     /// Returns the lowest level of a cluster whose nodes can all read this document, given its layout.
     pub fn level_of(self, stored: &StoredDocument) -> Level {
         match (self, codec::version(&stored.bytes)) {
-            (Self::AlarmRules, Some(3..)) => Level::V0_6,
+            (Self::AlarmRules, Some(4..)) => Level::V0_7,
+            (Self::AlarmRules, Some(3)) => Level::V0_6,
             (
                 Self::AlarmRules | Self::ProvisioningSettings | Self::Profile | Self::UserDirectory,
                 Some(2..),

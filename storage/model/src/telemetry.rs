@@ -5,15 +5,22 @@ mod fields;
 mod fleet;
 mod items;
 mod latest;
+mod measurement;
 mod number;
 mod query;
 mod series;
 
-pub use csv::csv_cell;
-pub use csv::spreadsheet_cell;
+pub use csv::{csv_cell, spreadsheet_cell, spreadsheet_file};
 pub use fields::{DEVICE_PLACEHOLDER, Fields};
-pub use fleet::{FleetField, FleetOrder, FleetPage, FleetQuery, FleetRow, FleetValue, OpenAlarms};
+pub use fleet::{
+    FleetField, FleetOrder, FleetPage, FleetQuery, FleetRow, FleetValue, OpenAlarms, SensorRow,
+};
 pub use latest::LatestValues;
+pub(crate) use measurement::plausible_time;
+pub use measurement::{
+    InvalidReading, Measurement, MeasurementPreview, PreviewQuery, Proposal, ReadingHistory,
+    ReadingStats, SensorReading, Source, SourceSummary,
+};
 pub use number::number_in;
 pub use query::{EventQuery, ScanSummary};
 pub use series::{Aggregates, Series};

@@ -1,22 +1,24 @@
 //! Answers queries for the latest values and the open alarms of a partition's devices. It stores nothing, and does no work
 //! between queries.
 
+mod row;
 mod selection;
 mod values;
 
-use std::collections::{BTreeMap, HashMap};
-use std::ops::ControlFlow;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use roost_model::alarm::Severity;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::page::SortedPage;
 use roost_model::telemetry::{
-    Fields, FleetField, FleetOrder, FleetPage, FleetQuery, FleetRow, FleetValue, OpenAlarms,
-    number_in,
+    Fields, FleetField, FleetOrder, FleetPage, FleetQuery, FleetRow, FleetValue, Measurement,
+    MeasurementPreview, OpenAlarms, PreviewQuery, SensorRow, number_in,
 };
-use roost_model::{DeviceId, Timestamp};
+use roost_model::twin::{TwinSection, ValueRef};
+use roost_model::{DeviceId, Identity, Timestamp};
 use serde_json::Value as Json;
 
+use self::row::{Cell, Column, Row};
 use self::selection::{Member, Selection};
 use self::values::LatestCache;
 use crate::error::PartitionError;
@@ -25,7 +27,13 @@ use crate::reader::Reader;
 const MAX_SELECTIONS: usize = 4;
 /// The numbers of devices, and of each one's messages, in which fields are looked for.
 const SAMPLED_DEVICES: usize = 64;
-const SAMPLED_MESSAGES: u64 = 16;
+const SAMPLED_MESSAGES: usize = 16;
+/// The same for the preview of a measurement.
+const PREVIEW_DEVICES: usize = 1000;
+const PREVIEW_MESSAGES: usize = 32;
+
+/// The open alarms of each device, by sensor.
+type AlarmCounts = HashMap<DeviceId, BTreeMap<String, OpenAlarms>>;
 
 /// What the queries of one partition's fleet have read so far.
 #[derive(Debug, Default)]
@@ -43,38 +51,114 @@ impl FleetTable {
     pub fn query(
         &mut self,
         reader: &Reader,
-        query: &FleetQuery,
+        (query, measurements): (&FleetQuery, &[Measurement]),
         now: Timestamp,
         may_continue: &dyn Fn() -> bool,
-    ) -> Result<FleetPage, PartitionError> {
+    ) -> Result<FleetPage<SensorRow>, PartitionError> {
         let mut page = FleetPage::new(&query.range);
-        self.selections.retain(|it| !it.has_expired(reader, now));
-        let is_reusable = query.devices.is_empty();
-        let mut selection = match self
-            .selections
-            .iter()
-            .position(|it| is_reusable && it.condition == query.condition)
-        {
-            Some(index) => self.selections.remove(index).refresh(reader)?,
-            None => Selection::new(reader, query, now)?,
-        };
+        let mut selection = self.take_selection(reader, query, now)?;
+        let fields = query.fields.iter().cloned().map(Column::Field);
+        let wanted =
+            Vec::from_iter(fields.chain(measurements.iter().cloned().map(Column::Measurement)));
         let mut columns = Vec::new();
-        if !query.fields.is_empty() {
-            columns = self.values.prepare(reader, &query.fields);
+        if !wanted.is_empty() {
+            columns = self.values.prepare(reader, &wanted);
             page.is_complete = self.read_values(reader, &mut selection, &columns, may_continue)?;
         }
         if query.lists_fields {
-            let step = selection.senders().count().div_ceil(SAMPLED_DEVICES).max(1);
-            for member in selection.senders().step_by(step) {
-                add_fields(reader, member, &mut page)?;
+            for member in selection.sample(SAMPLED_DEVICES) {
+                for (name, numbers) in recent_numbers(reader, member)? {
+                    page.add_field(
+                        name,
+                        FleetField {
+                            devices: 1,
+                            is_numeric: !numbers.is_empty(),
+                        },
+                    );
+                }
             }
         }
         page.rows = self.rows(query, &columns, &selection, &count_alarms(reader)?);
-        if is_reusable {
+        add_labels(reader, &mut page.rows)?;
+        self.keep_selection(query, selection);
+        Ok(page)
+    }
+
+    /// Tries a measurement on the last messages of a sample of the devices, while `may_continue` allows. Blocks on the disk.
+    ///
+    /// # Errors
+    /// As [`FleetTable::query`].
+    pub fn preview(
+        &mut self,
+        reader: &Reader,
+        query: &PreviewQuery,
+        now: Timestamp,
+        may_continue: &dyn Fn() -> bool,
+    ) -> Result<MeasurementPreview, PartitionError> {
+        let devices = FleetQuery {
+            condition: query.condition.clone(),
+            ..FleetQuery::default()
+        };
+        let selection = self.take_selection(reader, &devices, now)?;
+        let mut sample = Vec::from_iter(selection.sample(PREVIEW_DEVICES).enumerate());
+        // In this order, a sample that is cut short is still spread over all ids.
+        sample.sort_by_key(|(index, _)| index.reverse_bits());
+        let mut preview = MeasurementPreview::new(query);
+        for (_, member) in sample {
+            let mut messages = reader.recent_messages(&member.id, PREVIEW_MESSAGES)?;
+            messages.retain(|(at, _)| *at >= member.created_at);
+            preview.add_device(query, &member.id, &messages);
+            if !may_continue() {
+                break;
+            }
+        }
+        self.keep_selection(&devices, selection);
+        Ok(preview)
+    }
+
+    /// Returns the fields of a sample of the devices whose numbers have both risen and fallen. With too few messages to
+    /// tell, a fraction counts.
+    ///
+    /// # Errors
+    /// As [`FleetTable::query`].
+    pub fn varying_fields(
+        &mut self,
+        reader: &Reader,
+        query: &FleetQuery,
+        now: Timestamp,
+    ) -> Result<BTreeSet<String>, PartitionError> {
+        let selection = self.take_selection(reader, query, now)?;
+        let mut varying = BTreeSet::new();
+        for member in selection.sample(SAMPLED_DEVICES) {
+            for (name, numbers) in recent_numbers(reader, member)? {
+                let is_monotonic = numbers.is_sorted() || numbers.iter().rev().is_sorted();
+                let has_fraction = numbers.len() < 3 && numbers.iter().any(|it| it.fract() != 0.0);
+                varying.extend((!is_monotonic || has_fraction).then_some(name));
+            }
+        }
+        self.keep_selection(query, selection);
+        Ok(varying)
+    }
+
+    fn take_selection(
+        &mut self,
+        reader: &Reader,
+        query: &FleetQuery,
+        now: Timestamp,
+    ) -> Result<Selection, PartitionError> {
+        self.selections.retain(|it| !it.has_expired(reader, now));
+        let is_same = |it: &Selection| query.devices.is_empty() && it.condition == query.condition;
+        match self.selections.iter().position(is_same) {
+            Some(index) => self.selections.remove(index).refresh(reader),
+            None => Selection::new(reader, query, now),
+        }
+    }
+
+    fn keep_selection(&mut self, query: &FleetQuery, selection: Selection) {
+        if query.devices.is_empty() {
             self.selections.insert(0, selection);
             self.selections.truncate(MAX_SELECTIONS);
         }
-        Ok(page)
     }
 
     /// Returns whether all values were read in time.
@@ -115,19 +199,28 @@ impl FleetTable {
         Ok(true)
     }
 
+    /// Returns a row for each sensor that has a reading, and one for each device without any.
     fn rows(
         &self,
         query: &FleetQuery,
         columns: &[usize],
         selection: &Selection,
-        alarms: &HashMap<DeviceId, OpenAlarms>,
-    ) -> SortedPage<FleetRow> {
+        alarms: &AlarmCounts,
+    ) -> SortedPage<SensorRow> {
+        let measurements = &columns[query.fields.len()..];
         // An older value is that of a deleted device with the same id.
-        let cell = |member: &Member, column: &usize| {
-            self.values
+        let is_current = |member: &Member, cell: &Cell| cell.arrived_at >= member.created_at;
+        let cell = |member: &Member, sensor: &str, index: usize| {
+            let sensor = if index < query.fields.len() {
+                ""
+            } else {
+                sensor
+            };
+            let found = self
+                .values
                 .row(&member.id)?
-                .cell(*column)
-                .filter(|cell| cell.at >= member.created_at)
+                .cell(sensor, *columns.get(index)?);
+            found.filter(|cell| is_current(member, cell))
         };
         let last_message_at = |member: &Member| {
             let newer = self.values.row(&member.id).map(|row| row.last_message_at);
@@ -138,45 +231,73 @@ impl FleetTable {
             )
         };
         let mut page = SortedPage::new(&query.range);
+        let mut sensors = Vec::new();
         for member in selection.members.values() {
-            let alarms = alarms.get(&member.id).copied().unwrap_or_default();
-            let value = match query.order {
-                _ if query.only_with_alarms && alarms.all == 0 => continue,
-                FleetOrder::Device => Json::Null,
-                FleetOrder::Alarms => {
-                    Json::from((u64::from(alarms.critical) << 24) + u64::from(alarms.all))
-                }
-                FleetOrder::LastMessage => Json::from(last_message_at(member).0),
-                FleetOrder::Field(index) => {
-                    let cell = columns.get(index).and_then(|column| cell(member, column));
-                    cell.map(|cell| cell.value.clone()).unwrap_or_default()
-                }
-            };
-            page.push(query.sort_key(&value, &member.id), (member, alarms));
+            sensors.clear();
+            if !measurements.is_empty() {
+                let cells = self
+                    .values
+                    .row(&member.id)
+                    .map_or(&[][..], Row::cells)
+                    .iter();
+                let readings =
+                    cells.filter(|it| measurements.contains(&it.column) && is_current(member, it));
+                sensors.extend(readings.map(|cell| &*cell.sensor));
+                sensors.dedup();
+            }
+            if sensors.is_empty() {
+                sensors.push("");
+            }
+            for sensor in &sensors {
+                let alarms = alarms_of_row(alarms.get(&member.id), sensor, &sensors);
+                let value = match query.order {
+                    _ if query.only_with_alarms && alarms.all == 0 => continue,
+                    FleetOrder::Device => Json::Null,
+                    FleetOrder::Alarms => {
+                        Json::from((u64::from(alarms.critical) << 24) + u64::from(alarms.all))
+                    }
+                    FleetOrder::LastMessage => Json::from(last_message_at(member).0),
+                    FleetOrder::Field(index) => cell(member, sensor, index)
+                        .map(|cell| cell.value.clone())
+                        .unwrap_or_default(),
+                };
+                page.push(
+                    query.sort_key(&value, &member.id, sensor),
+                    (member, *sensor, alarms),
+                );
+            }
         }
-        page.map(|(member, alarms)| {
-            let values = columns.iter().map(|column| {
-                let cell = cell(member, column)?;
+        page.map(|(member, sensor, alarms)| {
+            let values = (0..columns.len()).map(|index| {
+                let cell = cell(member, sensor, index)?;
                 Some(FleetValue {
                     json: cell.value.to_string(),
-                    at: cell.at,
+                    at: cell.time,
                     module: cell.module.as_deref().cloned(),
                 })
             });
-            FleetRow {
+            let row = FleetRow {
                 device: member.id.clone(),
                 last_message_at: last_message_at(member),
                 alarms,
                 values: values.collect(),
+            };
+            SensorRow {
+                sensor: sensor.to_owned(),
+                ..row.into()
             }
         })
     }
 }
 
-fn count_alarms(reader: &Reader) -> Result<HashMap<DeviceId, OpenAlarms>, PartitionError> {
-    let mut all = HashMap::<DeviceId, OpenAlarms>::new();
+fn count_alarms(reader: &Reader) -> Result<AlarmCounts, PartitionError> {
+    let mut all = AlarmCounts::new();
     reader.for_each_alarm(&Key::new(Keyspace::Alarm, ""), &mut |alarm| {
-        let counts = all.entry(alarm.device).or_default();
+        let counts = all
+            .entry(alarm.device)
+            .or_default()
+            .entry(alarm.details.sensor)
+            .or_default();
         counts.all += 1;
         counts.critical += u32::from(alarm.severity == Severity::Critical);
         counts.unacknowledged += u32::from(alarm.acknowledgement.is_none());
@@ -184,35 +305,55 @@ fn count_alarms(reader: &Reader) -> Result<HashMap<DeviceId, OpenAlarms>, Partit
     Ok(all)
 }
 
-fn add_fields(
-    reader: &Reader,
-    member: &Member,
-    page: &mut FleetPage,
-) -> Result<(), PartitionError> {
-    let mut names = BTreeMap::<String, bool>::new();
-    reader.recent_messages(
-        &member.id,
-        Timestamp::MAX,
-        SAMPLED_MESSAGES,
-        &mut |_, _, record| {
-            if let Ok(event) = record.event()
-                && let Some(fields) = Fields::with_non_finite(&event)
-            {
-                for (name, value) in fields.with_placeholder(member.id.as_str()).to_map() {
-                    *names.entry(name).or_default() |= number_in(&value).is_some();
-                }
-            }
-            ControlFlow::Continue(())
-        },
-    )?;
-    for (name, is_numeric) in names {
-        page.add_field(
-            name,
-            FleetField {
-                devices: 1,
-                is_numeric,
-            },
-        );
+/// Counts a device's alarms, except those of its other rows. `rows` has the sorted sensors of all its rows.
+fn alarms_of_row(
+    alarms: Option<&BTreeMap<String, OpenAlarms>>,
+    sensor: &str,
+    rows: &[&str],
+) -> OpenAlarms {
+    let mut sum = OpenAlarms::default();
+    for (name, counts) in alarms.into_iter().flatten() {
+        if name == sensor || rows.binary_search(&name.as_str()).is_err() {
+            sum.all += counts.all;
+            sum.critical += counts.critical;
+            sum.unacknowledged += counts.unacknowledged;
+        }
+    }
+    sum
+}
+
+fn add_labels(reader: &Reader, page: &mut SortedPage<SensorRow>) -> Result<(), PartitionError> {
+    let devices = Vec::from_iter(
+        page.items
+            .iter()
+            .map(|(_, it)| Identity::device(it.row.device.clone())),
+    );
+    let labels = reader.map_twins(&devices, |_, row| {
+        match row?.twin().section(TwinSection::Tags).get("label")? {
+            ValueRef::Text(label) => Some(label.to_owned()),
+            _ => None,
+        }
+    })?;
+    for ((_, row), label) in page.items.iter_mut().zip(labels) {
+        row.label = label;
     }
     Ok(())
+}
+
+/// Returns the fields in a device's last messages, each with its numbers.
+fn recent_numbers(
+    reader: &Reader,
+    member: &Member,
+) -> Result<BTreeMap<String, Vec<f64>>, PartitionError> {
+    let mut all = BTreeMap::<String, Vec<f64>>::new();
+    for (_, record) in reader.recent_messages(&member.id, SAMPLED_MESSAGES)? {
+        if let Ok(event) = record.event()
+            && let Some(fields) = Fields::with_non_finite(&event)
+        {
+            for (name, value) in fields.with_placeholder(member.id.as_str()).to_map() {
+                all.entry(name).or_default().extend(number_in(&value));
+            }
+        }
+    }
+    Ok(all)
 }

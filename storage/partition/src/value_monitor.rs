@@ -17,6 +17,7 @@ mod inspection;
 mod latest;
 mod loading;
 mod phases;
+mod rule_set;
 mod rules;
 mod senders;
 mod survey;
@@ -36,6 +37,7 @@ use self::alarms::MAX_CHANGES;
 use self::coverage::Coverage;
 pub use self::dry_run::AlarmDryRun;
 use self::evaluator::Evaluator;
+use self::rule_set::RuleIndex;
 use self::rules::Rules;
 pub use self::survey::RuleSurvey;
 use crate::change_feed::{Change, ChangeFeed};
@@ -57,7 +59,7 @@ pub struct ValueMonitor {
     evaluator: Evaluator,
     survey: RuleSurvey,
     /// The devices and rules for which the last step has raised existing alarms.
-    raised: Vec<(DeviceId, usize)>,
+    raised: Vec<(DeviceId, RuleIndex)>,
     feed: ChangeFeed,
     /// The keyspace whose alarms are being loaded, and the last key that was read. `None` once all are loaded.
     loading: Option<(Keyspace, Option<Vec<u8>>)>,
@@ -291,7 +293,7 @@ impl ValueMonitor {
         } else {
             self.resume_at
         };
-        if self.evaluator.rules.level < Level::V0_6 {
+        if !self.evaluator.rules.semantics.proposes_updates {
             changes = changes.into_iter().map(ValueChange::into_level_8).collect();
         }
         let (saved, saved_at) = self.saved;

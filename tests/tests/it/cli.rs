@@ -13,6 +13,7 @@ mod diagnose;
 mod files;
 mod generations;
 mod import_updates;
+mod measurements;
 mod method;
 mod monitor_events;
 mod pasted;

@@ -114,9 +114,9 @@ class Alertmanager(Target):
     def url(self):
         return f"https://{self.host}:{self.port}"
 
-    def alerts(self):
+    def alerts(self, path="alerts"):
         login = base64.b64encode(f"{USER}:{PASSWORD}".encode()).decode()
-        request = urllib.request.Request(f"{self.url()}/api/v2/alerts", headers={"Authorization": f"Basic {login}"})
+        request = urllib.request.Request(f"{self.url()}/api/v2/{path}", headers={"Authorization": f"Basic {login}"})
         with urllib.request.urlopen(request, context=ssl.create_default_context(cafile=self.ca)) as response:
             return json.load(response)
 
@@ -245,10 +245,19 @@ def sensors_and_mutes(site, server, others):
     assert sensors()["a"]["annotations"]["note"] == "<b>draining</b>", sensors()
 
     print("clearing one sensor resolves only its alert, and a mute resolves none")
-    site.run("alarm", "mute", "brief", "--for", "1h")
+    mute = site.hub.call("POST", "/alarms/mutes", {"deviceIds": ["brief"], "duration": "1h"})
     site.run("alarm", "clear", "brief", "--rule", "full", "--sensor", "b")
     server.await_firing(*others, "full brief")
     assert list(sensors()) == ["a"], sensors()
+
+    def silenced():
+        return [alert["labels"]["device"] for alert in server.alerts() if alert["status"]["silencedBy"]]
+
+    print("a silence stops the reminders of the muted device alone, until the mute ends")
+    until("the silence", lambda: silenced() == ["brief"], ROUND_TIMEOUT)
+    site.run("alarm", "unmute", str(mute["id"]))
+    until("the end of the silence", lambda: silenced() == [], ROUND_TIMEOUT)
+    assert [silence["status"]["state"] for silence in server.alerts("silences")] in (["expired"], ["expired"] * 2)
 
 
 def outage(site):

@@ -52,6 +52,12 @@ EXPECTED = {
         "roost lag": Expect("billing.*checkpoint"),
     },
     "history": {"--latest|/series": Expect("temperature")},
+    "measurements": {
+        "set temperature --unit": Expect("per freezer.*dewTemp"),
+        "fleet --measurement": Expect("21.5 °C.*13.3 °C.*ice.*meat", repeat=True),
+        "alarm list": Expect(r"(?=.*\bice\b).*-6.5", repeat=True),
+        "roost telemetry": Expect("shop-gateway,meat,.*,-19"),
+    },
     "fleet": {
         "--sort": Expect(r"room-3.*23\.5.*room-2.*room-1"),
         "--list-fields": Expect("humidity"),
@@ -98,7 +104,7 @@ EXPECTED = {
         "alarm history": Expect("conditionCleared.*policy iothubowner", repeat=True),
         "--dry-run": Expect("would have raised 1 alarm for 2 messages", repeat=True),
         "alarm unjudged": Expect("fridge-1.*9,5", repeat=True),
-        "list --rule shelves": Expect(r"(?=.*\btop\b).*t = 12", repeat=True),
+        "alarm clear": Expect("cleared", repeat=True),
         "alarm mutes": Expect("fridge-1.*Defrosting", repeat=True),
         "list --rule valves": Expect("valve-1", repeat=True),
         "rule list": Expect("critical .* for 5m.*valves +15m"),

@@ -10,6 +10,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use roost_model::PartitionId;
 use roost_model::alarm::{AlarmId, AlarmRecord};
 use roost_model::kv::{Key, Keyspace};
 use roost_model::routing::{
@@ -23,7 +24,7 @@ use super::cleared::AlertKey;
 use super::worker::RouteWorker;
 use super::{read, unreadable};
 use crate::leader::Leadership;
-use crate::node::sink::{ALARM_MISSED, AcceptingSince, Verdict};
+use crate::node::sink::{ALARM_MISSED, AcceptingSince, MuteSource, Verdict};
 
 /// The interval between the starts of rounds.
 pub(super) const ROUND_INTERVAL: Duration = Duration::from_secs(60);
@@ -141,9 +142,24 @@ impl RouteWorker {
         self.count_fitting(std::slice::from_ref(message)) == 1
     }
 
+    /// Has the first partition's sink keep the silences for the whole hub.
+    fn follow_mutes(&mut self) {
+        if let Some(sink) = self
+            .sink
+            .as_mut()
+            .filter(|_| self.leadership.partition() == PartitionId(0))
+        {
+            let context = Arc::clone(&self.leadership.context);
+            let mutes: MuteSource =
+                Arc::new(move || (context.stored(), context.cluster.clock().now()));
+            sink.follow_mutes(&mutes);
+        }
+    }
+
     async fn continue_round(&mut self) -> Result<(), Failure> {
         let Step::Open(after) = self.alerts.step.clone() else {
             self.send_alerts(&[]).await?;
+            self.follow_mutes();
             self.alerts.round_started_at = Instant::now();
             self.alerts.due_at = Some(self.alerts.round_started_at);
             self.alerts.step = Step::Open(None);

@@ -10,7 +10,9 @@ use tokio::time::{Instant, sleep};
 
 use crate::leader::{Leadership, ServeAtLeader};
 use crate::node::alarms::RuleGauge;
-use crate::wire::alarms::{ListUnjudged, ListUrgentAlarms, SurveyAlarmRules};
+use crate::wire::alarms::{
+    ListUnjudged, ListUrgentAlarms, ListUrgentAlarmsByPrefix, SurveyAlarmRules,
+};
 use crate::wire::error::Refused;
 use crate::wire::request::Answer;
 
@@ -84,12 +86,21 @@ impl ServeAtLeader for ListUnjudged {
 
 impl ServeAtLeader for ListUrgentAlarms {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        ListUrgentAlarmsByPrefix(self, String::new())
+            .serve(leadership)
+            .await
+    }
+}
+
+impl ServeAtLeader for ListUrgentAlarmsByPrefix {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let Self(request, prefix) = self;
         let survey = leadership.alarm_survey().await?;
         let page = leadership.read(move |reader| {
             let mut page = reader
-                .urgent_alarms(&self.filter, &self.range)?
+                .urgent_alarms(&request.filter, &prefix, &request.range)?
                 .map(|alarm| (alarm, None));
-            if let Some(survey) = survey.filter(|_| self.with_latest_values) {
+            if let Some(survey) = survey.filter(|_| request.with_latest_values) {
                 survey.add_latest_values(&mut page)?;
             }
             Ok(page)

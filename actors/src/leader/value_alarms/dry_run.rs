@@ -5,12 +5,14 @@
 
 use std::time::Duration;
 
+use roost_model::Timestamp;
 use roost_model::alarm::{DryRun, DryRunFindings};
+use roost_model::document::AlarmRules;
 use roost_partition::AlarmDryRun;
 use tokio::time::Instant;
 
 use crate::leader::{Leadership, ServeAtLeader};
-use crate::wire::alarms::{DryRunAlarmRule, InspectAlarmRule};
+use crate::wire::alarms::{DryRunAlarmRule, InspectAlarmRule, InspectMeasurementRule};
 use crate::wire::error::Refused;
 use crate::wire::request::Answer;
 
@@ -29,12 +31,23 @@ impl ServeAtLeader for DryRunAlarmRule {
 
 impl ServeAtLeader for InspectAlarmRule {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        let Self(request) = self;
+        InspectMeasurementRule(self.0, None).serve(leadership).await
+    }
+}
+
+impl ServeAtLeader for InspectMeasurementRule {
+    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
+        let Self(request, measurement) = self;
+        let mut rules = AlarmRules::default();
+        rules
+            .measurements
+            .extend(request.rule.measurement().zip(measurement.map(|it| *it)));
+        rules.by_name.insert(request.name, *request.rule);
         let deadline = Instant::now() + DRY_RUN_TIMEOUT;
         leadership.barrier().await?;
         let _one_at_a_time = leadership.state.alarm_dry_run.lock().await;
         let mut count = FIRST_PASS_EVENTS.min(request.max_events);
-        let mut pass = begin_pass(leadership, &request, count).await?;
+        let mut pass = begin_pass(leadership, &rules, request.from, count).await?;
         let total = pass.available().min(request.max_events);
         let mut result = Default::default();
         let mut time_limit = None;
@@ -56,7 +69,7 @@ impl ServeAtLeader for InspectAlarmRule {
             } else {
                 request.max_events
             };
-            pass = begin_pass(leadership, &request, max_events).await?;
+            pass = begin_pass(leadership, &rules, request.from, max_events).await?;
         }
         Ok(result)
     }
@@ -64,15 +77,16 @@ impl ServeAtLeader for InspectAlarmRule {
 
 async fn begin_pass(
     leadership: &Leadership,
-    request: &DryRunAlarmRule,
+    rules: &AlarmRules,
+    from: Timestamp,
     max_events: u64,
 ) -> Result<Box<AlarmDryRun>, Refused> {
-    let (name, rule) = (request.name.clone(), request.rule.clone());
+    let rules = rules.clone();
     let level = leadership.context.meta_state().level;
-    let times = request.from..leadership.now();
+    let times = from..leadership.now();
     leadership
         .read(move |reader| {
-            AlarmDryRun::new(reader, &name, *rule, level, times, max_events).map(Box::new)
+            AlarmDryRun::new(reader, &rules, level, times, max_events).map(Box::new)
         })
         .await
 }

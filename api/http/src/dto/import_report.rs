@@ -73,6 +73,9 @@ pub(crate) enum ImportReport {
         /// The paths of the tags removed so far, if the request asked for them; absent if none.
         #[serde(skip_serializing_if = "Option::is_none")]
         removed_tags: Option<Vec<String>>,
+        /// With `mergeTags`: the tags that differ from existing ones only by case.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        tag_warnings: Option<Vec<String>>,
         /// Duplicate ids, and rows that look like totals; absent if none.
         #[serde(skip_serializing_if = "Option::is_none")]
         warnings: Option<Vec<String>>,
@@ -124,6 +127,7 @@ impl ImportReport {
             new_keys,
             deleted: None,
             without_generation: None,
+            tag_warnings: None,
             removed_tags: None,
             warnings: None,
             totals: None,
@@ -145,6 +149,13 @@ impl ImportReport {
         } = &mut self
         {
             *without_generation = (count > 0).then_some(count);
+        }
+        self
+    }
+
+    pub(crate) fn with_tag_warnings(mut self, warnings: Vec<String>) -> Self {
+        if let Self::Result { tag_warnings, .. } = &mut self {
+            *tag_warnings = (!warnings.is_empty()).then_some(warnings);
         }
         self
     }

@@ -70,6 +70,12 @@ pub(super) async fn run(
     let abort_reason = preview.read_body(chunks).await.err();
     let result = ImportReport::result(preview.progress, 0, preview.new_keys, abort_reason);
     let result = result.with_warnings(preview.warnings.to_vec());
+    let tag_warnings = preview.simulation.similar_tags.to_vec();
+    let result = result.with_tag_warnings(if preview.params.options.merges_tags {
+        tag_warnings
+    } else {
+        Vec::new()
+    });
     let line = result.with_totals(preview.totals).to_line();
     // Sending fails only if the client has disconnected or stopped reading.
     let _ = preview.send(line).await;

@@ -1,4 +1,4 @@
-//! Collects the paths of the tags that an import removes.
+//! Collects the paths of the tags that an import removes, and the warnings about those that it merges.
 //!
 //! An operation reports only whether it failed, so the twin is read before the line is submitted.
 
@@ -6,8 +6,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use roost_actors::client::HubClient;
-use roost_model::{Identity, Patch};
+use roost_model::Identity;
+use roost_model::twin::SectionChange;
 use serde_json::Value;
+
+use super::similar_tags::SimilarTags;
 
 /// Further paths are reported as one `…`.
 const MAX_PATHS: usize = 100;
@@ -27,6 +30,7 @@ struct State {
     /// What the unfinished operations remove, by line.
     pending: BTreeMap<(u64, Identity), PathSet>,
     removed: PathSet,
+    similar: SimilarTags,
 }
 
 impl RemovedTags {
@@ -34,17 +38,29 @@ impl RemovedTags {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the stored tags that a replacement lacks, or `None` if the twin does not exist or cannot be read.
+    /// Returns the stored tags that a replacement lacks, or `None` for a merge, or if the twin cannot be read.
     pub(super) async fn find(
         &self,
         hub: &HubClient,
-        replacement: Option<(&Identity, &Patch)>,
+        change: Option<(&Identity, &SectionChange)>,
     ) -> Option<PathSet> {
-        let (identity, tags) = replacement?;
+        let (identity, change @ (SectionChange::Replace(tags) | SectionChange::Merge(tags))) =
+            change?
+        else {
+            return None;
+        };
         let stored = hub.twin(identity).await.ok()?;
         let old = serde_json::to_value(stored.twin.view().tags).ok()?;
         let new = serde_json::to_value(tags.view()).ok()?;
+        if matches!(change, SectionChange::Merge(_)) {
+            self.state().similar.check(&old, &new);
+            return None;
+        }
         Some(self.state().missing("", &old, &new))
+    }
+
+    pub(super) fn warnings(&self) -> Vec<String> {
+        self.state().similar.to_vec()
     }
 
     /// Registers an operation before it is submitted.

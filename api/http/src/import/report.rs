@@ -121,6 +121,7 @@ impl Reports {
         let (progress, new_keys) = self.new_keys.count(progress);
         let report = ImportReport::result(progress, unlisted, new_keys, abort_reason)
             .with_removed_tags(self.removed_tags.up_to(u64::MAX))
+            .with_tag_warnings(self.removed_tags.warnings())
             .with_warnings(warnings)
             .with_missing_generations(self.without_generation.load(Ordering::Relaxed))
             .with_deleted(self.deleted.load(Ordering::Relaxed));

@@ -11,7 +11,7 @@ use roost_edge::TimeSlice;
 use roost_model::text::IdWarnings;
 use roost_model::throttle::OperationClass;
 use roost_model::twin::{SectionChange, check_object_count};
-use roost_model::{Action, Generation, Identity, Limits, Patch, Status};
+use roost_model::{Action, Generation, Identity, Limits, Status};
 use tokio::sync::mpsc;
 
 use super::authentication::{change_thumbprints, check_has_keys};
@@ -164,11 +164,11 @@ impl ParsedLine {
         }
     }
 
-    /// Returns the identity and its new tags, if they may replace stored ones.
-    fn tag_replacement(&self) -> Option<(&Identity, &Patch)> {
+    /// Returns the identity and the change of its tags, if it may have stored ones.
+    fn tag_change(&self) -> Option<(&Identity, &SectionChange)> {
         if let BulkOperation::Put { twin, mode, .. } = &self.operation
             && *mode != PutMode::Create
-            && let Some(SectionChange::Replace(tags)) = &twin.as_ref()?.update.tags
+            && let Some(tags) = &twin.as_ref()?.update.tags
         {
             return Some((self.operation.identity(), tags));
         }
@@ -260,7 +260,8 @@ impl ImportTask {
     /// gives the reason.
     async fn import_items(&mut self, items: Vec<Item>) -> Result<(), String> {
         let mut previous_line = None;
-        let reads_tags = self.params.options.reports_removed_tags
+        let reads_tags = (self.params.options.reports_removed_tags
+            || self.params.options.merges_tags)
             && self.params.caller.allows(Action::ReadTwins);
         let batch_size = if reads_tags { CONCURRENT_READS } else { 1 };
         let mut items = items.into_iter();
@@ -269,11 +270,11 @@ impl ImportTask {
             let batch = self.parse_batch(batch).await;
             let mut reads = Vec::new();
             for (_, item) in &batch {
-                let replacement = match item {
-                    Some((.., Ok(parsed))) if reads_tags => parsed.tag_replacement(),
+                let change = match item {
+                    Some((.., Ok(parsed))) if reads_tags => parsed.tag_change(),
                     _ => None,
                 };
-                reads.push(self.reports.removed_tags.find(&self.hub, replacement));
+                reads.push(self.reports.removed_tags.find(&self.hub, change));
             }
             let removals = join_all(reads).await;
             for ((line, item), removed) in batch.into_iter().zip(removals) {

@@ -9,15 +9,16 @@ mod mute;
 mod open;
 mod request;
 mod rule;
+mod sources;
 mod warnings;
 
 use super::row::routes;
 
 routes! {
     GET    "/alarms"              ReadTwins => open::list
-        ["rule" "device" "order" "acknowledged" "severity" "latest" "max" "cursor"]
+        ["rule" "device" "devicePrefix" "order" "acknowledged" "severity" "latest" "max" "cursor"]
         {extension, bounds(NoBody, Query, NoGrowth)},
-    GET    "/alarms/history"      ReadTwins => history::list ["rule" "device" "from" "to" "max" "cursor"]
+    GET    "/alarms/history"      ReadTwins => history::list ["rule" "device" "devicePrefix" "from" "to" "max" "cursor"]
         {extension, bounds(NoBody, Query, NoGrowth)},
     GET    "/alarms/rules"        ReadTwins => rule::list {extension, bounds(NoBody, Query, NoGrowth)},
     GET    "/alarms/rules/{name}" ReadTwins => rule::get {extension, bounds(NoBody, Query, NoGrowth)},

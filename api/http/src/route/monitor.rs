@@ -5,11 +5,13 @@ mod feed;
 mod fleet;
 mod lag;
 mod limits;
+mod measurement;
 mod merged;
 mod outages;
 mod overview;
 mod parameters;
 mod problems;
+mod readings;
 mod samples;
 mod telemetry;
 
@@ -25,6 +27,8 @@ routes! {
         {extension, bounds(NoBody, Query, NoGrowth)},
     GET "/devices/{id}/telemetry/series" ReadEvents => device_telemetry::device_series
         ["field" "from" "to" "step" "aggregate" "paged" "cursor"] {extension, bounds(NoBody, Query, NoGrowth)},
+    GET "/devices/{id}/readings" ReadEvents => readings::page
+        ["measurement" "from" "to" "step" "cursor"] {extension, bounds(NoBody, Query, NoGrowth)},
     GET "/devices/{id}/modules/{mid}/telemetry" ReadEvents => device_telemetry::module_page
         ["from" "to" "order" "max" "source" "cursor" "fields"] {extension, bounds(NoBody, Query, NoGrowth)},
     GET "/devices/{id}/modules/{mid}/telemetry/latest" ReadEvents => device_telemetry::module_latest
@@ -50,10 +54,16 @@ routes! {
     GET "/messages/events/lag"    ReadEvents     => lag::get ["consumerGroup"]
         {extension, bounds(NoBody, Unthrottled, NoGrowth)},
     GET    "/fleet/values" ReadTwins => fleet::values
-        ["field" "where" "device" "alarms" "sort" "descending" "max" "cursor"]
+        ["field" "measurement" "where" "device" "alarms" "sort" "descending" "max" "cursor"]
         {extension, bounds(NoBody, Query, NoGrowth)},
     GET    "/fleet/fields" ReadTwins => fleet::fields
         ["where"] {extension, bounds(NoBody, Query, NoGrowth)},
+    GET    "/measurements"        ReadTwins => measurement::list {extension, bounds(NoBody, Query, NoGrowth)},
+    GET    "/measurements/{name}" ReadTwins => measurement::get {extension, bounds(NoBody, Query, NoGrowth)},
+    PUT    "/measurements/{name}" WriteConfigurations => measurement::put ["dryRun" "like"]
+        {extension, audit("put measurement"), bounds(Buffered, Query, Documents)},
+    DELETE "/measurements/{name}" WriteConfigurations => measurement::delete
+        {extension, audit("delete measurement"), bounds(NoBody, Query, NoGrowth)},
 }
 
 impl From<MonitorError> for ApiError {

@@ -39,9 +39,14 @@ pub(super) struct Instance {
 pub(super) enum Alerts {
     None,
     Firing(Bytes),
-    /// Sent only if [`Instance::accepting_since`] still has this value.
-    Resolved(Bytes, Instant),
+    /// Sent only if the instance is still in this period.
+    Resolved(Bytes, AcceptingPeriod),
 }
+
+/// Identifies, by its [start](Instance::accepting_since), a period without a failure or a restart. An instance that had all
+/// open alarms once in a period has them until its end.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct AcceptingPeriod(pub(super) Instant);
 
 struct Request {
     alerts: Alerts,
@@ -174,6 +179,16 @@ impl SendLoop {
         result
     }
 
+    /// Posts the alerts, or an empty list in their place.
+    ///
+    /// | alerts | before | what is posted |
+    /// |---|---|---|
+    /// | firing, in a period | nothing | the alerts |
+    /// | firing, after a failure | a check for a restart, and an empty list | the alerts |
+    /// | resolved | a check for a restart, which ends the period | the alerts if their period lasts, or else an empty list |
+    /// | none | a check for a restart | an empty list |
+    ///
+    /// So an instance that may lack open alarms never gets resolved ones.
     async fn post(&mut self, alerts: &Alerts, now: Timestamp) -> Result<(), SinkError> {
         let has_failed = self.accepting_since().is_none();
         if (has_failed || !matches!(alerts, Alerts::Firing(_))) && self.has_restarted().await {
@@ -182,7 +197,11 @@ impl SendLoop {
         }
         let body = match alerts {
             Alerts::Firing(body) => &body[..],
-            Alerts::Resolved(body, since) if self.accepting_since() == Some(*since) => &body[..],
+            Alerts::Resolved(body, period)
+                if self.accepting_since().map(AcceptingPeriod) == Some(*period) =>
+            {
+                &body[..]
+            }
             _ => NO_ALERTS,
         };
         if has_failed && body != NO_ALERTS {

@@ -131,7 +131,7 @@ fn each_value_raises_or_clears_exactly_once_while_leaders_crash() {
     let (acknowledged, past) = command(&mut world, edge.0, |_| async move {
         let id = device().device;
         let acknowledged = Box::pin(hub.acknowledge_alarm(&id, "r", "operator", None)).await;
-        let history = Box::pin(hub.alarm_history(None, Some(&id), None, 100)).await;
+        let history = Box::pin(hub.alarm_history(None, (Some(&id), ""), None, 100)).await;
         (acknowledged.unwrap(), history.unwrap().0)
     });
     let alarms = past

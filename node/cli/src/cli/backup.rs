@@ -85,7 +85,7 @@ pub(super) struct BackupArgs {
 
 #[derive(Debug, Subcommand)]
 enum BackupCommand {
-    /// Show the timelines of an archive, with their restorable ranges and gaps
+    /// Show the timelines of an archive, with their restorable periods and gaps
     List(archive::ListArgs),
     /// Check that a backup or an archive is complete, and show what it contains
     Verify {

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use clap::Args;
-use roost::output::{Table, out, outln, pretty_json, value_text};
+use roost::output::{Table, one_line, out, outln, pretty_json, value_text};
 use roost_admin::fleet::{FleetDevice, FleetField, FleetPage};
+use roost_admin::measurement::Measurement;
 use roost_model::duration::to_rough_text;
-use roost_model::telemetry::{FleetOrder, FleetQuery};
+use roost_model::telemetry::{self, FleetOrder, FleetQuery};
 use roost_model::{DeviceId, Timestamp};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::input;
@@ -19,7 +20,7 @@ use crate::service::{ServiceClient, TargetArgs};
 const EXAMPLES: &str = "\
 Examples:
   roost fleet                                            the most common fields
-  roost fleet --sort temperature --descending --max 3    the three warmest devices
+  roost fleet --measurement temperature --sort temperature --descending --max 3
   roost fleet --field temperature --where \"tags.site = 'lyon'\"
   roost fleet --field 'tele/{deviceId}/SENSOR.t' --alarms
   roost fleet --all --csv > fleet.csv
@@ -30,13 +31,6 @@ const DEFAULT_FIELDS: usize = 4;
 /// How long the hub may take to read older messages for one page.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-const CSV_COLUMNS: [&str; 5] = [
-    "deviceId",
-    "lastMessageTime",
-    "openAlarms",
-    "criticalAlarms",
-    "unacknowledgedAlarms",
-];
 
 /// Show the latest values and the open alarms of many devices
 #[derive(Debug, Args)]
@@ -45,13 +39,16 @@ pub(super) struct FleetArgs {
     /// A field to show, named as in --list-fields; may be repeated [default: the most common ones]
     #[arg(long = "field", value_name = "NAME")]
     fields: Vec<String>,
+    /// A measurement to show, with a row for each sensor; may be repeated
+    #[arg(long = "measurement", value_name = "NAME")]
+    measurements: Vec<String>,
     /// A condition on twins, as in a query
     #[arg(long = "where", value_name = "CONDITION")]
     condition: Option<String>,
     /// Only devices with an open alarm
     #[arg(long)]
     alarms: bool,
-    /// Sort by a field, deviceId, alarms or lastMessageTime
+    /// Sort by a measurement, a field, deviceId, alarms or lastMessageTime
     #[arg(long, value_name = "NAME", default_value = "deviceId")]
     sort: String,
     /// Put the highest values first
@@ -64,7 +61,7 @@ pub(super) struct FleetArgs {
     #[arg(long, conflicts_with = "max")]
     all: bool,
     /// List the fields that a sample of the devices has sent recently
-    #[arg(long, conflicts_with_all = ["fields", "alarms", "sort", "descending", "max", "all", "csv"])]
+    #[arg(long, conflicts_with_all = ["fields", "measurements", "alarms", "sort", "descending", "max", "all", "csv"])]
     list_fields: bool,
     /// Print CSV
     #[arg(long, conflicts_with = "json")]
@@ -82,7 +79,7 @@ pub(super) struct FleetArgs {
 impl FleetArgs {
     pub(super) async fn execute(mut self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        if self.fields.is_empty() {
+        if self.fields.is_empty() && self.measurements.is_empty() {
             let response = client.get(&["fleet", "fields"], &self.filter()).await?;
             let known: Vec<FleetField> = response.json().await?;
             if self.list_fields {
@@ -98,7 +95,16 @@ impl FleetArgs {
         } else if self.csv {
             self.print_csv(&page.devices);
         } else {
-            out!("{}", self.table(&page));
+            let mut definitions = Vec::new();
+            for name in &self.measurements {
+                let found: Measurement = client
+                    .get(&["measurements", name], &[])
+                    .await?
+                    .json()
+                    .await?;
+                definitions.push(found.into());
+            }
+            out!("{}", self.table(&page, &definitions));
         }
         for name in &self.fields {
             if !page.devices.is_empty()
@@ -114,9 +120,14 @@ impl FleetArgs {
         }
         if page.cursor.is_some() {
             eprintln!(
-                "{} of {} devices are listed; --all shows the rest",
+                "{} of {} {} are listed; --all shows the rest",
                 page.devices.len(),
-                page.total
+                page.total,
+                if self.measurements.is_empty() {
+                    "devices"
+                } else {
+                    "rows"
+                }
             );
         }
         Ok(())
@@ -134,6 +145,10 @@ impl FleetArgs {
             "lastMessageTime" => return FleetOrder::LastMessage,
             name => name,
         };
+        let measurement = name.strip_prefix("readings.").unwrap_or(name);
+        if let Some(index) = self.measurements.iter().position(|it| it == measurement) {
+            return FleetOrder::Field(self.fields.len() + index);
+        }
         let position = |name: &str| self.fields.iter().position(|field| field == name);
         if let Some(index) = position(name).or_else(|| position(name.strip_prefix("values.")?)) {
             return FleetOrder::Field(index);
@@ -144,7 +159,10 @@ impl FleetArgs {
 
     async fn read(&self, client: &ServiceClient, order: FleetOrder) -> anyhow::Result<FleetPage> {
         let sort = match order {
-            FleetOrder::Field(index) => format!("values.{}", self.fields[index]),
+            FleetOrder::Field(index) => match self.fields.get(index) {
+                Some(name) => format!("values.{name}"),
+                None => format!("readings.{}", self.measurements[index - self.fields.len()]),
+            },
             _ => self.sort.clone(),
         };
         let max = if self.all {
@@ -155,6 +173,11 @@ impl FleetArgs {
         let mut query = self.filter();
         query.push(("max", max.as_str()));
         query.extend(self.fields.iter().map(|name| ("field", name.as_str())));
+        query.extend(
+            self.measurements
+                .iter()
+                .map(|name| ("measurement", name.as_str())),
+        );
         query.extend(self.alarms.then_some(("alarms", "true")));
         if !self.all {
             query.push(("sort", sort.as_str()));
@@ -186,7 +209,10 @@ impl FleetArgs {
                 Value::from(Timestamp::parse_iso(time).unwrap_or(Timestamp::NEVER).0)
             }
             FleetOrder::Field(index) => {
-                let latest = device.values.get(&self.fields[index]);
+                let latest = device
+                    .latest(&self.fields, &self.measurements)
+                    .nth(index)
+                    .flatten();
                 latest.map_or(Value::Null, |latest| latest.value.clone())
             }
         };
@@ -195,17 +221,22 @@ impl FleetArgs {
             is_descending: self.descending,
             ..FleetQuery::default()
         };
-        Some(query.sort_key(&value, &DeviceId::parse(&device.device_id).ok()?))
+        let sensor = device.sensor.as_deref().unwrap_or_default();
+        Some(query.sort_key(&value, &DeviceId::parse(&device.device_id).ok()?, sensor))
     }
 
-    fn table(&self, page: &FleetPage) -> Table {
+    fn table(&self, page: &FleetPage, definitions: &[telemetry::Measurement]) -> Table {
         let age = |time: &str| match (Timestamp::parse_iso(&page.time), Timestamp::parse_iso(time))
         {
             (Ok(now), Ok(time)) => format!("{} ago", to_rough_text(now.since(time))),
             _ => "never".to_owned(),
         };
         let mut header = Vec::from(["device", "alarms", "last message"].map(str::to_owned));
-        header.extend_from_slice(&self.fields);
+        header.extend(self.fields.iter().chain(&self.measurements).cloned());
+        let has_sensors = page.devices.iter().any(|device| device.sensor.is_some());
+        if has_sensors {
+            header.insert(1, "sensor".to_owned());
+        }
         let mut table = Table::with_header(header);
         for device in &page.devices {
             let alarms = match (device.open_alarms, device.critical_alarms) {
@@ -214,19 +245,28 @@ impl FleetArgs {
             };
             let last_message = age(device.last_message_time.as_deref().unwrap_or_default());
             let mut row = vec![device.device_id.clone(), alarms, last_message];
-            row.extend(
-                self.fields
-                    .iter()
-                    .map(|name| match device.values.get(name) {
-                        Some(latest) if latest.value.is_null() => {
-                            format!("null ({})", age(&latest.time))
-                        }
-                        Some(latest) => {
-                            format!("{} ({})", value_text(&latest.value), age(&latest.time))
-                        }
-                        None => "-".to_owned(),
-                    }),
-            );
+            if has_sensors {
+                row.insert(
+                    1,
+                    one_line(device.sensor.as_deref().unwrap_or("-")).into_owned(),
+                );
+            }
+            let formats = self
+                .fields
+                .iter()
+                .map(|_| None)
+                .chain(definitions.iter().map(Some));
+            for (latest, definition) in device.latest(&self.fields, &self.measurements).zip(formats)
+            {
+                row.push(latest.map_or("-".to_owned(), |latest| {
+                    let text = match definition.zip(latest.value.as_f64()) {
+                        Some((definition, value)) => definition.format(value),
+                        None if latest.value.is_null() => "null".to_owned(),
+                        None => value_text(&latest.value),
+                    };
+                    format!("{text} ({})", age(&latest.time))
+                }));
+            }
             table.push(row);
         }
         table
@@ -234,26 +274,10 @@ impl FleetArgs {
 
     fn print_csv(&self, devices: &[FleetDevice]) {
         let writer = CsvWriter::new(self.spreadsheet);
-        let mut header = Vec::from(CSV_COLUMNS.map(str::to_owned));
-        for name in &self.fields {
-            header.extend([name.clone(), format!("{name} (time)")]);
-        }
+        let header = FleetDevice::columns(&self.fields, &self.measurements);
         writer.header(header.iter().map(String::as_str));
         for device in devices {
-            let mut row = vec![
-                json!(device.device_id),
-                json!(device.last_message_time.as_deref().unwrap_or_default()),
-                json!(device.open_alarms),
-                json!(device.critical_alarms),
-                json!(device.unacknowledged_alarms),
-            ];
-            for name in &self.fields {
-                row.extend(match device.values.get(name) {
-                    Some(latest) => [latest.value.clone(), json!(latest.time)],
-                    None => [json!(""), json!("")],
-                });
-            }
-            writer.row(&row);
+            writer.row(&device.cells(&self.fields, &self.measurements));
         }
     }
 

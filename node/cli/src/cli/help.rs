@@ -17,6 +17,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "monitor-events",
             "telemetry",
             "fleet",
+            "measurement",
             "alarm",
             "files",
             "consumer-group",

@@ -1,6 +1,7 @@
 //! `roost telemetry`
 
 pub(super) mod csv;
+mod readings;
 mod series;
 
 use std::time::Duration;
@@ -10,13 +11,14 @@ use clap::Args;
 use clap::builder::PossibleValuesParser;
 use roost::output::{Paint, Table, json, one_line, out, outln, pretty_json, value_text};
 use roost_admin::telemetry::{AGGREGATES, LatestTelemetry, TelemetryPage, TelemetrySeries};
-use roost_model::{ErrorCode, Timestamp, duration};
+use roost_model::{DeviceId, ErrorCode, Timestamp, duration};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use self::csv::{CsvWriter, MessageTable};
 use self::series::SeriesPages;
 use super::identity::IdentityArgs;
+use super::input::device_id;
 use super::monitor_events::render::Renderer;
 use super::time::time;
 use crate::service::{Received, ServiceClient, ServiceError, TargetArgs};
@@ -35,6 +37,7 @@ Examples:
   roost telemetry thermostat-1 --since 1h --spreadsheet --field-columns > last-hour.csv
   roost telemetry thermostat-1 --from 2026-05-01T22:00:00Z --to 2026-05-02T06:00:00Z
   roost telemetry thermostat-1 --latest
+  roost telemetry tank-1 tank-2 --measurement temperature --since 7d --step 1h --csv
   roost telemetry thermostat-1 --field temperature --step 5m --aggregate avg,min,max
   roost telemetry thermostat-1 --field temperature --since 30d --newest-first
   roost telemetry thermostat-1 --field '[n=temp].v'
@@ -47,6 +50,14 @@ Messages are printed oldest first, with the time at which the hub stored them.";
 pub(super) struct TelemetryArgs {
     #[command(flatten)]
     identity: IdentityArgs,
+
+    /// With --measurement: more devices
+    #[arg(value_name = "DEVICE", value_parser = device_id, requires = "measurement")]
+    other_devices: Vec<DeviceId>,
+
+    /// Print the readings of this measurement, including those of modules; the last 20 unless --from or --step is given
+    #[arg(long, value_name = "NAME", group = "values", conflicts_with_all = ["module", "latest", "field_columns", "aggregate", "newest_first"])]
+    measurement: Option<String>,
 
     /// Begin at this time (2026-05-01T10:00:00Z), or this long ago (1h)
     #[arg(long, visible_alias = "since", value_name = "TIME", value_parser = time, allow_negative_numbers = true)]
@@ -65,11 +76,11 @@ pub(super) struct TelemetryArgs {
     latest: bool,
 
     /// Print a series of this field, such as `env.temp`, `[n=temp].v` or `readings[*].t`; may be repeated
-    #[arg(long, value_name = "PATH", conflicts_with = "last")]
+    #[arg(long, value_name = "PATH", group = "values", conflicts_with = "last")]
     field: Vec<String>,
 
-    /// The length of each step of the series; 1m by default
-    #[arg(long, value_name = "DURATION", value_parser = duration::parse, requires = "field", conflicts_with = "last")]
+    /// The length of each step of the series; with --field, 1m by default
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse, requires = "values", conflicts_with = "last")]
     step: Option<Duration>,
 
     /// The aggregates to compute for each step, separated by commas; avg by default
@@ -104,7 +115,9 @@ pub(super) struct TelemetryArgs {
 impl TelemetryArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        if self.latest {
+        if let Some(measurement) = &self.measurement {
+            self.print_readings(&client, measurement).await
+        } else if self.latest {
             self.print_latest(&client).await
         } else if self.field.is_empty() {
             self.print_messages(&client).await
@@ -131,18 +144,27 @@ impl TelemetryArgs {
         }
         path.push("telemetry");
         path.extend(suffix);
+        self.get_path(client, &path, query).await
+    }
+
+    async fn get_path<T: DeserializeOwned>(
+        &self,
+        client: &ServiceClient,
+        path: &[&str],
+        query: &[(&str, &str)],
+    ) -> anyhow::Result<T> {
         let from = self.from.map(time_parameter);
         let to = self.to.map(time_parameter);
         let mut query = query.to_vec();
         query.extend(from.as_deref().map(|time| ("from", time)));
         query.extend(to.as_deref().map(|time| ("to", time)));
-        let mut response = client.get(&path, &query).await;
+        let mut response = client.get(path, &query).await;
         for _ in 0..MAX_THROTTLED_RETRIES {
             if !matches!(&response, Err(error) if error.is(ErrorCode::ThrottlingException)) {
                 break;
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
-            response = client.get(&path, &query).await;
+            response = client.get(path, &query).await;
         }
         match response {
             Err(error)
@@ -150,8 +172,13 @@ impl TelemetryArgs {
                     && !error.is(ErrorCode::DeviceNotFound)
                     && !error.is(ErrorCode::ModuleNotFound) =>
             {
+                let feature = if self.measurement.is_some() {
+                    "measurements"
+                } else {
+                    "history"
+                };
                 bail!(
-                    "this node runs a release without history: upgrade it, or use `roost monitor-events`"
+                    "this node runs a release without {feature}: upgrade it, or use `roost monitor-events`"
                 )
             }
             response => Ok(response?.json().await?),

@@ -389,7 +389,7 @@ impl HubResponse {
     }
 
     /// Returns a response header.
-    pub(super) fn header(&self, name: &str) -> Option<&str> {
+    pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.response.headers().get(name)?.to_str().ok()
     }
 

@@ -282,7 +282,7 @@ impl Import {
         Ok(Imported {
             is_line_delimited: end.is_line_delimited,
             skipped_parts: end.skipped_parts,
-            warnings: end.warnings,
+            warnings: [end.warnings, self.imported.warnings].concat(),
             ..self.imported
         })
     }
@@ -424,6 +424,7 @@ impl Import {
                 deleted,
                 without_generation,
                 removed_tags,
+                tag_warnings,
                 complete,
                 reason,
             } => {
@@ -431,6 +432,7 @@ impl Import {
                 self.imported.unlisted += unlisted_errors;
                 self.imported.new_keys += new_keys;
                 self.imported.removed_tags.extend(removed_tags);
+                self.imported.warnings.extend(tag_warnings);
                 self.imported.without_generation += without_generation;
                 self.imported.deleted = deleted_before + deleted;
                 return Ok(Some(if complete {

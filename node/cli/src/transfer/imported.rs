@@ -32,7 +32,7 @@ pub(crate) struct Imported {
     pub(crate) skipped_parts: Vec<String>,
     /// The totals, if this was a dry run.
     pub(crate) dry_run: Option<Totals>,
-    /// Duplicate ids, and rows that look like totals.
+    /// Duplicate ids, rows that look like totals, and tags that differ from existing ones only by case.
     pub(crate) warnings: Vec<String>,
     /// The paths of the removed tags that no warning has named yet.
     pub(crate) removed_tags: BTreeSet<String>,

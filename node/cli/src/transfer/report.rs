@@ -50,6 +50,8 @@ pub(super) enum Report {
         /// The paths of the tags that this request has removed so far.
         #[serde(default)]
         removed_tags: Vec<String>,
+        #[serde(default)]
+        tag_warnings: Vec<String>,
         complete: bool,
         reason: Option<String>,
     },

@@ -35,7 +35,7 @@ impl FromStr for RestoreTime {
     }
 }
 
-/// Selects what to restore. The error lists the restorable ranges.
+/// Selects what to restore. The error lists the restorable periods.
 pub(super) fn select<'a>(
     archive: &Archive,
     timelines: &'a [Timeline],
@@ -86,7 +86,7 @@ fn find_chain<'a>(
     let time_text = format_time(time);
     let (timeline, chain) = found
         .next()
-        .with_context(|| format!("{time_text} is in no restorable range"))?;
+        .with_context(|| format!("{time_text} is in no restorable period"))?;
     ensure!(
         found.next().is_none(),
         "several timelines have {time_text}: choose one with --timeline"

@@ -1,4 +1,4 @@
-//! Finds the restorable ranges from the names of all objects and the footers of a few.
+//! Finds the restorable periods from the names of all objects and the footers of a few.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

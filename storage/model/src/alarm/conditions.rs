@@ -1,5 +1,6 @@
 //! Decides what one message says about one rule on values.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::Value as Json;
@@ -10,15 +11,14 @@ use super::fault::{self, Fault, FaultKind};
 use super::item::{self, Item};
 use super::reading::{MessageReader, Reading};
 use super::record::{AlarmValues, ValueCause};
-use crate::document::{InvalidDocument, RuleOptions, ValueRule};
-use crate::level::Level;
+use super::semantics::RuleSemantics;
+use crate::document::{InvalidDocument, RuleOptions, ValueRule, find_measurement};
 use crate::routing::{AlarmCondition, AlarmOperand, Input};
+use crate::telemetry::{Measurement, plausible_time};
 use crate::time::Timestamp;
 
 /// The number of a dry run's undefined messages whose fields are noted, to suggest a name for a mistyped one.
 const SAMPLED_MESSAGES: u64 = 256;
-/// A sensor whose time is before 2001 has not set its clock.
-const MIN_SENSOR_TIME: Timestamp = Timestamp::from_secs(978_307_200);
 /// How far a sensor's time may be ahead. Local time without a zone is up to 14 hours ahead.
 const MAX_SENSOR_LEAD: Duration = Duration::from_secs(15 * 3600);
 
@@ -32,6 +32,8 @@ pub struct ValueConditions {
     per: Option<AlarmOperand>,
     time: Option<AlarmOperand>,
     tests_every_item: bool,
+    /// The measurement as the conditions write it, and its definition. Each of its readings is an item.
+    measurement: Option<(String, Measurement)>,
     raise_when: String,
     revision: Timestamp,
 }
@@ -39,7 +41,7 @@ pub struct ValueConditions {
 /// What an [`Item`] says about a rule.
 #[derive(Debug, Clone, Default)]
 pub struct Verdict {
-    /// The value of `per`. Empty without one.
+    /// The value of `per`, or the sensor of a measurement. Empty without one.
     pub sensor: String,
     /// The bit set of the alternatives of `raiseWhen` that are true.
     pub true_branches: u64,
@@ -60,17 +62,30 @@ impl Verdict {
 }
 
 impl ValueConditions {
-    /// Compiles a rule with the meaning that it has in a cluster of this level.
+    /// Compiles a rule of a hub that has these measurements.
     ///
     /// # Errors
-    /// Fails if a condition is invalid.
+    /// Fails if a condition is invalid, or its measurement unknown.
     pub fn new(
         rule: &ValueRule,
         options: &RuleOptions,
-        level: Level,
+        measurements: &BTreeMap<String, Measurement>,
+        semantics: RuleSemantics,
     ) -> Result<Self, InvalidDocument> {
         let presence = options.presence_trigger()?;
-        let (raise, clear) = presence.as_ref().unwrap_or(&rule.trigger).compile(level)?;
+        let (raise, clear) = presence
+            .as_ref()
+            .unwrap_or(&rule.trigger)
+            .compile(semantics)?;
+        let mut measurement = None;
+        for input in &raise.inputs {
+            if let Some(name) = input.measurement() {
+                measurement = Some((
+                    input.name.clone(),
+                    find_measurement(measurements, name)?.clone(),
+                ));
+            }
+        }
         let [per, time] = options.compile()?;
         let is_shared = |input: &Input| raise.inputs.iter().any(|it| it.name == input.name);
         let mut fields = clear
@@ -79,7 +94,7 @@ impl ValueConditions {
             .filter(|it| it.is_in_body())
             .peekable();
         let is_hysteresis =
-            level >= Level::V0_6 && fields.peek().is_some() && fields.all(is_shared);
+            semantics.has_hysteresis && fields.peek().is_some() && fields.all(is_shared);
         Ok(Self {
             raise,
             clear,
@@ -87,14 +102,18 @@ impl ValueConditions {
             per,
             time,
             tests_every_item: options.tests_every_item,
+            measurement,
             raise_when: truncated(&rule.trigger.raise_when, MAX_TEXT_BYTES),
             revision: rule.revision,
         })
     }
 
     /// Returns a reader of messages for these rules, and no others.
-    pub fn message_reader<'c>(all: impl Iterator<Item = &'c Self>, level: Level) -> MessageReader {
-        MessageReader::of_inputs(all.flat_map(Self::inputs), level)
+    pub fn message_reader<'c>(
+        all: impl Iterator<Item = &'c Self>,
+        semantics: RuleSemantics,
+    ) -> MessageReader {
+        MessageReader::of_inputs(all.flat_map(Self::inputs), semantics)
     }
 
     /// Returns the part of a [twin](crate::routing::twin_for_conditions) that these rules read.
@@ -104,12 +123,28 @@ impl ValueConditions {
 
     /// Returns whether the other methods need the sender's twin for this message. If not, pass null.
     pub fn needs_twin(&self, reading: &Reading<'_>) -> bool {
-        let needs_twin = |condition: &AlarmCondition| condition.needs_twin(&Item::whole(reading));
+        // Any number stands for the readings of a measurement.
+        let item = Item::of_measurement(reading, Some(0.0));
+        let needs_twin = |condition: &AlarmCondition| condition.needs_twin(&item);
         needs_twin(&self.raise) || self.clear.as_ref().is_some_and(needs_twin)
     }
 
     pub fn has_clear_condition(&self) -> bool {
         self.clear.is_some()
+    }
+
+    /// Returns whether a device can have several alarms of the rule.
+    pub fn has_sensors(&self) -> bool {
+        self.per.is_some() || self.measurement.is_some()
+    }
+
+    /// Returns whether a reading can be older than its message.
+    pub fn has_times(&self) -> bool {
+        self.time.is_some()
+            || self
+                .measurement
+                .as_ref()
+                .is_some_and(|(_, it)| it.has_times())
     }
 
     /// Returns the bit set of all alternatives of `raiseWhen`.
@@ -141,6 +176,40 @@ impl ValueConditions {
         twin: &Json,
         visit: &mut dyn FnMut(&Item<'_>, Verdict),
     ) {
+        if let Some((name, measurement)) = &self.measurement {
+            let readings = reading.extract(measurement);
+            if readings.is_empty() && reading.is_unreadable() {
+                visit(
+                    &Item::whole(reading),
+                    Verdict {
+                        fault: Some(fault::of_unreadable()),
+                        ..Verdict::default()
+                    },
+                );
+            }
+            for found in readings {
+                let item = Item::of_measurement(reading, found.value.as_ref().ok().copied());
+                let verdict = match &found.value {
+                    Ok(_) => self.verdict(&item, twin),
+                    Err(cause) => Some(Verdict {
+                        fault: Some(fault::of_reading(name, measurement, cause)),
+                        ..Verdict::default()
+                    }),
+                };
+                if let Some(verdict) = verdict {
+                    let time = self.has_times().then_some(found.time);
+                    visit(
+                        &item,
+                        Verdict {
+                            sensor: found.sensor,
+                            time,
+                            ..verdict
+                        },
+                    );
+                }
+            }
+            return;
+        }
         if !self.tests_every_item {
             let item = Item::whole(reading);
             if let Some(verdict) = self.verdict(&item, twin) {
@@ -171,7 +240,7 @@ impl ValueConditions {
             .as_ref()
             .filter(|it| verdict.true_branches == 0 && reads(it))
         {
-            verdict.clears = clear.evaluate(item, twin).0 != 0
+            verdict.clears = clear.is_surely_true(item, twin)
                 && (!self.is_hysteresis || clear.selects_series() || self.raise.applies_to(item));
             if verdict.clears && !(self.is_hysteresis && verdict.false_branches != 0) {
                 verdict.false_branches = self.all_branches();
@@ -206,9 +275,7 @@ impl ValueConditions {
         }
         if let Some(time) = &self.time {
             let text = time.text(item).unwrap_or_else(|| "missing".to_owned());
-            let plausible =
-                MIN_SENSOR_TIME..=item.reading.enqueued_at.saturating_add(MAX_SENSOR_LEAD);
-            verdict.time = parse_time(&text).filter(|time| plausible.contains(time));
+            verdict.time = plausible_time(&text, item.reading.enqueued_at, MAX_SENSOR_LEAD);
             if verdict.time.is_none() {
                 let text =
                     format!("the value of timeFrom is {text:.64}, so the time of arrival is used");
@@ -242,7 +309,7 @@ impl ValueConditions {
 
     /// Describes the series of a message, unless the rule tells series apart.
     pub fn unselected_series(&self, reading: &Reading<'_>) -> Option<String> {
-        (self.per.is_none() && !self.raise.selects_series() && !self.raise.reads_notices)
+        (!self.has_sensors() && !self.raise.selects_series() && !self.raise.reads_notices)
             .then(|| reading.series())
     }
 
@@ -262,7 +329,9 @@ impl ValueConditions {
     /// Adds a message to the counts of a dry run.
     pub fn count(&self, reading: &Reading<'_>, twin: &Json, run: &mut DryRun) {
         let (mut is_evaluated, mut is_matched, mut overlaps) = (false, false, false);
+        let mut has_item = false;
         self.judge(reading, twin, &mut |item, verdict| {
+            has_item = true;
             let is_true = verdict.true_branches != 0;
             is_evaluated |= is_true || verdict.false_branches != 0;
             is_matched |= is_true;
@@ -276,7 +345,10 @@ impl ValueConditions {
         run.evaluated += u64::from(is_evaluated);
         run.matched += u64::from(is_matched);
         run.overlapping += u64::from(overlaps);
-        if !is_evaluated && run.messages - run.evaluated <= SAMPLED_MESSAGES {
+        if !is_evaluated
+            && self.measurement.is_none()
+            && run.messages - run.evaluated <= SAMPLED_MESSAGES
+        {
             run.add_fields(reading.field_names());
         }
         for (index, input) in self.inputs().enumerate() {
@@ -284,7 +356,9 @@ impl ValueConditions {
             if input.is_optional || earlier.any(|it| !it.is_optional && it.name == input.name) {
                 continue;
             }
-            let count = u64::from(input.value(reading, twin).is_some());
+            let count = u64::from(
+                input.value(reading, twin).is_some() || has_item && input.measurement().is_some(),
+            );
             if let Some(sum) = run.inputs.get_mut(&input.name) {
                 *sum += count;
             } else {
@@ -303,14 +377,4 @@ impl ValueConditions {
         self.tested_inputs()
             .chain(operands.flat_map(|operand| &operand.inputs))
     }
-}
-
-/// Parses ISO 8601, or Unix time in seconds, milliseconds, microseconds or nanoseconds.
-fn parse_time(text: &str) -> Option<Timestamp> {
-    let Ok(number) = text.trim().parse::<f64>() else {
-        return Timestamp::parse_iso(text.trim()).ok();
-    };
-    let in_each_unit = [number * 1e3, number, number / 1e3, number / 1e6];
-    let millis = in_each_unit.into_iter().find(|millis| *millis < 1e14)?;
-    Some(Timestamp(millis as u64))
 }

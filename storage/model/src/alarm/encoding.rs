@@ -1,5 +1,5 @@
 //! The encodings of rules and alarms. Both end in a [`Tail`], so they keep the bytes of level 8 until they use
-//! something of level 9. Later fields belong in an [`Extension`](crate::codec::Extension).
+//! something of level 9. Later fields belong in an [`Extension`], as the measurements do.
 
 use bincode::de::Decoder;
 use bincode::enc::Encoder;
@@ -7,7 +7,8 @@ use bincode::error::{DecodeError, EncodeError};
 use bincode::{Decode, Encode};
 
 use super::record::AlarmRecord;
-use crate::document::AlarmRule;
+use crate::codec::Extension;
+use crate::document::{AlarmRule, AlarmRules};
 
 /// An optional field, and the fields that were added after it. The first two variants are encoded like an `Option`.
 #[derive(Encode, Decode)]
@@ -54,3 +55,39 @@ extended_encoding! {
 extended_encoding! {
     AlarmRecord { device, generation, rule, rule_created_at, severity, since, cause; acknowledgement, details }
 }
+
+/// The fields that [`AlarmRules`] has gained since level 9.
+#[derive(Encode, Decode)]
+enum RulesField<M> {
+    Measurements(M),
+}
+
+impl Encode for AlarmRules {
+    fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
+        let added =
+            (!self.measurements.is_empty()).then_some(RulesField::Measurements(&self.measurements));
+        (
+            Extension(Vec::from_iter(added)),
+            &self.by_name,
+            self.last_created_at,
+        )
+            .encode(encoder)
+    }
+}
+
+impl<C> Decode<C> for AlarmRules {
+    fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
+        let (Extension(mut added), by_name, last_created_at) = Decode::decode(decoder)?;
+        let measurements = added
+            .pop()
+            .map(|RulesField::Measurements(all)| all)
+            .unwrap_or_default();
+        Ok(Self {
+            by_name,
+            last_created_at,
+            measurements,
+        })
+    }
+}
+
+bincode::impl_borrow_decode!(AlarmRules);

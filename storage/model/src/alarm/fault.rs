@@ -6,6 +6,7 @@ use serde_json::Value as Json;
 use super::item::Item;
 use crate::id::DeviceId;
 use crate::routing::{AlarmCondition, Subject as _};
+use crate::telemetry::{DEVICE_PLACEHOLDER, InvalidReading, Measurement};
 use crate::time::Timestamp;
 
 /// A reason why a rule may miss an alarm.
@@ -36,8 +37,10 @@ pub enum FaultKind {
     SeveralSeries,
     /// Only dry runs look for this.
     SeveralItems,
-    /// The body begins like JSON, but is invalid or too large.
+    /// The body is binary, or begins like JSON but is invalid or too large.
     Unreadable,
+    /// A reading is outside the range of its measurement. Since level 10.
+    OutOfRange,
 }
 
 /// A device that a rule cannot judge.
@@ -89,6 +92,7 @@ impl FaultKind {
             Self::SeveralSeries => "severalSeries",
             Self::SeveralItems => "severalItems",
             Self::Unreadable => "unreadable",
+            Self::OutOfRange => "outOfRange",
         }
     }
 
@@ -108,13 +112,20 @@ pub(super) fn of_undefined(
 ) -> Option<Fault> {
     if !condition.applies_to(item) {
         if item.reading.is_unreadable() && condition.selects(item) {
-            let text = "a message is not valid JSON, or has too many values or levels";
-            return Some(FaultKind::Unreadable.with_text(text));
+            return Some(of_unreadable());
         }
-        return other_topic(condition, item);
+        return other_topic(condition, item).or_else(|| unmatched_topic(condition, item));
     }
     if let Some(text) = condition.type_mismatch(item, twin) {
         return Some(FaultKind::WrongType.with_text(text));
+    }
+    if let Some(input) = condition.unusable_value(item) {
+        let text = format!(
+            "{:.128} is {:.64}",
+            input.name,
+            input.value(item, twin)?.to_string()
+        );
+        return Some(FaultKind::MissingValue.with_text(text));
     }
     let mut values = Vec::new();
     let mut absent = None;
@@ -140,6 +151,55 @@ pub(super) fn of_undefined(
             Some(FaultKind::WrongType.with_text(text))
         }
     }
+}
+
+pub(super) fn of_unreadable() -> Fault {
+    FaultKind::Unreadable.with_text("a message is not valid JSON, or has too many values or levels")
+}
+
+/// Explains an invalid reading of the measurement that a condition writes as `name`.
+pub(super) fn of_reading(name: &str, measurement: &Measurement, cause: &InvalidReading) -> Fault {
+    match cause {
+        InvalidReading::Null => FaultKind::MissingValue.with_text(format!("{name} is null")),
+        InvalidReading::NotANumber(json) => {
+            FaultKind::WrongType.with_text(format!("{name} is {json}, which is not a number"))
+        }
+        InvalidReading::OutOfRange(value) => FaultKind::OutOfRange.with_text(format!(
+            "{name} is {:.64}, but {}",
+            value.to_string(),
+            measurement.describe_range()
+        )),
+        InvalidReading::NoSensor => FaultKind::BadSensor.with_text(format!(
+            "the sensor of a reading of {name} is missing, or its name longer than {} bytes",
+            Measurement::MAX_SENSOR_BYTES
+        )),
+    }
+}
+
+/// Finds a field that the message would have if `{deviceId}` stood for another name, as when a gateway publishes for a
+/// sensor that is not a device.
+fn unmatched_topic(condition: &AlarmCondition, item: &Item<'_>) -> Option<Fault> {
+    let mut fields = condition.inputs.iter().filter_map(|input| input.field());
+    let named = fields.find(|field| {
+        let (Some((before, after)), Some(topic)) = (
+            field.split_once(DEVICE_PLACEHOLDER),
+            item.reading.message().and_then(|it| it.topic()),
+        ) else {
+            return false;
+        };
+        let ends = after.match_indices(['.', '[']).map(|(end, _)| end);
+        topic.starts_with(before)
+            && ends
+                .chain([after.len()])
+                .map(|end| after.split_at(end))
+                .any(|(tail, path)| {
+                    topic.ends_with(tail) && item.reading.field(&[topic, path].concat()).is_some()
+                })
+    })?;
+    let series = item.reading.series();
+    Some(FaultKind::OtherTopic.with_text(format!(
+        "the field is sent on {series}, which {named:.128} does not match: use a measurement whose topic has {{sensor}}"
+    )))
 }
 
 /// Finds a topic in the condition that would select the message if it had the sender's id in place of another.

@@ -11,12 +11,14 @@ use crate::routing::{Input, Subject};
 /// The values that a field selects, each with its index in every array on its path.
 type Matches<'a> = Vec<(Vec<usize>, &'a Json)>;
 
-/// A whole message, or one of its items.
+/// A whole message, one of its items, or one reading of a measurement.
 #[derive(Debug)]
 pub struct Item<'a> {
     pub(super) reading: &'a Reading<'a>,
     /// The item's value of each field. `None` for a whole message.
     values: Option<BTreeMap<&'a str, &'a Json>>,
+    /// The value of the rule's measurement.
+    measurement: Option<Json>,
 }
 
 impl<'a> Item<'a> {
@@ -24,6 +26,23 @@ impl<'a> Item<'a> {
         Self {
             reading,
             values: None,
+            measurement: None,
+        }
+    }
+
+    /// `value` is `None` for an invalid reading.
+    pub(super) fn of_measurement(reading: &'a Reading<'a>, value: Option<f64>) -> Self {
+        // A whole number is written without a fraction, as devices send it.
+        let json = |value: f64| {
+            if f64::from(value as i32) == value {
+                Json::from(value as i32)
+            } else {
+                Json::from(value)
+            }
+        };
+        Self {
+            measurement: value.map(json),
+            ..Self::whole(reading)
         }
     }
 
@@ -59,6 +78,7 @@ impl<'a> Item<'a> {
             Self {
                 reading,
                 values: Some(values.collect()),
+                measurement: None,
             }
         });
         items.collect()
@@ -93,6 +113,10 @@ impl Subject for Item<'_> {
             Some(values) => values.get(name).copied(),
             None => self.reading.field(name),
         }
+    }
+
+    fn measurement(&self) -> Option<&Json> {
+        self.measurement.as_ref()
     }
 
     fn reads_decimal_text(&self) -> bool {

@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 use serde_json::Value as Json;
 
 use super::members::MemberParser;
+use super::semantics::RuleSemantics;
 use crate::event::{Record, SystemProperty, raw};
 use crate::id::PartitionId;
-use crate::level::Level;
 use crate::plain::is_notice_delivery;
 use crate::routing::{Input, Message, Subject};
 use crate::sequence::SequenceNumber;
-use crate::telemetry::Fields;
+use crate::telemetry::{Fields, Measurement, SensorReading};
 use crate::time::Timestamp;
 
 /// The maximum number of `$body` paths in [`Reading::field_names`].
@@ -26,7 +26,7 @@ const MAX_PATH_BYTES: usize = 512;
 pub struct MessageReader {
     /// `None` unless the rules read the body, and only through members of an object.
     parser: Option<MemberParser>,
-    level: Level,
+    semantics: RuleSemantics,
 }
 
 /// One message. Its properties and its whole body are decoded on first use.
@@ -36,7 +36,7 @@ pub struct Reading<'a> {
     pub(super) enqueued_at: Timestamp,
     /// Whether it is a gateway's notice.
     pub(super) is_notice: bool,
-    level: Level,
+    semantics: RuleSemantics,
     /// The members of the body that the rules read, if they were parsed in advance.
     members: Option<&'a Json>,
     message: OnceCell<Option<Message>>,
@@ -44,7 +44,10 @@ pub struct Reading<'a> {
 }
 
 impl MessageReader {
-    pub(super) fn of_inputs<'i>(inputs: impl Iterator<Item = &'i Input>, level: Level) -> Self {
+    pub(super) fn of_inputs<'i>(
+        inputs: impl Iterator<Item = &'i Input>,
+        semantics: RuleSemantics,
+    ) -> Self {
         let names: Option<BTreeSet<String>> = inputs
             .filter(|input| input.is_in_body())
             .map(|input| input.body_member().map(str::to_owned))
@@ -52,7 +55,7 @@ impl MessageReader {
         let names = names.filter(|names| !names.is_empty());
         Self {
             parser: names.map(|names| MemberParser::new(Vec::from_iter(names))),
-            level,
+            semantics,
         }
     }
 
@@ -73,7 +76,7 @@ impl MessageReader {
         Reading {
             record,
             is_notice: delivery.is_some_and(is_notice_delivery),
-            level: self.level,
+            semantics: self.semantics,
             enqueued_at,
             members,
             message: OnceCell::new(),
@@ -111,9 +114,31 @@ impl Reading<'_> {
             && self.fields().is_none_or(|fields| fields.body().is_string())
     }
 
+    /// Returns whether the body is not text, as with CBOR or Protocol Buffers.
+    pub fn is_binary(&self) -> bool {
+        let body = raw::body(self.record.raw()).unwrap_or_default();
+        let is_plain = |byte: &u8| byte.is_ascii_graphic() || byte.is_ascii_whitespace();
+        !matches!(body.first(), Some(b'{' | b'['))
+            && !body.iter().all(is_plain)
+            && self.fields().is_none()
+            && self.message().is_some_and(|it| it.json_body().is_none())
+    }
+
+    pub(super) fn extract(&self, measurement: &Measurement) -> Vec<SensorReading> {
+        let parts = self.message().zip(self.fields());
+        parts.map_or_else(Vec::new, |(message, fields)| {
+            measurement.extract(
+                &message.sender,
+                &message.event,
+                fields.body(),
+                self.enqueued_at,
+            )
+        })
+    }
+
     /// Returns the name that a field has for the sender.
     pub(super) fn own_name<'n>(&self, name: &'n str) -> Cow<'n, str> {
-        match self.message().filter(|_| self.level >= Level::V0_6) {
+        match self.message().filter(|_| self.semantics.selects_own_series) {
             Some(message) => Fields::name_for(name, message.sender.device.as_str()),
             None => Cow::Borrowed(name),
         }
@@ -145,10 +170,10 @@ impl Reading<'_> {
     pub(super) fn fields(&self) -> Option<&Fields<'static>> {
         let parse = || {
             let event = &self.message()?.event;
-            let fields = if self.level < Level::V0_6 {
-                Fields::of(event)
-            } else {
+            let fields = if self.semantics.reads_non_finite {
                 Fields::with_non_finite(event)
+            } else {
+                Fields::of(event)
             };
             fields.map(Fields::into_owned)
         };

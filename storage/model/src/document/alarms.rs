@@ -1,5 +1,6 @@
 //! A hub's alarm rules, and the limit on their number.
 
+mod measurements;
 mod options;
 mod trigger;
 
@@ -9,6 +10,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
+pub use self::measurements::find_measurement;
 pub use self::options::RuleOptions;
 pub use self::trigger::{AlarmTrigger, Severity, ValueRule, ValueTrigger};
 use super::section::check_ranges;
@@ -19,6 +21,7 @@ use crate::etag::ETag;
 use crate::level::Level;
 use crate::query::{Program, Source};
 use crate::routing::AlarmCondition;
+use crate::telemetry::Measurement;
 use crate::time::Timestamp;
 
 /// The maximum number of rules per hub. Must not exceed 128, because a leader keeps each device's rules in a `u128`.
@@ -37,13 +40,15 @@ pub struct AlarmSettings {
     pub max_rules: u32,
 }
 
-/// All alarm rules of a hub.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+/// All alarm rules and measurements of a hub.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct AlarmRules {
     pub by_name: BTreeMap<String, AlarmRule>,
     /// The newest creation time or revision that any of the hub's rules has ever had.
     pub last_created_at: Timestamp,
+    /// Since level 10.
+    pub measurements: BTreeMap<String, Measurement>,
 }
 
 /// Raises an alarm for each enabled device that meets a condition and sends no telemetry for some time, or
@@ -127,13 +132,12 @@ impl AlarmRule {
         })
     }
 
-    fn check(&self, name: &str) -> Result<(), InvalidDocument> {
-        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
-        if name.is_empty() || name.len() > MAX_NAME_CHARS || !name.bytes().all(is_allowed) {
-            return invalid(format!(
-                "the name of an alarm rule must be 1 to {MAX_NAME_CHARS} characters of A-Z, a-z, 0-9 and -._"
-            ));
-        }
+    fn check(
+        &self,
+        name: &str,
+        measurements: &BTreeMap<String, Measurement>,
+    ) -> Result<(), InvalidDocument> {
+        check_name("an alarm rule", name)?;
         if let Some(trigger) = self.trigger() {
             trigger.check()?;
         } else if self.silent_for < Self::MIN_SILENT_FOR {
@@ -143,6 +147,7 @@ impl AlarmRule {
                 self.silent_for
             ));
         }
+        self.check_measurement(measurements)?;
         self.options.check(self.trigger())?;
         self.condition().map(drop)
     }
@@ -180,10 +185,7 @@ impl AlarmRules {
         spec: &AlarmRuleSpec,
         now: Timestamp,
     ) -> Result<(), InvalidDocument> {
-        let unused = now.max(
-            self.last_created_at
-                .saturating_add(Duration::from_millis(1)),
-        );
+        let unused = self.unused_time(now);
         let replaced = self.by_name.get(name);
         let mut rule = AlarmRule {
             silent_for: Duration::ZERO,
@@ -217,21 +219,30 @@ impl AlarmRules {
                 starts_at: same.map_or(now, |value| value.starts_at),
             }
         });
-        rule.check(name)?;
+        rule.check(name, &self.measurements)?;
         let newest = rule.revision().unwrap_or(rule.created_at);
         self.last_created_at = self.last_created_at.max(newest);
         self.by_name.insert(name.to_owned(), rule);
         Ok(())
     }
+
+    /// Returns a creation time or revision that no rule has had.
+    fn unused_time(&self, now: Timestamp) -> Timestamp {
+        now.max(
+            self.last_created_at
+                .saturating_add(Duration::from_millis(1)),
+        )
+    }
 }
 
 impl Document for AlarmRules {
     const KIND: DocumentKind = DocumentKind::AlarmRules;
-    const VERSION: u8 = 3;
+    const VERSION: u8 = 4;
 
     /// Uses the oldest layout that can hold the rules. A rule is refused below the level that it needs.
     fn encode_at(&self, _level: Level) -> Vec<u8> {
         match self.by_name.values().map(AlarmRule::level).max() {
+            _ if !self.measurements.is_empty() => return codec::encode(4, self),
             Some(Level::V0_6) => return codec::encode(3, self),
             Some(Level::V0_5) => return codec::encode(2, self),
             _ => {}
@@ -263,6 +274,7 @@ impl Document for AlarmRules {
         Ok(Self {
             by_name,
             last_created_at,
+            ..Self::default()
         })
     }
 
@@ -270,9 +282,10 @@ impl Document for AlarmRules {
         if self.by_name.len() > MAX_RULES as usize {
             return invalid(format!("a hub has at most {MAX_RULES} alarm rules"));
         }
+        self.check_measurements()?;
         self.by_name
             .iter()
-            .try_for_each(|(name, rule)| rule.check(name))
+            .try_for_each(|(name, rule)| rule.check(name, &self.measurements))
     }
 }
 
@@ -297,6 +310,16 @@ impl SettingsSection for AlarmSettings {
     fn check(&self) -> Result<(), InvalidConfiguration> {
         check_ranges(Self::NAME, &[("max_rules", self.max_rules, 0..=MAX_RULES)])
     }
+}
+
+fn check_name(kind: &str, name: &str) -> Result<(), InvalidDocument> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+    if name.is_empty() || name.len() > MAX_NAME_CHARS || !name.bytes().all(is_allowed) {
+        return invalid(format!(
+            "the name of {kind} must be 1 to {MAX_NAME_CHARS} characters of A-Z, a-z, 0-9 and -._"
+        ));
+    }
+    Ok(())
 }
 
 fn invalid<T>(reason: impl Into<String>) -> Result<T, InvalidDocument> {

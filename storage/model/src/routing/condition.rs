@@ -51,6 +51,11 @@ pub trait Subject {
         None
     }
 
+    /// Returns the reading that an alarm rule on a measurement is judging.
+    fn measurement(&self) -> Option<&Json> {
+        None
+    }
+
     /// Returns whether a string with a plain decimal number counts as that number where one is needed.
     fn reads_decimal_text(&self) -> bool {
         false

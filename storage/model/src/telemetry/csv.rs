@@ -53,6 +53,18 @@ pub fn spreadsheet_cell(value: &Value) -> String {
     }
 }
 
+/// Returns a CSV file of [spreadsheet cells](spreadsheet_cell).
+pub fn spreadsheet_file<'h>(
+    headings: impl Iterator<Item = &'h str>,
+    rows: impl Iterator<Item = Vec<Value>>,
+) -> String {
+    let lines = rows.map(|row| Vec::from_iter(row.iter().map(spreadsheet_cell)));
+    let lines = std::iter::once(headings.map(csv_cell).collect()).chain(lines);
+    lines
+        .map(|cells: Vec<String>| cells.join(",") + "\n")
+        .collect()
+}
+
 /// Returns whether `text` is a number, or a list or JSON fragment that begins with one.
 fn begins_with_number(text: &str) -> bool {
     let rest = text.trim_start_matches(|c: char| c.is_ascii_digit() || "+-.eE".contains(c));

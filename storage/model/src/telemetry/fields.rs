@@ -71,7 +71,7 @@ impl<'a> Fields<'a> {
 
     /// Returns the name that a field has for one device.
     pub fn name_for<'n>(name: &'n str, device: &str) -> Cow<'n, str> {
-        if name.contains('{') {
+        if name.contains(DEVICE_PLACEHOLDER) {
             Cow::Owned(name.replace(DEVICE_PLACEHOLDER, device))
         } else {
             Cow::Borrowed(name)
@@ -81,16 +81,7 @@ impl<'a> Fields<'a> {
     /// Puts [`DEVICE_PLACEHOLDER`] in the topic wherever the sender's id is not part of a longer word.
     #[must_use]
     pub fn with_placeholder(mut self, device: &str) -> Self {
-        let mut topic = self.prefix.to_string();
-        for (start, _) in self.prefix.rmatch_indices(device) {
-            let end = start + device.len();
-            if !self.prefix[..start].ends_with(char::is_alphanumeric)
-                && !self.prefix[end..].starts_with(char::is_alphanumeric)
-            {
-                topic.replace_range(start..end, DEVICE_PLACEHOLDER);
-            }
-        }
-        self.prefix = Cow::Owned(topic);
+        self.prefix = Cow::Owned(with_placeholder(&self.prefix, device));
         self
     }
 
@@ -170,6 +161,19 @@ impl<'a> Fields<'a> {
     }
 }
 
+pub(super) fn with_placeholder(topic: &str, device: &str) -> String {
+    let mut replaced = topic.to_owned();
+    for (start, _) in topic.rmatch_indices(device) {
+        let end = start + device.len();
+        if !topic[..start].ends_with(char::is_alphanumeric)
+            && !topic[end..].starts_with(char::is_alphanumeric)
+        {
+            replaced.replace_range(start..end, DEVICE_PLACEHOLDER);
+        }
+    }
+    replaced
+}
+
 fn parse(body: &[u8]) -> Option<Value> {
     let text = std::str::from_utf8(body).ok()?;
     // Devices written in C often send the string's terminator.
@@ -192,7 +196,7 @@ fn count_values(value: &Value, depth: usize) -> Option<usize> {
 }
 
 /// Returns the topic of a plain MQTT message, or the Plug and Play component of any other.
-fn prefix(event: &Event) -> Option<&str> {
+pub(super) fn prefix(event: &Event) -> Option<&str> {
     if event
         .system_property(SystemProperty::MqttDelivery)
         .is_none()

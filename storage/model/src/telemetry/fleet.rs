@@ -37,14 +37,14 @@ pub enum FleetOrder {
     /// By the number of critical alarms, and then by that of all.
     Alarms,
     LastMessage,
-    /// By an index into [`FleetQuery::fields`]. In both directions, numbers come first and missing values last.
+    /// By an index into [`FleetQuery::fields`], which the measurements continue. In both directions, numbers come first and missing values last.
     Field(usize),
 }
 
 /// The result of a [`FleetQuery`].
 #[derive(Debug, Clone, Encode, Decode)]
-pub struct FleetPage {
-    pub rows: SortedPage<FleetRow>,
+pub struct FleetPage<R = FleetRow> {
+    pub rows: SortedPage<R>,
     /// False while older messages remain to be read. Repeating the query continues with them.
     pub is_complete: bool,
     /// The fields in the recent messages of a sample of the selected devices.
@@ -67,6 +67,27 @@ pub struct FleetRow {
     pub alarms: OpenAlarms,
     /// One for each of [`FleetQuery::fields`].
     pub values: Vec<Option<FleetValue>>,
+}
+
+/// One sensor of a device in the table. Since level 10.
+#[derive(Debug, Clone, Encode, Decode)]
+pub struct SensorRow {
+    /// Its values continue with one for each measurement, at the time of its reading.
+    pub row: FleetRow,
+    /// Empty for a device's only sensor, and without measurements.
+    pub sensor: String,
+    /// The twin's `tags.label`, if that is a string.
+    pub label: Option<String>,
+}
+
+impl From<FleetRow> for SensorRow {
+    fn from(row: FleetRow) -> Self {
+        Self {
+            row,
+            sensor: String::new(),
+            label: None,
+        }
+    }
 }
 
 /// The numbers of a device's open alarms.
@@ -121,8 +142,8 @@ impl FleetQuery {
         }
     }
 
-    /// Returns the sort key of a device that has `value` in the sorted column. Equal values are ordered by device.
-    pub fn sort_key(&self, value: &Value, device: &DeviceId) -> Vec<u8> {
+    /// Returns the sort key of a row that has `value` in the sorted column. Equal values are ordered by device and sensor.
+    pub fn sort_key(&self, value: &Value, device: &DeviceId, sensor: &str) -> Vec<u8> {
         let mut key = Vec::with_capacity(16 + device.as_str().len());
         let number = number_in(value).or(value.as_bool().map(f64::from));
         let text = match self.order {
@@ -148,11 +169,14 @@ impl FleetQuery {
             key[1..].iter_mut().for_each(|byte| *byte = !*byte);
         }
         key.extend(device.as_str().bytes());
+        if !sensor.is_empty() {
+            key.extend([0].into_iter().chain(sensor.bytes()));
+        }
         key
     }
 }
 
-impl FleetPage {
+impl<R> FleetPage<R> {
     const MAX_LISTED_FIELDS: usize = 1000;
 
     pub fn new(range: &PageRange) -> Self {
@@ -160,6 +184,14 @@ impl FleetPage {
             rows: SortedPage::new(range),
             is_complete: true,
             fields: BTreeMap::new(),
+        }
+    }
+
+    pub fn map<T>(self, convert: impl FnMut(R) -> T) -> FleetPage<T> {
+        FleetPage {
+            rows: self.rows.map(convert),
+            is_complete: self.is_complete,
+            fields: self.fields,
         }
     }
 

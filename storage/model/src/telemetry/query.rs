@@ -75,6 +75,15 @@ impl EventQuery {
         }
     }
 
+    /// Widens a query [of an identity](EventQuery::of_identity) to its device and all modules. Returns its generation, below
+    /// which a sender belongs to a deleted device.
+    pub fn include_modules(&mut self) -> Generation {
+        self.identity
+            .take()
+            .map(|(_, generation)| generation)
+            .unwrap_or_default()
+    }
+
     /// Returns the devices whose events can match.
     pub fn devices(&self) -> &[DeviceId] {
         &self.devices

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use roost_model::alarm::{Alarm, AlarmCause, AlarmMutes, AlarmRecord, ClearReason};
+use roost_model::alarm::{Alarm, AlarmCause, AlarmMutes, AlarmRecord, ClearReason, RuleSemantics};
 use roost_model::document::{AlarmRule, AlarmRules};
 use roost_model::query::{Lookup, Program};
 use roost_model::{Level, Timestamp};
@@ -196,10 +196,11 @@ impl CompiledRules {
         } else if !compiled.matches(row) {
             return Some(ClearReason::NoLongerMatched);
         } else if compiled.rule.revision() != alarm.revision() {
-            // From level 9, the monitor of values decides whether an alarm outlasts its condition.
+            // The monitor of values decides whether an alarm outlasts its condition.
             let is_earlier =
                 alarm.revision().is_some() && alarm.revision() < compiled.rule.revision();
-            return (self.level < Level::V0_6 || !is_earlier).then_some(ClearReason::RuleChanged);
+            return (!RuleSemantics::at(self.level).keeps_changed_alarms || !is_earlier)
+                .then_some(ClearReason::RuleChanged);
         }
         let AlarmCause::Silence {
             silent_for,

@@ -111,6 +111,12 @@ impl Selection {
         })
     }
 
+    /// Returns up to `count` of the [senders](Self::senders), evenly spread.
+    pub(super) fn sample(&self, count: usize) -> impl Iterator<Item = &Member> {
+        self.senders()
+            .step_by(self.senders().count().div_ceil(count).max(1))
+    }
+
     /// Returns the members that have ever sent telemetry.
     pub(super) fn senders(&self) -> impl Iterator<Item = &Member> {
         self.members

@@ -1,4 +1,4 @@
-//! Caches the latest values of some fields for all devices of a partition.
+//! Caches the latest values of some fields and measurements for all devices of a partition.
 //!
 //! Only a query advances the cache. It reads the events since the last query, newest first, and parses a message only if
 //! it could replace a value. Of a long range it reads only the end, and looks up quiet devices in the index.
@@ -6,27 +6,25 @@
 use std::collections::HashMap;
 use std::ops::{ControlFlow, Range};
 
-use roost_model::event::{EventKind, SystemProperty};
-use roost_model::telemetry::{Fields, FleetQuery};
-use roost_model::{DeviceId, ModuleId, Record, SequenceNumber, Timestamp};
-use serde_json::Value as Json;
+use roost_model::event::EventKind;
+use roost_model::telemetry::FleetQuery;
+use roost_model::{DeviceId, SequenceNumber, Timestamp};
 
+use super::row::{Column, Row};
 use crate::error::PartitionError;
 use crate::reader::Reader;
 use crate::table::identity;
 
-/// The number of fields that all queries together keep in the cache.
+/// The number of columns that all queries together keep in the cache.
 const MAX_COLUMNS: usize = 4 * FleetQuery::MAX_FIELDS;
 const STEP_EVENTS: u64 = 4096;
 /// A lookup in the index costs about as much as reading this many consecutive events.
 const EVENTS_PER_LOOKUP: u64 = 200;
 const STEP_BYTES: usize = 4 << 20;
-/// Longer strings are shortened, and end in an ellipsis.
-const MAX_TEXT_BYTES: usize = 128;
 
 #[derive(Debug, Default)]
 pub(super) struct LatestCache {
-    columns: Vec<String>,
+    columns: Vec<Column>,
     rows: HashMap<Box<[u8]>, Row>,
     /// The events that have been read, or are in `unread`.
     covered: Range<SequenceNumber>,
@@ -40,30 +38,13 @@ pub(super) struct LatestCache {
     pub(super) version: u64,
 }
 
-#[derive(Debug, Default)]
-pub(super) struct Row {
-    cells: Vec<Cell>,
-    /// The number of the device's messages that were read since the start of the covered events was set.
-    messages: u64,
-    pub(super) last_message_at: Timestamp,
-}
-
-#[derive(Debug)]
-pub(super) struct Cell {
-    column: usize,
-    sequence: SequenceNumber,
-    pub(super) at: Timestamp,
-    pub(super) value: Json,
-    pub(super) module: Option<Box<ModuleId>>,
-}
-
 impl LatestCache {
-    /// Adds the fields and the new events to the work. Returns the column of each field.
-    pub(super) fn prepare(&mut self, reader: &Reader, fields: &[String]) -> Vec<usize> {
+    /// Adds the columns and the new events to the work. Returns the position of each column.
+    pub(super) fn prepare(&mut self, reader: &Reader, wanted: &[Column]) -> Vec<usize> {
         let (bounds, devices) = (reader.bounds(), reader.statistics().total);
-        let added = fields
+        let added = wanted
             .iter()
-            .filter(|name| !self.columns.contains(name))
+            .filter(|column| !self.columns.contains(column))
             .count();
         let has_deleted_devices = self.rows.len() as u64 > 2 * devices + STEP_EVENTS;
         if self.columns.len() + added > MAX_COLUMNS || has_deleted_devices && self.unread.is_empty()
@@ -74,18 +55,19 @@ impl LatestCache {
             };
         }
         let known = self.columns.len();
-        let columns = Vec::from_iter(fields.iter().map(|name| {
+        let columns = Vec::from_iter(wanted.iter().map(|column| {
             self.columns
                 .iter()
-                .position(|it| it == name)
+                .position(|it| it == column)
                 .unwrap_or_else(|| {
-                    self.columns.push(name.clone());
+                    self.columns.push(column.clone());
                     self.columns.len() - 1
                 })
         }));
         self.depth = reader.recent_depth();
-        let window = ((self.depth + 1) * devices).max(STEP_EVENTS);
-        let start = SequenceNumber(bounds.next.get().saturating_sub(window)).max(bounds.begin);
+        let recent = reader.recent_window();
+        let window = recent.end.get() - recent.start.get();
+        let start = recent.start.clamp(bounds.begin, bounds.next);
         let mut first = self.covered.end.max(bounds.begin);
         let unread: u64 = self
             .unread
@@ -151,7 +133,7 @@ impl LatestCache {
                 Some(row) => row,
                 None => self.rows.entry(key.into()).or_default(),
             };
-            if *sequence >= self.first_start || row.messages < self.depth {
+            if *sequence >= self.first_start || !row.is_searched(self.depth) {
                 row.add(&self.columns, *sequence, *at, record);
             }
         }
@@ -165,14 +147,11 @@ impl LatestCache {
         columns: &[usize],
         begin: SequenceNumber,
     ) -> bool {
-        let is_covered = |row: &Row, column: usize| {
-            row.cell(column)
-                .is_some_and(|it| it.sequence >= self.covered.start)
+        let is_known = |row: &Row| {
+            row.is_searched(self.depth)
+                || row.is_filled_from(self.covered.start, &self.columns, columns.iter().copied())
         };
-        begin < self.covered.start
-            && self.row(device).is_none_or(|row| {
-                row.messages < self.depth && !columns.iter().all(|column| is_covered(row, *column))
-            })
+        begin < self.covered.start && !self.row(device).is_some_and(is_known)
     }
 
     /// Reads a device's last messages through the index.
@@ -185,85 +164,27 @@ impl LatestCache {
             .rows
             .entry(identity::device_key(device).into())
             .or_default();
-        row.messages = u64::MAX;
-        reader.recent_messages(
+        row.messages = 0;
+        reader.search_messages(
             device,
             Timestamp::MAX,
             self.depth,
             &mut |sequence, at, record| {
                 row.add(&self.columns, sequence, at, record);
-                if row.is_filled_from(sequence, &self.columns) {
+                if row.is_searched(self.depth)
+                    || row.is_filled_from(sequence, &self.columns, 0..self.columns.len())
+                {
                     ControlFlow::Break(())
                 } else {
                     ControlFlow::Continue(())
                 }
             },
-        )
+        )?;
+        row.messages = u64::MAX;
+        Ok(())
     }
 
     pub(super) fn row(&self, device: &DeviceId) -> Option<&Row> {
         self.rows.get(identity::device_key(device))
-    }
-}
-
-impl Row {
-    pub(super) fn cell(&self, column: usize) -> Option<&Cell> {
-        self.cells.iter().find(|cell| cell.column == column)
-    }
-
-    fn is_filled_from(&self, sequence: SequenceNumber, columns: &[String]) -> bool {
-        self.cells.len() == columns.len() && self.cells.iter().all(|cell| cell.sequence >= sequence)
-    }
-
-    fn add(
-        &mut self,
-        columns: &[String],
-        sequence: SequenceNumber,
-        at: Timestamp,
-        record: &Record,
-    ) {
-        self.messages = self.messages.saturating_add(1);
-        if self.is_filled_from(sequence, columns) {
-            return;
-        }
-        let (Ok(sender), Ok(event)) = (record.identity(), record.event()) else {
-            return;
-        };
-        let Some(fields) = Fields::with_non_finite(&event) else {
-            return;
-        };
-        // A plain MQTT client is a temporary module, whose messages are in its device's history.
-        let module = sender.module.filter(|_| {
-            event
-                .system_property(SystemProperty::MqttDelivery)
-                .is_none()
-        });
-        for (column, name) in columns.iter().enumerate() {
-            let index = self.cells.iter().position(|cell| cell.column == column);
-            if index.is_some_and(|index| self.cells[index].sequence >= sequence) {
-                continue;
-            }
-            let value = match fields.last(&Fields::name_for(name, sender.device.as_str())) {
-                Some(Json::String(text)) if text.len() > MAX_TEXT_BYTES => Json::String(format!(
-                    "{}…",
-                    &text[..text.floor_char_boundary(MAX_TEXT_BYTES)]
-                )),
-                Some(value) => value.clone(),
-                None => continue,
-            };
-            self.last_message_at = self.last_message_at.max(at);
-            let cell = Cell {
-                column,
-                sequence,
-                at,
-                value,
-                module: module.clone().map(Box::new),
-            };
-            match index {
-                Some(index) => self.cells[index] = cell,
-                None => self.cells.push(cell),
-            }
-        }
-        self.cells.shrink_to_fit();
     }
 }

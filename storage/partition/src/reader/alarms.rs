@@ -46,7 +46,7 @@ impl Reader {
     pub fn past_alarms(
         &self,
         rule: Option<&str>,
-        device: Option<&DeviceId>,
+        (device, device_prefix): (Option<&DeviceId>, &str),
         before: Option<HistoryPosition>,
         limit: usize,
     ) -> Result<Vec<(HistoryPosition, PastAlarm)>, PartitionError> {
@@ -59,6 +59,7 @@ impl Reader {
             let mut parts = index.split(|byte| *byte == 0);
             let (its_device, its_rule) = (parts.next(), parts.next());
             device.is_none_or(|device| its_device == Some(identity::device_key(device)))
+                && index.starts_with(device_prefix.as_bytes())
                 && rule.is_none_or(|rule| its_rule == Some(rule.as_bytes()))
         };
         self.read(|rows, _| {
@@ -110,6 +111,7 @@ impl Reader {
     pub fn urgent_alarms(
         &self,
         filter: &AlarmFilter,
+        device_prefix: &str,
         range: &PageRange,
     ) -> Result<SortedPage<AlarmRecord>, PartitionError> {
         let prefix = match &filter.device {
@@ -118,7 +120,7 @@ impl Reader {
         };
         let mut page = SortedPage::new(range);
         self.for_each_alarm(&prefix, &mut |alarm| {
-            if filter.matches(&alarm) {
+            if filter.matches(&alarm) && alarm.device.as_str().starts_with(device_prefix) {
                 page.push(alarm.urgency(), alarm);
             }
         })?;

@@ -1,6 +1,6 @@
 //! Reads the last messages of single devices, for work that may do so for every device.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::time::Duration;
 
 use roost_model::document::HistorySettings;
@@ -15,6 +15,8 @@ use crate::error::PartitionError;
 const ALL_MESSAGES: u64 = 50_000;
 const MIN_DEPTH: u64 = 4;
 const MAX_DEPTH: u64 = 1000;
+/// The smallest number of events in [`Reader::recent_window`].
+const MIN_WINDOW: u64 = 4096;
 /// The number of windows of the index that are searched for each message.
 const WINDOWS_PER_MESSAGE: u64 = 64;
 /// A device's last message, by its record, can be this much older than its last event.
@@ -26,12 +28,43 @@ impl Reader {
         (ALL_MESSAGES / self.statistics().total.max(1)).clamp(MIN_DEPTH, MAX_DEPTH)
     }
 
-    /// Visits up to `depth` messages that a device and its modules have sent until a time, newest first.
+    /// Returns the newest events, which would be a few more than the depth for each device if all sent equally often.
+    pub(crate) fn recent_window(&self) -> Range<SequenceNumber> {
+        let length = ((self.recent_depth() + 1) * self.statistics().total).max(MIN_WINDOW);
+        let next = self.bounds().next;
+        SequenceNumber(next.get().saturating_sub(length))..next
+    }
+
+    /// Returns up to `count` of the messages that [`Reader::search_messages`] visits.
     pub(crate) fn recent_messages(
         &self,
         device: &DeviceId,
+        count: usize,
+    ) -> Result<Vec<(Timestamp, Record)>, PartitionError> {
+        let mut messages = Vec::new();
+        self.search_messages(
+            device,
+            Timestamp::MAX,
+            count as u64,
+            &mut |_, at, record| {
+                messages.push((at, record.clone()));
+                if messages.len() < count {
+                    ControlFlow::Continue(())
+                } else {
+                    ControlFlow::Break(())
+                }
+            },
+        )?;
+        Ok(messages)
+    }
+
+    /// Visits the messages that a device and its modules have sent until a time, newest first. It searches enough of the
+    /// index for `expected` messages, or for as many as it finds.
+    pub(crate) fn search_messages(
+        &self,
+        device: &DeviceId,
         until: Timestamp,
-        depth: u64,
+        expected: u64,
         visit: &mut dyn FnMut(SequenceNumber, Timestamp, &Record) -> ControlFlow<()>,
     ) -> Result<(), PartitionError> {
         let last = self.last_message_at(device)?;
@@ -42,22 +75,22 @@ impl Reader {
         query.sources = vec![EventKind::Telemetry.name().to_owned()];
         query.times.end =
             Timestamp(until.0.saturating_add(1)).min(last.saturating_add(LAST_MESSAGE_MARGIN));
-        let mut left = depth;
-        let budget = HistorySettings::default();
-        let scan = self.scan_events_within(
-            &query,
-            &budget,
-            depth * WINDOWS_PER_MESSAGE,
-            |sequence, at, record| {
-                left = left.saturating_sub(1);
-                visit(sequence, at, &record)?;
-                if left == 0 {
-                    ControlFlow::Break(())
-                } else {
-                    ControlFlow::Continue(())
-                }
-            },
-        );
-        scan.map(drop)
+        let (budget, mut found, mut searched) = (HistorySettings::default(), 0, 0);
+        let mut flow = ControlFlow::Continue(());
+        while flow.is_continue() && !query.sequences.is_empty() && searched < expected.max(found) {
+            let max_misses = (expected.max(found) - searched) * WINDOWS_PER_MESSAGE;
+            searched = expected.max(found);
+            let scan =
+                self.scan_events_within(&query, &budget, max_misses, |sequence, at, record| {
+                    found += 1;
+                    flow = visit(sequence, at, &record);
+                    flow
+                })?;
+            if scan.within_budget.is_some() {
+                break;
+            }
+            query.sequences = scan.remaining;
+        }
+        Ok(())
     }
 }

@@ -2,6 +2,7 @@
 
 mod fleet;
 mod leader;
+mod measurements;
 mod model;
 mod sensors;
 
@@ -238,9 +239,9 @@ fn a_dry_run_finds_the_alarms_that_the_rule_has_raised() {
         leader.wait(20);
     }
     leader.wait(20);
-    let (reader, rule) = (leader.replica.reader(), leader.rules.by_name["r"].clone());
+    let (reader, rules) = (leader.replica.reader(), leader.rules.clone());
     let times = start..leader.replica.now;
-    let mut dry_run = AlarmDryRun::new(&reader, "r", rule, Level::V0_5, times, u64::MAX).unwrap();
+    let mut dry_run = AlarmDryRun::new(&reader, &rules, Level::V0_5, times, u64::MAX).unwrap();
     while !dry_run.step().unwrap() {}
     let result = dry_run.finish().0;
     assert_eq!((result.raised, result.messages, result.matched), (2, 7, 4));
@@ -262,10 +263,10 @@ fn a_limited_dry_run_reads_the_newest_events_and_says_where_it_began() {
     }
     let newest = leader.replica.reader().bounds().last_enqueued_at;
     let run = |max_events| {
-        let (reader, rule) = (leader.replica.reader(), leader.rules.by_name["r"].clone());
+        let (reader, rules) = (leader.replica.reader(), leader.rules.clone());
         let times = start..leader.replica.now;
         let mut dry_run =
-            AlarmDryRun::new(&reader, "r", rule, Level::V0_5, times, max_events).unwrap();
+            AlarmDryRun::new(&reader, &rules, Level::V0_5, times, max_events).unwrap();
         assert_eq!(dry_run.available(), 4);
         while !dry_run.step().unwrap() {}
         dry_run.finish().0

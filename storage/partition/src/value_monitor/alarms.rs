@@ -7,6 +7,7 @@ use roost_model::document::RuleOptions;
 use roost_model::{DeviceId, Generation, Timestamp};
 
 use super::phases::{Phases, Slot};
+use super::rule_set::RuleIndex;
 use super::rules::Rules;
 use super::transition::Transition;
 use crate::op::ValueChange;
@@ -43,14 +44,14 @@ impl Alarms {
         slot: &Slot,
         change: impl FnOnce(&mut Transition<'_>),
     ) {
-        let rule = &self.rules.all[slot.0];
+        let rule = &self.rules.all[slot.rule];
         let mut transition = Transition {
             rule,
             device,
-            sensor: &slot.1,
+            sensor: &slot.sensor,
             phase: self
                 .phases
-                .get(identity::device_key(device), slot.0, &slot.1),
+                .get(identity::device_key(device), slot.rule, &slot.sensor),
             changes: &mut self.changes,
         };
         change(&mut transition);
@@ -61,7 +62,7 @@ impl Alarms {
     pub(super) fn receive(
         &mut self,
         arrival: Arrival<'_>,
-        rule: usize,
+        rule: RuleIndex,
         verdict: &mut Verdict,
         cause: &dyn Fn() -> ValueCause,
     ) {
@@ -70,14 +71,14 @@ impl Alarms {
             self.phases
                 .of_device(arrival.device)
                 .iter()
-                .filter(|(slot, _)| slot.0 == rule)
+                .filter(|(slot, _)| slot.rule == rule)
         };
         match self.phases.get(arrival.device, rule, &verdict.sensor) {
             _ if !verdict.is_decisive() => {}
             None if !starts => {}
             None if own().count() >= RuleOptions::MAX_SENSORS => {
                 verdict.fault = Some(FaultKind::TooManySensors.with_text(format!(
-                    "the limit of {} values of per with an alarm or a timer is reached, so further ones raise none",
+                    "the limit of {} sensors with an alarm or a timer is reached, so further ones raise none",
                     RuleOptions::MAX_SENSORS
                 )));
             }
@@ -91,7 +92,7 @@ impl Alarms {
                 let Ok(sender) = identity::parse_key(arrival.device) else {
                     return;
                 };
-                self.change(&sender.device, &(rule, verdict.sensor.clone()), |alarm| {
+                self.change(&sender.device, &Slot::new(rule, &verdict.sensor), |alarm| {
                     alarm.receive(verdict, arrival.at);
                     if starts && alarm.phase.is_none() {
                         alarm.start(verdict, cause(), arrival.generation, arrival.at);

@@ -6,7 +6,8 @@ use std::time::Duration;
 use roost_model::alarm::{CoverageCounts, Fault, FaultKind, Verdict};
 use roost_model::{DeviceId, Timestamp};
 
-use super::rules::Rule;
+use super::rule_set::RuleIndex;
+use super::rules::Rules;
 
 /// The maximum number of findings about one device and rule.
 const MAX_FINDINGS: usize = 16;
@@ -14,19 +15,21 @@ const MAX_FINDINGS: usize = 16;
 const FAULT_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// A field has stopped once it is absent from this many messages more than twice its longest gap so far.
 const STOPPED_MESSAGES: u16 = 5;
+/// A field comes regularly once this many of its gaps were at least half as long as the longest, and none much longer.
+const REGULAR_GAPS: u8 = 3;
 
 /// What one version of the rules has found in one partition.
 #[derive(Debug)]
 pub(super) struct Coverage {
     pub(super) devices: HashMap<Box<[u8]>, Box<[Standing]>>,
     /// For each rule, the sum over `devices`.
-    pub(super) counts: Vec<CoverageCounts>,
+    pub(super) counts: Box<[CoverageCounts]>,
     /// The last device that the survey has examined. `None` once it has seen all.
     pub(super) surveyed: Option<Vec<u8>>,
     /// The devices that the survey must examine again.
     pub(super) changed: BTreeSet<DeviceId>,
     /// The devices and rules whose alarms are to be started from past messages.
-    pub(super) to_raise: BTreeSet<(DeviceId, usize)>,
+    pub(super) to_raise: BTreeSet<(DeviceId, RuleIndex)>,
 }
 
 /// What one rule knows about one device.
@@ -36,6 +39,7 @@ pub(super) struct Standing {
     /// The number of messages since the last one with the rule's fields.
     gap: u16,
     longest_gap: u16,
+    regular_gaps: u8,
     pub(super) findings: Vec<Finding>,
 }
 
@@ -46,6 +50,8 @@ pub(super) enum Status {
     Unknown,
     NoMessage,
     NoField,
+    /// No message has had the fields, and one was binary.
+    Binary,
     HasField,
 }
 
@@ -68,7 +74,7 @@ impl Coverage {
     pub(super) fn new(rules: usize) -> Self {
         Self {
             devices: HashMap::new(),
-            counts: vec![CoverageCounts::default(); rules],
+            counts: vec![CoverageCounts::default(); rules].into(),
             surveyed: Some(Vec::new()),
             changed: BTreeSet::new(),
             to_raise: BTreeSet::new(),
@@ -76,7 +82,7 @@ impl Coverage {
     }
 
     pub(super) fn update(&mut self, device: &[u8], update: impl FnOnce(&mut DeviceCoverage<'_>)) {
-        let counts = self.counts.as_mut_slice();
+        let counts = &mut *self.counts;
         let standings = match self.devices.get_mut(device) {
             Some(standings) => standings,
             None => self
@@ -95,6 +101,16 @@ impl Coverage {
     }
 }
 
+impl Status {
+    pub(super) fn without_field(is_binary: bool) -> Self {
+        if is_binary {
+            Self::Binary
+        } else {
+            Self::NoField
+        }
+    }
+}
+
 impl Standing {
     pub(super) fn first_fault(&self) -> Option<(&Finding, &Fault)> {
         self.findings
@@ -103,7 +119,24 @@ impl Standing {
     }
 
     pub(super) fn is_unjudged(&self) -> bool {
-        matches!(self.status, Status::NoMessage | Status::NoField) || self.first_fault().is_some()
+        matches!(self.status, Status::NoMessage | Status::NoField) || self.is_faulty()
+    }
+
+    pub(super) fn is_faulty(&self) -> bool {
+        self.status == Status::Binary || self.first_fault().is_some()
+    }
+
+    /// Ends the current gap, because a message has the fields.
+    fn end_gap(&mut self) {
+        let (gap, limit) = (std::mem::take(&mut self.gap), stopped_at(self.longest_gap));
+        if self.status != Status::HasField || gap >= limit {
+            self.regular_gaps = 0;
+        } else if gap >= self.longest_gap / 2 {
+            self.regular_gaps = REGULAR_GAPS.min(self.regular_gaps + 1);
+        }
+        // A long failure must not hide the next one.
+        self.longest_gap = self.longest_gap.max(gap.min(limit));
+        self.status = Status::HasField;
     }
 
     pub(super) fn meets_condition(&self) -> bool {
@@ -131,7 +164,7 @@ impl Standing {
                 self.status == Status::HasField && !self.is_unjudged(),
             ),
             (&mut counts.unjudged, self.is_unjudged()),
-            (&mut counts.faulty, self.first_fault().is_some()),
+            (&mut counts.faulty, self.is_faulty()),
             (&mut counts.meeting, self.meets_condition()),
         ] {
             *count = count.saturating_add_signed(sign * i64::from(applies));
@@ -140,7 +173,7 @@ impl Standing {
 }
 
 impl DeviceCoverage<'_> {
-    pub(super) fn change(&mut self, rule: usize, change: impl FnOnce(&mut Standing)) {
+    pub(super) fn change(&mut self, rule: RuleIndex, change: impl FnOnce(&mut Standing)) {
         let standing = &mut self.standings[rule];
         standing.add_to(&mut self.counts[rule], -1);
         change(standing);
@@ -148,25 +181,24 @@ impl DeviceCoverage<'_> {
     }
 
     /// Records a message that has the rule's fields.
-    pub(super) fn record_verdict(&mut self, rule: usize, verdict: Verdict, at: Timestamp) {
+    pub(super) fn record_verdict(&mut self, rule: RuleIndex, verdict: Verdict, at: Timestamp) {
         let Standing {
             status,
             gap,
+            regular_gaps,
             findings,
             ..
         } = &self.standings[rule];
         if *status == Status::HasField
             && *gap == 0
+            && *regular_gaps == REGULAR_GAPS
             && findings.is_empty()
             && verdict.fault.is_none()
         {
             return;
         }
         self.change(rule, |standing| {
-            standing.status = Status::HasField;
-            // A long failure must not hide the next one.
-            let gap = std::mem::take(&mut standing.gap).min(stopped_at(standing.longest_gap));
-            standing.longest_gap = standing.longest_gap.max(gap);
+            standing.end_gap();
             standing.findings.retain(|finding| {
                 let is_outdated = |fault: &Fault| {
                     matches!(fault.kind, FaultKind::FieldStopped | FaultKind::Unreadable)
@@ -185,12 +217,21 @@ impl DeviceCoverage<'_> {
     }
 
     /// Records a message that lacks them.
-    pub(super) fn record_gap(&mut self, index: usize, rule: &Rule, at: Timestamp) {
+    pub(super) fn record_gap(
+        &mut self,
+        index: RuleIndex,
+        rules: &Rules,
+        is_binary: bool,
+        at: Timestamp,
+    ) {
+        let rule = &rules.all[index];
         self.change(index, |standing| {
-            standing.status = standing.status.max(Status::NoField);
+            standing.status = standing.status.max(Status::without_field(is_binary));
             standing.gap = standing.gap.saturating_add(1);
             let has_stopped = standing.status == Status::HasField
-                && standing.gap == stopped_at(standing.longest_gap);
+                && standing.gap == stopped_at(standing.longest_gap)
+                && (standing.regular_gaps == REGULAR_GAPS
+                    || !rules.semantics.requires_regular_fields);
             if has_stopped && !rule.is_on_silence() {
                 let text = format!(
                     "the device still sends, but no longer {}",

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use roost_model::alarm::{AlarmId, AlarmRecord, DryRun, DryRunAlarm, DryRunFindings};
-use roost_model::document::{AlarmRule, AlarmRules};
+use roost_model::document::AlarmRules;
 use roost_model::{DeviceId, Level, SequenceNumber, Timestamp};
 
 use super::coverage::Coverage;
@@ -31,20 +31,18 @@ pub struct AlarmDryRun {
 }
 
 impl AlarmDryRun {
-    /// Prepares to read the events that were enqueued within `times`, or the newest `max_events` of them.
+    /// Prepares to read the events that were enqueued within `times`, or the newest `max_events` of them. `rules`
+    /// must have exactly one rule, which reads messages.
     ///
     /// # Errors
     /// Fails on a database error or a corrupt row, or if a condition does not compile.
     pub fn new(
         reader: &Reader,
-        name: &str,
-        rule: AlarmRule,
+        rules: &AlarmRules,
         level: Level,
         times: Range<Timestamp>,
         max_events: u64,
     ) -> Result<Self, PartitionError> {
-        let mut rules = AlarmRules::default();
-        rules.by_name.insert(name.to_owned(), rule);
         let mut inspection = Inspection::default();
         let result = &mut inspection.result;
         result.from = times.start;
@@ -59,7 +57,7 @@ impl AlarmDryRun {
             result.is_truncated = true;
         }
         Ok(Self {
-            evaluator: Evaluator::new(reader, &Rules::compile(&rules, level, times.start)?),
+            evaluator: Evaluator::new(reader, &Rules::compile(rules, level, times.start)?),
             remaining: first..next,
             available,
             end: times.end,

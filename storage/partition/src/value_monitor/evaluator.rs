@@ -103,9 +103,9 @@ impl Evaluator {
             if self.alarms.is_full() {
                 return Ok(false);
             }
-            let (key, rule) = (identity::device_key(&device), &self.rules.all[slot.0]);
-            let is_target = self.senders.device(key)?.is_target_of(slot.0);
-            let phase = self.alarms.phases.get(key, slot.0, &slot.1);
+            let (key, rule) = (identity::device_key(&device), &self.rules.all[slot.rule]);
+            let is_target = self.senders.device(key)?.is_target_of(slot.rule);
+            let phase = self.alarms.phases.get(key, slot.rule, &slot.sensor);
             self.alarms.phases.set(&device, &slot, rule, None);
             self.alarms.change(&device, &slot, |alarm| {
                 alarm.phase = phase;
@@ -128,7 +128,7 @@ impl Evaluator {
     ) -> Result<(), PartitionError> {
         let key = identity::device_part(record.identity_key());
         let device = self.senders.device(key)?;
-        if device.rules == 0 || !device.has_sent(record, at) {
+        if device.rules.is_empty() || !device.has_sent(record, at) {
             return Ok(());
         }
         let arrival = Arrival {
@@ -161,7 +161,7 @@ impl Evaluator {
                         coverage.record_verdict(index, verdict, at);
                     });
                 if !applies {
-                    coverage.record_gap(index, rule, at);
+                    coverage.record_gap(index, &self.rules, reading.is_binary(), at);
                 }
                 if let Some(run) = &mut run {
                     run.add_message(key, rule, &reading, twin, applies);

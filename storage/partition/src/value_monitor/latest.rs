@@ -1,15 +1,17 @@
 //! Finds what the rules say about a device's last messages, whenever those were sent.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use roost_model::alarm::{Fault, ValueCause, Verdict};
 use roost_model::document::RuleOptions;
+use roost_model::telemetry::Measurement;
 use roost_model::{DeviceId, Record, Timestamp};
 use serde_json::Value as Json;
 
 use super::evaluator::Evaluator;
 use super::phases::Slot;
+use super::rule_set::RuleSet;
 use crate::error::PartitionError;
 use crate::table::identity;
 
@@ -27,6 +29,8 @@ pub(super) struct Latest {
     pub(super) raising: Option<(Verdict, ValueCause)>,
     /// The bit set of the branches that a message has decided.
     pub(super) decided: u64,
+    /// The sensor's own time of `newest`, if readings are ordered by that.
+    time: Option<Timestamp>,
 }
 
 /// The result of [`Evaluator::latest`].
@@ -34,48 +38,46 @@ pub(super) struct Latest {
 pub(super) struct LastMessages {
     pub(super) slots: BTreeMap<Slot, Latest>,
     pub(super) count: u64,
+    pub(super) has_binary: bool,
+    /// The first names of sensors in `slots`.
+    sensors: BTreeSet<String>,
 }
 
 impl Evaluator {
-    /// Judges a device's messages until a time by the rules in `set`, newest first, until older ones cannot matter or the
-    /// [depth](crate::Reader::recent_depth) is reached. Each of `sensors` allows for a few more messages.
+    /// Judges a device's messages until a time by the rules in `set`, newest first, until older ones cannot matter.
+    ///
+    /// It reads as far as the fleet's table does: the [depth](crate::Reader::recent_depth), and a few more messages for
+    /// each sensor that it finds, or that is `expected`. While a rule has found nothing, it also reads all messages in the
+    /// [window](crate::Reader::recent_window).
     pub(super) fn latest(
         &mut self,
         id: &DeviceId,
-        set: u128,
+        set: RuleSet,
         until: Timestamp,
-        sensors: usize,
+        expected: usize,
     ) -> Result<LastMessages, PartitionError> {
         let device = self.senders.device(identity::device_key(id))?;
+        let reader = self.reader.clone();
+        let (depth, window) = (reader.recent_depth(), reader.recent_window());
+        let depth_for = |sensors: usize| depth + Measurement::MESSAGES_PER_SENSOR * sensors as u64;
         let mut found = LastMessages::default();
         let mut undecided = set & device.rules;
-        let mut judge = |at, record: &Record| {
-            found.count += 1;
-            let reading = self.messages.read(record, at);
-            let twin = self.senders.twin_for(record, &reading, undecided)?;
-            let twin = twin.as_deref().unwrap_or(&Json::Null);
-            for (index, rule) in self.rules.select(undecided) {
-                let conditions = &rule.conditions;
-                let mut items = Vec::new();
-                conditions.judge(&reading, twin, &mut |item, verdict| {
-                    items.push((verdict, conditions.cause(item, twin)))
-                });
-                for (verdict, cause) in items.into_iter().rev() {
-                    if found.add(index, verdict, cause) == conditions.all_branches()
-                        && !rule.has_sensors()
-                    {
-                        undecided &= !(1 << index);
-                    }
-                }
-            }
-            Ok(undecided != 0)
-        };
-        let mut needs_more: Result<bool, PartitionError> = Ok(true);
-        let depth = self.reader.recent_depth() + 8 * sensors as u64;
-        self.reader
-            .recent_messages(id, until, depth, &mut |_, at, record| {
-                needs_more = if device.has_sent(record, at) {
-                    judge(at, record)
+        let mut needs_more = Ok(true);
+        reader.search_messages(
+            id,
+            until,
+            depth_for(expected),
+            &mut |sequence, at, record| {
+                let lacks_any = || {
+                    self.rules
+                        .select(undecided)
+                        .any(|(index, _)| found.slots.keys().all(|slot| slot.rule != index))
+                };
+                let is_near = found.count < depth_for(found.sensors.len().max(expected))
+                    || window.contains(&sequence) && lacks_any();
+                needs_more = if is_near && device.has_sent(record, at) {
+                    self.judge_earlier(record, at, &mut found, &mut undecided)
+                        .map(|()| !undecided.is_empty())
                 } else {
                     Ok(false)
                 };
@@ -84,26 +86,73 @@ impl Evaluator {
                 } else {
                     ControlFlow::Break(())
                 }
-            })?;
+            },
+        )?;
         needs_more.map(|_| found)
+    }
+
+    /// Adds a message that has arrived before all in `found`, and removes the rules for which earlier ones cannot matter.
+    fn judge_earlier(
+        &mut self,
+        record: &Record,
+        at: Timestamp,
+        found: &mut LastMessages,
+        undecided: &mut RuleSet,
+    ) -> Result<(), PartitionError> {
+        let reading = self.messages.read(record, at);
+        found.count += 1;
+        found.has_binary |= reading.is_binary();
+        let twin = self.senders.twin_for(record, &reading, *undecided)?;
+        let twin = twin.as_deref().unwrap_or(&Json::Null);
+        for (index, rule) in self.rules.select(*undecided) {
+            let conditions = &rule.conditions;
+            let is_timed = conditions.has_times() && self.rules.semantics.orders_by_sensor_time;
+            let mut items = Vec::new();
+            conditions.judge(&reading, twin, &mut |item, verdict| {
+                items.push((verdict, conditions.cause(item, twin)))
+            });
+            for (verdict, cause) in items.into_iter().rev() {
+                let time = is_timed.then(|| verdict.time.unwrap_or(at));
+                let decided = found.add(Slot::new(index, &verdict.sensor), time, verdict, cause);
+                if decided == conditions.all_branches() && !conditions.has_sensors() && !is_timed {
+                    undecided.remove(index);
+                }
+            }
+        }
+        Ok(())
     }
 }
 
 impl LastMessages {
-    /// Adds an item that is older than all before it, and returns the branches that are decided for its sensor.
-    fn add(&mut self, rule: usize, mut verdict: Verdict, cause: ValueCause) -> u64 {
+    /// Adds an item that has arrived before all others, and returns the branches that are decided for its sensor. An item
+    /// with a newer `time` replaces them.
+    fn add(
+        &mut self,
+        slot: Slot,
+        time: Option<Timestamp>,
+        mut verdict: Verdict,
+        cause: ValueCause,
+    ) -> u64 {
+        if self
+            .slots
+            .get(&slot)
+            .is_some_and(|latest| time > latest.time)
+        {
+            self.slots.remove(&slot);
+        }
         if self.slots.len() >= MAX_SLOTS {
             return 0;
         }
-        let latest = self
-            .slots
-            .entry((rule, verdict.sensor.clone()))
-            .or_insert_with(|| Latest {
-                newest: cause.clone(),
-                fault: verdict.fault.take(),
-                raising: None,
-                decided: 0,
-            });
+        if !slot.sensor.is_empty() && self.sensors.len() < RuleOptions::MAX_SENSORS {
+            self.sensors.insert(slot.sensor.clone());
+        }
+        let latest = self.slots.entry(slot).or_insert_with(|| Latest {
+            newest: cause.clone(),
+            fault: verdict.fault.take(),
+            raising: None,
+            decided: 0,
+            time,
+        });
         verdict.true_branches &= !latest.decided;
         latest.decided |= verdict.true_branches | verdict.false_branches;
         match &mut latest.raising {

@@ -1,76 +1,97 @@
 //! Takes over stored alarms, and starts alarms from earlier messages.
 
-use roost_model::alarm::{AlarmId, AlarmProgress, AlarmRecord, ClearReason};
+use roost_model::alarm::{AlarmId, AlarmProgress, AlarmRecord, ClearReason, ValueCause, Verdict};
 use roost_model::kv::Keyspace;
-use roost_model::{DeviceId, Level, Timestamp};
+use roost_model::{DeviceId, Timestamp};
 
 use super::alarms::Arrival;
 use super::evaluator::Evaluator;
-use super::latest::{LastMessages, Latest};
+use super::latest::Latest;
 use super::phases::{Phase, Slot};
+use super::rule_set::RuleIndex;
 use crate::error::PartitionError;
 use crate::op::{AlarmUpdate, ValueChange};
 use crate::table::identity::device_key;
 
 impl Evaluator {
-    /// Takes over sorted alarms of a keyspace. Cancels the pending ones whose rule or device has changed.
+    /// Takes over sorted alarms of a keyspace.
+    ///
+    /// | stored alarm | result |
+    /// |---|---|
+    /// | its rule is gone, or its device has changed | a pending one is cancelled; the alarm monitor clears a raised one |
+    /// | of a rule that is newer than this leader's copy | left alone until the rule arrives |
+    /// | of the current revision | continues, with the timeout that it had under the previous rules |
+    /// | of an earlier revision, or from level 8 without its branches | [reconsidered](Self::reconsider) |
+    ///
+    /// Afterwards, each alarm in memory has the current revision of its rule once the queued changes are applied.
     pub(super) fn load(
         &mut self,
         keyspace: Keyspace,
         records: &[AlarmRecord],
         now: Timestamp,
     ) -> Result<(), PartitionError> {
-        let is_raised = keyspace == Keyspace::Alarm;
-        for group in
-            records.chunk_by(|left, right| left.device == right.device && left.rule == right.rule)
-        {
-            let (mut latest, mut renamed) = (None, None);
-            for record in group {
-                let Some(index) = self.rule_of(record)? else {
-                    // A new leader's copy of the rules can be older than the alarm.
-                    if !is_raised && record.revision() <= Some(self.rules.last_revision) {
-                        self.update(record, AlarmUpdate::Cancel);
-                    }
-                    continue;
-                };
-                let (slot, rule) = (
-                    (index, record.details.sensor.clone()),
-                    &self.rules.all[index],
-                );
-                let earlier = self.previous.as_ref().and_then(|previous| {
-                    let index = previous.rules.position(rule.created_at)?;
-                    let phase = previous
-                        .phases
-                        .get(device_key(&record.device), index, &slot.1);
-                    phase.filter(|_| previous.rules.all[index].timeout() == rule.timeout())
-                });
-                let mut phase = Some(Phase::of(record, is_raised).resume(earlier, rule, now));
-                let lacks_branches =
-                    record.details.progress.branches == 0 && rule.conditions.all_branches() != 1;
-                if record.revision() != Some(rule.revision) || lacks_branches {
-                    let latest = match &mut latest {
-                        Some(latest) => latest,
-                        None => latest.insert(self.latest(
-                            &record.device,
-                            1 << index,
-                            Timestamp::MAX,
-                            group.len(),
-                        )?),
-                    };
-                    let is_known = latest.slots.contains_key(&slot);
-                    self.reconsider(record, &slot, &mut phase, latest, now)?;
-                    renamed = renamed.or((phase.is_none() && !is_known).then_some(index));
+        records
+            .chunk_by(|left, right| left.device == right.device && left.rule == right.rule)
+            .try_for_each(|sensors| self.load_sensors(sensors, keyspace == Keyspace::Alarm, now))
+    }
+
+    /// Takes over the alarms of one device and rule, for which the last messages are read at most once.
+    fn load_sensors(
+        &mut self,
+        records: &[AlarmRecord],
+        is_raised: bool,
+        now: Timestamp,
+    ) -> Result<(), PartitionError> {
+        let device = &records[0].device;
+        let mut messages = None;
+        let mut rule_with_new_sensors = None;
+        for record in records {
+            let Some(index) = self.rule_of(record)? else {
+                if !is_raised && record.revision() <= Some(self.rules.last_revision) {
+                    self.update(record, AlarmUpdate::Cancel);
                 }
-                self.alarms
-                    .phases
-                    .set(&record.device, &slot, &self.rules.all[index], phase);
+                continue;
+            };
+            let (slot, rule) = (
+                Slot::new(index, &record.details.sensor),
+                &self.rules.all[index],
+            );
+            let resumed =
+                Phase::of(record, is_raised).resume(self.previous_phase(device, &slot), rule, now);
+            let lacks_branches =
+                record.details.progress.branches == 0 && rule.conditions.all_branches() != 1;
+            let mut phase = Some(resumed);
+            if record.revision() != Some(rule.revision) || lacks_branches {
+                let messages = match &mut messages {
+                    Some(messages) => messages,
+                    None => messages.insert(self.latest(
+                        device,
+                        index.into(),
+                        Timestamp::MAX,
+                        records.len(),
+                    )?),
+                };
+                let latest = messages.slots.remove(&slot);
+                let is_sensor_gone = latest.is_none();
+                phase = self.reconsider(record, &slot, resumed, latest, now)?;
+                if is_sensor_gone && phase.is_none() {
+                    rule_with_new_sensors = Some(index);
+                }
             }
-            // With another `per`, what still holds continues under the new names of its sensors.
-            if let Some(index) = renamed {
-                self.raise_existing(&group[0].device, index, now)?;
-            }
+            self.alarms
+                .phases
+                .set(device, &slot, &self.rules.all[index], phase);
         }
-        Ok(())
+        // What still holds continues under the new names of its sensors.
+        rule_with_new_sensors.map_or(Ok(()), |rule| self.raise_existing(device, rule, now))
+    }
+
+    /// Returns an alarm's phase under the previous version of the rules, if its timeout is the same.
+    fn previous_phase(&self, device: &DeviceId, slot: &Slot) -> Option<Phase> {
+        let (previous, rule) = (self.previous.as_ref()?, &self.rules.all[slot.rule]);
+        let index = previous.rules.position(rule.created_at)?;
+        let phase = previous.phases.get(device_key(device), index, &slot.sensor);
+        phase.filter(|_| previous.rules.all[index].timeout() == rule.timeout())
     }
 
     /// Forgets those alarms of a changed device that have ended, or are about to.
@@ -104,7 +125,7 @@ impl Evaluator {
     pub(super) fn is_unraised(
         &self,
         device: &DeviceId,
-        rule: usize,
+        rule: RuleIndex,
         latest: &Latest,
     ) -> Result<bool, PartitionError> {
         let rule = &self.rules.all[rule];
@@ -125,14 +146,14 @@ impl Evaluator {
     pub(super) fn raise_existing(
         &mut self,
         id: &DeviceId,
-        rule: usize,
+        rule: RuleIndex,
         now: Timestamp,
     ) -> Result<(), PartitionError> {
         let device = device_key(id);
         let generation = self.senders.device(device)?.generation;
         let hold_for = self.rules.all[rule].hold_for;
         for latest in self
-            .latest(id, 1 << rule, Timestamp::MAX, 0)?
+            .latest(id, rule.into(), Timestamp::MAX, 0)?
             .slots
             .into_values()
         {
@@ -155,75 +176,95 @@ impl Evaluator {
         Ok(())
     }
 
-    /// Judges an alarm by the last messages, because its condition has changed or it began below level 9. In the second
-    /// case it stays, whatever they say.
+    /// Judges a stored alarm by its sensor's last messages, and returns its new phase.
+    ///
+    /// | condition | [still met](Self::raising_message) | not met, or a rule on silence |
+    /// |---|---|---|
+    /// | changed | continues with the new revision and branches | ends with `ruleChanged` |
+    /// | the same, but the alarm lacks its branches | continues with the branches | continues as it is |
+    ///
+    /// So an alarm ends here only if somebody has changed its rule, and never because of an upgrade.
     fn reconsider(
         &mut self,
         record: &AlarmRecord,
         slot: &Slot,
-        phase: &mut Option<Phase>,
-        latest: &mut LastMessages,
+        mut phase: Phase,
+        latest: Option<Latest>,
         now: Timestamp,
-    ) -> Result<(), PartitionError> {
-        let revision = record.revision().unwrap_or_default();
-        let is_changed = revision != self.rules.all[slot.0].revision;
-        let (mut raising, decided) = latest
-            .slots
-            .remove(slot)
-            .map_or((None, 0), |it| (it.raising, it.decided));
-        let contradicted = if is_changed { decided } else { 0 };
-        let all = self.rules.all[slot.0].conditions.all_branches();
-        if decided != all || raising.is_none() && !is_changed {
-            // The message that started the alarm can be older than those that were read.
-            let mut first = self.latest(&record.device, 1 << slot.0, record.message_at(), 1)?;
-            if let Some((mut verdict, cause)) = first.slots.remove(slot).and_then(|it| it.raising) {
-                verdict.true_branches &= !contradicted;
-                verdict.true_branches |= raising.map_or(0, |(newer, _)| newer.true_branches);
-                raising = (verdict.true_branches != 0).then_some((verdict, cause));
-            }
+    ) -> Result<Option<Phase>, PartitionError> {
+        let (revision, rule) = (
+            record.revision().unwrap_or_default(),
+            &self.rules.all[slot.rule],
+        );
+        let is_changed = revision != rule.revision;
+        let raising = if rule.is_on_silence() {
+            None
+        } else {
+            self.raising_message(record, slot, latest, is_changed)?
+        };
+        if let Some((verdict, cause)) = raising {
+            phase.progress = AlarmProgress {
+                branches: verdict.true_branches,
+                has_ended: false,
+                ..phase.progress
+            };
+            self.update(
+                record,
+                AlarmUpdate::Revise {
+                    revision: cause.revision,
+                    raise_when: cause.raise_when,
+                },
+            );
+            self.update(record, AlarmUpdate::Progress(phase.progress));
+        } else if is_changed {
+            let clear = AlarmUpdate::Clear {
+                revision,
+                at: now,
+                reason: ClearReason::RuleChanged,
+            };
+            self.update(
+                record,
+                if phase.is_raised {
+                    clear
+                } else {
+                    AlarmUpdate::Cancel
+                },
+            );
+            return Ok(None);
         }
-        match (
-            raising.filter(|_| !self.rules.all[slot.0].is_on_silence()),
-            phase.as_mut(),
-        ) {
-            (Some((verdict, cause)), Some(phase)) => {
-                phase.progress = AlarmProgress {
-                    branches: verdict.true_branches,
-                    has_ended: false,
-                    ..phase.progress
-                };
-                self.update(
-                    record,
-                    AlarmUpdate::Revise {
-                        revision: cause.revision,
-                        raise_when: cause.raise_when,
-                    },
-                );
-                self.update(record, AlarmUpdate::Progress(phase.progress));
-            }
-            _ if !is_changed => {}
-            _ => {
-                let is_raised = phase.take().is_some_and(|phase| phase.is_raised);
-                let clear = AlarmUpdate::Clear {
-                    revision,
-                    at: now,
-                    reason: ClearReason::RuleChanged,
-                };
-                self.update(
-                    record,
-                    if is_raised {
-                        clear
-                    } else {
-                        AlarmUpdate::Cancel
-                    },
-                );
-            }
-        }
-        Ok(())
+        Ok(Some(phase))
     }
 
-    /// Returns the position of a stored alarm's rule, unless the device has changed, or below level 9 the condition.
-    fn rule_of(&mut self, record: &AlarmRecord) -> Result<Option<usize>, PartitionError> {
+    /// Returns a message that meets the condition, with all branches that still hold.
+    ///
+    /// The last messages suffice if they decide all branches. Otherwise the message that started the alarm counts too, which
+    /// can be older than those. Under a changed condition, it counts only for the undecided branches.
+    fn raising_message(
+        &mut self,
+        record: &AlarmRecord,
+        slot: &Slot,
+        latest: Option<Latest>,
+        is_changed: bool,
+    ) -> Result<Option<(Verdict, ValueCause)>, PartitionError> {
+        let (raising, decided) = latest.map_or((None, 0), |it| (it.raising, it.decided));
+        if decided == self.rules.all[slot.rule].conditions.all_branches()
+            && (is_changed || raising.is_some())
+        {
+            return Ok(raising);
+        }
+        let mut first = self.latest(&record.device, slot.rule.into(), record.message_at(), 1)?;
+        let Some((mut verdict, cause)) = first.slots.remove(slot).and_then(|it| it.raising) else {
+            return Ok(raising);
+        };
+        if is_changed {
+            verdict.true_branches &= !decided;
+        }
+        verdict.true_branches |= raising.map_or(0, |(newer, _)| newer.true_branches);
+        Ok((verdict.true_branches != 0).then_some((verdict, cause)))
+    }
+
+    /// Returns the position of a stored alarm's rule, unless its device has changed or it ends with its condition.
+    fn rule_of(&mut self, record: &AlarmRecord) -> Result<Option<RuleIndex>, PartitionError> {
         let (Some(index), Some(revision)) = (
             self.rules.position(record.rule_created_at),
             record.revision(),
@@ -233,7 +274,7 @@ impl Evaluator {
         let newest = self.rules.all[index].revision;
         let device = self.senders.device(device_key(&record.device))?;
         let is_current = (revision == newest
-            || revision < newest && self.rules.level >= Level::V0_6)
+            || revision < newest && self.rules.semantics.keeps_changed_alarms)
             && device.generation == record.generation
             && device.is_target_of(index);
         Ok(is_current.then_some(index))

@@ -6,6 +6,7 @@ use std::time::Duration;
 use roost_model::alarm::{AlarmProgress, AlarmRecord};
 use roost_model::{DeviceId, Timestamp};
 
+use super::rule_set::RuleIndex;
 use super::rules::Rule;
 use crate::alarm_monitor::MAX_GRACE;
 use crate::table::identity::device_key;
@@ -13,8 +14,21 @@ use crate::table::identity::device_key;
 /// How often the time of the last true message is stored, for a rule with a [timeout](Rule::timeout).
 pub(super) const SEEN_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// An alarm within its device: the position of its rule, and its sensor.
-pub(super) type Slot = (usize, String);
+/// Identifies an alarm within its device.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Slot {
+    pub(super) rule: RuleIndex,
+    pub(super) sensor: String,
+}
+
+impl Slot {
+    pub(super) fn new(rule: RuleIndex, sensor: &str) -> Self {
+        Self {
+            rule,
+            sensor: sensor.to_owned(),
+        }
+    }
+}
 
 /// The phase of each alarm. Those of a device are sorted.
 #[derive(Debug, Default)]
@@ -103,7 +117,7 @@ impl Phases {
         self.devices.get(key).map_or(&[], Vec::as_slice)
     }
 
-    pub(super) fn get(&self, key: &[u8], rule: usize, sensor: &str) -> Option<Phase> {
+    pub(super) fn get(&self, key: &[u8], rule: RuleIndex, sensor: &str) -> Option<Phase> {
         let all = self.of_device(key);
         Some(all[search(all, rule, sensor).ok()?].1)
     }
@@ -111,7 +125,7 @@ impl Phases {
     /// Stores a phase, and starts its timer. `None` ends the alarm.
     pub(super) fn set(&mut self, id: &DeviceId, slot: &Slot, rule: &Rule, phase: Option<Phase>) {
         let all = self.devices.entry(device_key(id).into()).or_default();
-        let found = search(all, slot.0, &slot.1);
+        let found = search(all, slot.rule, &slot.sensor);
         let before = found.ok().and_then(|index| all[index].1.timer);
         let deadline = phase.and_then(|phase| phase.deadline(rule));
         let timer = deadline.map(|due| before.map_or(due, |before| before.min(due)));
@@ -142,6 +156,6 @@ impl Phases {
     }
 }
 
-fn search(all: &[(Slot, Phase)], rule: usize, sensor: &str) -> Result<usize, usize> {
-    all.binary_search_by(|(slot, _)| (slot.0, slot.1.as_str()).cmp(&(rule, sensor)))
+fn search(all: &[(Slot, Phase)], rule: RuleIndex, sensor: &str) -> Result<usize, usize> {
+    all.binary_search_by(|(slot, _)| (slot.rule, slot.sensor.as_str()).cmp(&(rule, sensor)))
 }

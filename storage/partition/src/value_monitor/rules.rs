@@ -3,19 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_model::alarm::{MessageReader, Severity, ValueConditions};
+use roost_model::alarm::{MessageReader, RuleSemantics, Severity, ValueConditions};
 use roost_model::document::{AlarmRules, RuleOptions};
 use roost_model::query::Program;
 use roost_model::{ETag, Level, Timestamp};
 
+use super::rule_set::{RuleIndex, RuleSet};
 use crate::error::PartitionError;
 
 /// One version of a hub's rules on values.
 #[derive(Debug)]
 pub(super) struct Rules {
-    /// A rule's position is its bit in sets of rules.
-    pub(super) all: Vec<Rule>,
-    pub(super) level: Level,
+    pub(super) all: Box<[Rule]>,
+    pub(super) semantics: RuleSemantics,
     /// The newest revision that the hub had when the rules were read.
     pub(super) last_revision: Timestamp,
 }
@@ -44,7 +44,7 @@ impl Rules {
         level: Level,
         now: Timestamp,
     ) -> Result<Arc<Self>, PartitionError> {
-        debug_assert!(rules.by_name.len() <= u128::BITS as usize);
+        let semantics = RuleSemantics::at(level);
         let invalid = |error| PartitionError::row("alarm rule", error);
         let mut all = Vec::new();
         for (name, rule) in &rules.by_name {
@@ -60,13 +60,19 @@ impl Rules {
                 hold_for: value.trigger.hold_for.max(rule.silent_for),
                 options: rule.options.clone(),
                 starts_at: value.starts_at.min(now),
-                conditions: ValueConditions::new(value, &rule.options, level).map_err(invalid)?,
+                conditions: ValueConditions::new(
+                    value,
+                    &rule.options,
+                    &rules.measurements,
+                    semantics,
+                )
+                .map_err(invalid)?,
                 target: rule.condition().map_err(invalid)?,
             });
         }
         Ok(Arc::new(Self {
-            all,
-            level,
+            all: all.into(),
+            semantics,
             last_revision: rules.last_created_at,
         }))
     }
@@ -76,32 +82,29 @@ impl Rules {
         self.all.iter().map(|rule| rule.starts_at).min()
     }
 
-    /// Returns the rules in a bit set, with their positions.
-    pub(super) fn select(&self, set: u128) -> impl Iterator<Item = (usize, &Rule)> {
-        self.all
-            .iter()
-            .enumerate()
-            .filter(move |(index, _)| set & (1 << index) != 0)
+    pub(super) fn select(&self, set: RuleSet) -> impl Iterator<Item = (RuleIndex, &Rule)> {
+        RuleIndex::enumerate(&self.all).filter(move |(index, _)| set.contains(*index))
     }
 
-    pub(super) fn position(&self, created_at: Timestamp) -> Option<usize> {
-        self.all
-            .iter()
-            .position(|rule| rule.created_at == created_at)
+    pub(super) fn find(&self, is_wanted: impl Fn(&Rule) -> bool) -> Option<RuleIndex> {
+        RuleIndex::enumerate(&self.all).find_map(|(index, rule)| is_wanted(rule).then_some(index))
+    }
+
+    pub(super) fn position(&self, created_at: Timestamp) -> Option<RuleIndex> {
+        self.find(|rule| rule.created_at == created_at)
     }
 
     pub(super) fn message_reader(&self) -> MessageReader {
-        ValueConditions::message_reader(self.all.iter().map(|rule| &rule.conditions), self.level)
+        ValueConditions::message_reader(
+            self.all.iter().map(|rule| &rule.conditions),
+            self.semantics,
+        )
     }
 }
 
 impl Rule {
     pub(super) fn is_on_silence(&self) -> bool {
         !self.options.field.is_empty()
-    }
-
-    pub(super) fn has_sensors(&self) -> bool {
-        !self.options.per.is_empty()
     }
 
     /// Returns how long after the last true message an alarm changes by itself, or zero.

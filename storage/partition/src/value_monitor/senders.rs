@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use roost_model::alarm::{Reading, ValueConditions};
 use roost_model::routing::twin_for_conditions;
-use roost_model::{Generation, Identity, Level, Record, Timestamp, identity_key};
+use roost_model::{Generation, Identity, Record, Timestamp, identity_key};
 use serde_json::Value as Json;
 
+use super::rule_set::{RuleIndex, RuleSet};
 use super::rules::{Rule, Rules};
 use crate::error::PartitionError;
 use crate::query::TwinRow;
@@ -39,27 +40,23 @@ pub(super) struct Senders {
 pub(super) struct Device {
     pub(super) generation: Generation,
     created_at: Timestamp,
-    /// The bit set of the rules whose target condition it meets.
-    pub(super) rules: u128,
+    /// The rules whose target condition it meets.
+    pub(super) rules: RuleSet,
 }
 
 impl Device {
     fn of(row: &TwinRow<'_>, rules: &[Rule]) -> Self {
-        let mut matched = 0;
-        for (index, rule) in rules.iter().enumerate() {
-            if rule.target.as_ref().is_none_or(|it| row.matches(it)) {
-                matched |= 1 << index;
-            }
-        }
+        let matched = RuleIndex::enumerate(rules)
+            .filter(|(_, rule)| rule.target.as_ref().is_none_or(|it| row.matches(it)));
         Self {
             generation: row.generation(),
             created_at: row.created_at(),
-            rules: matched,
+            rules: matched.map(|(index, _)| index).collect(),
         }
     }
 
-    pub(super) fn is_target_of(self, rule: usize) -> bool {
-        self.rules & (1 << rule) != 0
+    pub(super) fn is_target_of(self, rule: RuleIndex) -> bool {
+        self.rules.contains(rule)
     }
 
     /// Returns whether a message is from this device or one of its modules, not from a deleted one with the same id.
@@ -105,7 +102,7 @@ impl Senders {
         &mut self,
         record: &Record,
         reading: &Reading<'_>,
-        set: u128,
+        set: RuleSet,
     ) -> Result<Option<Arc<Json>>, PartitionError> {
         let is_needed = self
             .rules
@@ -116,10 +113,10 @@ impl Senders {
             .transpose()
     }
 
-    /// Returns the part of a twin that the rules read. From level 9, a module has its device's tags unless it has its own.
+    /// Returns the part of a twin that the rules read.
     pub(super) fn twin(&mut self, key: &[u8]) -> Result<Arc<Json>, PartitionError> {
         let mut twin = self.own_twin(key)?;
-        if self.rules.level >= Level::V0_6
+        if self.rules.semantics.inherits_tags
             && !identity::is_device(key)
             && let Some(tags) = self.own_twin(identity::device_part(key))?.get("tags")
         {

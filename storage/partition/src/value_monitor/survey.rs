@@ -10,6 +10,8 @@ use roost_model::{DeviceId, ETag, Timestamp};
 
 use super::coverage::{Coverage, Finding, Status};
 use super::evaluator::Evaluator;
+use super::phases::Slot;
+use super::rule_set::RuleIndex;
 use super::rules::Rules;
 use crate::error::PartitionError;
 use crate::reader::Reader;
@@ -63,17 +65,24 @@ impl RuleSurvey {
         let mut set = evaluator.senders.device(key)?.rules;
         if let Some(standings) = self.coverage.lock().devices.get(key) {
             for (index, rule) in self.rules.select(set) {
-                set &= !(u128::from(
-                    standings[index].status == Status::HasField && !rule.has_sensors(),
-                ) << index);
+                if standings[index].status == Status::HasField && !rule.conditions.has_sensors() {
+                    set.remove(index);
+                }
             }
         }
-        if set == 0 {
+        if set.is_empty() {
             return Ok(());
         }
         let found = evaluator.latest(id, set, Timestamp::MAX, 0)?;
         let mut findings = Vec::new();
-        for ((index, sensor), latest) in found.slots {
+        for (
+            Slot {
+                rule: index,
+                sensor,
+            },
+            latest,
+        ) in found.slots
+        {
             let rule = &self.rules.all[index];
             let meets = evaluator.is_unraised(id, index, &latest)?;
             if meets && rule.is_on_silence() {
@@ -90,7 +99,7 @@ impl RuleSurvey {
         let status = if found.count == 0 {
             Status::NoMessage
         } else {
-            Status::NoField
+            Status::without_field(found.has_binary)
         };
         self.coverage.lock().update(key, |coverage| {
             for (index, _) in self.rules.select(set) {
@@ -101,8 +110,8 @@ impl RuleSurvey {
             for (index, finding) in findings {
                 coverage.change(index, |standing| {
                     // A new message may have been judged meanwhile.
-                    let is_newest =
-                        standing.status != Status::HasField || self.rules.all[index].has_sensors();
+                    let is_newest = standing.status != Status::HasField
+                        || self.rules.all[index].conditions.has_sensors();
                     standing.status = Status::HasField;
                     if let Some(finding) = finding.filter(|_| is_newest) {
                         standing.add(finding);
@@ -145,7 +154,7 @@ impl RuleSurvey {
                 .filter(|(_, all)| all[index].is_unjudged())
             {
                 let standing = &standings[index];
-                let rank = [u8::from(standing.first_fault().is_none())];
+                let rank = [u8::from(!standing.is_faulty())];
                 page.push(
                     [&rank[..], key].concat(),
                     (parse_key(key)?.device, standing),
@@ -158,6 +167,7 @@ impl RuleSurvey {
                 Status::NoMessage => {
                     FaultKind::NoMessage.with_text("no message of the device was found")
                 }
+                Status::Binary => FaultKind::Unreadable.with_text("the body is binary"),
                 _ => FaultKind::NoField.with_text(format!("no recent message has {names}")),
             });
             let (sensor, at) = finding
@@ -202,19 +212,23 @@ impl RuleSurvey {
             let Some(index) = self.rules.position(group[0].0.rule_created_at) else {
                 continue;
             };
-            let mut found =
-                evaluator.latest(&group[0].0.device, 1 << index, Timestamp::MAX, group.len())?;
+            let mut found = evaluator.latest(
+                &group[0].0.device,
+                index.into(),
+                Timestamp::MAX,
+                group.len(),
+            )?;
             for (alarm, values) in group {
                 *values = found
                     .slots
-                    .remove(&(index, alarm.details.sensor.clone()))
+                    .remove(&Slot::new(index, &alarm.details.sensor))
                     .map(|latest| latest.newest);
             }
         }
         Ok(())
     }
 
-    fn position(&self, rule: ETag) -> Option<usize> {
-        self.rules.all.iter().position(|it| it.etag == rule)
+    fn position(&self, rule: ETag) -> Option<RuleIndex> {
+        self.rules.find(|it| it.etag == rule)
     }
 }

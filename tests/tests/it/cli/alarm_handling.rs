@@ -7,17 +7,15 @@ use serde_json::{Value, json};
 use super::path_in;
 use crate::fixture::{TestCluster, TestDevice, WAIT_TIMEOUT};
 
-struct Site {
-    hub: TestCluster,
-    gateway: TestDevice,
-    room: TestDevice,
+pub(super) struct Site {
+    pub(super) hub: TestCluster,
+    pub(super) gateway: TestDevice,
+    pub(super) room: TestDevice,
 }
 
 #[tokio::test]
 async fn the_alarms_of_sensors_are_handled_and_survive_a_restore() {
-    let hub = TestCluster::start("alarm-handling", 1, &[]).await;
-    let (gateway, room) = (hub.device("gateway").await, hub.device("room").await);
-    let mut site = Site { hub, gateway, room };
+    let mut site = Site::start("alarm-handling").await;
     Box::pin(site.raise_per_sensor()).await;
     Box::pin(site.refuse_bad_input()).await;
     Box::pin(site.show_fleet()).await;
@@ -27,6 +25,12 @@ async fn the_alarms_of_sensors_are_handled_and_survive_a_restore() {
 }
 
 impl Site {
+    pub(super) async fn start(name: &str) -> Self {
+        let hub = TestCluster::start(name, 1, &[]).await;
+        let (gateway, room) = (hub.device("gateway").await, hub.device("room").await);
+        Self { hub, gateway, room }
+    }
+
     async fn raise_per_sensor(&self) {
         println!("a reading from before the rule raises an alarm on request");
         self.send(&self.room, json!({"id": "r", "t": 30, "=A1": "@SUM(A1)"}))
@@ -181,25 +185,25 @@ impl Site {
         assert_eq!(replaced["per"], Value::Null);
     }
 
-    async fn send(&self, device: &TestDevice, body: Value) {
+    pub(super) async fn send(&self, device: &TestDevice, body: Value) {
         let request = device.post(&self.hub.owner()).body(body.to_string());
         request.send().await.unwrap().error_for_status().unwrap();
     }
 
-    async fn try_run(&self, line: &str) -> anyhow::Result<String> {
+    pub(super) async fn try_run(&self, line: &str) -> anyhow::Result<String> {
         let words = Vec::from_iter(line.split(' '));
         self.hub.operator(1).run(&words).await
     }
 
-    async fn run(&self, line: &str) -> String {
+    pub(super) async fn run(&self, line: &str) -> String {
         self.try_run(line).await.unwrap()
     }
 
-    async fn json(&self, line: &str) -> Value {
+    pub(super) async fn json(&self, line: &str) -> Value {
         serde_json::from_str(&self.run(&format!("{line} --json")).await).unwrap()
     }
 
-    async fn until_shown(&self, line: &str, part: &str) {
+    pub(super) async fn until_shown(&self, line: &str, part: &str) {
         let poll = || async move {
             let shown = self.run(line).await;
             shown.contains(part).then_some(()).ok_or(shown)

@@ -81,6 +81,11 @@ POST   /alarms/mutes                                                   O S
 DELETE /alarms/mutes/{id}                                              O S
 GET    /fleet/values                                                   O S
 GET    /fleet/fields                                                   O S
+GET    /measurements                                                   O S
+GET    /measurements/{name}                                            O S
+PUT    /measurements/{name}                                            O S
+DELETE /measurements/{name}                                            O S
+GET    /devices/{id}/readings                                          O S
 GET    /configurations                                                 O S
 POST   /configurations/testQueries                                     O S
 GET    /configurations/{id}                                            O S

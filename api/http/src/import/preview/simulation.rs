@@ -14,6 +14,7 @@ use super::fields::FieldChanges;
 use super::stored::{State, Stored};
 use crate::dto::ImportAction;
 use crate::error::ApiError;
+use crate::import::similar_tags::SimilarTags;
 
 /// The memory for the results of earlier lines. A line about an identity whose result has been evicted is compared
 /// with the stored identity.
@@ -47,6 +48,7 @@ pub(super) struct Simulation {
     bytes: usize,
     /// Whether `results` has every line since the start of the file.
     is_complete: bool,
+    pub(super) similar_tags: SimilarTags,
 }
 
 #[derive(Debug)]
@@ -90,6 +92,11 @@ impl Simulation {
                 FieldChanges::between(Some(before), after, has_credentials),
             ),
         };
+        if let (Some(before), Some(after)) = (&before, &after) {
+            let [old, new] = [before, after]
+                .map(|it| serde_json::to_value(it.twin.view().tags).unwrap_or_default());
+            self.similar_tags.check(&old, &new);
+        }
         self.insert(identity, after);
         Ok(Change { action, fields })
     }

@@ -12,6 +12,8 @@ use crate::query::Query;
 pub(super) struct Filter<'q> {
     pub(super) rule: Option<&'q str>,
     pub(super) device: Option<DeviceId>,
+    /// Empty for all devices.
+    pub(super) device_prefix: &'q str,
     pub(super) limit: usize,
     cursor: Option<&'q str>,
 }
@@ -19,7 +21,12 @@ pub(super) struct Filter<'q> {
 impl<'q> Filter<'q> {
     pub(super) fn parse(query: &'q Query) -> Result<Self, ApiError> {
         let device = query.get("device")?.map(DeviceId::parse).transpose();
+        let device_prefix = query.get("devicePrefix")?.unwrap_or_default();
+        if !device_prefix.is_empty() && query.get("device")?.is_some() {
+            return Err(ApiError::invalid("give either device or devicePrefix"));
+        }
         Ok(Self {
+            device_prefix,
             rule: query.get("rule")?,
             device: device.map_err(|error| ApiError::invalid(format!("device: {error}")))?,
             limit: query.number("max", 1..=1000, 100)? as usize,
@@ -50,7 +57,10 @@ impl<'q> Filter<'q> {
 
     /// A cursor begins with the filter, so that it cannot be used with a different filter.
     fn prefix(&self) -> String {
-        let device = self.device.as_ref().map_or("", DeviceId::as_str);
+        let device = self
+            .device
+            .as_ref()
+            .map_or(self.device_prefix, DeviceId::as_str);
         format!("{}/{device}/", self.rule.unwrap_or_default())
     }
 }

@@ -17,6 +17,7 @@ use crate::respond::{self, HandlerResult};
     params(
         ("rule" = Option<String>, Query, description = "Only the alarms of this rule"),
         ("device" = Option<String>, Query, description = "Only the alarms of this device"),
+        ("devicePrefix" = Option<String>, Query, description = "Only those of the devices whose ids begin with this"),
         ("from" = Option<String>, Query, description = "Only the alarms cleared at or after this time"),
         ("to" = Option<String>, Query, description = "Only the alarms cleared before this time"),
         ("max" = Option<u64>, Query, minimum = 1, maximum = 1000, description = "At most this many; 100 by default"),
@@ -40,9 +41,12 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
         .chain(end)
         .min();
     let device = filter.device.as_ref();
-    let read = call
-        .hub()
-        .alarm_history(filter.rule, device, before, filter.limit);
+    let read = call.hub().alarm_history(
+        filter.rule,
+        (device, filter.device_prefix),
+        before,
+        filter.limit,
+    );
     let (mut alarms, next) = read.await?;
     alarms.retain(|past| past.cleared_at >= from);
     let mut page = AlarmPage::default();

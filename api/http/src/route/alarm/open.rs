@@ -14,11 +14,12 @@ use crate::route::sorted_page;
 
 /// Lists the open alarms. Roost extension.
 ///
-/// `acknowledged`, `severity` and `latest` imply `order=urgency`.
+/// `devicePrefix`, `acknowledged`, `severity` and `latest` imply `order=urgency`.
 #[cfg_attr(test, utoipa::path(get, path = "/alarms", operation_id = "listAlarms",
     params(
         ("rule" = Option<String>, Query, description = "Only the alarms of this rule"),
         ("device" = Option<String>, Query, description = "Only the alarms of this device"),
+        ("devicePrefix" = Option<String>, Query, description = "Only those of the devices whose ids begin with this"),
         ("order" = Option<String>, Query, description = "`urgency`: unacknowledged, then critical, then newest first"),
         ("acknowledged" = Option<bool>, Query, description = "Only acknowledged alarms, or only the others"),
         ("severity" = Option<String>, Query, description = "Only `warning` or only `critical`"),
@@ -41,14 +42,16 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
         .get("acknowledged")?
         .is_some()
         .then_some(query.flag("acknowledged")?);
-    if query.flag("latest")? || order.is_some() || severity.is_some() || is_acknowledged.is_some() {
+    let prefix = filter.device_prefix;
+    let is_filtered = severity.is_some() || is_acknowledged.is_some() || !prefix.is_empty();
+    if query.flag("latest")? || order.is_some() || is_filtered {
         let filter = AlarmFilter {
             rule: filter.rule.map(str::to_owned),
             device: filter.device,
             severity,
             is_acknowledged,
         };
-        return Box::pin(list_by_urgency(&call, filter)).await;
+        return Box::pin(list_by_urgency(&call, filter, prefix)).await;
     }
     let after = filter.position(parse_position)?;
     let device = filter.device.as_ref();
@@ -66,10 +69,13 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     respond::document(&page)
 }
 
-async fn list_by_urgency(call: &Call, filter: AlarmFilter) -> HandlerResult {
+async fn list_by_urgency(call: &Call, filter: AlarmFilter, device_prefix: &str) -> HandlerResult {
     let range = sorted_page::range(&call.query, "urgency")?;
     let with_latest = call.query.flag("latest")? && call.require_all_events("latest").is_ok();
-    let found = call.hub().urgent_alarms(filter, range, with_latest).await?;
+    let found = call
+        .hub()
+        .urgent_alarms(filter, device_prefix, range, with_latest)
+        .await?;
     let (mutes, now) = (call.hub().alarm_mutes(), call.edge().now());
     let mut page = AlarmPage::default();
     page.cursor = sorted_page::cursor(&found, "urgency");

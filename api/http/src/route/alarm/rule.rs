@@ -12,7 +12,7 @@ use roost_model::alarm::{AlarmCounts, CoverageCounts};
 use roost_model::document::{AlarmRule as StoredRule, AlarmRuleSpec, AlarmTrigger, RuleOptions};
 use roost_model::{ErrorCode, Precondition, Timestamp, duration};
 
-use super::{document, request, warnings};
+use super::{document, request, sources, warnings};
 use crate::audit::Record;
 use crate::call::Call;
 use crate::error::{ApiError, Code};
@@ -121,12 +121,17 @@ async fn dry_run(call: &Call, name: &str, spec: &AlarmRuleSpec) -> HandlerResult
             None => None,
         };
         let devices = hub.count_alarm_targets(&rule.target_condition).await?;
-        Ok::<_, ApiError>((run, devices))
+        Ok::<_, ApiError>((
+            run,
+            devices,
+            Box::pin(sources::find_warnings(hub, &rule)).await?,
+        ))
     };
-    let (run, devices) = call.caller().until_revoked(work).await??;
+    let (run, devices, source_warnings) = call.caller().until_revoked(work).await??;
     let mut response = document::rule(name, &rule);
     response.matched_devices = devices;
-    response.warnings = warnings::describe(&rule, Some(devices), run.as_ref());
+    response.warnings = warnings::describe(hub, &rule, Some(devices), run.as_ref());
+    response.warnings.extend(source_warnings);
     if let Some((run, findings)) = run {
         response.dry_run = Some(document::dry_run(run));
         response.coverage = findings.map(|found| document::coverage(found.coverage));

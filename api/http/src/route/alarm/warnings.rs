@@ -9,6 +9,8 @@ use roost_model::document::{AlarmRule, AlarmRuleSpec};
 use roost_model::query::{QueryText, Source};
 use tokio::time::timeout;
 
+use super::sources;
+
 /// How long the response to a saved rule waits for each check.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of the newest events that a saved rule is tried on.
@@ -16,6 +18,7 @@ const SAMPLE_EVENTS: u64 = 16_384;
 
 /// Returns the warnings for a rule, given the number of its devices and its dry run, where those are known.
 pub(super) fn describe(
+    hub: &HubClient,
     rule: &AlarmRule,
     devices: Option<u64>,
     dry_run: Option<&(DryRun, Option<DryRunFindings>)>,
@@ -26,6 +29,12 @@ pub(super) fn describe(
         warnings.push(format!("no device matches the condition {condition:.256}"));
     }
     warnings.extend(rule.warnings());
+    if let Some(measurement) = rule
+        .measurement()
+        .and_then(|name| hub.measurement(&name).ok())
+    {
+        warnings.extend(rule.range_warnings(&measurement));
+    }
     if let Some((run, findings)) = dry_run {
         warnings.extend(run.warnings());
         warnings.extend(
@@ -59,13 +68,25 @@ pub(super) async fn check_saved(
         let run = Box::pin(hub.dry_run_alarm_rule(name, spec, Some(SAMPLE_EVENTS)));
         Some(run_check("recent messages", run).await)
     };
-    let (devices, sample) = tokio::join!(devices, sample);
+    let sources = async {
+        if !reads_events {
+            return Ok(Vec::new());
+        }
+        run_check(
+            "the devices' fields",
+            Box::pin(sources::find_warnings(hub, rule)),
+        )
+        .await
+    };
+    let (devices, sample, sources) = tokio::join!(devices, sample, sources);
     let (devices, sample) = (devices.transpose(), sample.transpose());
     let mut warnings = describe(
+        hub,
         rule,
         devices.as_ref().ok().copied().flatten(),
         sample.as_ref().ok().and_then(Option::as_ref),
     );
+    warnings.extend(sources.unwrap_or_else(|failure| vec![failure]));
     warnings.extend(devices.err());
     warnings.extend(sample.err());
     warnings

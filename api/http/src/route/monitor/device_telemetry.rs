@@ -1,6 +1,6 @@
 //! `/devices/{id}/telemetry`: the stored telemetry of a device or module.
 
-mod parameters;
+pub(super) mod parameters;
 mod series_page;
 
 use actix_web::HttpResponse;
@@ -20,7 +20,7 @@ const EVENT_OVERHEAD_BYTES: usize = 256;
 /// What listing an event's fields costs, compared with only encoding it.
 const FIELDS_COST_FACTOR: usize = 16;
 /// The headers that tell why a CSV file lacks points.
-const IGNORED_HEADER: &str = "roost-ignored";
+pub(super) const IGNORED_HEADER: &str = "roost-ignored";
 const UNKNOWN_FIELDS_HEADER: &str = "roost-unknown-fields";
 pub(super) const CURSOR_HEADER: &str = "roost-cursor";
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 use actix_web::HttpResponse;
 use actix_web::http::header::CONTENT_TYPE;
 use roost_admin::fleet::{FleetDevice, FleetField, FleetPage, FleetValue};
-use roost_model::telemetry::{self, FleetOrder, FleetQuery, FleetRow, csv_cell, spreadsheet_cell};
+use roost_admin::measurement::non_empty;
+use roost_model::telemetry::{self, FleetOrder, FleetQuery, SensorRow, spreadsheet_file};
 use roost_model::{DeviceId, ErrorCode};
-use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
 use super::device_telemetry::CURSOR_HEADER;
@@ -24,19 +24,18 @@ const CSV_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The approximate size of a value in JSON, with its name and time.
 const CELL_BYTES: usize = 128;
-const CSV_HEADINGS: &str =
-    "deviceId,lastMessageTime,openAlarms,criticalAlarms,unacknowledgedAlarms";
 
 /// Lists devices with their latest values and open alarms. It also needs `read-events`. Roost extension.
 #[cfg_attr(test, utoipa::path(get, path = "/fleet/values",
     operation_id = "getFleetValues",
     params(
         ("field" = Option<Vec<String>>, Query, description = "A field, named as in a device's history; up to 16 times"),
+        ("measurement" = Option<Vec<String>>, Query, description = "A measurement, with a row for each sensor; counts like `field`"),
         ("where" = Option<String>, Query, description = "A condition on devices, as in a twin query"),
         ("device" = Option<Vec<String>>, Query, description = "Only this device; may be repeated"),
         ("alarms" = Option<bool>, Query, description = "Only devices with an open alarm"),
         ("sort" = Option<String>, Query,
-            description = "`deviceId` (the default), `alarms`, `lastMessageTime`, or `values.NAME` for a `field`"),
+            description = "`deviceId` (the default), `alarms`, `lastMessageTime`, `values.NAME` for a `field`, or `readings.NAME`"),
         ("descending" = Option<bool>, Query, description = "Reverses the order"),
         ("max" = Option<u64>, Query, minimum = 1, maximum = 1000, description = "At most this many; 100 by default"),
         ("cursor" = Option<String>, Query, description = "The cursor of the previous page")),
@@ -47,11 +46,12 @@ const CSV_HEADINGS: &str =
 pub(crate) async fn values(call: Call) -> HandlerResult {
     call.require_all_events("the table of the fleet")?;
     let (query, order_name) = parse_query(&call.query)?;
+    let measurements = Vec::from_iter(call.query.all("measurement").map(str::to_owned));
     let wants_csv = headers::accepts(call.headers(), "text/csv");
     let found = if wants_csv {
-        read_complete(&call, &query).await?
+        read_complete(&call, &query, &measurements).await?
     } else {
-        call.hub().fleet(query.clone()).await?
+        call.hub().fleet(query.clone(), &measurements).await?
     };
     let cursor = sorted_page::cursor(&found.rows, &order_name);
     let (rows, names) = (found.rows.items, query.fields);
@@ -60,8 +60,14 @@ pub(crate) async fn values(call: Call) -> HandlerResult {
         if let Some(cursor) = cursor {
             response.insert_header((CURSOR_HEADER, cursor));
         }
-        let csv = offload::always(move || Ok(to_csv(rows.into_iter().map(|(_, row)| row), &names)))
-            .await?;
+        let csv = offload::always(move || {
+            Ok(to_csv(
+                rows.into_iter().map(|(_, row)| row),
+                &names,
+                &measurements,
+            ))
+        })
+        .await?;
         return Ok(response
             .insert_header((CONTENT_TYPE, "text/csv; charset=utf-8"))
             .body(csv));
@@ -71,19 +77,22 @@ pub(crate) async fn values(call: Call) -> HandlerResult {
         found.is_complete,
         call.edge().now().to_iso(),
     );
-    respond::large_document(rows.len() * (names.len() + 1) * CELL_BYTES, move || {
-        let devices = rows
-            .into_iter()
-            .map(|(_, row)| to_document(row, &names))
-            .collect();
-        Ok(FleetPage {
-            devices,
-            total,
-            complete,
-            time,
-            cursor,
-        })
-    })
+    respond::large_document(
+        rows.len() * (names.len() + measurements.len() + 1) * CELL_BYTES,
+        move || {
+            let devices = rows
+                .into_iter()
+                .map(|(_, row)| to_document(row, &names, &measurements))
+                .collect();
+            Ok(FleetPage {
+                devices,
+                total,
+                complete,
+                time,
+                cursor,
+            })
+        },
+    )
     .await
 }
 
@@ -96,8 +105,15 @@ pub(crate) async fn fields(call: Call) -> HandlerResult {
     call.require_all_events("the list of fields")?;
     let (mut query, _) = parse_query(&call.query)?;
     query.lists_fields = true;
-    let found = call.hub().fleet(query).await?.fields.into_iter();
+    let found = call
+        .hub()
+        .fleet(query.clone(), &[])
+        .await?
+        .fields
+        .into_iter();
+    let varying = call.hub().varying_fields(query).await?;
     let mut listed = Vec::from_iter(found.map(|(name, field)| FleetField {
+        varies: varying.contains(&name),
         name,
         devices: field.devices,
         numeric: field.is_numeric,
@@ -110,9 +126,9 @@ pub(crate) async fn fields(call: Call) -> HandlerResult {
 fn parse_query(query: &Query) -> Result<(FleetQuery, String), ApiError> {
     let names = Vec::from_iter(query.all("field").map(str::to_owned));
     let sort = query.get("sort")?.unwrap_or("deviceId");
-    let column = names
-        .iter()
-        .position(|name| sort.strip_prefix("values.") == Some(name.as_str()));
+    let fields = query.all("field").map(|name| ("values.", name));
+    let mut columns = fields.chain(query.all("measurement").map(|name| ("readings.", name)));
+    let column = columns.position(|(prefix, name)| sort.strip_prefix(prefix) == Some(name));
     let order = match (sort, column) {
         (_, Some(index)) => FleetOrder::Field(index),
         ("deviceId", _) => FleetOrder::Device,
@@ -124,6 +140,7 @@ fn parse_query(query: &Query) -> Result<(FleetQuery, String), ApiError> {
                 "alarms",
                 "lastMessageTime",
                 "values.NAME for a requested field",
+                "readings.NAME for a requested measurement",
             ];
             return Err(ApiError::unknown_value("sort", sort, &known));
         }
@@ -144,10 +161,14 @@ fn parse_query(query: &Query) -> Result<(FleetQuery, String), ApiError> {
     Ok((parsed, order_name))
 }
 
-async fn read_complete(call: &Call, query: &FleetQuery) -> Result<telemetry::FleetPage, ApiError> {
+async fn read_complete(
+    call: &Call,
+    query: &FleetQuery,
+    measurements: &[String],
+) -> Result<telemetry::FleetPage<SensorRow>, ApiError> {
     let work = Box::pin(async {
         loop {
-            let page = call.hub().fleet(query.clone()).await?;
+            let page = call.hub().fleet(query.clone(), measurements).await?;
             if page.is_complete {
                 return Ok::<_, ApiError>(page);
             }
@@ -162,48 +183,45 @@ async fn read_complete(call: &Call, query: &FleetQuery) -> Result<telemetry::Fle
     result.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, text))?
 }
 
-fn to_document(row: FleetRow, names: &[String]) -> FleetDevice {
-    let last = row.last_message_at;
-    let cells = names.iter().zip(row.values).filter_map(|(name, found)| {
-        let found = found?;
-        let cell = FleetValue {
-            value: serde_json::from_str(&found.json).ok()?,
-            time: found.at.to_iso(),
-            module_id: found.module.map(|module| module.as_str().to_owned()),
-        };
-        Some((name.clone(), cell))
-    });
+fn to_document(found: SensorRow, fields: &[String], measurements: &[String]) -> FleetDevice {
+    let (row, last) = (&found.row, found.row.last_message_at);
+    let by_name = |names: &[String], first: usize| {
+        let cells = names
+            .iter()
+            .zip(&row.values[first..])
+            .filter_map(|(name, found)| {
+                let found = found.as_ref()?;
+                let cell = FleetValue {
+                    value: serde_json::from_str(&found.json).ok()?,
+                    time: found.at.to_iso(),
+                    module_id: found
+                        .module
+                        .as_ref()
+                        .map(|module| module.as_str().to_owned()),
+                };
+                Some((name.clone(), cell))
+            });
+        cells.collect()
+    };
     FleetDevice {
         device_id: row.device.to_string(),
+        label: found.label,
+        sensor: non_empty(found.sensor),
         last_message_time: (!last.is_never()).then(|| last.to_iso()),
         open_alarms: row.alarms.all,
         critical_alarms: row.alarms.critical,
         unacknowledged_alarms: row.alarms.unacknowledged,
-        values: cells.collect(),
+        values: by_name(fields, 0),
+        readings: (!measurements.is_empty()).then(|| by_name(measurements, fields.len())),
     }
 }
 
-fn to_csv(rows: impl Iterator<Item = FleetRow>, names: &[String]) -> String {
-    let mut headings = vec![CSV_HEADINGS.to_owned()];
-    for name in names {
-        headings.extend([csv_cell(name), csv_cell(&format!("{name} (time)"))]);
-    }
-    let mut lines = vec![headings.join(",")];
-    for row in rows {
-        let device = to_document(row, names);
-        let mut cells = vec![
-            spreadsheet_cell(&Value::String(device.device_id)),
-            device.last_message_time.unwrap_or_default(),
-            device.open_alarms.to_string(),
-            device.critical_alarms.to_string(),
-            device.unacknowledged_alarms.to_string(),
-        ];
-        for name in names {
-            let found = device.values.get(name);
-            let pair = found.map(|found| [spreadsheet_cell(&found.value), found.time.clone()]);
-            cells.extend(pair.unwrap_or_default());
-        }
-        lines.push(cells.join(","));
-    }
-    lines.join("\n") + "\n"
+fn to_csv(
+    rows: impl Iterator<Item = SensorRow>,
+    fields: &[String],
+    measurements: &[String],
+) -> String {
+    let headings = FleetDevice::columns(fields, measurements);
+    let rows = rows.map(|row| to_document(row, fields, measurements).cells(fields, measurements));
+    spreadsheet_file(headings.iter().map(String::as_str), rows)
 }

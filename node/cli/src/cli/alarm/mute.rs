@@ -37,6 +37,9 @@ pub(super) enum MuteCommand {
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("end").args(["duration", "until"]).required(true)))]
+#[command(after_help = "\
+An alarm that is already open has written its event. In Alertmanager, a silence stops its reminders; if the hub cannot create \
+one, they go on, and `roost endpoint test` says why. Reminders that another system sends always go on.")]
 pub(super) struct MuteArgs {
     /// The devices; without any, all devices of --rule
     #[arg(value_name = "DEVICE", value_parser = input::device_id, required_unless_present = "rule")]
@@ -44,7 +47,7 @@ pub(super) struct MuteArgs {
     /// Only the alarms of this rule
     #[arg(long, value_name = "NAME")]
     rule: Option<String>,
-    /// Only the alarms of this sensor, in a rule with --per
+    /// Only the alarms of this sensor, in a rule on a measurement or with --per
     #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
     sensor: Option<String>,
     /// How long the mute lasts, such as 1h; at most 30d

@@ -16,7 +16,8 @@ const MAX_FIELD_BYTES: usize = 512;
 /// An empty string or a duration of zero is not set.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct RuleOptions {
-    /// Restricts a rule on silence to a field: a `$body` path, `field('NAME')`, or just that name.
+    /// Restricts a rule on silence to a field: a `$body` path, `measurement('NAME')`, `field('NAME')`, or just that
+    /// name.
     pub field: String,
     /// The expression that tells a device's sensors apart.
     pub per: String,
@@ -48,7 +49,10 @@ impl RuleOptions {
         if field.is_empty() {
             return Ok(None);
         }
-        if !field.starts_with('$') && !field.starts_with("field(") {
+        // A key such as `measurement(mm)` is the name of a field.
+        let is_measurement =
+            field.starts_with("measurement(") && AlarmOperand::parse(&field).is_ok();
+        if !field.starts_with('$') && !field.starts_with("field(") && !is_measurement {
             field = Input::name_of_field(&field);
         }
         if self.field.len() > MAX_FIELD_BYTES
@@ -90,7 +94,16 @@ impl RuleOptions {
                 "clearAfter and keepFor must be at most {}",
                 duration::to_text(MAX_DURATION)
             )),
-            _ => self.compile().map(drop),
+            _ if self
+                .compile()?
+                .iter()
+                .flatten()
+                .flat_map(|it| &it.inputs)
+                .any(|it| it.measurement().is_some()) =>
+            {
+                invalid("per and timeFrom cannot read a measurement")
+            }
+            _ => Ok(()),
         }
     }
 }

@@ -6,6 +6,7 @@ use bincode::{Decode, Encode};
 use serde::Serialize;
 
 use super::invalid;
+use crate::alarm::RuleSemantics;
 use crate::document::InvalidDocument;
 use crate::duration;
 use crate::level::Level;
@@ -72,13 +73,16 @@ impl ValueTrigger {
     /// Compiles `raise_when` and `clear_when`.
     pub(crate) fn compile(
         &self,
-        level: Level,
+        semantics: RuleSemantics,
     ) -> Result<(AlarmCondition, Option<AlarmCondition>), InvalidDocument> {
-        let raise = compile("raiseWhen", &self.raise_when, level)?;
+        let raise = compile("raiseWhen", &self.raise_when, semantics)?;
         if self.clear_when.trim().is_empty() {
             return Ok((raise, None));
         }
-        Ok((raise, Some(compile("clearWhen", &self.clear_when, level)?)))
+        Ok((
+            raise,
+            Some(compile("clearWhen", &self.clear_when, semantics)?),
+        ))
     }
 
     pub(super) fn level(&self) -> Level {
@@ -96,7 +100,7 @@ impl ValueTrigger {
                 duration::to_text(self.hold_for)
             ));
         }
-        self.compile(Level::NEWEST).map(drop)
+        self.compile(RuleSemantics::default()).map(drop)
     }
 
     /// Refuses the mistakes for which a new route is refused. Stored rules are exempt, so that the list can grow.
@@ -118,7 +122,7 @@ impl ValueTrigger {
         if self.clear_when.trim() == self.raise_when.trim() {
             warnings
                 .push("clearWhen is the same as raiseWhen, so no message clears an alarm".into());
-        } else if let Ok((raise, Some(clear))) = self.compile(Level::NEWEST)
+        } else if let Ok((raise, Some(clear))) = self.compile(RuleSemantics::default())
             && raise.overlaps(&clear)
         {
             warnings.push(
@@ -130,8 +134,8 @@ impl ValueTrigger {
     }
 
     /// Returns nothing if a condition is invalid.
-    fn named_conditions(&self) -> Vec<(&'static str, AlarmCondition)> {
-        let Ok((raise, clear)) = self.compile(Level::NEWEST) else {
+    pub(super) fn named_conditions(&self) -> Vec<(&'static str, AlarmCondition)> {
+        let Ok((raise, clear)) = self.compile(RuleSemantics::default()) else {
             return Vec::new();
         };
         let mut conditions = vec![("raiseWhen", raise)];
@@ -140,6 +144,11 @@ impl ValueTrigger {
     }
 }
 
-fn compile(field: &str, text: &str, level: Level) -> Result<AlarmCondition, InvalidDocument> {
-    AlarmCondition::parse(text, level).or_else(|error| invalid(format!("invalid {field}: {error}")))
+fn compile(
+    field: &str,
+    text: &str,
+    semantics: RuleSemantics,
+) -> Result<AlarmCondition, InvalidDocument> {
+    AlarmCondition::parse(text, semantics)
+        .or_else(|error| invalid(format!("invalid {field}: {error}")))
 }

@@ -1,4 +1,4 @@
-//! The conditions of alarm rules. They are those of routes, with `field('NAME')` and any `$body` path.
+//! The conditions of alarm rules. They are those of routes, with `field('NAME')`, `measurement('NAME')` and any `$body` path.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -12,6 +12,7 @@ use super::lexer::{Token, tokenize};
 use super::types::Expectation;
 use super::value::{Type, Value};
 use super::{Condition, InvalidCondition, Subject, Truth};
+use crate::alarm::RuleSemantics;
 use crate::event::SystemProperty;
 use crate::level::Level;
 use crate::limits::MAX_CONDITION_WORK_BYTES;
@@ -57,7 +58,7 @@ impl AlarmOperand {
 
     /// Returns whether the expression is nothing but a value in the body.
     pub(crate) fn is_field(&self) -> bool {
-        matches!(self.expression, Expression::Body(_) | Expression::Field(_))
+        self.expression.is_in_body()
     }
 
     /// Returns whether the expression reads only the topic, the component or the module.
@@ -87,21 +88,20 @@ impl AlarmOperand {
 }
 
 impl AlarmCondition {
-    /// Parses a condition with the meaning that it has in a cluster of this level.
-    pub(crate) fn parse(text: &str, level: Level) -> Result<Self, InvalidCondition> {
+    pub(crate) fn parse(text: &str, semantics: RuleSemantics) -> Result<Self, InvalidCondition> {
         let condition = Condition::parse_for(text, true)?;
         let inputs = Input::all_of(&condition.expression);
         let reads_notices = inputs.iter().any(|input| {
             input.field().is_some() || is_property(input, &[TOPIC_PROPERTY, DELIVERY_PROPERTY])
         });
-        let topics = tokens(text).into_iter().filter_map(|token| match token {
-            Token::Text(text) if reads_notices => Some(text),
+        let literals = Vec::from_iter(tokens(text).into_iter().filter_map(|token| match token {
+            Token::Text(text) => Some(text),
             _ => None,
-        });
+        }));
         Ok(Self {
-            branches: Branch::all_of(&condition, level),
+            branches: Branch::all_of(&condition, &literals, semantics),
             expectations: Expectation::all_of(&condition.expression),
-            topics: topics.collect(),
+            topics: if reads_notices { literals } else { Vec::new() },
             condition,
             inputs,
             reads_notices,
@@ -148,6 +148,38 @@ impl AlarmCondition {
             }
         }
         sets
+    }
+
+    /// Returns whether a branch is true, and has no [unusable](Branch::unusable_value) value.
+    pub(crate) fn is_surely_true(&self, subject: &impl Subject, twin: &Json) -> bool {
+        let mut branches = self.branches.iter();
+        branches.any(|it| {
+            it.evaluate(subject, twin) == Truth::True && it.unusable_value(subject).is_none()
+        })
+    }
+
+    /// Returns the first [unusable](Branch::unusable_value) field of any branch.
+    pub(crate) fn unusable_value(&self, subject: &impl Subject) -> Option<&Input> {
+        self.branches
+            .iter()
+            .find_map(|branch| branch.unusable_value(subject))
+    }
+
+    /// Returns the numbers with which the terms of the condition compare its measurement.
+    pub(crate) fn measurement_thresholds(&self) -> Vec<f64> {
+        let alternatives = operands(&self.condition.expression, Operator::Or);
+        let terms = alternatives
+            .iter()
+            .flat_map(|it| operands(it, Operator::And));
+        let is_measurement = |name: &str| {
+            self.inputs
+                .iter()
+                .any(|it| it.name == name && it.measurement().is_some())
+        };
+        Vec::from_iter(terms.filter_map(|term| match comparison(&term)? {
+            (name, _, Value::Number(number)) if is_measurement(&name) => Some(number),
+            _ => None,
+        }))
     }
 
     /// Returns whether the message has a field of some branch, whatever its series.
@@ -256,10 +288,7 @@ fn comparison(term: &Expression) -> Option<(String, Operator, Value<'static>)> {
     let [(operator, right)] = links.as_slice() else {
         return None;
     };
-    let is_path = matches!(
-        **left,
-        Expression::Body(_) | Expression::Field(_) | Expression::Twin(_)
-    );
+    let is_path = left.is_in_body() || matches!(**left, Expression::Twin(_));
     let constant = match right {
         Expression::Constant(value) => value.clone(),
         Expression::Negate(operand) => match **operand {

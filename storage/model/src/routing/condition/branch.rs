@@ -4,15 +4,17 @@ use serde_json::Value as Json;
 
 use super::expression::{Expression, Operator};
 use super::inputs::Input;
-use super::types::is_threshold;
+use super::types::{Expectation, is_threshold};
 use super::value::Value;
 use super::{Condition, Subject, Truth};
-use crate::level::Level;
+use crate::alarm::RuleSemantics;
 use crate::plain::TOPIC_PROPERTY;
 
 /// The properties that tell a device's series of values apart.
 pub(super) const SERIES_PROPERTIES: [&str; 3] =
     [TOPIC_PROPERTY, "dt-subject", "connectionModuleId"];
+/// What Home Assistant and ESPHome send in place of a value.
+const NO_VALUE: [&str; 2] = ["unavailable", "unknown"];
 /// A term with more alternatives is not split.
 const MAX_BRANCHES: usize = u64::BITS as usize;
 
@@ -27,20 +29,43 @@ pub(super) struct Branch {
     related: Vec<Input>,
     /// Its terms that only select a series, such as `mqtt-topic = 'hall'`.
     selectors: Vec<Condition>,
+    /// The types that its fields must have to end an alarm.
+    expectations: Vec<Expectation>,
+    /// The [`NO_VALUE`] texts that end no alarm.
+    ignored_texts: Vec<&'static str>,
 }
 
 impl Branch {
-    /// Returns the branches of a condition. Below level 9 it has one, and null is a value like any other.
-    pub(super) fn all_of(condition: &Condition, level: Level) -> Vec<Self> {
-        let all = if level < Level::V0_6 {
-            vec![condition.expression.clone()]
-        } else {
+    /// Returns the branches of a condition that has these string literals.
+    pub(super) fn all_of(
+        condition: &Condition,
+        literals: &[String],
+        semantics: RuleSemantics,
+    ) -> Vec<Self> {
+        let all = if semantics.splits_alternatives {
             alternatives(&condition.expression)
+        } else {
+            vec![condition.expression.clone()]
         };
-        Vec::from_iter(all.into_iter().map(|it| Self::new(condition, it, level)))
+        Vec::from_iter(
+            all.into_iter()
+                .map(|it| Self::new(condition, it, literals, semantics)),
+        )
     }
 
-    fn new(whole: &Condition, mut expression: Expression, level: Level) -> Self {
+    fn new(
+        whole: &Condition,
+        mut expression: Expression,
+        literals: &[String],
+        semantics: RuleSemantics,
+    ) -> Self {
+        let mut expectations = Expectation::all_of(&expression);
+        expectations.retain(|it| semantics.ignores_unusable_values && it.input.is_in_body());
+        let mut ignored_texts = Vec::from(NO_VALUE);
+        ignored_texts.retain(|text| {
+            semantics.ignores_unusable_values
+                && !literals.iter().any(|it| it.eq_ignore_ascii_case(text))
+        });
         let part = |expression| Condition {
             expression,
             ..whole.clone()
@@ -51,7 +76,7 @@ impl Branch {
             .all(|it| it.is_optional || is_property(it, &SERIES_PROPERTIES));
         inputs.retain(Input::is_in_body);
         let mut selectors = operands(&expression, Operator::And);
-        selectors.retain(|term| !inputs.is_empty() && is_selector(term, level));
+        selectors.retain(|term| !inputs.is_empty() && is_selector(term, semantics));
         inputs.retain(|input| !input.is_optional);
         let mut related = Input::all_of(&whole.expression);
         related.retain(Input::is_in_body);
@@ -60,11 +85,12 @@ impl Branch {
         }
         let is_threshold = is_threshold(&expression);
         let mut tested = Vec::new();
-        if level >= Level::V0_6 {
+        if semantics.ignores_nulls {
             exclude_nulls(&mut expression, &mut tested);
         }
         let fields = inputs.into_iter().map(|input| {
-            let may_be_null = level < Level::V0_6 || tested.iter().any(|it| it.name == input.name);
+            let may_be_null =
+                !semantics.ignores_nulls || tested.iter().any(|it| it.name == input.name);
             (input, may_be_null)
         });
         Self {
@@ -73,10 +99,13 @@ impl Branch {
             fields: fields.collect(),
             related,
             selectors: selectors.into_iter().map(part).collect(),
+            expectations,
+            ignored_texts,
         }
     }
 
-    /// Like [`Condition::evaluate`], but a message that lacks a field or belongs to another series is never false.
+    /// Like [`Condition::evaluate`], but a message that lacks a field, has an [unusable](Self::unusable_value) value or belongs
+    /// to another series is never false.
     pub(super) fn evaluate(&self, subject: &impl Subject, twin: &Json) -> Truth {
         let has_field = |(input, may_be_null): &(Input, bool)| {
             input
@@ -91,8 +120,33 @@ impl Branch {
             Truth::False if self.fields.is_empty() && !self.finds_field(subject) => {
                 Truth::Undefined
             }
+            Truth::False if self.unusable_value(subject).is_some() => Truth::Undefined,
             truth => truth,
         }
+    }
+
+    /// Returns a field whose value has the wrong type, or says that there is no value.
+    pub(super) fn unusable_value(&self, subject: &impl Subject) -> Option<&Input> {
+        let value_of = |input: &Input, test: &dyn Fn(&Json) -> bool| {
+            input
+                .value(subject, &Json::Null)
+                .is_some_and(|it| test(&it))
+        };
+        let is_ignored = |value: &Json| {
+            self.ignored_texts.iter().any(|text| {
+                value
+                    .as_str()
+                    .is_some_and(|it| it.eq_ignore_ascii_case(text))
+            })
+        };
+        let mut fields = self.fields.iter().map(|(input, _)| input);
+        let mistyped = self
+            .expectations
+            .iter()
+            .find(|it| value_of(&it.input, &|value| !it.allows(value)));
+        mistyped
+            .map(|it| &it.input)
+            .or_else(|| fields.find(|input| value_of(input, &is_ignored)))
     }
 
     /// Returns whether the message has one of the branch's fields, if only as null, or the branch needs none.
@@ -169,10 +223,12 @@ fn alternatives(expression: &Expression) -> Vec<Expression> {
     (0..count).map(combination).collect()
 }
 
-fn is_selector(term: &Expression, level: Level) -> bool {
+fn is_selector(term: &Expression, semantics: RuleSemantics) -> bool {
     let mut inputs = Input::all_of(term);
     // A topic often contains the device's id.
-    inputs.retain(|input| level < Level::V0_6 || !is_property(input, &["connectionDeviceId"]));
+    inputs.retain(|input| {
+        !semantics.selects_own_series || !is_property(input, &["connectionDeviceId"])
+    });
     !inputs.is_empty()
         && inputs
             .iter()
@@ -183,11 +239,10 @@ fn is_selector(term: &Expression, level: Level) -> bool {
 /// operands of the last two to `tested`.
 fn exclude_nulls(expression: &mut Expression, tested: &mut Vec<Input>) {
     let is_null = |it: &Expression| matches!(it, Expression::Constant(Value::Null));
-    let is_field = |it: &Expression| matches!(it, Expression::Body(_) | Expression::Field(_));
     let mut visit = |operand: &mut Expression, is_tested: bool, is_optional: bool| {
         if is_tested {
             tested.extend(Input::all_of(operand));
-        } else if !(is_optional && is_field(operand)) {
+        } else if !(is_optional && operand.is_in_body()) {
             exclude_nulls(operand, tested);
         }
     };

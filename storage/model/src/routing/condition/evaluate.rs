@@ -37,6 +37,7 @@ impl Expression {
                 found.map(Value::of_json)
             }
             Self::Field(name) => subject.field(name).map(Value::of_json),
+            Self::Measurement(_) => subject.measurement().map(Value::of_json),
             Self::Twin(path) => follow(twin, path, true).map(Value::of_json),
             Self::NonNull(operand) => match operand.evaluate(subject, twin, budget) {
                 Value::Null => None,

@@ -15,6 +15,8 @@ pub(super) enum Expression {
     Body(Vec<Step>),
     /// `field('name')`
     Field(String),
+    /// `measurement('name')`
+    Measurement(String),
     Twin(Vec<Step>),
     /// The operand, or undefined if that is null. It has no syntax.
     NonNull(Box<Expression>),
@@ -23,6 +25,13 @@ pub(super) enum Expression {
     /// Operators of one precedence, applied from the left. A list, so that a long chain does not nest deeply.
     Chain(Box<Expression>, Vec<(Operator, Expression)>),
     Call(&'static Function, Vec<Expression>),
+}
+
+impl Expression {
+    /// Returns whether this is a value in the message's body.
+    pub(super) fn is_in_body(&self) -> bool {
+        matches!(self, Self::Body(_) | Self::Field(_) | Self::Measurement(_))
+    }
 }
 
 /// One step of a path.

@@ -52,8 +52,28 @@ impl Input {
         }
     }
 
+    /// Returns the argument of `measurement`.
+    pub(crate) fn measurement(&self) -> Option<&str> {
+        match &self.expression {
+            Expression::Measurement(name) => Some(name),
+            _ => None,
+        }
+    }
+
+    /// Returns the name that a `$body` path or a field has in a device's history, without a topic for the former.
+    pub(crate) fn history_name(&self) -> Option<String> {
+        let Expression::Body(path) = &self.expression else {
+            return self.field().map(str::to_owned);
+        };
+        Some(path.iter().fold(String::new(), |name, step| match step {
+            Step::Field(key) if name.is_empty() => key.clone(),
+            Step::Field(key) => format!("{name}.{key}"),
+            Step::Index(index) => format!("{name}[{index}]"),
+        }))
+    }
+
     pub(crate) fn is_in_body(&self) -> bool {
-        matches!(self.expression, Expression::Body(_) | Expression::Field(_))
+        self.expression.is_in_body()
     }
 
     /// Returns the member of the body's top-level object in which a `$body` path begins.
@@ -81,6 +101,7 @@ impl Input {
                 return (!is_missing).then_some(Cow::Borrowed(value));
             }
             Expression::Field(name) => return subject.field(name).map(Cow::Borrowed),
+            Expression::Measurement(_) => return subject.measurement().map(Cow::Borrowed),
             Expression::Twin(path) => return follow(twin, path, true).map(Cow::Borrowed),
             Expression::Application(name) => application(name),
             Expression::System(name) => subject.system_property(name),
@@ -128,6 +149,7 @@ fn collect(expression: &Expression, is_optional: bool, inputs: &mut Vec<Input>) 
         Expression::Body(path) => path_name("$body", path),
         Expression::Twin(path) => path_name("$twin", path),
         Expression::Field(name) => Input::name_of_field(name),
+        Expression::Measurement(name) => format!("measurement({})", quote(name)),
     };
     match inputs.iter_mut().find(|input| input.name == name) {
         Some(input) => input.is_optional &= is_optional,

@@ -224,7 +224,10 @@ impl<'p> Parser<'p> {
         self.advance();
         if self.accept('(') {
             if self.is_alarm && word.eq_ignore_ascii_case("field") {
-                return self.field();
+                return self.named_value("field", Expression::Field);
+            }
+            if self.is_alarm && word.eq_ignore_ascii_case("measurement") {
+                return self.named_value("measurement", Expression::Measurement);
             }
             return self.call(word, range);
         }
@@ -297,14 +300,18 @@ impl<'p> Parser<'p> {
         }
     }
 
-    /// Parses the rest of `field('name')`.
-    fn field(&mut self) -> Result<(Expression, Type), SpannedError> {
+    /// Parses the rest of `field('name')` or `measurement('name')`.
+    fn named_value(
+        &mut self,
+        kind: &str,
+        expression: fn(String) -> Expression,
+    ) -> Result<(Expression, Type), SpannedError> {
         let Some(Token::Text(name)) = self.peek() else {
-            return Err(self.expected("the name of a field in quotes"));
+            return Err(self.expected(&format!("the name of a {kind} in quotes")));
         };
         self.advance();
         self.require(')')?;
-        Ok((Expression::Field(name.clone()), Type::Any))
+        Ok((expression(name.clone()), Type::Any))
     }
 
     /// Parses a call after its `(`.

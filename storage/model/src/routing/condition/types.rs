@@ -40,13 +40,16 @@ pub(super) fn is_threshold(expression: &Expression) -> bool {
     let Expression::Chain(first, links) = expression else {
         return false;
     };
-    matches!((&**first, links.as_slice()), (Expression::Body(_) | Expression::Field(_), [(operator, limit)])
-            if operator.orders() && type_of(limit) == Type::Number)
+    first.is_in_body()
+        && matches!(links.as_slice(), [(operator, limit)] if operator.orders() && type_of(limit) == Type::Number)
 }
 
 fn collect(expression: &Expression, expected: Type, all: &mut Vec<Expectation>) {
     match expression {
-        Expression::Body(_) | Expression::Field(_) | Expression::Twin(_) => {
+        Expression::Body(_)
+        | Expression::Field(_)
+        | Expression::Measurement(_)
+        | Expression::Twin(_) => {
             for input in Input::all_of(expression) {
                 match all.iter_mut().find(|it| it.input.name == input.name) {
                     Some(known) => known.types.push(expected),

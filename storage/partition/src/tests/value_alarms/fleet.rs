@@ -1,7 +1,7 @@
 //! The table of latest values and open alarms.
 
 use roost_model::Level;
-use roost_model::telemetry::{FleetOrder, FleetQuery};
+use roost_model::telemetry::{FleetOrder, FleetQuery, SensorRow};
 
 use super::leader::{Leader, spec};
 use super::{TOO_WARM, id, one_shot};
@@ -21,7 +21,7 @@ fn rows(table: &mut FleetTable, leader: &Leader, set: impl FnOnce(&mut FleetQuer
         let page = table
             .query(
                 &leader.replica.reader(),
-                &query,
+                (&query, &[]),
                 leader.replica.now,
                 &|| false,
             )
@@ -29,7 +29,7 @@ fn rows(table: &mut FleetTable, leader: &Leader, set: impl FnOnce(&mut FleetQuer
         if !page.is_complete {
             continue;
         }
-        for (_, row) in &page.rows.items {
+        for (_, SensorRow { row, .. }) in &page.rows.items {
             rows.push(format!(
                 "{}={}",
                 row.device,

@@ -156,7 +156,7 @@ impl Leader {
         let mut all = Vec::new();
         let mut before = None;
         loop {
-            let page = reader.past_alarms(Some("r"), device.as_ref(), before, 999);
+            let page = reader.past_alarms(Some("r"), (device.as_ref(), ""), before, 999);
             let page = page.unwrap();
             let Some((last, _)) = page.last() else {
                 return all;

@@ -120,13 +120,13 @@ impl SeriesParameters {
 }
 
 /// Returns what remains of `queries` at `cursor`, or `None` if it belongs to none of them.
-pub(super) fn resume(queries: Vec<EventQuery>, cursor: &str) -> Option<Vec<EventQuery>> {
+pub(crate) fn resume(queries: Vec<EventQuery>, cursor: &str) -> Option<Vec<EventQuery>> {
     let mut rest = queries.into_iter();
     let resumed = rest.find_map(|query| query.resume(cursor))?;
     Some(std::iter::once(resumed).chain(rest).collect())
 }
 
-fn times(query: &Query) -> Result<Range<Timestamp>, ApiError> {
+pub(crate) fn times(query: &Query) -> Result<Range<Timestamp>, ApiError> {
     let from = time(query, "from")?.unwrap_or(Timestamp::NEVER);
     let to = time(query, "to")?.unwrap_or(Timestamp::MAX);
     if from > to {
@@ -140,7 +140,7 @@ fn time(query: &Query, name: &str) -> Result<Option<Timestamp>, ApiError> {
     time.map_err(|error| ApiError::invalid(format!("{name} {error}")))
 }
 
-fn step(query: &Query) -> Result<Duration, ApiError> {
+pub(crate) fn step(query: &Query) -> Result<Duration, ApiError> {
     let text = query.get("step")?.unwrap_or("1m");
     let step = duration::parse(text).map_err(|error| ApiError::invalid(format!("step {error}")))?;
     if !(MIN_STEP..=MAX_STEP).contains(&step) || !step.subsec_nanos().is_multiple_of(1_000_000) {

@@ -1,4 +1,4 @@
-//! The alarm rules of the demo, with one note and one mute.
+//! The measurement and the alarm rules of the demo, with one note and one mute.
 
 use std::time::Duration;
 
@@ -21,20 +21,19 @@ fn rules() -> [(&'static str, Value); 4] {
     let silence = json!({"silentFor": "15s", "targetCondition": rooms});
     // An open door warms a room above the threshold too, but for less than 30 s.
     let temperature = json!({
-        "raiseWhen": "$body.temperature > 8",
+        "raiseWhen": "measurement('temperature') > 8",
         "for": "30s",
-        "clearWhen": "$body.temperature < 7",
+        "clearWhen": "measurement('temperature') < 7",
         "targetCondition": rooms,
         "severity": "critical",
     });
     let probe = json!({
         "silentFor": "20s",
-        "field": "$body.temperature",
+        "field": "measurement('temperature')",
         "targetCondition": format!("{rooms} AND tags.power = 'mains'"),
     });
     let freezer = json!({
-        "raiseWhen": "$body.temperature > -15",
-        "per": "$body.sensor",
+        "raiseWhen": "measurement('temperature') > -15",
         "targetCondition": format!("deviceId = '{GATEWAY}'"),
     });
     [
@@ -45,26 +44,38 @@ fn rules() -> [(&'static str, Value); 4] {
     ]
 }
 
-/// Creates the missing rules, and returns their names.
+/// Creates the measurement and the rules that are missing, and returns the names of those rules.
 pub(super) async fn create_rules(client: &ServiceClient) -> anyhow::Result<Vec<&'static str>> {
+    let temperature = json!({
+        "unit": "°C", "decimals": 1, "min": -55, "max": 125,
+        "sources": [{"path": "temperature", "sensor": "sensor"}, {"path": "temperature"}],
+    });
+    create(client, &["measurements", "temperature"], &temperature).await?;
     let mut created = Vec::new();
     for (name, rule) in rules() {
-        let path = ["alarms", "rules", name];
-        match client.get(&path, &[]).await {
-            Ok(_) => continue,
-            Err(error) if error.is_not_found() => {}
-            Err(error) => return Err(error.into()),
-        }
-        match client.send_json(Method::PUT, &path, &rule).await {
-            Ok(_) => created.push(name),
-            // The folder of an earlier release refuses newer kinds of rules until its upgrade is finished.
-            Err(error) if error.is(ErrorCode::GenericConflict) => {
-                input::warn(&format!("the demo has no rule {name}: {error}"));
-            }
-            Err(error) => return Err(error.into()),
+        if create(client, &["alarms", "rules", name], &rule).await? {
+            created.push(name);
         }
     }
     Ok(created)
+}
+
+/// Creates a resource unless it exists. Returns whether it did.
+async fn create(client: &ServiceClient, path: &[&str], body: &Value) -> anyhow::Result<bool> {
+    match client.get(path, &[]).await {
+        Ok(_) => return Ok(false),
+        Err(error) if error.is_not_found() => {}
+        Err(error) => return Err(error.into()),
+    }
+    match client.send_json(Method::PUT, path, body).await {
+        Ok(_) => Ok(true),
+        // The folder of an earlier release refuses newer features until its upgrade is finished.
+        Err(error) if error.is(ErrorCode::GenericConflict) => {
+            input::warn(&format!("the demo has no {}: {error}", path.join("/")));
+            Ok(false)
+        }
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// Mutes the second freezer, waits for the alarm of the first, and adds a note to it.

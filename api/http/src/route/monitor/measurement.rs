@@ -1,0 +1,125 @@
+//! `/measurements`: the definitions that the fleet's table, histories and alarm rules share.
+
+use actix_web::http::StatusCode;
+use roost_admin::measurement::{Measurement, MeasurementPreview};
+use roost_model::document::{AlarmRules, find_measurement};
+use roost_model::telemetry::{self, PreviewQuery};
+use roost_model::{ErrorCode, Precondition};
+
+use crate::audit::Record;
+use crate::call::Call;
+use crate::error::ApiError;
+use crate::headers::if_match;
+use crate::offload;
+use crate::respond::{self, HandlerResult};
+
+/// The saved measurement, or the preview of a dry run.
+#[cfg(test)]
+#[derive(serde::Serialize, utoipa::ToSchema)]
+#[serde(untagged)]
+#[expect(dead_code, reason = "only its schema is used")]
+enum MeasurementOrPreview {
+    Saved(Measurement),
+    Preview(MeasurementPreview),
+}
+
+/// Lists the measurements, ordered by name. Roost extension.
+#[cfg_attr(test, utoipa::path(get, path = "/measurements", operation_id = "listMeasurements",
+    responses((status = 200, body = Vec<Measurement>))))]
+pub(crate) async fn list(call: Call) -> HandlerResult {
+    let all = call.hub().measurements()?.into_iter();
+    respond::document(&Vec::from_iter(
+        all.map(|(name, stored)| Measurement::new(&name, stored)),
+    ))
+}
+
+/// Reads a measurement. Roost extension.
+#[cfg_attr(test, utoipa::path(get, path = "/measurements/{name}", operation_id = "getMeasurement",
+    responses((status = 200, body = Measurement, headers(("ETag" = String))), (status = 404))))]
+pub(crate) async fn get(call: Call) -> HandlerResult {
+    let (all, name) = (call.hub().measurements()?, call.params.get("name"));
+    let found = find_measurement(&all, name)
+        .map_err(|error| ApiError::new(ErrorCode::GenericNotFound, error.to_string()))?;
+    tagged(name, found.clone())
+}
+
+/// Creates or replaces a measurement. Roost extension.
+#[cfg_attr(test, utoipa::path(put, path = "/measurements/{name}", operation_id = "putMeasurement",
+    params(
+        ("name" = String, Path, description = "1 to 64 letters, digits, `-`, `.` or `_`"),
+        ("dryRun" = Option<bool>, Query,
+            description = "Stores nothing, and returns a preview with proposals. It also needs `read-events`"),
+        ("like" = Option<String>, Query,
+            description = "With `dryRun`: propose fields that contain this; by default the name's first four letters"),
+        ("If-Match" = Option<String>, Header, description = "Replace it only if it has this ETag; `*` is ignored")),
+    request_body = Measurement,
+    responses(
+        (status = 200, body = MeasurementOrPreview, headers(("ETag" = String))),
+        (status = 409, description = "The cluster's upgrade is not finished"), (status = 412), (status = 503))))]
+pub(crate) async fn put(mut call: Call) -> HandlerResult {
+    let is_dry_run = call.query.flag("dryRun")?;
+    if is_dry_run {
+        Record::set_details(&call.request, "dry run");
+    } else if call.query.get("like")?.is_some() {
+        return Err(ApiError::invalid("like needs dryRun=true"));
+    }
+    let document: Measurement = call.json().await?;
+    let name = call.params.get("name");
+    if document.name.as_ref().is_some_and(|given| given != name) {
+        return Err(ApiError::invalid(
+            "name differs from the name in the path: omit it",
+        ));
+    }
+    if is_dry_run {
+        return Box::pin(preview(&call, name, document.into())).await;
+    }
+    let details = serde_json::to_string(&document).map_err(ApiError::internal)?;
+    Record::set_details(&call.request, &format!("{details:.2048}"));
+    let measurement = document.into();
+    Box::pin(
+        call.hub()
+            .save_measurement(name, &measurement, precondition(&call)),
+    )
+    .await?;
+    tagged(name, measurement)
+}
+
+/// Deletes a measurement. Stored events stay. Roost extension.
+#[cfg_attr(test, utoipa::path(delete, path = "/measurements/{name}", operation_id = "deleteMeasurement",
+    params(("If-Match" = Option<String>, Header, description = "Delete it only if it has this ETag")),
+    responses((status = 204), (status = 404), (status = 409, description = "Alarm rules read it"), (status = 412), (status = 503))))]
+pub(crate) async fn delete(call: Call) -> HandlerResult {
+    Box::pin(
+        call.hub()
+            .delete_measurement(call.params.get("name"), precondition(&call)),
+    )
+    .await?;
+    respond::no_content()
+}
+
+async fn preview(call: &Call, name: &str, measurement: telemetry::Measurement) -> HandlerResult {
+    call.require_all_events("a dry run")?;
+    AlarmRules::check_measurement_name(name)
+        .map_err(|error| ApiError::invalid(error.to_string()))?;
+    let query = PreviewQuery::new(name, measurement, call.query.get("like")?);
+    let found = call
+        .caller()
+        .until_revoked(call.hub().preview_measurement(&query))
+        .await??;
+    respond::document(&offload::always(move || Ok(MeasurementPreview::new(found, &query))).await?)
+}
+
+/// Ignores `*`, which some clients send with every request.
+fn precondition(call: &Call) -> Precondition {
+    if_match(call.headers())
+        .filter(|given| *given != Precondition::Any)
+        .unwrap_or_default()
+}
+
+fn tagged(name: &str, stored: telemetry::Measurement) -> HandlerResult {
+    respond::tagged(
+        StatusCode::OK,
+        &stored.etag().to_string(),
+        &Measurement::new(name, stored),
+    )
+}

@@ -1,0 +1,292 @@
+//! The documents of `/measurements`, and of a device's readings.
+
+use roost_model::telemetry as model;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use utoipa::ToSchema;
+
+/// A quantity such as temperature, and where messages have it.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Measurement {
+    /// A request may omit it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub name: Option<String>,
+    /// Affects only how values are displayed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub unit: Option<String>,
+    /// The number of decimals to display, up to 12.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub decimals: Option<u8>,
+    /// A reading below this is invalid.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub min: Option<f64>,
+    /// A reading above this is invalid.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub max: Option<f64>,
+    /// Up to 32. The first that selects a value reads it. Only a dry run can do without.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub sources: Vec<MeasurementSource>,
+}
+
+/// One place in which messages have a measurement.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MeasurementSource {
+    /// An MQTT filter, which may have `{deviceId}` and `{sensor}`. Without one, all messages match.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub topic: Option<String>,
+    /// The name of a field without its topic, such as `{sensor}.Temperature`. Without one, the value is the whole body.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub path: Option<String>,
+    /// The path of the sensor's name, in an array item around the value or else in the body.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub sensor: Option<String>,
+    /// The path of the reading's time, which is looked up like `sensor`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub time: Option<String>,
+    /// The sensors to skip.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub except: Option<Vec<String>>,
+    /// Multiplies each value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub scale: Option<f64>,
+    /// Added after scaling.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub offset: Option<f64>,
+}
+
+/// What a definition reads in the last messages of a sample of the devices.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MeasurementPreview {
+    pub sampled_devices: u32,
+    /// The sampled devices with a valid reading.
+    pub devices: u32,
+    /// One for each source of the definition.
+    pub sources: Vec<SourcePreview>,
+    /// Sources for similar fields that the definition does not read, in the order in which they should be added.
+    pub proposals: Vec<SourceProposal>,
+}
+
+/// What one source reads.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SourcePreview {
+    pub devices: u32,
+    /// The first 256 names.
+    pub sensors: Vec<String>,
+    /// `null` without a valid reading, like `max`.
+    pub min: Option<f64>,
+    pub max: Option<f64>,
+    /// The number of invalid readings.
+    pub invalid: u64,
+}
+
+/// A source that could be added.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SourceProposal {
+    pub source: MeasurementSource,
+    /// Whether the field has the measurement's name, rather than a similar one.
+    pub exact: bool,
+    pub devices: u32,
+    pub sensors: Vec<String>,
+    pub min: Option<f64>,
+    pub max: Option<f64>,
+}
+
+/// A page of a device's readings. Pages follow the arrival of messages, so a step can recur on the next one.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ReadingPage {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub unit: Option<String>,
+    /// Newest first.
+    pub readings: Vec<Reading>,
+    /// The number of invalid readings, which are not listed.
+    pub invalid: u64,
+    /// Continues with earlier messages; `null` at their end.
+    pub cursor: Option<String>,
+}
+
+/// A reading, or with `step` the aggregates of a sensor's readings in one step.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Reading {
+    /// Absent for a device's only sensor.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub sensor: Option<String>,
+    /// The reading's own time, or else that of its arrival. With `step`, the start of the step.
+    pub time: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub value: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub avg: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub min: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub max: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub count: Option<u64>,
+}
+
+impl Measurement {
+    pub fn new(name: &str, stored: model::Measurement) -> Self {
+        Self {
+            name: Some(name.to_owned()),
+            unit: non_empty(stored.unit),
+            decimals: stored.decimals,
+            min: stored.min,
+            max: stored.max,
+            sources: stored.sources.into_iter().map(Into::into).collect(),
+        }
+    }
+}
+
+impl From<Measurement> for model::Measurement {
+    fn from(document: Measurement) -> Self {
+        Self {
+            unit: document.unit.unwrap_or_default(),
+            decimals: document.decimals,
+            min: document.min,
+            max: document.max,
+            sources: document.sources.into_iter().map(Into::into).collect(),
+        }
+    }
+}
+
+impl From<model::Source> for MeasurementSource {
+    fn from(source: model::Source) -> Self {
+        Self {
+            topic: non_empty(source.topic),
+            path: non_empty(source.path),
+            sensor: non_empty(source.sensor),
+            time: non_empty(source.time),
+            except: Some(source.except).filter(|names| !names.is_empty()),
+            scale: source.scale,
+            offset: source.offset,
+        }
+    }
+}
+
+impl From<MeasurementSource> for model::Source {
+    fn from(source: MeasurementSource) -> Self {
+        Self {
+            topic: source.topic.unwrap_or_default(),
+            path: source.path.unwrap_or_default(),
+            sensor: source.sensor.unwrap_or_default(),
+            time: source.time.unwrap_or_default(),
+            except: source.except.unwrap_or_default(),
+            scale: source.scale,
+            offset: source.offset,
+        }
+    }
+}
+
+impl MeasurementPreview {
+    pub fn new(preview: model::MeasurementPreview, query: &model::PreviewQuery) -> Self {
+        let proposals = preview.proposals(query).into_iter().map(|proposal| {
+            let SourcePreview {
+                devices,
+                sensors,
+                min,
+                max,
+                ..
+            } = proposal.summary.into();
+            SourceProposal {
+                source: proposal.source.into(),
+                exact: proposal.is_exact,
+                devices,
+                sensors,
+                min,
+                max,
+            }
+        });
+        Self {
+            sampled_devices: preview.sampled_devices,
+            devices: preview.devices() as u32,
+            proposals: proposals.collect(),
+            sources: preview.sources.into_iter().map(Into::into).collect(),
+        }
+    }
+}
+
+impl From<model::SourceSummary> for SourcePreview {
+    fn from(summary: model::SourceSummary) -> Self {
+        Self {
+            devices: summary.devices.len() as u32,
+            sensors: Vec::from_iter(summary.sensors),
+            min: summary.stats.map(|stats| stats.min),
+            max: summary.stats.map(|stats| stats.max),
+            invalid: summary.invalid,
+        }
+    }
+}
+
+impl Reading {
+    pub fn new(
+        time: String,
+        sensor: Option<String>,
+        stats: model::ReadingStats,
+        is_step: bool,
+    ) -> Self {
+        Self {
+            sensor,
+            time,
+            value: (!is_step).then_some(stats.min),
+            avg: is_step.then(|| stats.mean()),
+            min: is_step.then_some(stats.min),
+            max: is_step.then_some(stats.max),
+            count: is_step.then_some(stats.count),
+        }
+    }
+
+    /// Returns the names of the [cells](Reading::cells).
+    pub fn columns(is_step: bool) -> &'static [&'static str] {
+        if is_step {
+            &["sensor", "time", "avg", "min", "max", "count"]
+        } else {
+            &["sensor", "time", "value"]
+        }
+    }
+
+    pub fn cells(&self) -> Vec<Value> {
+        let mut cells = vec![
+            json!(self.sensor.as_deref().unwrap_or_default()),
+            json!(self.time),
+        ];
+        cells.extend(
+            [self.value, self.avg, self.min, self.max]
+                .into_iter()
+                .flatten()
+                .map(Value::from),
+        );
+        cells.extend(self.count.map(Value::from));
+        cells
+    }
+}
+
+pub fn non_empty(text: String) -> Option<String> {
+    Some(text).filter(|text| !text.is_empty())
+}

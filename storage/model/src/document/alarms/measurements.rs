@@ -1,0 +1,209 @@
+//! The measurements of a hub. They are stored with its rules, so that one write changes a definition and renews the rules
+//! that read it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{
+    AlarmRule, AlarmRuleSpec, AlarmRules, AlarmTrigger, RuleOptions, ValueTrigger, check_name,
+    invalid,
+};
+use crate::codec;
+use crate::document::InvalidDocument;
+use crate::nearest::{Reach, nearest};
+use crate::routing::{AlarmCondition, Input};
+use crate::telemetry::Measurement;
+use crate::time::Timestamp;
+
+const MAX_MEASUREMENTS: usize = 64;
+const MAX_BYTES: usize = 64 << 10;
+
+/// Returns the measurement with this name.
+///
+/// # Errors
+/// Names the nearest one if there is none.
+pub fn find_measurement<'m>(
+    all: &'m BTreeMap<String, Measurement>,
+    name: &str,
+) -> Result<&'m Measurement, InvalidDocument> {
+    all.get(name).map_or_else(
+        || {
+            let near = nearest(name, all.keys().map(String::as_str), Reach::Related);
+            let hint = near.map(|near| format!(", did you mean {near}?"));
+            invalid(format!(
+                "there is no measurement {name:.64}{}",
+                hint.unwrap_or_default()
+            ))
+        },
+        Ok,
+    )
+}
+
+impl AlarmRules {
+    /// Adds or replaces a measurement. Unless the definition [extends](Measurement::extends) the one before, the rules that
+    /// read it get new revisions.
+    ///
+    /// # Errors
+    /// Fails if the definition is invalid or exceeds a limit. The rules must then be discarded.
+    pub fn save_measurement(
+        &mut self,
+        name: &str,
+        measurement: &Measurement,
+        now: Timestamp,
+    ) -> Result<(), InvalidDocument> {
+        let replaced = self
+            .measurements
+            .insert(name.to_owned(), measurement.clone());
+        self.check_measurements()?;
+        if replaced.is_some_and(|earlier| !measurement.extends(&earlier)) {
+            for rule in self.rules_on(name) {
+                self.last_created_at = self.unused_time(now);
+                if let Some(value) = self
+                    .by_name
+                    .get_mut(&rule)
+                    .and_then(|rule| rule.value.as_mut())
+                {
+                    (value.revision, value.starts_at) = (self.last_created_at, now);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the name of a measurement.
+    ///
+    /// # Errors
+    /// Says which names are valid.
+    pub fn check_measurement_name(name: &str) -> Result<(), InvalidDocument> {
+        check_name("a measurement", name)
+    }
+
+    /// Returns the names of the rules that read a measurement.
+    pub fn rules_on(&self, measurement: &str) -> Vec<String> {
+        let rules = self
+            .by_name
+            .iter()
+            .filter(|(_, rule)| rule.measurement().as_deref() == Some(measurement));
+        rules.map(|(name, _)| name.clone()).collect()
+    }
+
+    pub(super) fn check_measurements(&self) -> Result<(), InvalidDocument> {
+        for (name, measurement) in &self.measurements {
+            Self::check_measurement_name(name)?;
+            measurement.check().or_else(invalid)?;
+            if measurement.sources.is_empty() {
+                return invalid(r#"a measurement needs sources, such as [{"path":"temperature"}]"#);
+            }
+        }
+        if self.measurements.len() > MAX_MEASUREMENTS
+            || codec::encode(1, &self.measurements).len() > MAX_BYTES
+        {
+            return invalid(format!(
+                "a hub has at most {MAX_MEASUREMENTS} measurements, of {} KiB together",
+                MAX_BYTES >> 10
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl AlarmRule {
+    /// Returns the name of the measurement that the rule reads.
+    pub fn measurement(&self) -> Option<String> {
+        let (_, first) = self.conditions().into_iter().next()?;
+        first
+            .inputs
+            .iter()
+            .find_map(Input::measurement)
+            .map(str::to_owned)
+    }
+
+    /// Returns the name in a device's history of the only field that the rule's first condition reads. A `$body` path has no
+    /// topic.
+    pub fn only_field(&self) -> Option<String> {
+        let (_, first) = self.conditions().into_iter().next()?;
+        let mut fields = first.inputs.iter().filter(|input| input.is_in_body());
+        fields
+            .next()
+            .filter(|_| fields.next().is_none())?
+            .history_name()
+    }
+
+    /// Describes the thresholds that no valid reading of the rule's measurement can cross.
+    pub fn range_warnings(&self, measurement: &Measurement) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for (field, condition) in self.conditions() {
+            for threshold in condition
+                .measurement_thresholds()
+                .into_iter()
+                .filter(|it| !measurement.is_in_range(*it))
+            {
+                warnings.push(format!(
+                    "{field} compares with {threshold}, but {}",
+                    measurement.describe_range()
+                ));
+            }
+        }
+        warnings
+    }
+
+    /// Checks that all conditions read the same known measurement, or none does.
+    pub(super) fn check_measurement(
+        &self,
+        known: &BTreeMap<String, Measurement>,
+    ) -> Result<(), InvalidDocument> {
+        let conditions = self.conditions();
+        let names =
+            Vec::from_iter(conditions.iter().map(|(_, it)| {
+                BTreeSet::from_iter(it.inputs.iter().filter_map(Input::measurement))
+            }));
+        let Some(name) = names.iter().flatten().next() else {
+            return Ok(());
+        };
+        let options = &self.options;
+        if names.iter().flatten().any(|other| other != name) {
+            invalid("a rule reads only one measurement: create one rule for each")
+        } else if names.iter().any(BTreeSet::is_empty) {
+            invalid(
+                "raiseWhen and clearWhen must both read the measurement, because the rule judges only its readings",
+            )
+        } else if !options.per.is_empty()
+            || !options.time_from.is_empty()
+            || options.tests_every_item
+        {
+            invalid(
+                "a rule on a measurement cannot have per, timeFrom or everyItem: the measurement defines sensors and times",
+            )
+        } else {
+            find_measurement(known, name).map(drop)
+        }
+    }
+
+    /// Returns the conditions by their fields' names, or nothing if one is invalid.
+    fn conditions(&self) -> Vec<(&'static str, AlarmCondition)> {
+        conditions(self.trigger(), &self.options)
+    }
+}
+
+impl AlarmRuleSpec {
+    pub fn reads_measurement(&self) -> bool {
+        let trigger = match &self.trigger {
+            AlarmTrigger::Value(trigger) => Some(trigger),
+            AlarmTrigger::Silence(_) => None,
+        };
+        let all = conditions(trigger, &self.options);
+        all.iter()
+            .flat_map(|(_, it)| &it.inputs)
+            .any(|it| it.measurement().is_some())
+    }
+}
+
+fn conditions(
+    trigger: Option<&ValueTrigger>,
+    options: &RuleOptions,
+) -> Vec<(&'static str, AlarmCondition)> {
+    let presence = options.presence_trigger().ok().flatten();
+    presence
+        .as_ref()
+        .or(trigger)
+        .map_or_else(Vec::new, ValueTrigger::named_conditions)
+}

@@ -1,0 +1,164 @@
+//! The latest values of one device.
+
+use roost_model::event::SystemProperty;
+use roost_model::telemetry::{Fields, Measurement};
+use roost_model::{ModuleId, Record, SequenceNumber, Timestamp};
+use serde_json::Value as Json;
+
+/// Longer strings are shortened, and end in an ellipsis.
+const MAX_TEXT_BYTES: usize = 128;
+
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Column {
+    Field(String),
+    /// It has a cell for each sensor.
+    Measurement(Measurement),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Row {
+    /// Sorted by sensor and column.
+    cells: Vec<Cell>,
+    /// The number of the device's messages that were read since the start of the covered events was set.
+    pub(super) messages: u64,
+    /// The number of distinct names among the sensors of `cells`.
+    named_sensors: usize,
+    pub(super) last_message_at: Timestamp,
+}
+
+#[derive(Debug)]
+pub(super) struct Cell {
+    pub(super) sensor: Box<str>,
+    pub(super) column: usize,
+    sequence: SequenceNumber,
+    pub(super) arrived_at: Timestamp,
+    /// That of the reading. The newest one wins, and then the last to arrive.
+    pub(super) time: Timestamp,
+    pub(super) value: Json,
+    pub(super) module: Option<Box<ModuleId>>,
+}
+
+impl Row {
+    pub(super) fn cells(&self) -> &[Cell] {
+        &self.cells
+    }
+
+    pub(super) fn cell(&self, sensor: &str, column: usize) -> Option<&Cell> {
+        Some(&self.cells[self.search(sensor, column).ok()?])
+    }
+
+    fn search(&self, sensor: &str, column: usize) -> Result<usize, usize> {
+        self.cells
+            .binary_search_by(|cell| (&*cell.sensor, cell.column).cmp(&(sensor, column)))
+    }
+
+    /// Returns whether enough messages were read: `depth`, and a few more for each sensor.
+    pub(super) fn is_searched(&self, depth: u64) -> bool {
+        self.messages >= depth + Measurement::MESSAGES_PER_SENSOR * self.named_sensors as u64
+    }
+
+    /// Returns whether no message before `sequence` can change the `wanted` columns. Any can add a measurement's sensor.
+    pub(super) fn is_filled_from(
+        &self,
+        sequence: SequenceNumber,
+        columns: &[Column],
+        mut wanted: impl Iterator<Item = usize>,
+    ) -> bool {
+        wanted.all(|column| {
+            matches!(columns[column], Column::Field(_))
+                && self
+                    .cell("", column)
+                    .is_some_and(|cell| cell.sequence >= sequence)
+        })
+    }
+
+    /// Adds a message. Messages may come in any order, and more than once.
+    pub(super) fn add(
+        &mut self,
+        columns: &[Column],
+        sequence: SequenceNumber,
+        at: Timestamp,
+        record: &Record,
+    ) {
+        self.messages = self.messages.saturating_add(1);
+        if self.is_filled_from(sequence, columns, 0..columns.len()) {
+            return;
+        }
+        let (Ok(sender), Ok(event)) = (record.identity(), record.event()) else {
+            return;
+        };
+        let Some(fields) = Fields::with_non_finite(&event) else {
+            return;
+        };
+        // A plain MQTT client is a temporary module, whose messages are in its device's history.
+        let is_plain = event
+            .system_property(SystemProperty::MqttDelivery)
+            .is_some();
+        for (column, source) in columns.iter().enumerate() {
+            let cell = |sensor: String, time, value| Cell {
+                sensor: sensor.into(),
+                column,
+                sequence,
+                arrived_at: at,
+                time,
+                value,
+                module: sender.module.clone().filter(|_| !is_plain).map(Box::new),
+            };
+            match source {
+                Column::Field(name) => {
+                    if let Some(value) =
+                        fields.last(&Fields::name_for(name, sender.device.as_str()))
+                    {
+                        self.insert(cell(String::new(), at, shortened(value)));
+                    }
+                }
+                Column::Measurement(measurement) => {
+                    for reading in measurement.extract(&sender, &event, fields.body(), at) {
+                        if let Ok(value) = reading.value {
+                            self.insert(cell(reading.sensor, reading.time, value.into()));
+                        }
+                    }
+                }
+            }
+        }
+        self.cells.shrink_to_fit();
+    }
+
+    /// At the limit of sensors, a column drops the one that it has not heard from for longest.
+    fn insert(&mut self, cell: Cell) {
+        self.last_message_at = self.last_message_at.max(cell.arrived_at);
+        let column = cell.column;
+        match self.search(&cell.sensor, column) {
+            Ok(index)
+                if (self.cells[index].time, self.cells[index].sequence)
+                    > (cell.time, cell.sequence) => {}
+            Ok(index) => self.cells[index] = cell,
+            Err(index) => {
+                self.cells.insert(index, cell);
+                let own = self
+                    .cells
+                    .iter()
+                    .enumerate()
+                    .filter(|(_, it)| it.column == column);
+                if own.clone().count() > Measurement::MAX_SENSORS
+                    && let Some((oldest, _)) = own.rev().min_by_key(|(_, it)| it.sequence)
+                {
+                    self.cells.remove(oldest);
+                }
+                let sensors = self
+                    .cells
+                    .chunk_by(|left, right| left.sensor == right.sensor);
+                self.named_sensors = sensors.filter(|cells| !cells[0].sensor.is_empty()).count();
+            }
+        }
+    }
+}
+
+fn shortened(value: &Json) -> Json {
+    match value {
+        Json::String(text) if text.len() > MAX_TEXT_BYTES => {
+            format!("{}…", &text[..text.floor_char_boundary(MAX_TEXT_BYTES)]).into()
+        }
+        _ => value.clone(),
+    }
+}

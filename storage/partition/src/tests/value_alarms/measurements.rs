@@ -1,0 +1,269 @@
+//! Measurements in rules and in the fleet's table, and the other rules that begin at level 10.
+
+use std::time::Duration;
+
+use roost_model::Level;
+use roost_model::alarm::FaultKind;
+use roost_model::document::{AlarmRuleSpec, AlarmTrigger};
+use roost_model::page::PageRange;
+use roost_model::telemetry::{FleetQuery, Measurement, Source};
+
+use super::leader::{Leader, spec};
+use super::{id, one_shot};
+use crate::FleetTable;
+
+const TOO_WARM: &str = "measurement('t') > 8";
+
+fn source(path: &str) -> Source {
+    Source {
+        path: path.to_owned(),
+        sensor: "id".to_owned(),
+        time: "at".to_owned(),
+        ..Source::default()
+    }
+}
+
+fn define(leader: &mut Leader, paths: &[&str]) {
+    let sources = paths.iter().copied().map(source).collect();
+    let definition = Measurement {
+        max: Some(80.0),
+        sources,
+        ..Measurement::default()
+    };
+    leader
+        .rules
+        .save_measurement("t", &definition, leader.replica.now)
+        .unwrap();
+    let previous = leader.begin_term();
+    leader.values.continue_from(previous);
+}
+
+fn leader_with(devices: &[&str]) -> Leader {
+    let mut leader = Leader::at(Level::V0_7, devices);
+    leader.replica.now.0 = leader.replica.now.0.max(1_700_000_000_000);
+    define(&mut leader, &["t"]);
+    leader
+}
+
+/// Sends a reading of the device `a` that is `age` seconds old.
+fn send(leader: &mut Leader, sensor: &str, value: i32, age: u64) {
+    let at = leader.replica.now.0 / 1000 - age;
+    leader.send_body(
+        "a",
+        &format!(r#"{{"id":"{sensor}","t":{value},"at":{at}}}"#),
+    );
+    leader.wait(1);
+}
+
+/// Returns `SENSOR=VALUE/ALARMS` for each row with a reading.
+fn table(leader: &Leader) -> Vec<String> {
+    let range = PageRange {
+        after: Vec::new(),
+        limit: 1000,
+    };
+    let query = FleetQuery {
+        range,
+        ..FleetQuery::default()
+    };
+    let columns = [leader.rules.measurements["t"].clone()];
+    let page = FleetTable::default()
+        .query(
+            &leader.replica.reader(),
+            (&query, &columns),
+            leader.replica.now,
+            &|| true,
+        )
+        .unwrap();
+    let rows = page.rows.items.into_iter().filter_map(|(_, it)| {
+        Some(format!(
+            "{}={}/{}",
+            it.sensor,
+            it.row.values[0].as_ref()?.json,
+            it.row.alarms.all
+        ))
+    });
+    rows.collect()
+}
+
+fn faults(leader: &Leader) -> Vec<FaultKind> {
+    let range = PageRange {
+        after: Vec::new(),
+        limit: 10,
+    };
+    let page = leader
+        .values
+        .survey()
+        .unjudged(leader.rules.by_name["r"].etag(), &range)
+        .unwrap();
+    page.items
+        .into_iter()
+        .map(|(_, it)| it.fault.kind)
+        .collect()
+}
+
+#[test]
+fn each_sensor_has_its_own_alarm_and_row_and_its_newest_valid_reading_counts() {
+    let mut leader = leader_with(&["a"]);
+    leader.save(&spec(TOO_WARM, 0, ""));
+    send(&mut leader, "x", 12, 0);
+    send(&mut leader, "y", 3, 0);
+    send(&mut leader, "x", 3, 3600);
+    send(&mut leader, "y", 85, 0);
+    assert_eq!(leader.summary(), ["x raised"]);
+    assert_eq!(table(&leader), ["x=12.0/1", "y=3.0/0"]);
+    assert_eq!(faults(&leader), [FaultKind::OutOfRange]);
+
+    // A changed rule also judges by the newest reading, not by the last to arrive.
+    leader.save(&spec("measurement('t') > 10", 0, ""));
+    leader.run();
+    assert_eq!(leader.summary(), ["x raised"]);
+    send(&mut leader, "x", 4, 0);
+    assert_eq!(leader.summary(), ["x raised", "x conditionCleared"]);
+}
+
+#[test]
+fn alarms_survive_an_appended_source_but_are_judged_again_after_another_change() {
+    let mut silence = AlarmRuleSpec {
+        trigger: AlarmTrigger::Silence(Duration::from_secs(60)),
+        ..spec("", 0, "")
+    };
+    silence.options.field = "measurement('t')".to_owned();
+    for rule in [spec(TOO_WARM, 0, ""), silence] {
+        let mut leader = leader_with(&["a"]);
+        leader.save(&rule);
+        send(&mut leader, "x", 12, 0);
+        leader.wait(30);
+        // An invalid reading neither clears an alarm nor ends a silence.
+        send(&mut leader, "x", 85, 0);
+        leader.wait(40);
+        let open = leader.open();
+        assert_eq!(leader.summary(), ["x raised"]);
+        define(&mut leader, &["t", "u"]);
+        leader.run();
+        leader.begin_term();
+        leader.run();
+        leader.restore();
+        leader.run();
+        assert_eq!(leader.open(), open);
+        define(&mut leader, &["u"]);
+        leader.run();
+        assert_eq!(leader.summary(), ["x raised", "x ruleChanged"]);
+    }
+}
+
+/// Returns a partition with so many devices that only the last four messages of each are read.
+fn large_partition() -> Leader {
+    let names = Vec::from_iter((1..12_600).map(|number| format!("d{number}")));
+    leader_with(&Vec::from_iter(
+        names.iter().map(String::as_str).chain(["a"]),
+    ))
+}
+
+#[test]
+fn rules_and_the_table_find_the_same_sensors_and_fields_in_a_large_partition() {
+    let mut leader = large_partition();
+    let record = leader
+        .replica
+        .reader()
+        .identity(&id("d1"))
+        .unwrap()
+        .unwrap();
+    for sensor in 0..200 {
+        leader.send_body("a", &format!(r#"{{"id":"s{sensor}","t":9}}"#));
+        leader.replica.append(&vec![one_shot(&record, "{}"); 400]);
+    }
+    for field in ["first", "b", "c", "d", "e", "f"] {
+        leader.send_body("d2", &format!(r#"{{"{field}":30}}"#));
+    }
+    assert_eq!(table(&leader).len(), 200);
+    for (condition, alarms) in [(TOO_WARM, 200), ("$body.first > 8", 1)] {
+        leader.replica.now.0 += 1000;
+        leader.save(&spec(condition, 0, ""));
+        leader.run();
+        leader
+            .values
+            .survey()
+            .raise_existing(leader.rules.by_name["r"].etag())
+            .unwrap();
+        leader.run();
+        assert_eq!(leader.open().len(), alarms);
+    }
+}
+
+#[test]
+fn from_level_10_an_unusable_value_ends_no_alarm() {
+    for (raise_when, clear_when, raising, value, still_ends) in [
+        ("$body.leak = true", "", "true", r#""unavailable""#, false),
+        ("$body.leak = true", "", "true", "false", true),
+        ("$body.leak = 'ON'", "", r#""ON""#, r#""unknown""#, false),
+        ("$body.leak = 'ON'", "", r#""ON""#, "7", false),
+        ("$body.leak = 'ON'", "", r#""ON""#, r#""OFF""#, true),
+        (
+            "$body.leak = 'ON'",
+            "$body.leak != 'ON'",
+            r#""ON""#,
+            r#""unavailable""#,
+            false,
+        ),
+        (
+            "$body.leak = 'ON'",
+            "$body.leak = 'unknown'",
+            r#""ON""#,
+            r#""unknown""#,
+            true,
+        ),
+    ] {
+        for level in [Level::V0_6, Level::V0_7] {
+            let mut leader = Leader::at(level, &["a"]);
+            leader.save(&spec(raise_when, 0, clear_when));
+            for value in [raising, value] {
+                leader.send_body("a", &format!(r#"{{"leak":{value}}}"#));
+                leader.run();
+            }
+            let ends = still_ends || level == Level::V0_6;
+            assert_eq!(
+                leader.open().is_empty(),
+                ends,
+                "{raise_when}, {value}, {level:?}"
+            );
+            assert!(ends || !faults(&leader).is_empty());
+        }
+    }
+}
+
+#[test]
+fn only_a_field_that_came_regularly_can_stop() {
+    for (gaps, has_stopped) in [
+        (&[8][..], false),
+        (&[8, 0, 30, 90], false),
+        (&[0, 0, 0, 8], true),
+        (&[9, 9, 9, 9, 9, 30], true),
+    ] {
+        let mut leader = Leader::at(Level::V0_7, &["a"]);
+        leader.save(&spec("$body.leak = 'ON'", 0, ""));
+        for gap in gaps {
+            leader.send_body("a", r#"{"leak":"OFF"}"#);
+            (0..*gap).for_each(|_| leader.send("a", 20));
+        }
+        leader.run();
+        assert_eq!(
+            faults(&leader) == [FaultKind::FieldStopped],
+            has_stopped,
+            "{gaps:?}"
+        );
+    }
+}
+
+#[test]
+fn a_binary_body_is_a_fault_unless_the_device_also_sends_the_field() {
+    let mut leader = Leader::at(Level::V0_7, &["a", "b", "c"]);
+    leader.send_body("a", "\u{1}\u{2}");
+    leader.replica.now.0 += 1000;
+    leader.save(&spec("$body.t > 8", 0, ""));
+    leader.send("c", 1);
+    for device in ["b", "c"] {
+        leader.send_body(device, "\u{1}\u{2}");
+    }
+    leader.run();
+    assert_eq!(faults(&leader), [FaultKind::Unreadable; 2]);
+}
