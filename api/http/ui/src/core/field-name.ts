@@ -3,6 +3,10 @@
 /** Stands for each device's own id in a field's name. */
 export const DEVICE_ID = "{deviceId}";
 
+/** Stands for a measurement in a rule, and wherever the dashboard takes the name of a field. */
+export const measurementOperand = (name: string): string => `measurement('${name}')`;
+export const measurementIn = (operand: string): string | undefined => /^measurement\('(.*)'\)$/.exec(operand)?.[1];
+
 /** Replaces a device's id in a topic wherever it is not part of a longer word, as the hub does. */
 export function withoutId(topic: string, id: string): string {
   const literal = id.replace(/[$()*+.?[\\\]^{|}]/g, "\\$&");
@@ -17,6 +21,8 @@ const GENERIC_LEVEL = /^(state|status|value)$/i;
  * `km/h`, so a name without a path counts as a topic only if it has the device's id, or three levels and no spaces.
  */
 export function splitName(name: string, id = DEVICE_ID): [own: string, topic?: string] {
+  const measurement = measurementIn(name);
+  if (measurement) return [measurement];
   const [, topic, own] = /^([^[]*\/[^/.[(]*)(?:\.(?![\d\s])|(?=\[(?:\d+]|\*]|\w+=)))(.+)$/s.exec(name) ?? [];
   if (own) return [own, topic];
   const levels = name.split("/");
@@ -38,6 +44,7 @@ export function shortName(name: string, names: string[], id?: string): string {
 
 /** Returns whether a rule's condition reads a field, by its name or as a path in any message's body. */
 export function readsField(condition: string, name: string, id = DEVICE_ID): boolean {
+  if (measurementIn(name)) return condition.includes(name);
   const operands = condition.matchAll(/field\('((?:[^'\\]|\\.)*)'\)|\$body\.?([\p{L}\d_.[\]-]+)/gu);
   return [...operands].some(([, field, path]) =>
     path ? path === splitName(name, id)[0] : field?.replace(/\\(.)/g, "$1").replaceAll(DEVICE_ID, () => id) === name,

@@ -3,11 +3,11 @@ import { choicesOf } from "../core/fields";
 import { count, plural } from "../core/format";
 import { api } from "../core/http";
 import { type Loaded, useApi } from "../core/load";
-import { linkWith, type Place, withParams } from "../core/location";
+import { linkWith, type Place, setParams, withParams } from "../core/location";
 import { may } from "../core/session";
 import { roost } from "../core/shell";
 import { Affected } from "../parts/affected";
-import { Search, Select } from "../parts/controls";
+import { Button, Search, Select } from "../parts/controls";
 import { confirmButton, editorButton } from "../parts/editor";
 import { Card, type Content, Empty, Heading, Tabs } from "../parts/layout";
 import { copyButton, remove } from "../parts/overlay";
@@ -75,15 +75,16 @@ const Rules = ({ rules }: { rules: Loaded<AlarmRule[]> }): VNode => (
   </Card>
 );
 
-export function Alarms({ params: { tab, rule, device, severity, acknowledged } }: Place): VNode {
+export function Alarms({ params: { tab, q, rule, device, severity, acknowledged } }: Place): VNode {
   const rules = useApi<AlarmRule[]>("/alarms/rules");
-  const filter = { rule, device };
-  const isFiltered = Boolean(rule || device || severity || acknowledged);
+  const filter = { rule, device, devicePrefix: q };
+  const isFiltered = Boolean(q || rule || device || severity || acknowledged);
   // The history also has the alarms of deleted rules.
   const names = [...(rules.data?.map(({ name }) => name) ?? []), ...(rule ? [rule] : [])];
   const filters = (
     <div class="bar filters">
-      <Search name="device" label="Device id" />
+      <Search name="q" label="Start of a device id" />
+      {device && <Button onClick={() => setParams({ device: "" })}>Show all devices</Button>}
       <Select name="rule" label="Rule" choices={{ "": "All rules", ...choicesOf(names) }} />
       {tab !== "history" && (
         <>
@@ -104,13 +105,13 @@ export function Alarms({ params: { tab, rule, device, severity, acknowledged } }
         look="tabs"
         choices={{ "": "Now", history: "History" }}
         current={tab}
-        link={(name) => withParams("#/alarms", { tab: name, ...filter })}
+        link={(name) => withParams("#/alarms", { tab: name, q, rule, device })}
       />
       {tab === "history" ? (
         <Card
           title="Past alarms"
           note="The one that ended last is on top"
-          actions={copyButton("Copy command", () => roost("alarm history", [], filter))}
+          actions={!q && copyButton("Copy command", () => roost("alarm history", [], { rule, device }))}
         >
           {filters}
           <PastAlarms

@@ -27,6 +27,7 @@ import type { Subject } from "./device/subject";
 import { Summary, type SummaryProps } from "./device/summary";
 import { Twin } from "./device/twin";
 import { deleteButton, statusButton } from "./devices/selection";
+import { useLabels } from "./fleet/query";
 
 function Operations({ id }: Subject): VNode {
   const stream = useFeed({ device: id, last: 100 });
@@ -134,6 +135,7 @@ export function Device({ segments: [, id = "", tab], params: { module } }: Place
   const connection = useApi<Connection>(may("read-devices") && `/devices/${subject.path}/connection`, 1500);
   const tabs = TABS.filter(([, , , needs, isForModules]) => may(needs) && (isForModules || !module));
   const [current, , Tab] = tabs.find(([name]) => name === tab) ?? tabs[0] ?? [];
+  const label = useLabels([{ deviceId: id }])(id);
   const isMissing = error?.status === 404;
   const actions = data && "authentication" in data && may("write-devices") && <Actions identity={data} {...subject} />;
   return (
@@ -141,7 +143,7 @@ export function Device({ segments: [, id = "", tab], params: { module } }: Place
       <div class="crumbs soft">
         <a href="#/devices">Devices</a> / {module && [device(id), " /"]}
       </div>
-      <Heading title={module ?? id} actions={actions}>
+      <Heading title={module ?? label ?? id} note={!module && label && id} actions={actions}>
         {data && badge(data.status === "disabled" ? data.status : (connection.data ?? data).connectionState)}
       </Heading>
       {isMissing ? (

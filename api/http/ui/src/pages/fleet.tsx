@@ -1,11 +1,12 @@
 // The latest values and open alarms of all devices. The page's address holds the whole view.
 import type { VNode } from "preact";
-import { shortName } from "../core/field-name";
+import { measurementIn, measurementOperand, shortName } from "../core/field-name";
 import { toList } from "../core/fields";
 import { plural } from "../core/format";
 import { PAGE_SIZE, quote } from "../core/http";
 import { useApi, usePages } from "../core/load";
 import { linkWith, type Place, setParams, withParams } from "../core/location";
+import { type Measurement, useMeasurements } from "../core/measurements";
 import { may } from "../core/session";
 import { Button, type Fields, Search } from "../parts/controls";
 import { editorButton } from "../parts/editor";
@@ -14,22 +15,21 @@ import { notifyFailure } from "../parts/overlay";
 import { isCondition } from "../parts/search";
 import { rowCheckbox, type Selection, SelectionActions } from "../parts/selection";
 import { type Order, Table } from "../parts/table";
-import type { AlarmRule, FleetField } from "../schemas";
+import type { AlarmRule, FleetDevice, FleetField } from "../schemas";
 import { MOST_ALARMS, useAlarms } from "./alarms/list";
 import { muteEditor } from "./alarms/mutes";
 import { fleetThresholdEditor } from "./alarms/threshold";
-import { chosenColumns, columnsEditor, defaultFields, fleetColumns } from "./fleet/columns";
+import { chosenColumns, columnsEditor, DEFAULT_COLUMNS, defaultFields, fleetColumns } from "./fleet/columns";
 import { Comparison } from "./fleet/comparison";
-import { exportFleet, readFleet } from "./fleet/query";
+import { defineButton, Measurements } from "./fleet/measurements";
+import { devicesOf, exportFleet, readFleet, rowKey, sortKey } from "./fleet/query";
 
 const REFRESH_MS = 1000;
 const FIELDS_REFRESH_MS = 15_000;
 
 interface View {
-  /** The selected devices. */
-  ids: string[];
-  /** The devices on this page that have a value. */
-  senders: string[];
+  /** The selected rows. */
+  keys: string[];
   where?: string;
   /** The labels of the numeric columns, by field. */
   choices: Fields;
@@ -38,14 +38,21 @@ interface View {
   isBoolean: (field: string) => boolean;
 }
 
-function Actions({ ids, senders, where, choices, field, isBoolean }: View): Content {
+/** Returns a mute's scope for each selected sensor's name, and one for the selected rows without a sensor. */
+const muteScopes = (keys: string[]): Parameters<typeof muteEditor>[0] =>
+  [...Map.groupBy(keys, (key) => key.split("/")[1])].map(([sensor, group]) => ({
+    deviceIds: devicesOf(group),
+    sensor: sensor && decodeURIComponent(sensor),
+  }));
+
+function Actions({ keys, where, choices, field, isBoolean }: View): Content {
+  const ids = devicesOf(keys);
   const hasSelection = ids.length > 0;
   const scopes = {
     ...(hasSelection && { [`deviceId IN [${ids.map(quote).join(", ")}]`]: plural(ids.length, "selected device") }),
     ...(where && { [where]: "All devices that match the search" }),
     "": "All devices",
   };
-  const samples = hasSelection ? ids : senders;
   return (
     <>
       <Button look="primary" onClick={hasSelection && field ? () => setParams({ compare: field }) : undefined}>
@@ -54,9 +61,9 @@ function Actions({ ids, senders, where, choices, field, isBoolean }: View): Cont
       {field &&
         may("write-configurations") &&
         editorButton("Set threshold", "Set a threshold", () =>
-          fleetThresholdEditor({ column: field, choices, scopes, samples, isBoolean }),
+          fleetThresholdEditor({ column: field, choices, scopes, ids, where, isBoolean }),
         )}
-      {hasSelection && may("write-twins") && editorButton("Mute", "Mute alarms", () => muteEditor([{ deviceIds: ids }]))}
+      {hasSelection && may("write-twins") && editorButton("Mute", "Mute alarms", () => muteEditor(muteScopes(keys)))}
       {hasSelection && <Button onClick={() => setParams({ selected: "", compare: "" })}>Deselect</Button>}
     </>
   );
@@ -71,51 +78,80 @@ const orderOf = (key: string, isDescending: boolean, fields: string[]): Order =>
   link: (sort, desc) => linkWith({ sort, desc: Number(desc), fields: fields.join("\n") }),
 });
 
+interface Columns {
+  /** The names of fields, and the operands of measurements. */
+  fields: string[];
+  isReady: boolean;
+  known: FleetField[];
+  /** The operands of all measurements. */
+  measured: string[];
+  definitions: Measurement[];
+}
+
+/** Returns the chosen columns that exist, or else the measurements, or else the default fields. */
+function useColumns(linked?: string, where?: string): Columns {
+  const sampled = useApi<FleetField[]>(withParams("/fleet/fields", { where }), FIELDS_REFRESH_MS);
+  const rules = useApi<AlarmRule[]>("/alarms/rules", FIELDS_REFRESH_MS);
+  const measurements = useMeasurements();
+  const remembered = chosenColumns.use();
+  const [known, definitions] = [sampled.data ?? [], measurements.data ?? []];
+  const measured = definitions.map(({ name }) => measurementOperand(name));
+  const named = new Set((linked || remembered).split("\n"));
+  const chosen = [...named].filter((name) => name && (!measurementIn(name) || measured.includes(name)));
+  const preferred = chosen.length ? chosen : measured.slice(0, DEFAULT_COLUMNS);
+  const needed = preferred.length ? [measurements] : [measurements, sampled, rules];
+  return {
+    fields: preferred.length ? preferred : defaultFields(known, rules.data ?? []),
+    isReady: needed.every(({ data, error }) => data ?? error),
+    known,
+    measured,
+    definitions,
+  };
+}
+
 export function Fleet({ params }: Place): VNode {
   const { q, compare } = params;
   const where = !q || isCondition(q) ? q : `STARTSWITH(deviceId, ${quote(q)})`;
   const filter = { where, alarms: params.alarms && "true" };
-  const sampled = useApi<FleetField[]>(withParams("/fleet/fields", { where }), FIELDS_REFRESH_MS);
-  const known = sampled.data ?? [];
-  const rules = useApi<AlarmRule[]>("/alarms/rules", FIELDS_REFRESH_MS);
-  const remembered = chosenColumns.use();
-  const chosen = params.fields || remembered;
-  const fields = chosen ? [...new Set(chosen.split("\n"))] : defaultFields(known, rules.data ?? []);
+  const { fields, isReady, known, measured, definitions } = useColumns(params.fields, where);
   const alarms = useAlarms("/alarms", { max: MOST_ALARMS }, { order: "urgency" }).data ?? [];
-  const columns = fleetColumns(fields, alarms);
-  const sort = columns.find((column) => column[3] === params.sort)?.[3];
+  const sort = fleetColumns(fields).some((column) => column && column[3] === params.sort) ? params.sort : undefined;
   const order = orderOf(sort ?? "deviceId", Boolean(sort && params.desc), fields);
   const query = { ...filter, field: fields, sort, descending: order.isDescending ? "true" : "", max: PAGE_SIZE };
   const rows = usePages(
-    Boolean(chosen || [sampled, rules].every(({ data, error }) => data ?? error)) && JSON.stringify(query),
+    isReady && JSON.stringify(query),
     async (cursor) => {
       const page = await readFleet({ ...query, cursor });
       return { ...page, rows: page.devices, next: page.cursor };
     },
     REFRESH_MS,
   );
-  const ids = toList(params.selected, " ");
-  const shown = rows.data?.map((row) => row.deviceId) ?? [];
-  const selection: Selection = { ids, shown, onChange: (keys) => setParams({ selected: keys.join(" ") }) };
-  const senders = rows.data?.flatMap((row) => (Object.keys(row.values).length ? row.deviceId : [])) ?? [];
+  const keys = toList(params.selected, " ");
+  const shown = rows.data?.map(rowKey) ?? [];
+  const selection: Selection = { ids: keys, shown, onChange: (ids) => setParams({ selected: ids.join(" ") }) };
   const isBoolean = (name: string): boolean =>
     Boolean(rows.data?.some(({ values }) => typeof values[name]?.value === "boolean"));
   const numeric = fields.filter((name) => isBoolean(name) || known.find((one) => one.name === name)?.numeric !== false);
   const choices = Object.fromEntries(numeric.map((name) => [name, shortName(name, fields)]));
-  const field = compare ?? numeric.find((name) => `values.${name}` === sort) ?? numeric[0];
+  const field = compare ?? numeric.find((name) => sortKey(name) === sort) ?? numeric[0];
   const actions = (
     <>
-      {editorButton("Columns", "Choose the fields", () => columnsEditor(fields, known))}
+      {defineButton()}
+      {editorButton("Columns", "Choose the fields", () => columnsEditor(fields, measured, known))}
       <Button onClick={shown.length ? () => exportFleet(filter, fields).catch(notifyFailure) : undefined}>
         Export CSV
       </Button>
     </>
   );
-  const devices = rows.total == null ? "your devices" : plural(rows.total, "device");
+  const noun = fields.some(measurementIn) ? "sensor" : "device";
+  const counted = noun === "sensor" || rows.total == null ? "your devices" : plural(rows.total, noun);
+  const hasSensors = rows.data?.some((row) => row.sensor);
+  const checkbox = (row: FleetDevice): VNode =>
+    rowCheckbox(selection, rowKey(row), `${row.deviceId} ${row.sensor ?? ""}`.trim());
   return (
     <>
-      <Heading title="Fleet values" note={`The latest values and open alarms of ${devices}.`} actions={actions} />
-      {compare && ids.length > 0 && <Comparison ids={ids} field={compare} choices={choices} />}
+      <Heading title="Fleet values" note={`The latest values and open alarms of ${counted}.`} actions={actions} />
+      {compare && keys.length > 0 && <Comparison keys={keys} field={compare} choices={choices} />}
       <div class="card">
         <div class="bar">
           <Search name="q" label="Start of an id, or a condition such as tags.site = 'north'" />
@@ -126,20 +162,21 @@ export function Fleet({ params }: Place): VNode {
             link={(alarms) => linkWith({ alarms })}
           />
         </div>
-        <SelectionActions {...selection} noun="device" hint="Select devices to compare or mute them">
-          <Actions ids={ids} senders={senders} where={where} choices={choices} field={field} isBoolean={isBoolean} />
+        <SelectionActions {...selection} noun={noun} hint="Select devices to compare or mute them">
+          <Actions keys={keys} where={where} choices={choices} field={field} isBoolean={isBoolean} />
         </SelectionActions>
         {rows.complete === false && <Notice tone="info" title="Reading older messages. Some values are still missing" />}
         <Table
           label="Fleet"
           stacked
           rows={rows}
-          rowKey={(row) => row.deviceId}
+          rowKey={rowKey}
           order={order}
           empty={<Empty title={q || filter.alarms ? "No device matches" : "No devices yet"} />}
-          columns={[["Selected", (row) => rowCheckbox(selection, row.deviceId), "pick"], ...columns]}
+          columns={[["Selected", checkbox, "pick"], ...fleetColumns(fields, alarms, hasSensors)]}
         />
       </div>
+      <Measurements definitions={definitions} />
     </>
   );
 }

@@ -16,7 +16,7 @@ import { Table } from "../parts/table";
 import { ago, badge, soft } from "../parts/values";
 import type { Alarm, Overview as Document, OverviewHistory, Slot } from "../schemas";
 import { isKafka } from "./load";
-import { cause, muteBadge, severityBadge, source, useAlarms } from "./alarms/list";
+import { cause, muteBadge, severityBadge, useAlarms, useSourceColumn } from "./alarms/list";
 
 const SPANS: Record<string, number | undefined> = { "10m": 10 * MINUTE, "1h": HOUR };
 const SHOWN_ALARMS = 5;
@@ -110,6 +110,7 @@ const handling = (alarm: Alarm): Content => [alarm.acknowledgedTime && badge("ac
 
 function OpenAlarms(): Content {
   const { data } = useAlarms(may("read-twins") && "/alarms", { max: SHOWN_ALARMS }, { order: "urgency" });
+  const sourceColumn = useSourceColumn(true, data);
   return (
     data?.[0] && (
       <Card title="Open alarms" actions={<a href="#/alarms">All alarms</a>}>
@@ -118,7 +119,7 @@ function OpenAlarms(): Content {
           stacked
           rows={{ data }}
           columns={[
-            ["Device", source, "capped narrow"],
+            sourceColumn,
             ["Rule", (alarm) => alarm.rule, "wrap"],
             ["Severity", severityBadge],
             ["Cause", cause, "wrap"],

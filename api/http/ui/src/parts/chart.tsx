@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { clock, count, exact, short } from "../core/format";
+import { clock, count, exact, NONE, short } from "../core/format";
 import { type Range, timeTicks, valueTicks } from "../core/scale";
 import { type Content, Stat } from "./layout";
 
@@ -126,12 +126,16 @@ function plot(props: Props, { low, high, ticks, x, y }: Scales): VNode {
 }
 
 /** Names each line, with its value at the picked point's time, or else its last one. */
-function legend({ lines, points, longestGap }: Props, picked?: Point): Content {
+function legend({ lines, points, longestGap, format = count }: Props, picked?: Point): Content {
   const recent = points.filter(({ time }) => !picked || (time <= picked.time && picked.time - time <= longestGap));
+  const lastValue = (name: string): string => {
+    const point = recent.findLast(({ line }) => line === name);
+    return point ? format(point.value) : NONE;
+  };
   const entries = lines?.map((name, index) => (
     <span key={name}>
       <i style={{ color: colorOf(index) }} />
-      {name} <strong>{count(recent.findLast((point) => point.line === name)?.value)}</strong>
+      {name} <strong>{lastValue(name)}</strong>
     </span>
   ));
   return entries && <div class="row legend">{entries}</div>;
@@ -139,7 +143,7 @@ function legend({ lines, points, longestGap }: Props, picked?: Point): Content {
 
 /** A series over time. The pointer or the arrow keys pick a point, and dragging zooms. */
 export function Chart(props: Props): VNode {
-  const { title, points, range, value, note, format = exact, onZoom } = props;
+  const { title, points, range, value, note, format, onZoom } = props;
   const [pointer, setPointer] = useState<number>();
   const [dragStart, setDragStart] = useState<number>();
   const scales = scalesOf(props);
@@ -147,7 +151,7 @@ export function Chart(props: Props): VNode {
   const distances = pointer === undefined ? [] : points.map((point) => Math.abs(x(point.time) - pointer));
   const index = distances.indexOf(Math.min(...distances));
   const picked = points[index];
-  const shown = picked ? (picked.spread ? count : format)(picked.value) : value;
+  const shown = picked ? (format ?? (picked.spread ? count : exact))(picked.value) : value;
   const timeAt = (percent: number): number => range.from + ((range.to - range.from) * percent) / 100;
   const press = (event: PointerEvent): void => {
     if (event.button) return;

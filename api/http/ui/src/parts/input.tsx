@@ -19,6 +19,8 @@ export interface Input {
   disabled?: boolean;
   /** Takes half a row. */
   half?: boolean;
+  /** Belongs to the checkbox before it, and is indented. */
+  nested?: boolean;
   /** Stands under "More options". */
   advanced?: boolean;
   /** May contain a credential, so it is never written to the browser's storage. Passwords and files never are. */
@@ -100,7 +102,7 @@ export function InputField(props: Props): VNode {
   const id = useId();
   const { input, error } = props;
   return (
-    <div class={`field ${input.half ? "half" : ""} ${input.type ?? ""}-field`}>
+    <div class={`field ${input.half ? "half" : ""} ${input.nested ? "nested" : ""} ${input.type ?? ""}-field`}>
       <label for={id}>{input.label}</label>
       {control(id, props)}
       <small id={`${id}-note`} class="soft">

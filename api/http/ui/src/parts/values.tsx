@@ -51,6 +51,10 @@ export const at = (time: string | number): VNode => <time class="soft">{clock(ti
 export const device = (id?: string | null, module?: string | null): Content =>
   id ? <a href={deviceLink(id, "", module)}>{module ? `${id}/${module}` : id}</a> : soft(NONE);
 
+/** A device's label, if it has one, before its id. */
+export const labelled = (id: string, label?: string | null): Content =>
+  label ? [<a key={id} href={deviceLink(id)} title={label}>{label}</a>, " ", soft(id)] : device(id);
+
 /** A bar of shares of `total`. It repeats numbers that stand beside it. */
 export const meter = (total: number, ...shares: [Tone, number][]): VNode => (
   <div class="meter">

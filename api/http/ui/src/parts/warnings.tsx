@@ -10,7 +10,7 @@ import { type Content, Notice } from "./layout";
 const sentence = (text: string): string => (/^[a-z]+ /.test(text) ? capitalize(text) : text);
 
 export const Warnings = ({ warnings }: { warnings?: string[] | null }): Content =>
-  warnings?.map((warning) => <Notice key={warning} tone="warn" title={sentence(warning)} />);
+  [...new Set(warnings)].map((warning) => <Notice key={warning} tone="warn" title={sentence(warning)} />);
 
 const currentPage = (): string | undefined => location.hash.split("?")[0];
 

@@ -1,14 +1,18 @@
 // The alarm rules that a device's chart shows.
 import type { VNode } from "preact";
+import { measurementIn } from "../../core/field-name";
 import { api, queryPage, quote } from "../../core/http";
 import { useLoad } from "../../core/load";
 import { withParams } from "../../core/location";
+import { definitionOf } from "../../core/measurements";
 import { may } from "../../core/session";
+import { editorButton } from "../../parts/editor";
+import type { Content } from "../../parts/layout";
 import { badge, soft } from "../../parts/values";
 import type { Alarm, AlarmRule } from "../../schemas";
 import type { Subject } from "../device/subject";
 import { severityTone, useAlarms } from "./list";
-import { type ChartField, moduleTerm, operands } from "./threshold";
+import { type ChartField, moduleTerm, operands, thresholdEditor } from "./threshold";
 
 const RULES_REFRESH_MS = 60_000;
 /** A condition that ends in a comparison with a number or a boolean. */
@@ -21,7 +25,8 @@ export interface ChartRule {
   /** Such as `above 8`. Only a rule that compares the field with a constant has it. */
   limit?: string;
   threshold?: number;
-  alarm?: Alarm;
+  /** The rule's open alarms, one for each sensor. */
+  alarms: Alarm[];
 }
 
 async function watches({ targetCondition }: AlarmRule, id: string): Promise<boolean> {
@@ -50,21 +55,31 @@ export function useChartRules(subject: Subject, rules: AlarmRule[]): (field: Cha
     const thresholds = rules.flatMap(({ name, raiseWhen }): ChartRule[] => {
       const [, left = "", operator = "", number, truth] = COMPARISON.exec(raiseWhen ?? "") ?? [];
       if (!spellings.includes(left.replace(moduleTerm(subject), ""))) return [];
-      const alarm = alarms.find(({ rule }) => rule === name);
-      if (truth) return [{ name, alarm, limit: `is ${truth}` }];
-      return [{ name, alarm, limit: `${SIDES[operator]} ${number}`, threshold: Number(number) }];
+      const own = alarms.filter(({ rule }) => rule === name);
+      if (truth) return [{ name, alarms: own, limit: `is ${truth}` }];
+      const limit = `${SIDES[operator]} ${number} ${definitionOf(field.name)?.unit ?? ""}`.trim();
+      return [{ name, alarms: own, limit, threshold: Number(number) }];
     });
     const others = alarms
       .filter(({ rule }) => !thresholds.some(({ name }) => name === rule))
       .filter(({ values }) => spellings.some((spelling) => spelling in (values ?? {})));
-    return [...thresholds, ...others.map((alarm) => ({ name: alarm.rule, alarm }))];
+    return [...thresholds, ...[...Map.groupBy(others, ({ rule }) => rule)].map(([name, alarms]) => ({ name, alarms }))];
   };
 }
 
-export const ruleLegend = ({ name, limit, alarm }: ChartRule): VNode => (
+export const thresholdButton = (subject: Subject, field: ChartField, rules: ChartRule[]): Content =>
+  may("write-configurations") &&
+  editorButton(
+    rules.some((rule) => rule.limit) ? "Add threshold" : "Set threshold",
+    `Set a threshold for ${measurementIn(field.name) ?? field.name}`,
+    () => thresholdEditor(subject, field),
+  );
+
+export const ruleLegend = ({ name, limit, alarms }: ChartRule): VNode => (
   <div key={name} class="row">
     <a href={withParams("#/alarms", { rule: name })}>{name}</a>
     {limit && soft(limit)}
-    {alarm && badge("alarm open", severityTone(alarm.severity))}
+    {alarms[0] && badge("alarm open", severityTone(alarms[0].severity))}
+    {alarms.flatMap(({ sensor }) => sensor ?? []).join(", ")}
   </div>
 );

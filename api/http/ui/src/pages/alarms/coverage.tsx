@@ -1,6 +1,5 @@
 // The devices that a rule cannot judge, and those that met it before it existed.
 import type { VNode } from "preact";
-import { readsField } from "../../core/field-name";
 import { count, plural } from "../../core/format";
 import { api, PAGE_SIZE } from "../../core/http";
 import { usePages } from "../../core/load";
@@ -13,30 +12,13 @@ import { type Content, Empty } from "../../parts/layout";
 import { show } from "../../parts/overlay";
 import { Table } from "../../parts/table";
 import { ago, soft } from "../../parts/values";
-import type { AlarmCoverage, AlarmRule, FleetField, UnjudgedPage } from "../../schemas";
-import { lastKey, withoutPositions } from "../device/fields";
+import type { AlarmCoverage, AlarmRule, UnjudgedPage } from "../../schemas";
 import { source } from "./list";
-
-const MOST_NAMED_PATHS = 5;
 
 export const ruleRoute = (name = ""): string => `/alarms/rules/${encode(name)}`;
 
 export const judgedDevices = ({ judgedDevices: judged, unjudgedDevices, complete }: AlarmCoverage): string =>
   `${count(judged)} of ${plural(judged + unjudgedDevices, "device")}${complete ? "" : " so far"}`;
-
-/** Returns a warning if a rule leaves devices unjudged, and its devices send its field's last key under other paths. */
-export async function otherPaths({ coverage, raiseWhen, field, targetCondition }: AlarmRule): Promise<string[]> {
-  if (!coverage?.unjudgedDevices) return [];
-  // The rule is saved already, and saving needs no right to read events.
-  const known = await api<FleetField[]>(withParams("/fleet/fields", { where: targetCondition })).catch(() => []);
-  const names = withoutPositions(known).map(({ name }) => name);
-  const read = names.filter((name) => name === field || readsField(raiseWhen ?? field ?? "", name));
-  const others = names.filter((name) => !read.includes(name) && read.map(lastKey).includes(lastKey(name)));
-  if (!others.length) return [];
-  const more = others.length > MOST_NAMED_PATHS ? ` and ${count(others.length - MOST_NAMED_PATHS)} more` : "";
-  const paths = others.slice(0, MOST_NAMED_PATHS).join(", ") + more;
-  return [`The rule judges ${judgedDevices(coverage)}. It does not read these fields of the same name: ${paths}`];
-}
 
 /** Offers to raise alarms for the devices that already meet a rule, if there are any. */
 export function offerToRaise({ name, coverage, warnings }: AlarmRule): void {

@@ -1,19 +1,21 @@
 // Open and past alarms as tables.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { splitName } from "../../core/field-name";
-import { cell, clock, count, duration, plural } from "../../core/format";
+import { measurementIn, splitName } from "../../core/field-name";
+import { clock, count, duration, plural } from "../../core/format";
 import { apiExact, orEarlier, PAGE_SIZE } from "../../core/http";
 import { type Paged, usePages } from "../../core/load";
 import { type Params, withParams } from "../../core/location";
+import { displayValue, useMeasurements } from "../../core/measurements";
 import { may } from "../../core/session";
 import { Button } from "../../parts/controls";
 import { type Content, Empty } from "../../parts/layout";
 import { notifyFailure } from "../../parts/overlay";
 import { rowCheckbox, SelectionActions } from "../../parts/selection";
 import { type Column, Table } from "../../parts/table";
-import { ago, at, badge, code, device, soft, wholeWords } from "../../parts/values";
+import { ago, at, badge, code, labelled, soft, wholeWords } from "../../parts/values";
 import type { Alarm, AlarmPage } from "../../schemas";
+import { useLabels } from "../fleet/query";
 import { acknowledgeButton, alarmButtons } from "./actions";
 
 /** The most alarms on a page of the hub, and in one request that acts on them. */
@@ -36,19 +38,20 @@ export const severityBadge = ({ severity }: { severity?: string }): VNode =>
   badge(severity ?? "warning", severityTone(severity));
 
 /** A device, and its sensor if the rule tells them apart. */
-export const source = ({ deviceId, sensor }: Pick<Alarm, "deviceId" | "sensor">): Content => (
+export const source = ({ deviceId, sensor }: Pick<Alarm, "deviceId" | "sensor">, label?: string | null): Content => (
   <>
-    {device(deviceId)}
+    {labelled(deviceId, label)}
     {sensor && <div title={sensor}>Sensor {sensor}</div>}
   </>
 );
 
 const fieldLabel = (operand: string, id: string): string =>
+  measurementIn(operand) ??
   operand.replace(/^\$body\./, "").replace(/^field\('(.*)'\)$/, (_, name) => splitName(name, id)[0]);
 
 const pairs = (id: string, values: Alarm["values"] = {}): string =>
   Object.entries(values)
-    .map(([name, value]) => `${fieldLabel(name, id)} = ${cell(value)}`)
+    .map(([name, value]) => `${fieldLabel(name, id)} = ${displayValue(name, value)}`)
     .join(", ");
 
 /** The values that raised an alarm, or the start of the silence. */
@@ -66,8 +69,8 @@ export function cause({ deviceId, raiseWhen, values, field, lastMessageTime, sen
 
 /** A single value needs no name, because the cause beside it has one. */
 function latest({ deviceId, latestValues, latestTime }: Alarm): Content {
-  const values = Object.values(latestValues ?? {});
-  const text = values.length === 1 ? cell(values[0]) : pairs(deviceId, latestValues);
+  const [first, ...others] = Object.entries(latestValues ?? {});
+  const text = first && !others.length ? displayValue(...first) : pairs(deviceId, latestValues);
   return text && [code(wholeWords(text)), soft([" · ", ago(latestTime)])];
 }
 
@@ -92,13 +95,15 @@ const handling = (alarm: Alarm): Content => (
 );
 
 /** Lists alarms. The parameters in `optional` are left out for a hub that does not have them yet. */
-export const useAlarms = (route: string | false, filter: Params, optional?: Params): Paged<Alarm> =>
-  usePages(route && withParams(route, filter), async (cursor) => {
+export function useAlarms(route: string | false, filter: Params, optional?: Params): Paged<Alarm> {
+  useMeasurements();
+  return usePages(route && withParams(route, filter), async (cursor) => {
     const read = (more?: Params): Promise<AlarmPage> =>
       apiExact(withParams(route as string, { max: PAGE_SIZE, ...filter, ...more, cursor }));
     const page = await (optional ? orEarlier(read(optional), read) : read());
     return { rows: page.alarms, next: page.cursor, total: page.total };
   });
+}
 
 interface Props {
   filter: Params;
@@ -110,14 +115,17 @@ const keyOf = ({ deviceId, rule, since, sensor }: Alarm): string => `${deviceId}
 const nameOf = ({ deviceId, rule, sensor }: Alarm): string => `${rule} of ${deviceId} ${sensor ?? ""}`.trim();
 const ruleLink = ({ rule }: Alarm): VNode => <a href={withParams("#/alarms", { rule })}>{wholeWords(rule)}</a>;
 
-const sourceColumn = (hasDevice: boolean, alarms: Alarm[] = []): Column<Alarm> | false =>
-  hasDevice
-    ? ["Device", source, "capped narrow"]
+export function useSourceColumn(hasDevice: boolean, alarms: Alarm[] = []): Column<Alarm> | false {
+  const labelOf = useLabels(hasDevice ? alarms : []);
+  return hasDevice
+    ? ["Device", (alarm) => source(alarm, labelOf(alarm.deviceId)), "capped narrow"]
     : alarms.some((alarm) => alarm.sensor) && ["Sensor", (alarm) => alarm.sensor, "wrap"];
+}
 
 export function OpenAlarms({ filter, hasDevice = false, empty }: Props): VNode {
   const rows = useAlarms("/alarms", filter, { order: "urgency", latest: "true" });
   const alarms = rows.data ?? [];
+  const sourceColumn = useSourceColumn(hasDevice, alarms);
   const [keys, onChange] = useState<string[]>([]);
   const query = withParams("/alarms", { ...filter, order: "urgency", max: MOST_ALARMS });
   const [matches, setMatches] = useState({ query, alarms: [] as Alarm[] });
@@ -158,7 +166,7 @@ export function OpenAlarms({ filter, hasDevice = false, empty }: Props): VNode {
         empty={empty}
         columns={[
           canSelect && ["Selected", (alarm) => rowCheckbox(selection, keyOf(alarm), nameOf(alarm)), "pick"],
-          sourceColumn(hasDevice, alarms),
+          sourceColumn,
           ["Rule", ruleLink, "wrap"],
           ["Severity", severityBadge],
           ["Raised", (alarm) => ago(alarm.since)],
@@ -181,6 +189,7 @@ const lasted = ({ since, clearedTime }: Alarm): string =>
 
 export function PastAlarms({ filter, hasDevice = false, empty }: Props): VNode {
   const rows = useAlarms("/alarms/history", filter);
+  const sourceColumn = useSourceColumn(hasDevice, rows.data);
   return (
     <Table
       label="Past alarms"
@@ -188,7 +197,7 @@ export function PastAlarms({ filter, hasDevice = false, empty }: Props): VNode {
       rows={rows}
       empty={rows.forward ? <Empty title="No alarms found so far">The next page searches further back.</Empty> : empty}
       columns={[
-        sourceColumn(hasDevice, rows.data),
+        sourceColumn,
         ["Rule", (alarm) => wholeWords(alarm.rule), "wrap"],
         ["Severity", severityBadge],
         ["Raised", (alarm) => at(alarm.since)],

@@ -42,7 +42,11 @@ export const muteEditor = (scopes: Scope[]): EditorProps => ({
           <b>{text}</b>
         </p>
       ))}
-      New alarms are listed, but nobody is notified unless they are still open when the mute ends.
+      <p>New alarms are listed, but nobody is notified unless they are still open when the mute ends.</p>
+      <p class="soft">
+        An alert that already fires in Alertmanager gets a silence, which stops its reminders. If the hub cannot create
+        one, they continue, and the endpoint's test says why. Reminders from other systems always continue.
+      </p>
     </>
   ),
   inputs: ({ duration }) => [

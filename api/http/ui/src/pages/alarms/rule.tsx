@@ -11,7 +11,7 @@ import { Table } from "../../parts/table";
 import { at, soft } from "../../parts/values";
 import { Warnings } from "../../parts/warnings";
 import type { AlarmRule } from "../../schemas";
-import { judgedDevices, offerToRaise, otherPaths, ruleRoute } from "./coverage";
+import { judgedDevices, offerToRaise, ruleRoute } from "./coverage";
 import { cause } from "./list";
 
 /** The alarms of a dry run that are listed. */
@@ -136,9 +136,8 @@ export function ruleActions(toRule: (values: Fields) => Partial<Fields>, stored?
     isDryRunOptional: true,
     dryRun: async (values) => dryRunReport(await put(values, "?dryRun=true")),
     async run(values) {
-      const rule = await put(values);
-      const saved = { ...rule, warnings: [...(rule.warnings ?? []), ...(await otherPaths(rule))] };
-      notify(rule.coverage ? `The rule is saved. It judges ${judgedDevices(rule.coverage)}` : "The rule is saved");
+      const saved = await put(values);
+      notify(saved.coverage ? `The rule is saved. It judges ${judgedDevices(saved.coverage)}` : "The rule is saved");
       offerToRaise(saved);
       return saved;
     },

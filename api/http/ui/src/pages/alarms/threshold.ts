@@ -1,12 +1,15 @@
 // The forms that create an alarm rule from a device's chart or a column of the fleet.
-import { DEVICE_ID, splitName, withoutId } from "../../core/field-name";
+import { DEVICE_ID, measurementIn, splitName, withoutId } from "../../core/field-name";
 import { api, quote } from "../../core/http";
 import { encode } from "../../core/location";
+import { definitionOf, displayValue } from "../../core/measurements";
 import type { Fields } from "../../parts/controls";
 import { type EditorProps, FieldError, type Inputs } from "../../parts/editor";
 import type { AlarmRule, Event, TelemetryPage } from "../../schemas";
 import { fieldsOf, splitAtPosition, timedArrays } from "../device/fields";
 import type { Subject } from "../device/subject";
+import { measurementOffer } from "../fleet/measurements";
+import { devicesOf, readFleet, rowKey, sortKey } from "../fleet/query";
 import { DEVICES, HOLD_FOR, NAME, PER, ruleActions, SEVERITY, TIME_FROM } from "./rule";
 import { sensorMember } from "./sensors";
 
@@ -25,7 +28,7 @@ export interface ChartField {
   latest?: unknown;
 }
 
-const fieldCall = (name: string): string => `field(${quote(name)})`;
+const fieldCall = (name: string): string => (measurementIn(name) ? name : `field(${quote(name)})`);
 
 /** Returns an expression for a topic in which `{deviceId}` stands for the sender. */
 const topicExpression = (topic: string): string =>
@@ -40,6 +43,7 @@ const topicExpression = (topic: string): string =>
  * The first does not contain the device's id, so it also works for other devices.
  */
 export function operands({ name, events }: ChartField, id: string): string[] {
+  if (measurementIn(name)) return [name];
   for (const { properties, systemProperties } of events) {
     const prefixes = { "mqtt-topic": properties["mqtt-topic"], "$dt-subject": systemProperties["dt-subject"] };
     for (const [property, prefix] of Object.entries(prefixes)) {
@@ -87,7 +91,8 @@ function conditions(left: string, { truth, side, threshold = "", reset = "" }: F
   return { raiseWhen, clearWhen: comparison(`${isAbove ? "<" : ">"} ${reset.trim()}`) };
 }
 
-function limitInputs({ side = "above" }: Fields, latest?: unknown): Inputs {
+function limitInputs({ side = "above" }: Fields, field: string, latest?: unknown): Inputs {
+  const unit = definitionOf(field)?.unit;
   const isBoolean = typeof latest === "boolean";
   return [
     {
@@ -102,7 +107,7 @@ function limitInputs({ side = "above" }: Fields, latest?: unknown): Inputs {
       type: "number",
       half: true,
       required: true,
-      hint: latest !== undefined && `The latest value is ${latest}.`,
+      hint: latest === undefined ? unit && `In ${unit}.` : `The latest value is ${displayValue(field, latest)}.`,
     },
     HOLD_FOR,
     !isBoolean && {
@@ -155,7 +160,9 @@ function adviceFor({ name, events }: ChartField, id: string): Advice {
   };
 }
 
-function adviceInputs({ everyItem = "on" }: Fields, { items, per, timeFrom }: Advice): Inputs {
+function adviceInputs({ everyItem = "on" }: Fields, field: string, { items, per, timeFrom }: Advice): Inputs {
+  // A measurement defines its sensors and times itself.
+  if (measurementIn(field)) return [];
   const readsItems = Boolean(items && everyItem);
   return [
     Boolean(items) && { name: "everyItem", label: "Test every item", type: "checkbox", initial: "on" },
@@ -174,13 +181,25 @@ export async function thresholdEditor(subject: Subject, field: ChartField): Prom
       name: freeName(field.name, subject.id, await readRules()),
       targetCondition: `deviceId = ${quote(subject.id)}`,
     },
+    intro: measurementOffer(field.name, subject.id),
     warnings: () => advice.warnings,
-    inputs: (values) => [...limitInputs(values, field.latest), NAME, SEVERITY, DEVICES, ...adviceInputs(values, advice)],
+    inputs: (values) => [
+      ...limitInputs(values, field.name, field.latest),
+      NAME,
+      SEVERITY,
+      DEVICES,
+      ...adviceInputs(values, field.name, advice),
+    ],
   };
 }
 
 /** Returns the advice for each column, from the device whose messages need the most options. */
-async function adviceByColumn(columns: string[], ids: string[]): Promise<Map<string, Advice | undefined>> {
+async function adviceByColumn(view: FleetThreshold): Promise<Map<string, Advice | undefined>> {
+  const columns = Object.keys(view.choices).filter((name) => !measurementIn(name));
+  if (!columns.length) return new Map();
+  // Sorting puts the devices that have a value first.
+  const query = { where: view.where, field: view.column, sort: sortKey(view.column), max: MOST_SAMPLES };
+  const ids = view.ids.length ? view.ids : devicesOf((await readFleet(query)).devices.map(rowKey));
   const read = async (id: string): Promise<Advice[]> => {
     const { events } = await api<TelemetryPage>(`/devices/${encode(id)}/telemetry?fields=true`);
     return columns.map((column) => adviceFor({ name: column.replaceAll(DEVICE_ID, () => id), events }, id));
@@ -198,14 +217,15 @@ export interface FleetThreshold {
   choices: Fields;
   /** The labels of conditions on devices. */
   scopes: Fields;
-  /** The devices whose messages are examined. */
-  samples: string[];
+  /** The selected devices. */
+  ids: string[];
+  where?: string;
   isBoolean: (field: string) => boolean;
 }
 
 export async function fleetThresholdEditor(view: FleetThreshold): Promise<EditorProps> {
-  const { column, choices, scopes, samples, isBoolean } = view;
-  const [rules, advised] = await Promise.all([readRules(), adviceByColumn(Object.keys(choices), samples)]);
+  const { column, choices, scopes, isBoolean } = view;
+  const [rules, advised] = await Promise.all([readRules(), adviceByColumn(view)]);
   const chosen = (values: Fields): string => values.column ?? column;
   const advice = (values: Fields): Advice => advised.get(chosen(values)) ?? { warnings: [] };
   const suggested = (values: Fields): string => freeName(chosen(values), "threshold", rules);
@@ -216,14 +236,15 @@ export async function fleetThresholdEditor(view: FleetThreshold): Promise<Editor
       name: values.name?.trim() || suggested(values),
     })),
     initial: { column },
+    intro: measurementOffer(column),
     warnings: (values) => advice(values).warnings,
     inputs: (values) => [
       { name: "column", label: "Value", choices, half: true },
       { name: "targetCondition", label: "Devices", choices: scopes, half: true },
-      ...limitInputs(values, isBoolean(chosen(values)) || undefined),
+      ...limitInputs(values, chosen(values), isBoolean(chosen(values)) || undefined),
       { ...NAME, required: false, placeholder: suggested(values) },
       SEVERITY,
-      ...adviceInputs(values, advice(values)),
+      ...adviceInputs(values, chosen(values), advice(values)),
     ],
   };
 }

@@ -4,7 +4,7 @@ import { deviceLink } from "../../core/location";
 import { may } from "../../core/session";
 import { Card, type Content, Empty, Notice } from "../../parts/layout";
 import { ago } from "../../parts/values";
-import { acknowledgement, cause, OpenAlarms, PastAlarms, severityTone, useAlarms } from "../alarms/list";
+import { acknowledgement, cause, muteBadge, OpenAlarms, PastAlarms, severityTone, useAlarms } from "../alarms/list";
 import type { Subject } from "./subject";
 
 /** The open alarms, for the top of the device's summary. */
@@ -19,7 +19,7 @@ export function AlarmNotices({ id, module }: Subject): Content {
     >
       {alarm.sensor && `Sensor ${alarm.sensor} · `}
       {cause(alarm)} · Raised {ago(alarm.since)}
-      {alarm.acknowledgedTime && [" · ", acknowledgement(alarm)]}
+      {alarm.acknowledgedTime && [" · ", acknowledgement(alarm)]} {muteBadge(alarm)}
     </Notice>
   ));
 }

@@ -1,27 +1,29 @@
 // The latest value of each of a device's fields, and charts of the numeric ones.
 import type { VNode } from "preact";
-import { readsField, shortName, splitName } from "../../core/field-name";
+import { measurementOperand, readsField, shortName, splitName } from "../../core/field-name";
 import { cell, clock, NONE, sum } from "../../core/format";
 import { api, apiExact, type Failure, retryThrottled } from "../../core/http";
 import { type Loaded, type Preview, part, useApi, useLoad } from "../../core/load";
 import { deviceLink, linkWith, withParams } from "../../core/location";
+import { displayValue, selects } from "../../core/measurements";
 import { MINUTE, type Range, SECOND, timeStep } from "../../core/scale";
-import { may, now } from "../../core/session";
+import { now } from "../../core/session";
 import { Chart, type Point } from "../../parts/chart";
-import { editorButton } from "../../parts/editor";
 import { Card, Empty, ErrorNotice } from "../../parts/layout";
 import { Table } from "../../parts/table";
 import { ago, code, wholeWords } from "../../parts/values";
 import type { AlarmRule, Event, LatestTelemetry, TelemetryPage, TelemetrySeries } from "../../schemas";
-import { ruleLegend, useChartRules, useDeviceRules } from "../alarms/chart-rules";
-import { thresholdEditor } from "../alarms/threshold";
+import { ruleLegend, thresholdButton, useChartRules, useDeviceRules } from "../alarms/chart-rules";
 import { fieldsOf, isMetadata, numberIn, withoutPositions } from "./fields";
+import { MeasurementChart, useMeasured } from "./measurements";
 import type { Subject } from "./subject";
 
 const MOST_CHARTS = 12;
 const MOST_POINTS = 360;
 /** A pause of this many usual intervals interrupts a line. */
 const GAP_FACTOR = 5;
+/** In a chart's subtitle, a UUID would push out the levels that tell topics apart. */
+const UUID = /[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}/g;
 
 /** A fixed range, the milliseconds before now, or undefined for the time of the last 100 messages. */
 export type Period = Range | number | undefined;
@@ -42,19 +44,19 @@ const isNumeric = ({ value }: Reading): boolean => numberIn(value) !== undefined
 const readingsIn = ({ fields }: LatestTelemetry): Reading[] =>
   withoutPositions(Object.entries(fields).map(([name, { value, time }]) => ({ name, value, time })));
 
-export const useLatest = (path: string): Loaded<Reading[]> =>
-  part(
-    useLoad(path, () => apiExact<LatestTelemetry>(`/devices/${path}/telemetry/latest`)),
-    readingsIn,
-  );
+/** `ignored` counts the recent messages that have no fields. */
+export function useLatest(path: string): Loaded<Reading[]> & { ignored?: number } {
+  const loaded = useLoad(path, () => apiExact<LatestTelemetry>(`/devices/${path}/telemetry/latest`));
+  return { ...part(loaded, readingsIn), ignored: loaded.data?.ignored };
+}
 
-function rangeAround({ events }: TelemetryPage): Range {
+export function rangeAround({ events }: TelemetryPage): Range {
   const times = events.map((event) => Date.parse(event.enqueuedTimeUtc));
   const to = (times[0] ?? now()) + 1;
   return { from: times.length > 1 ? Math.min(...times) : to - 10 * SECOND, to };
 }
 
-const seriesStep = (range: Range): number => Math.max(SECOND, timeStep(range, MOST_POINTS));
+export const seriesStep = (range: Range): number => Math.max(SECOND, timeStep(range, MOST_POINTS));
 
 interface Series extends Pick<TelemetrySeries, "points" | "cursor"> {
   range: Range;
@@ -168,7 +170,10 @@ export function Charts({ id, module, path, latest = [], period, field }: ChartsP
   // The order is decided once, so that charts do not move while they are read.
   const sample = useApi<TelemetryPage>(!field && latest.length > 0 && `/devices/${path}/telemetry?fields=true`, 0);
   const ordered = sample.data || sample.error ? chartedFields(id, latest, sample.data?.events ?? [], deviceRules) : [];
-  const names = field ? [field] : ordered.slice(0, MOST_CHARTS);
+  const { definitions, rows, isReady } = useMeasured(!module && !field && id);
+  const sources = definitions.flatMap((definition) => definition.sources);
+  const others = isReady ? ordered.filter((name) => !sources.some((source) => selects(source, name, id))) : [];
+  const names = field ? [field] : others.slice(0, MOST_CHARTS);
   const refresh = seriesRefresh(period);
   const key = names.length > 0 && JSON.stringify([path, period, names.toSorted()]);
   const { data, error } = useLoad<Series>(key, (preview) => loadSeries(path, period, names, preview), refresh);
@@ -177,45 +182,49 @@ export function Charts({ id, module, path, latest = [], period, field }: ChartsP
   const rulesOf = useChartRules(subject, deviceRules);
   const zoom = ({ from, to }: Range): void =>
     location.assign(withParams(deviceLink(id, "telemetry"), { module, field, from: iso(from), to: iso(to) }));
+  const fieldChart = (series: Series, name: string): VNode => {
+    const points = pointsOf(series, name);
+    const reading = latest.find((one) => one.name === name);
+    const charted = { name, events: series.events, latest: reading?.value };
+    const [title, topic] = splitName(name, id);
+    const rules = rulesOf(charted);
+    const note = [
+      reading && `Latest, at ${clock(reading.time)}`,
+      incomplete || (!points.length && "No values in this range"),
+    ];
+    return (
+      <Chart
+        key={name}
+        title={title}
+        subtitle={topic?.replace(UUID, "…")}
+        points={points}
+        range={series.range}
+        value={reading ? displayValue(name, reading.value) : NONE}
+        note={note.filter(Boolean).join(" · ")}
+        longestGap={longestGap(series.range, points)}
+        thresholds={rules.flatMap((rule) => rule.threshold ?? [])}
+        onZoom={zoom}
+        actions={thresholdButton(subject, charted, rules)}
+      >
+        {rules.map(ruleLegend)}
+      </Chart>
+    );
+  };
   return (
     <>
       <ErrorNotice error={error} />
       {key && !data && !error && <div class="card empty soft loading">Loading…</div>}
-      {data && (
+      {(data || definitions.length > 0) && (
         <div class="charts wide">
-          {names.map((name) => {
-            const points = pointsOf(data, name);
-            const reading = latest.find((one) => one.name === name);
-            const charted = { name, events: data.events, latest: reading?.value };
-            const [title, topic] = splitName(name, id);
-            const rules = rulesOf(charted);
-            const label = rules.some((rule) => rule.limit) ? "Add threshold" : "Set threshold";
-            return (
-              <Chart
-                key={name}
-                title={title}
-                subtitle={topic}
-                points={points}
-                range={data.range}
-                value={reading ? cell(reading.value) : NONE}
-                note={[
-                  reading && `Latest, at ${clock(reading.time)}`,
-                  incomplete || (!points.length && "No values in this range"),
-                ]
-                  .filter(Boolean)
-                  .join(" · ")}
-                longestGap={longestGap(data.range, points)}
-                thresholds={rules.flatMap((rule) => rule.threshold ?? [])}
-                onZoom={zoom}
-                actions={
-                  may("write-configurations") &&
-                  editorButton(label, `Set a threshold for ${name}`, () => thresholdEditor(subject, charted))
-                }
-              >
-                {rules.map(ruleLegend)}
-              </Chart>
-            );
-          })}
+          {definitions.map((definition) => (
+            <MeasurementChart
+              key={definition.name}
+              {...{ subject, definition, rows, period }}
+              rules={rulesOf({ name: measurementOperand(definition.name), events: [] })}
+              onZoom={zoom}
+            />
+          ))}
+          {data && names.map((name) => fieldChart(data, name))}
         </div>
       )}
     </>

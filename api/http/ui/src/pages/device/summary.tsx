@@ -66,7 +66,15 @@ function gap(entry: ConnectionHistoryEntry, history: ConnectionHistoryEntry[] = 
   return disconnectedTime && until && !replacedBy && duration(secondsSince(disconnectedTime) - secondsSince(until));
 }
 
-const Readings = (subject: Subject): VNode => <Charts {...subject} latest={useLatest(subject.path).data} />;
+function Readings(subject: Subject): VNode {
+  const { data, ignored } = useLatest(subject.path);
+  if (data?.length || !ignored) return <Charts {...subject} latest={data} />;
+  return (
+    <Notice tone="info" title="This device's messages have no readable values">
+      Charts and alarm rules need JSON, or text on a topic. They cannot read binary bodies such as CBOR or Sparkplug B.
+    </Notice>
+  );
+}
 
 function Children({ scope }: { scope: string }): VNode {
   const query = `SELECT deviceId, connectionState, lastActivityTime FROM devices WHERE ARRAY_CONTAINS(parentScopes, ${quote(scope)})`;

@@ -89,7 +89,7 @@ async function upload(file: Blob, { mergeTags, idColumn }: Fields, isDryRun: boo
         .flatMap((line): ImportReport[] => (line ? [JSON.parse(line)] : []));
       const result = reports.find((report) => report.type === "result");
       for (const report of reports) if (report.type === "error") report.errorStatus = forForm(report.errorStatus);
-      outcome.warnings.push(...(result?.warnings ?? []));
+      outcome.warnings.push(...(result?.warnings ?? []), ...(result?.tagWarnings ?? []));
       outcome.removedTags.push(...(result?.removedTags ?? []));
       outcome.reports = outcome.reports.concat(
         reports.filter((report) => report.type === "error" || report.type === "change"),

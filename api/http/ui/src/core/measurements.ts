@@ -1,0 +1,56 @@
+// The hub's named measurements, and values as they are displayed.
+import type { Measurement as Definition, MeasurementSource } from "../schemas";
+import { DEVICE_ID, measurementIn } from "./field-name";
+import { cell, count } from "./format";
+import { api, orEarlier } from "./http";
+import { ExactNumber } from "./json";
+import { type Loaded, useLoad } from "./load";
+import { may } from "./session";
+
+const REFRESH_MS = 15_000;
+
+/** A stored definition, which has a name. */
+export type Measurement = Definition & { name: string };
+
+/** The definitions that were last read. */
+let definitions: Measurement[] = [];
+
+async function readDefinitions(): Promise<Measurement[]> {
+  definitions = may("read-twins") ? await orEarlier(api<Measurement[]>("/measurements"), async () => []) : [];
+  return definitions;
+}
+
+/** Reads the definitions. A component that calls `displayValue` needs this, or a parent that uses it. */
+export const useMeasurements = (): Loaded<Measurement[]> => useLoad("measurements", readDefinitions, REFRESH_MS);
+
+export const definitionOf = (operand: string): Measurement | undefined =>
+  definitions.find(({ name }) => name === measurementIn(operand));
+
+/** Formats a number with a measurement's decimals and unit. */
+export function withUnit(value: number, { decimals, unit }: Definition): string {
+  const number = decimals == null ? count(value) : Number(value.toFixed(decimals)).toFixed(decimals);
+  return unit ? `${number}\u00a0${unit}` : number;
+}
+
+/** Formats the value of a field or a measurement. A field's fraction is rounded; its integers, often ids, are not. */
+export function displayValue(operand: string, value: unknown): string {
+  if (typeof value !== "number" && !(value instanceof ExactNumber)) return cell(value);
+  const definition = definitionOf(operand);
+  if (definition) return withUnit(Number(value), definition);
+  return Number.isInteger(Number(value)) ? cell(value) : count(Number(value));
+}
+
+/** Returns the name of a source's field, with its wildcards. */
+export const sourceName = ({ topic, path }: MeasurementSource): string =>
+  [topic, path].filter(Boolean).join(path?.startsWith("[") ? "" : ".") || "The whole body";
+
+/** Returns whether a source selects a device's field. It ignores `except`. */
+export function selects({ topic, path = "" }: MeasurementSource, field: string, id: string): boolean {
+  const pattern = (text: string, wildcards: Record<string, string>): string =>
+    text.replace(/\{\w+}|\[\*]|\/#$|\W/g, (part) => {
+      const literal = part === DEVICE_ID ? id : part;
+      return wildcards[part] ?? literal.replace(/\W/g, "\\$&");
+    });
+  const start = topic ? pattern(topic, { "{sensor}": ".+", "+": "[^/]*", "/#": "(/.*)?", "#": ".*" }) : "(.*/[^.]*)?";
+  return new RegExp(`^${start}\\.?${pattern(path, { "{sensor}": "[^.]+", "[*]": "\\[.*]" })}$`, "s").test(field);
+}

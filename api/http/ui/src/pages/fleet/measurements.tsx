@@ -1,0 +1,240 @@
+// The list of measurements, and the forms that define one.
+import type { VNode } from "preact";
+import { measurementIn, splitName } from "../../core/field-name";
+import { toNumber } from "../../core/fields";
+import { count, NONE, plural } from "../../core/format";
+import { api, send } from "../../core/http";
+import { encode, withParams } from "../../core/location";
+import { type Measurement, sourceName, withUnit } from "../../core/measurements";
+import { may } from "../../core/session";
+import { roost, withInput } from "../../core/shell";
+import type { Fields } from "../../parts/controls";
+import { confirmButton, type EditorProps, editorButton, type Inputs, openEditor } from "../../parts/editor";
+import type { Input } from "../../parts/input";
+import { Card, type Content, Notice } from "../../parts/layout";
+import { remove } from "../../parts/overlay";
+import { Table } from "../../parts/table";
+import { code } from "../../parts/values";
+import type { Measurement as Definition, MeasurementPreview, MeasurementSource, SourcePreview } from "../../schemas";
+import { lastKey } from "../device/fields";
+import { addColumn } from "./columns";
+
+/** A source with more sensors lists them only while it is edited. */
+const MOST_LISTED_SENSORS = 6;
+const TEXT_FIELDS = { topic: "Topic", path: "Path", sensor: "Path of the sensor's name", time: "Path of the time" };
+const NUMBER_FIELDS = { scale: "Multiply by", offset: "Then add" };
+
+type Summary = Partial<SourcePreview>;
+
+/** A source that the form offers: a stored one, a proposal, or an empty one. */
+interface Candidate extends Summary {
+  source: MeasurementSource;
+  isTicked: boolean;
+  isEmpty?: boolean;
+}
+
+const route = (name: string): string => `/measurements/${encode(name)}`;
+
+const preview = (name: string, body: Definition, like?: string): Promise<MeasurementPreview> =>
+  api(withParams(route(name), { dryRun: "true", like }), { method: "PUT", body });
+
+function span({ min, max }: Summary, format: (value: number) => string = count): string {
+  if (min == null || max == null) return NONE;
+  return min === max ? format(min) : `${format(min)} to ${format(max)}`;
+}
+
+const sensorsOf = ({ source, sensors = [] }: Candidate): string[] => [
+  ...new Set([...sensors.filter(Boolean), ...(source.except ?? [])]),
+];
+
+/** The names of a candidate's inputs begin with its index. */
+function candidateInputs(candidate: Candidate, index: number, values: Fields): Inputs {
+  const { source, devices = 0, isTicked, isEmpty } = candidate;
+  const checkbox = (name: string, label: string, isOn: boolean): Input => ({
+    name: `${index}.${name}`,
+    label,
+    type: "checkbox",
+    initial: isOn ? "on" : "",
+  });
+  const sensors = sensorsOf(candidate);
+  const facts = [plural(devices, "device"), sensors.length > 1 && plural(sensors.length, "sensor"), span(candidate)];
+  const use = checkbox("use", isEmpty ? "Another source" : sourceName(source), isTicked);
+  const heading = { ...use, hint: !isEmpty && facts.filter(Boolean).join(" · ") };
+  if (!(values[use.name] ?? use.initial)) return [heading];
+  const isEdited = isEmpty || Boolean(values[`${index}.edit`]);
+  const listed = isEdited || (sensors.length > 1 && sensors.length <= MOST_LISTED_SENSORS) ? sensors : [];
+  const fields = Object.entries({ ...TEXT_FIELDS, ...NUMBER_FIELDS }).map(
+    ([name, label]): Input => ({
+      name: `${index}.${name}`,
+      label,
+      type: name in NUMBER_FIELDS ? "number" : undefined,
+      initial: `${source[name as keyof MeasurementSource] ?? ""}`,
+    }),
+  );
+  const details = [
+    ...listed.map((sensor) => checkbox(`sensors.${sensor}`, sensor, !source.except?.includes(sensor))),
+    ...(isEmpty ? [] : [checkbox("edit", "Edit this source", false)]),
+    ...(isEdited ? fields : []),
+  ];
+  return [heading, ...details.map((input) => ({ ...input, half: true, nested: true }))];
+}
+
+function toSource(candidate: Candidate, index: number, values: Fields): MeasurementSource {
+  const { source } = candidate;
+  const value = (name: string): string | undefined => values[`${index}.${name}`];
+  const isSkipped = (sensor: string): boolean => !(value(`sensors.${sensor}`) ?? !source.except?.includes(sensor));
+  const except = [...new Set([...(source.except ?? []), ...sensorsOf(candidate)])].filter(isSkipped);
+  const edits = [
+    ...Object.keys(TEXT_FIELDS).map((name) => [name, value(name)?.trim() || undefined]),
+    ...Object.keys(NUMBER_FIELDS).map((name) => [name, toNumber(value(name))]),
+  ];
+  const edited = value("path") === undefined ? source : Object.fromEntries(edits);
+  return { ...edited, except: except.length ? except : undefined };
+}
+
+/** Returns the ticked sources. The first that selects a value gets it, so new, narrower ones precede a general one. */
+function tickedSources(candidates: Candidate[], storedCount: number, values: Fields): MeasurementSource[] {
+  const all = candidates.map((one, index) => (values[`${index}.use`] ? [toSource(one, index, values)] : []));
+  const [stored, added] = [all.slice(0, storedCount).flat(), all.slice(storedCount).flat()];
+  const isGeneral = ({ topic, sensor }: MeasurementSource): boolean => !topic && !sensor;
+  const position = stored.some(isGeneral) ? stored.findIndex(isGeneral) : stored.length;
+  const narrow = added.filter((source) => !isGeneral(source));
+  return [...stored.toSpliced(position, 0, ...narrow), ...added.filter(isGeneral)];
+}
+
+function previewReport(definition: Definition, { devices, sampledDevices, sources }: MeasurementPreview): VNode {
+  const rows = definition.sources.map((source, index) => ({ source, ...sources[index] }));
+  const title = `This reads ${count(devices)} of ${plural(sampledDevices, "sampled device")}. Nothing is saved yet.`;
+  return (
+    <>
+      <Notice tone={devices ? "info" : "warn"} title={title} />
+      <div class="card">
+        <Table
+          label="Preview"
+          stacked
+          rows={{ data: rows }}
+          columns={[
+            ["Source", (row) => code(sourceName(row.source)), "wrap"],
+            ["Devices", (row) => count(row.devices), "number"],
+            ["Values", (row) => span(row, (value) => withUnit(value, definition)), "number"],
+            ["Invalid", (row) => <span class={row.invalid ? "warn" : ""}>{count(row.invalid)}</span>, "number"],
+          ]}
+        />
+      </div>
+    </>
+  );
+}
+
+/** Returns a stored definition and its ETag, or an empty definition. */
+async function readStored(name: string): Promise<[Definition, etag?: string | null]> {
+  // A failed read would be recorded as an error.
+  if (!(await api<Measurement[]>("/measurements")).some((one) => one.name === name)) return [{ sources: [] }];
+  const response = await send(`/api${route(name)}`);
+  const { name: _, ...definition }: Measurement = await response.json();
+  return [definition, response.headers.get("etag")];
+}
+
+async function definitionEditor(name: string, like?: string): Promise<EditorProps> {
+  const [stored, etag] = await readStored(name);
+  const { sources, proposals } = await preview(name, stored, like);
+  const candidates: Candidate[] = [
+    ...stored.sources.map((source, index) => ({ ...sources[index], source, isTicked: true })),
+    ...proposals.map((proposal) => ({ ...proposal, isTicked: proposal.exact && !etag })),
+    { source: {}, isTicked: false, isEmpty: true },
+  ];
+  const toDefinition = (values: Fields): Definition => ({
+    unit: values.unit?.trim() || undefined,
+    decimals: toNumber(values.decimals),
+    min: toNumber(values.min),
+    max: toNumber(values.max),
+    sources: tickedSources(candidates, stored.sources.length, values),
+  });
+  const number = (name: "decimals" | "min" | "max", label: string): Input => ({
+    name,
+    label,
+    type: "number",
+    half: true,
+    initial: `${stored[name] ?? ""}`,
+  });
+  return {
+    submit: "Save",
+    done: "The measurement is saved",
+    intro: candidates.length > 1 ? `Tick the fields that hold ${name}.` : "No recent message has a similar field.",
+    inputs: (values) => [
+      { name: "unit", label: "Unit", half: true, initial: stored.unit },
+      number("decimals", "Decimals"),
+      ...candidates.flatMap((candidate, index) => candidateInputs(candidate, index, values)),
+      { ...number("min", "Lowest valid value"), hint: "Values outside this range are ignored." },
+      number("max", "Highest valid value"),
+    ],
+    command: (values) =>
+      withInput(JSON.stringify(toDefinition(values)), roost("measurement set", [name], { file: "-" })),
+    async dryRun(values) {
+      const definition = toDefinition(values);
+      if (!definition.sources.length) throw new Error("Tick at least one source");
+      return previewReport(definition, await preview(name, definition, like));
+    },
+    async run(values) {
+      const headers = etag ? { "if-match": etag } : undefined;
+      const saved = await api(route(name), { method: "PUT", body: toDefinition(values), headers });
+      if (!etag) addColumn(name);
+      return saved;
+    },
+  };
+}
+
+const nameEditor = (name?: string): EditorProps => ({
+  submit: "Find fields",
+  intro: "A measurement gives one column, chart and threshold to a quantity that devices send under different names.",
+  initial: { name },
+  inputs: [
+    { name: "name", label: "Name", required: true, half: true, placeholder: "temperature" },
+    { name: "like", label: "Find fields that contain", half: true, hint: "By default, the name's first four letters." },
+  ],
+  command: ({ name, like }) => roost("measurement set", [name?.trim()], { like: like?.trim(), "dry-run": true }),
+  run: async ({ name = "", like }) => openEditor(`Define ${name.trim()}`, await definitionEditor(name.trim(), like)),
+});
+
+export const defineButton = (name?: string): Content =>
+  may("write-configurations") && editorButton("Define measurement", "Define a measurement", () => nameEditor(name));
+
+/** Offers to define a measurement for a field. A measurement gets no offer. */
+export function measurementOffer(field: string, id?: string): Content {
+  const name = lastKey(splitName(field, id)[0]).replace(/[^a-z\d]+/g, "-").replace(/^-|-$/g, "");
+  return (
+    !measurementIn(field) && (
+      <div class="row">
+        <span class="soft">To watch this value under all its names, define a measurement first.</span>
+        {defineButton(name)}
+      </div>
+    )
+  );
+}
+
+const buttons = ({ name }: Measurement): Content => [
+  editorButton("Edit", `Edit ${name}`, () => definitionEditor(name)),
+  confirmButton("Delete", name, "No message is deleted.", roost("measurement delete", [name]), () =>
+    remove(route(name)),
+  ),
+];
+
+const sourceList = ({ sources }: Measurement): Content =>
+  sources.map((source, index) => <div key={index}>{code(sourceName(source))}</div>);
+
+export const Measurements = ({ definitions }: { definitions: Measurement[] }): Content =>
+  definitions.length > 0 && (
+    <Card title="Measurements">
+      <Table
+        label="Measurements"
+        stacked
+        rows={{ data: definitions }}
+        rowKey={(row) => row.name}
+        columns={[
+          ["Name", (row) => <b>{row.name}</b>],
+          ["Unit", (row) => row.unit],
+          ["Sources", sourceList, "wide"],
+          may("write-configurations") && ["Actions", buttons, "actions"],
+        ]}
+      />
+    </Card>
+  );
