@@ -2,6 +2,7 @@
 "use strict";
 
 const assert = require("node:assert/strict");
+const fs = require("node:fs");
 const { after, before, test } = require("node:test");
 const { audit, launch, openTab } = require("./browser");
 const { command, fill, submit } = require("./dialog");
@@ -11,6 +12,7 @@ const { Hub, until } = require("./hub");
 const [binary, folder] = process.argv.slice(2);
 const HOST = "127.0.84.111";
 const FREEZERS = { "freezer-1": -12, "freezer-2": -6, "freezer-3": -19, "freezer-4": -22 };
+const MARKUP = "<img src=x onerror=alert(1)>";
 
 let hub, browser, tab, publishers;
 
@@ -84,7 +86,7 @@ function story(name, steps) {
 story("the first columns and charts are what rules read and what is measured", async () => {
   await tab.go("fleet");
   await valueColumns().getByText("AM2301.Temperature").waitFor();
-  assert.doesNotMatch(`${await valueColumns().allTextContents()}`, /Heap|LoadAvg|MqttCount|Sleep|Uptime|adr/);
+  assert.doesNotMatch(`${await valueColumns().allTextContents()}`, /Heap|LoadAvg|Count|Sleep|Uptime|battery|pulses/);
   await tab.go("devices/lora/telemetry");
   await shows(chartTitles().first(), ["object.temperature"]);
 
@@ -138,7 +140,8 @@ story("a saved threshold says how many devices it judges, and names the paths th
   await openThreshold(`fleet?fields=${encodeURIComponent("tele/{deviceId}/SENSOR.AM2301.Temperature")}`);
   await submit(tab, "Create", { Threshold: "23" });
   const warning = tab.getByRole("status").filter({ hasText: "Saved, with" });
-  await warning.getByText(/judges 2 of 8 devices.*SENSOR\.BME280\.Temperature/).waitFor();
+  await tab.sees("It judges 2 of 8 devices");
+  await warning.getByText(/does not read .*temperature/i).waitFor();
   assert.doesNotMatch(await warning.textContent(), /AM2301|battery/);
 
   await openThreshold("devices/tasmota-3/telemetry", "BME280.Temperature");
@@ -207,14 +210,22 @@ story("a threshold on timed items tests each of them, but one on a position in a
 story("among many alarms, the urgent ones come first, handled ones are marked, and all can be selected", async () => {
   await hub.call("PUT", "/alarms/rules/door", { raiseWhen: "$body.open = true", per: "$body.door" });
   await hub.call("PUT", "/alarms/rules/smoke", { raiseWhen: "$body.smoke = true", severity: "critical" });
-  for (const id of ["room-1", "room-2", "room-3"]) await sender(id, [{ smoke: true }]);
+  for (const id of ["room-1", "room-2", "room-10"]) await sender(id, [{ smoke: true }]);
   await sender("hall", Array.from({ length: 80 }, (_, door) => ({ door, open: true })));
   await until("83 alarms", async () => (await hub.call("GET", "/alarms?order=urgency")).total === 83);
   await hub.call("POST", "/alarms/mutes", { deviceIds: ["room-1"], duration: "1h" });
   await tab.go("overview");
   const severities = region("Open alarms").locator("[data-title=Severity]");
   await shows(severities, ["Critical", "Critical", "Critical", "Warning", "Warning"]);
-  await tab.row("room-1").getByText("Muted until").waitFor();
+  await tab.row(/room-1(?!0)/).getByText("Muted until").waitFor();
+
+  const devices = region("Open alarms").locator("[data-title=Device]");
+  await open("alarms?device=room-1");
+  await shows(devices, ["room-1"]);
+  await tab.push("Show all devices");
+  await tab.getByLabel("Start of a device id").fill("room");
+  await tab.sees(/^3 alarms/);
+  assert.deepEqual((await devices.allTextContents()).sort(), ["room-1", "room-10", "room-2"]);
 
   await tab.go("alarms?rule=door");
   await tab.push("Select all 80 matches");
@@ -227,4 +238,127 @@ story("among many alarms, the urgent ones come first, handled ones are marked, a
   const alarms = region("Fleet").locator("td[data-title=Alarms]");
   await shows(alarms, ["80 open Acknowledged", "1 critical Muted", "1 critical", "1 critical"]);
   await audit(tab, "handled alarms");
+});
+
+story("a device with only binary messages says why it has no values", async () => {
+  const notice = tab.getByText("messages have no readable values");
+  const client = await sender("cbor", []);
+  await client.publishAsync("devices/cbor/messages/events/", Buffer.from([0xa1, 0x61, 0x74, 0x05]), { qos: 1 });
+  await tab.go("devices/cbor");
+  await notice.waitFor();
+  await client.send({ level: 5 });
+  await shows(chartTitles(), ["level"]);
+  assert.equal(await notice.count(), 0);
+});
+
+story("an import warns of a column that differs from a tag only by case", async () => {
+  await hub.register("cooler");
+  await hub.call("PATCH", "/twins/cooler", { tags: { limit: 8 } });
+  await tab.go("devices");
+  await tab.push("Import");
+  const file = { name: "limits.csv", mimeType: "text/csv", buffer: Buffer.from("id,Limit\ncooler,4\n") };
+  await dialog().locator("input[type=file]").setInputFiles(file);
+  await dialog().locator("[name=mergeTags]").check();
+  await tab.push("Dry run");
+  await dialog().locator(".notice.warn").getByText(/Limit.*limit/).waitFor();
+});
+
+story("temperature is defined in ten clicks, and the three warmest have an alarm after fifteen", async () => {
+  await hub.call("PATCH", "/twins/esp-2", { tags: { label: "Server room" } });
+  let clicks = 0;
+  const click = (locator) => locator.click().then(() => clicks++);
+  const button = (name) => tab.getByRole("button", { name, exact: true });
+  const type = async (label, text) => {
+    const field = dialog().getByLabel(label, { exact: true });
+    if (!(await field.evaluate((element) => element === document.activeElement))) await click(field);
+    await tab.keyboard.type(text);
+  };
+  await click(tab.getByRole("link", { name: "Fleet values" }));
+  await click(button("Define measurement"));
+  await type("Name", "temperature");
+  await click(button("Find fields"));
+  await type("Unit", "°C");
+  await type("Decimals", "1");
+  await click(dialog().getByLabel("params.temperature:0.tC"));
+  await click(button("Dry run"));
+  await tab.sees("This reads 8 of 8 sampled devices");
+  await audit(tab, "the preview of a measurement");
+  await click(button("Save"));
+  await shows(valueColumns(), ["temperature"]);
+  assert.ok(clicks <= 10, `${clicks} clicks`);
+
+  await click(valueColumns().getByRole("link"));
+  const warmest = region("Fleet").locator("tbody tr:nth-child(-n + 3)");
+  await shows(warmest.locator(".reading b"), ["35.0\u00a0°C", "33.0\u00a0°C", "31.3\u00a0°C"]);
+  await shows(warmest.locator("[data-title=Device]"), ["zigbee2mqtt", "lora", "Server room esp-2"]);
+  await shows(warmest.locator("[data-title=Sensor]"), ["Living room", "0004a30b001c0531", ""]);
+  await click(button("Set threshold"));
+  await type("Threshold", "30");
+  assert.match(await command(tab), /--when "measurement\('temperature'\) > 30"/);
+  await click(button("Create"));
+  await click(button("Raise alarms"));
+  await shows(region("Fleet").locator(".reading b.warn"), ["35.0\u00a0°C", "33.0\u00a0°C", "31.3\u00a0°C"]);
+  assert.ok(clicks <= 15, `${clicks} clicks`);
+
+  for (const checkbox of await warmest.getByRole("checkbox").all()) await checkbox.check();
+  await tab.push("Compare");
+  await shows(region("Comparison").locator(".legend > span"), [
+    "Server room (esp-2) 31.3\u00a0°C",
+    "lora · 0004a30b001c0531 33.0\u00a0°C",
+    "zigbee2mqtt · Living room 35.0\u00a0°C",
+  ]);
+  await tab.setViewportSize({ width: 390, height: 844 });
+  await audit(tab, "sensors on a phone");
+  await tab.setViewportSize({ width: 1440, height: 900 });
+  await tab.go("alarms");
+  await tab.row("Server room").getByText("temperature = 31.3 °C").waitFor();
+  await tab.go("devices/zigbee2mqtt/telemetry");
+  await shows(chartTitles().first(), ["temperature"]);
+  await shows(tab.locator(".legend > span"), ["Küche 23.0\u00a0°C", "Living room 35.0\u00a0°C"]);
+  await chart("temperature").getByText("above 30 °C").waitFor();
+  await audit(tab, "a chart of a measurement");
+});
+
+story("a measurement is edited without overwriting another change, and its texts stay text", async () => {
+  const route = "/measurements/temperature";
+  await hub.call("PATCH", "/twins/esp-1", { tags: { label: `=${MARKUP}` } });
+  await tab.go("fleet");
+  await tab.push("Edit", region("Measurements"));
+  await fill(tab, { Küche: false });
+  await tab.push("Dry run");
+  const { name: _, ...stored } = await hub.call("GET", route);
+  await hub.call("PUT", route, { ...stored, max: 125 });
+  await tab.push("Save");
+  await dialog().getByRole("alert").waitFor();
+  await submit(tab, "Back");
+  await tab.push("Edit", region("Measurements"));
+  await fill(tab, { Küche: false, Unit: MARKUP });
+  await dialog().getByLabel("Edit this source").first().check();
+  await fill(tab, { "Then add": "0.5" });
+  await tab.push("Dry run");
+  await submit(tab, "Save");
+  const [first, ...others] = stored.sources.map((source) =>
+    source.path === "temperature" ? { ...source, except: ["Küche"] } : source,
+  );
+  const sources = [{ ...first, offset: 0.5 }, ...others];
+  assert.deepEqual(await hub.call("GET", route), { ...stored, name: "temperature", unit: MARKUP, max: 125, sources });
+  await tab.row("Küche").waitFor({ state: "detached" });
+  await tab.row("Living room").getByText(MARKUP).waitFor();
+  await tab.getByRole("link", { name: `=${MARKUP}` }).waitFor();
+
+  const [download] = await Promise.all([tab.waitForEvent("download"), tab.push("Export CSV")]);
+  const [header, row] = fs.readFileSync(await download.path(), "utf8").split("\r\n");
+  assert.ok(header.endsWith(`,label,sensor,temperature (${MARKUP}),temperature (time)`), header);
+  assert.ok(row.includes(`,'=${MARKUP},`), row);
+});
+
+story("a plain field's threshold offers a measurement, and a deleted one gives way to the fields", async () => {
+  await openThreshold("devices/lora/telemetry?field=object.battery");
+  await tab.push("Define measurement", dialog());
+  await dialog().getByLabel("Find fields that contain").waitFor();
+  assert.equal(await fieldValue("Name"), "battery");
+  await open(`fleet?fields=${encodeURIComponent("measurement('temperature')")}`);
+  await tab.push("Delete", region("Measurements"));
+  await submit(tab, "Delete");
+  await valueColumns().getByText("AM2301.Temperature").waitFor();
 });

@@ -60,7 +60,7 @@ fn a_first_device_is_connected_and_a_fleet_is_imported_sorted_and_exported() {
 
 #[test]
 fn the_values_and_alarms_of_a_mixed_fleet_are_shown() {
-    let last = "among many alarms";
+    let last = "a plain field's threshold offers";
     run_scenarios("mixed_fleet.js", "it-dashboard-mixed", &[], last);
 }
 
