@@ -246,6 +246,9 @@ impl SetArgs {
             return Ok(());
         }
         let definition: Measurement = serde_json::from_value(definition.clone().into())?;
+        let format = telemetry::Measurement::from(definition.clone());
+        let number =
+            |value: Option<f64>| value.map_or("-".to_owned(), |value| format.format(value));
         outln!(
             "{} of {} sampled devices have readings",
             preview.devices,

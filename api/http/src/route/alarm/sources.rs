@@ -10,7 +10,7 @@ use roost_model::document::AlarmRule;
 use roost_model::telemetry::{Fields, Measurement, MeasurementPreview, PreviewQuery, Proposal};
 
 /// The number of fields that a warning names.
-const MAX_NAMED: usize = 3;
+const MAX_NAMED: usize = 8;
 /// Keys that do not say what a value is.
 const GENERIC_KEYS: [&str; 5] = ["v", "val", "value", "state", "status"];
 

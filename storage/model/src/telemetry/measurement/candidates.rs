@@ -193,6 +193,9 @@ impl<'w> Walk<'w> {
             return;
         };
         let last = last_key(&self.path).to_lowercase();
+        if last == "id" && !last.contains(self.like) {
+            return;
+        }
         let is_exact = match item {
             Some(ItemKind::Selected { is_exact: true }) => {
                 ["v", "val", "value"].contains(&last.as_str())
