@@ -134,11 +134,11 @@ impl HubClient {
         self.require_level(Level::V0_6, "mutes of alarms")?;
         self.alarm_mutes().add(mute.clone()).map_err(invalid)?;
         if let Some(rule) = &mute.rule
-            && self.alarm_rule(rule)?.options.per.is_empty()
+            && !self.alarm_rule(rule)?.has_sensors()
             && mute.sensor.is_some()
         {
             return Err(invalid(format!(
-                "the rule {rule} has no per, so its alarms have no sensor"
+                "the rule {rule} has no per and no measurement, so its alarms have no sensor"
             )));
         }
         let identities = Vec::from_iter(mute.devices.iter().cloned().map(Identity::device));

@@ -360,7 +360,7 @@ async fn alarm_problems(hub: &HubClient) -> Result<Vec<Problem>, HubError> {
         let open = counts.get(&rule.created_at)?.open;
         let condition = rule.trigger().map(|trigger| trigger.raise_when.clone());
         let noun = match (condition.is_some(), rule.value.is_some()) {
-            (true, _) if rule.options.per.is_empty() && rule.measurement().is_none() => "device",
+            (true, _) if !rule.has_sensors() => "device",
             (true, _) => "sensor",
             (false, true) => "silent sensor",
             (false, false) => "silent device",

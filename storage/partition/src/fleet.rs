@@ -38,7 +38,8 @@ type AlarmCounts = HashMap<DeviceId, BTreeMap<String, OpenAlarms>>;
 /// What the queries of one partition's fleet have read so far.
 #[derive(Debug, Default)]
 pub struct FleetTable {
-    values: LatestCache,
+    /// For the queries with only fields, and for those with measurements. Only the latter must parse every message.
+    caches: [LatestCache; 2],
     /// Those of recent conditions, the newest first.
     selections: Vec<Selection>,
 }
@@ -61,9 +62,11 @@ impl FleetTable {
         let wanted =
             Vec::from_iter(fields.chain(measurements.iter().cloned().map(Column::Measurement)));
         let mut columns = Vec::new();
+        let values = &mut self.caches[usize::from(!measurements.is_empty())];
         if !wanted.is_empty() {
-            columns = self.values.prepare(reader, &wanted);
-            page.is_complete = self.read_values(reader, &mut selection, &columns, may_continue)?;
+            columns = values.prepare(reader, &wanted);
+            page.is_complete =
+                Self::read_values(values, reader, &mut selection, &columns, may_continue)?;
         }
         if query.lists_fields {
             for member in selection.sample(SAMPLED_DEVICES) {
@@ -78,7 +81,7 @@ impl FleetTable {
                 }
             }
         }
-        page.rows = self.rows(query, &columns, &selection, &count_alarms(reader)?);
+        page.rows = Self::rows(values, query, &columns, &selection, &count_alarms(reader)?);
         add_labels(reader, &mut page.rows)?;
         self.keep_selection(query, selection);
         Ok(page)
@@ -163,14 +166,14 @@ impl FleetTable {
 
     /// Returns whether all values were read in time.
     fn read_values(
-        &mut self,
+        values: &mut LatestCache,
         reader: &Reader,
         selection: &mut Selection,
         columns: &[usize],
         may_continue: &dyn Fn() -> bool,
     ) -> Result<bool, PartitionError> {
-        let (values, begin) = (&mut self.values, reader.bounds().begin);
-        let wanted = Some((values.version, columns.to_vec()));
+        let begin = reader.bounds().begin;
+        let wanted = Some((values.version, values.has_measurements(), columns.to_vec()));
         let quiet = loop {
             while values.read_events(reader)? {
                 if !may_continue() {
@@ -201,7 +204,7 @@ impl FleetTable {
 
     /// Returns a row for each sensor that has a reading, and one for each device without any.
     fn rows(
-        &self,
+        values: &LatestCache,
         query: &FleetQuery,
         columns: &[usize],
         selection: &Selection,
@@ -216,14 +219,11 @@ impl FleetTable {
             } else {
                 sensor
             };
-            let found = self
-                .values
-                .row(&member.id)?
-                .cell(sensor, *columns.get(index)?);
+            let found = values.row(&member.id)?.cell(sensor, *columns.get(index)?);
             found.filter(|cell| is_current(member, cell))
         };
         let last_message_at = |member: &Member| {
-            let newer = self.values.row(&member.id).map(|row| row.last_message_at);
+            let newer = values.row(&member.id).map(|row| row.last_message_at);
             member.last_message_at.max(
                 newer
                     .filter(|at| *at >= member.created_at)
@@ -235,11 +235,7 @@ impl FleetTable {
         for member in selection.members.values() {
             sensors.clear();
             if !measurements.is_empty() {
-                let cells = self
-                    .values
-                    .row(&member.id)
-                    .map_or(&[][..], Row::cells)
-                    .iter();
+                let cells = values.row(&member.id).map_or(&[][..], Row::cells).iter();
                 let readings =
                     cells.filter(|it| measurements.contains(&it.column) && is_current(member, it));
                 sensors.extend(readings.map(|cell| &*cell.sensor));

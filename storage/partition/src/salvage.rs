@@ -100,6 +100,14 @@ fn next_readable(
     let end = stream.tail.start_or(stream.row.next);
     let suffix = |number: u64| event::suffix(SequenceNumber(number));
     let fails = |number: u64| is_damaged(&stream.rows.get(EVENT, &suffix(number)));
+    // Only the keys of damaged blobs fail, not the numbers between them. The read of `start` has located its neighbours.
+    let (key, prefix) = (
+        stream.rows.key(EVENT, &suffix(start.get())),
+        stream.rows.prefix.stream(),
+    );
+    let mut damaged = stream.rows.store.damaged_files().into_iter();
+    let blobs = damaged.find(|it| it.is_blob() && it.first_key <= key && key <= it.last_key);
+    let start = blobs.map_or(start, |it| event::sequence_of(prefix.suffix(&it.last_key)));
     // The steps grow slowly, so that they do not pass an intact block between two damaged ones.
     let (mut low, mut high) = (start.get(), start.get() + 1);
     while high < end.get() && fails(high) {

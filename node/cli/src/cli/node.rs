@@ -103,8 +103,8 @@ fn explain_damage(error: anyhow::Error, node: u64, restarts: bool) -> anyhow::Er
         };
         anyhow!(
             "{text}. {first} the other nodes have a quorum, run `roost cluster remove --id {node}` and join under a new id. \
-             If not, use `roost restore`, or `roost rescue` if only the folder `log` is damaged. See \"Damaged tables \
-             and logs\" in docs/operations/disks.md"
+             If not, use `roost restore`, or `roost rescue` if only the folder `log` is damaged; rescue a node whose \
+             folder is intact, if there is one. See \"Damaged tables and logs\" in docs/operations/disks.md"
         )
     } else {
         error

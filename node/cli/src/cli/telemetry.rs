@@ -273,7 +273,10 @@ impl TelemetryArgs {
             out!("{table}");
         }
         if latest.ignored > 0 {
-            eprintln!("messages without fields: {}", latest.ignored);
+            eprintln!(
+                "messages without fields: {} (binary, a bare value without a topic, or too large)",
+                latest.ignored
+            );
         }
         if latest.truncated {
             eprintln!(

@@ -8,6 +8,7 @@ use rocksdb::ReadOptions;
 use super::repair::mark_damaged;
 use super::scan::bounds;
 use super::{DamagedFile, StateStore};
+use crate::error::EngineError;
 use crate::options::STATE_PREFIX_BYTES;
 use crate::table::TableId;
 
@@ -32,7 +33,29 @@ impl DamagedBlob {
     }
 }
 
+impl DamagedFile {
+    /// Returns whether the keys are those of consecutive rows with damaged blobs.
+    pub fn is_blob(&self) -> bool {
+        self.path.extension() == Some("blob".as_ref())
+    }
+}
+
 impl StateStore {
+    /// Writes the rows of a table that are not yet flushed into a blob file, for tests of the data of old releases.
+    ///
+    /// # Errors
+    /// As [`StateStore::flush`].
+    pub fn flush_as_blobs(&self, table: TableId) -> Result<(), EngineError> {
+        let family = self.family(table, b"")?;
+        let enable = |value| {
+            self.db()
+                .set_options_cf(&family, &[("enable_blob_files", value)])
+        };
+        enable("true")?;
+        self.flush()?;
+        Ok(enable("false")?)
+    }
+
     /// Adds a row and its damaged neighbours to [`StateStore::damaged_files`]. Returns `false` if the row has been replaced
     /// or deleted.
     pub(super) fn note_damaged_blob(&self, blob: DamagedBlob) -> bool {

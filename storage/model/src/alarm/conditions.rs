@@ -1,6 +1,7 @@
 //! Decides what one message says about one rule on values.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value as Json;
@@ -33,7 +34,7 @@ pub struct ValueConditions {
     time: Option<AlarmOperand>,
     tests_every_item: bool,
     /// The measurement as the conditions write it, and its definition. Each of its readings is an item.
-    measurement: Option<(String, Measurement)>,
+    measurement: Option<(Arc<str>, Measurement)>,
     raise_when: String,
     revision: Timestamp,
 }
@@ -52,6 +53,8 @@ pub struct Verdict {
     /// The sensor's own time.
     pub time: Option<Timestamp>,
     pub fault: Option<Fault>,
+    /// A hash of the topic, if a source without one has read the device's only sensor from a plain MQTT message.
+    pub unnamed_topic: Option<u8>,
 }
 
 impl Verdict {
@@ -81,7 +84,7 @@ impl ValueConditions {
         for input in &raise.inputs {
             if let Some(name) = input.measurement() {
                 measurement = Some((
-                    input.name.clone(),
+                    input.name.as_str().into(),
                     find_measurement(measurements, name)?.clone(),
                 ));
             }
@@ -113,7 +116,16 @@ impl ValueConditions {
         all: impl Iterator<Item = &'c Self>,
         semantics: RuleSemantics,
     ) -> MessageReader {
-        MessageReader::of_inputs(all.flat_map(Self::inputs), semantics)
+        let all = Vec::from_iter(all);
+        let measurements = Vec::from_iter(
+            all.iter()
+                .filter_map(|it| Some(&it.measurement.as_ref()?.1)),
+        );
+        MessageReader::of_inputs(
+            all.iter().flat_map(|it| it.inputs()),
+            &measurements,
+            semantics,
+        )
     }
 
     /// Returns the part of a [twin](crate::routing::twin_for_conditions) that these rules read.
@@ -136,6 +148,10 @@ impl ValueConditions {
     /// Returns whether a device can have several alarms of the rule.
     pub fn has_sensors(&self) -> bool {
         self.per.is_some() || self.measurement.is_some()
+    }
+
+    pub fn reads_measurement(&self) -> bool {
+        self.measurement.is_some()
     }
 
     /// Returns whether a reading can be older than its message.
@@ -177,38 +193,7 @@ impl ValueConditions {
         visit: &mut dyn FnMut(&Item<'_>, Verdict),
     ) {
         if let Some((name, measurement)) = &self.measurement {
-            let readings = reading.extract(measurement);
-            if readings.is_empty() && reading.is_unreadable() {
-                visit(
-                    &Item::whole(reading),
-                    Verdict {
-                        fault: Some(fault::of_unreadable()),
-                        ..Verdict::default()
-                    },
-                );
-            }
-            for found in readings {
-                let item = Item::of_measurement(reading, found.value.as_ref().ok().copied());
-                let verdict = match &found.value {
-                    Ok(_) => self.verdict(&item, twin),
-                    Err(cause) => Some(Verdict {
-                        fault: Some(fault::of_reading(name, measurement, cause)),
-                        ..Verdict::default()
-                    }),
-                };
-                if let Some(verdict) = verdict {
-                    let time = self.has_times().then_some(found.time);
-                    visit(
-                        &item,
-                        Verdict {
-                            sensor: found.sensor,
-                            time,
-                            ..verdict
-                        },
-                    );
-                }
-            }
-            return;
+            return self.judge_readings(reading, twin, (name, measurement), visit);
         }
         if !self.tests_every_item {
             let item = Item::whole(reading);
@@ -226,6 +211,49 @@ impl ValueConditions {
         verdicts.sort_by_key(|(_, verdict)| verdict.time.unwrap_or(Timestamp::MAX));
         for (item, verdict) in verdicts {
             visit(item, verdict);
+        }
+    }
+
+    fn judge_readings(
+        &self,
+        reading: &Reading<'_>,
+        twin: &Json,
+        (name, measurement): (&Arc<str>, &Measurement),
+        visit: &mut dyn FnMut(&Item<'_>, Verdict),
+    ) {
+        let of_fault = |fault| Verdict {
+            fault: Some(fault),
+            ..Verdict::default()
+        };
+        let readings = reading.readings_of(name, measurement);
+        if readings.is_empty() && reading.lacks_fields() {
+            visit(&Item::whole(reading), of_fault(fault::of_unreadable()));
+        }
+        for found in readings.iter() {
+            let item = Item::of_measurement(reading, found.value.as_ref().ok().copied());
+            let verdict = match &found.value {
+                Ok(_) => self.verdict(&item, twin),
+                Err(cause) => Some(of_fault(fault::of_reading(name, measurement, cause))),
+            };
+            let Some(mut verdict) = verdict else {
+                continue;
+            };
+            if found.has_bad_time {
+                let text = format!(
+                    "the time of a reading of {name} is unusable or in the future, so the time of arrival is used"
+                );
+                verdict
+                    .fault
+                    .get_or_insert(FaultKind::BadTime.with_text(text));
+            }
+            if found.sensor.is_empty() && measurement.sources[found.source].topic.is_empty() {
+                verdict.unnamed_topic = reading
+                    .topic()
+                    .map(|topic| crc32c::crc32c(topic.as_bytes()) as u8);
+            }
+            (verdict.sensor, verdict.time) =
+                (found.sensor.clone(), self.has_times().then_some(found.time));
+            visit(&item, verdict);
         }
     }
 

@@ -1,8 +1,10 @@
 //! A message as the conditions of alarm rules see it.
 
 use std::borrow::Cow;
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::sync::Arc;
 
 use serde_json::Value as Json;
 
@@ -21,11 +23,16 @@ const MAX_PATHS: usize = 100;
 /// Longer paths are left out.
 const MAX_PATH_BYTES: usize = 512;
 
+/// A message of this size cannot have too many values for [`Fields`].
+const MAX_SMALL_BYTES: usize = 8 << 10;
+
 /// Reads each message once for all rules, and no more of it than they need.
 #[derive(Debug)]
 pub struct MessageReader {
     /// `None` unless the rules read the body, and only through members of an object.
     parser: Option<MemberParser>,
+    has_fields: bool,
+    has_measurements: bool,
     semantics: RuleSemantics,
 }
 
@@ -39,48 +46,74 @@ pub struct Reading<'a> {
     semantics: RuleSemantics,
     /// The members of the body that the rules read, if they were parsed in advance.
     members: Option<&'a Json>,
+    /// Whether measurements find the same in `members` as in the whole body: the message is a small object in UTF-8, and has
+    /// no topic.
+    is_simple: bool,
     message: OnceCell<Option<Message>>,
     fields: OnceCell<Option<Fields<'static>>>,
+    /// By the name of each measurement that a rule has read.
+    measured: RefCell<Vec<(Arc<str>, SharedReadings)>>,
 }
+
+type SharedReadings = Rc<Vec<SensorReading>>;
 
 impl MessageReader {
     pub(super) fn of_inputs<'i>(
         inputs: impl Iterator<Item = &'i Input>,
+        measurements: &[&'i Measurement],
         semantics: RuleSemantics,
     ) -> Self {
-        let names: Option<BTreeSet<String>> = inputs
-            .filter(|input| input.is_in_body())
-            .map(|input| input.body_member().map(str::to_owned))
+        let mut fields = inputs
+            .filter(|input| input.is_in_body() && input.measurement().is_none())
+            .peekable();
+        let has_fields = fields.peek().is_some();
+        let members = fields.map(|input| input.body_member().map(|name| vec![name]));
+        let members: Option<Vec<_>> = members
+            .chain(measurements.iter().map(|it| it.members()))
             .collect();
+        let names =
+            members.map(|all| BTreeSet::from_iter(all.into_iter().flatten().map(str::to_owned)));
         let names = names.filter(|names| !names.is_empty());
         Self {
             parser: names.map(|names| MemberParser::new(Vec::from_iter(names))),
+            has_fields,
+            has_measurements: !measurements.is_empty(),
             semantics,
         }
     }
 
     pub fn read<'a>(&'a mut self, record: &'a Record, enqueued_at: Timestamp) -> Reading<'a> {
-        let members = self.parser.as_mut().and_then(|parser| {
-            let mut body = raw::body(record.raw())?;
-            while let [rest @ .., 0] = body {
-                body = rest;
-            }
-            // No encoding of an object begins otherwise: the others are a byte order mark, or part of a wide space.
-            match body.trim_ascii_start().first() {
-                Some(b'{' | 0xef | 0xff | 0) => parser.parse(body),
-                _ => Some(&Json::Null),
-            }
-        });
         let delivery = record.first_system_property(SystemProperty::MqttDelivery);
+        let is_simple = self.has_measurements
+            && delivery.is_none()
+            && raw::body(record.raw())
+                .is_some_and(|body| body.len() <= MAX_SMALL_BYTES && str::from_utf8(body).is_ok());
+        let members = self
+            .parser
+            .as_mut()
+            .filter(|_| self.has_fields || is_simple)
+            .and_then(|parser| {
+                let mut body = raw::body(record.raw())?;
+                while let [rest @ .., 0] = body {
+                    body = rest;
+                }
+                // No encoding of an object begins otherwise: the others are a byte order mark, or part of a wide space.
+                match body.trim_ascii_start().first() {
+                    Some(b'{' | 0xef | 0xff | 0) => parser.parse(body),
+                    _ => Some(&Json::Null),
+                }
+            });
         let delivery = delivery.and_then(|bytes| std::str::from_utf8(bytes).ok());
         Reading {
             record,
             is_notice: delivery.is_some_and(is_notice_delivery),
             semantics: self.semantics,
             enqueued_at,
+            is_simple: is_simple && members.is_some_and(Json::is_object),
             members,
             message: OnceCell::new(),
             fields: OnceCell::new(),
+            measured: RefCell::default(),
         }
     }
 }
@@ -104,11 +137,16 @@ impl Reading<'_> {
 
     /// Returns whether the body begins like a JSON object or a list of them, but yields no fields.
     pub(super) fn is_unreadable(&self) -> bool {
+        self.members.is_none() && self.lacks_fields()
+    }
+
+    /// Like [`Reading::is_unreadable`], even if some members can be read.
+    pub(super) fn lacks_fields(&self) -> bool {
         let body = raw::body(self.record.raw()).unwrap_or_default();
         let mut start = body
             .iter()
             .filter(|byte| !byte.is_ascii_whitespace() && **byte != b'[');
-        self.members.is_none()
+        !self.is_simple
             && start.next() == Some(&b'{')
             && start.next() != Some(&0)
             && self.fields().is_none_or(|fields| fields.body().is_string())
@@ -124,15 +162,32 @@ impl Reading<'_> {
             && self.message().is_some_and(|it| it.json_body().is_none())
     }
 
-    pub(super) fn extract(&self, measurement: &Measurement) -> Vec<SensorReading> {
-        let parts = self.message().zip(self.fields());
-        parts.map_or_else(Vec::new, |(message, fields)| {
-            measurement.extract(
-                &message.sender,
-                &message.event,
-                fields.body(),
-                self.enqueued_at,
-            )
+    /// Returns the topic of a plain MQTT message.
+    pub(super) fn topic(&self) -> Option<&str> {
+        self.record
+            .first_system_property(SystemProperty::MqttDelivery)?;
+        self.message()?.topic()
+    }
+
+    pub(super) fn readings_of(&self, name: &Arc<str>, measurement: &Measurement) -> SharedReadings {
+        let mut measured = self.measured.borrow_mut();
+        let index = measured
+            .iter()
+            .position(|(known, _)| known == name)
+            .unwrap_or_else(|| {
+                measured.push((Arc::clone(name), Rc::new(self.extract(measurement))));
+                measured.len() - 1
+            });
+        Rc::clone(&measured[index].1)
+    }
+
+    fn extract(&self, measurement: &Measurement) -> Vec<SensorReading> {
+        let body = self
+            .members
+            .filter(|_| self.is_simple)
+            .or_else(|| self.fields().map(Fields::body));
+        body.map_or_else(Vec::new, |body| {
+            measurement.extract(self.record, body, self.enqueued_at)
         })
     }
 

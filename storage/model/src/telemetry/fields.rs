@@ -71,7 +71,7 @@ impl<'a> Fields<'a> {
 
     /// Returns the name that a field has for one device.
     pub fn name_for<'n>(name: &'n str, device: &str) -> Cow<'n, str> {
-        if name.contains(DEVICE_PLACEHOLDER) {
+        if name.contains('{') && name.contains(DEVICE_PLACEHOLDER) {
             Cow::Owned(name.replace(DEVICE_PLACEHOLDER, device))
         } else {
             Cow::Borrowed(name)
@@ -196,7 +196,7 @@ fn count_values(value: &Value, depth: usize) -> Option<usize> {
 }
 
 /// Returns the topic of a plain MQTT message, or the Plug and Play component of any other.
-pub(super) fn prefix(event: &Event) -> Option<&str> {
+fn prefix(event: &Event) -> Option<&str> {
     if event
         .system_property(SystemProperty::MqttDelivery)
         .is_none()

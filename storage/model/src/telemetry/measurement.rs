@@ -112,6 +112,24 @@ impl Measurement {
         self.sources.iter().any(|source| !source.time.is_empty())
     }
 
+    /// Returns the members of a body's object that sources without a topic can read, or `None` if that can be any.
+    pub(crate) fn members(&self) -> Option<Vec<&str>> {
+        let sources = self.sources.iter().filter(|source| source.topic.is_empty());
+        let mut names = Vec::new();
+        for path in sources.flat_map(|it| [&it.path, &it.sensor, &it.time]) {
+            if path.contains('{') {
+                return None;
+            }
+            // A key may contain dots and brackets.
+            let ends = path
+                .match_indices(['.', '['])
+                .map(|(end, _)| end)
+                .chain([path.len()]);
+            names.extend(ends.map(|end| &path[..end]).filter(|name| !name.is_empty()));
+        }
+        Some(names)
+    }
+
     pub fn is_in_range(&self, value: f64) -> bool {
         value.is_finite()
             && self.min.is_none_or(|min| min <= value)

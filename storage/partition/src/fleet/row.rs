@@ -105,6 +105,8 @@ impl Row {
                 module: sender.module.clone().filter(|_| !is_plain).map(Box::new),
             };
             match source {
+                Column::Field(_)
+                    if self.is_filled_from(sequence, columns, [column].into_iter()) => {}
                 Column::Field(name) => {
                     if let Some(value) =
                         fields.last(&Fields::name_for(name, sender.device.as_str()))
@@ -113,7 +115,7 @@ impl Row {
                     }
                 }
                 Column::Measurement(measurement) => {
-                    for reading in measurement.extract(&sender, &event, fields.body(), at) {
+                    for reading in measurement.extract(record, fields.body(), at) {
                         if let Ok(value) = reading.value {
                             self.insert(cell(reading.sensor, reading.time, value.into()));
                         }

@@ -25,8 +25,8 @@ pub(super) struct Selection {
     scanned_at: Timestamp,
     feed: ChangeFeed,
     pub(super) members: BTreeMap<DeviceId, Member>,
-    /// The version of the cache, and its columns, for which no member needs a lookup.
-    pub(super) complete_for: Option<(u64, Vec<usize>)>,
+    /// The version of a cache, whether it has measurements, and the columns for which no member needs a lookup.
+    pub(super) complete_for: Option<(u64, bool, Vec<usize>)>,
 }
 
 #[derive(Debug)]

@@ -184,6 +184,12 @@ impl LatestCache {
         Ok(())
     }
 
+    pub(super) fn has_measurements(&self) -> bool {
+        self.columns
+            .iter()
+            .any(|column| matches!(column, Column::Measurement(_)))
+    }
+
     pub(super) fn row(&self, device: &DeviceId) -> Option<&Row> {
         self.rows.get(identity::device_key(device))
     }

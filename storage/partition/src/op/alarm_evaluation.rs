@@ -79,7 +79,7 @@ pub(crate) enum AlarmUpdate {
         reason: ClearReason,
     },
     Progress(AlarmProgress),
-    /// Assigns the alarm to a new condition.
+    /// Assigns the alarm to a new condition. Proposed for a silent field only since level 10.
     Revise {
         revision: Timestamp,
         raise_when: String,
@@ -264,8 +264,14 @@ impl AlarmUpdate {
                 revision,
                 raise_when,
             } => {
-                if let AlarmCause::Value(cause) = &mut record.cause {
-                    (cause.revision, cause.raise_when) = (revision, raise_when);
+                match &mut record.cause {
+                    AlarmCause::Value(cause) => {
+                        (cause.revision, cause.raise_when) = (revision, raise_when)
+                    }
+                    AlarmCause::SilentField {
+                        revision: stored, ..
+                    } => *stored = revision,
+                    _ => {}
                 }
                 context.put_alarm(&key, &record);
             }

@@ -97,6 +97,41 @@ fn only_the_events_of_damaged_blocks_are_lost_and_every_reader_passes_the_gap() 
 }
 
 #[test]
+fn only_the_batches_of_damaged_blobs_are_lost() {
+    // One batch, several in a row, and the header of the file.
+    for (damaged, lost_batches) in [
+        (10_000..10_001, 1..2),
+        (10_000..16_000, 3..5),
+        (0..8, 20..21),
+    ] {
+        let mut replica = fleet(Level::V0_5);
+        replica.store.flush().unwrap();
+        for number in 0..20 {
+            let record = one_shot(&sender(&replica, 0), &random_text(number, 800));
+            replica.append(&vec![record; 3]);
+        }
+        let mut expected = replica.bodies();
+        replica.store.flush_as_blobs(crate::table::EVENT).unwrap();
+        replica.level = Level::NEWEST;
+        replica.execute(WriteSessions).unwrap();
+        let mut files = fs::read_dir(replica.dir.path().join("state"))
+            .unwrap()
+            .map(|file| file.unwrap().path());
+        let path = files
+            .find(|path| path.extension() == Some("blob".as_ref()))
+            .unwrap();
+        flip(&replica, &path, &Vec::from_iter(damaged));
+        let [lost] = &give_up(&replica)[..] else {
+            panic!("one range is lost");
+        };
+        let lost = expected.drain(lost.events.start.get() as usize..lost.events.end.get() as usize);
+        assert!(lost_batches.contains(&(lost.count() / 3)));
+        assert_eq!(replica.bodies(), expected);
+        crate::check_events(&replica.store, GROUP, PARTITION).unwrap();
+    }
+}
+
+#[test]
 fn a_hub_with_a_damaged_block_can_be_erased() {
     let mut source = fleet(Level::NEWEST);
     let group = GroupId(1 << 16);

@@ -1,6 +1,8 @@
 //! Takes over stored alarms, and starts alarms from earlier messages.
 
-use roost_model::alarm::{AlarmId, AlarmProgress, AlarmRecord, ClearReason, ValueCause, Verdict};
+use roost_model::alarm::{
+    AlarmCause, AlarmId, AlarmProgress, AlarmRecord, ClearReason, ValueCause, Verdict,
+};
 use roost_model::kv::Keyspace;
 use roost_model::{DeviceId, Timestamp};
 
@@ -178,12 +180,13 @@ impl Evaluator {
 
     /// Judges a stored alarm by its sensor's last messages, and returns its new phase.
     ///
-    /// | condition | [still met](Self::raising_message) | not met, or a rule on silence |
+    /// | condition | [still met](Self::raising_message) | not met |
     /// |---|---|---|
     /// | changed | continues with the new revision and branches | ends with `ruleChanged` |
     /// | the same, but the alarm lacks its branches | continues with the branches | continues as it is |
     ///
-    /// So an alarm ends here only if somebody has changed its rule, and never because of an upgrade.
+    /// A rule on silence counts as met if its measurement has changed and still reads the sensor, but not if it has another
+    /// field. So an alarm ends here only if somebody has changed its rule, and never because of an upgrade.
     fn reconsider(
         &mut self,
         record: &AlarmRecord,
@@ -197,11 +200,13 @@ impl Evaluator {
             &self.rules.all[slot.rule],
         );
         let is_changed = revision != rule.revision;
-        let raising = if rule.is_on_silence() {
-            None
-        } else {
-            self.raising_message(record, slot, latest, is_changed)?
-        };
+        let has_same_field = matches!(&record.cause, AlarmCause::SilentField { field, .. } if *field == rule.options.field);
+        let raising =
+            if rule.is_on_silence() && !(has_same_field && rule.conditions.reads_measurement()) {
+                None
+            } else {
+                self.raising_message(record, slot, latest, is_changed)?
+            };
         if let Some((verdict, cause)) = raising {
             phase.progress = AlarmProgress {
                 branches: verdict.true_branches,

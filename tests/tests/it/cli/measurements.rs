@@ -136,6 +136,8 @@ async fn raise_and_delete(site: &Site) {
         "{alarms}"
     );
 
+    site.run("alarm mute gateway --rule warm --sensor bottom --for 1h")
+        .await;
     for (prefix, count) in [("gate", 1), ("x", 0)] {
         let path = format!("/alarms?devicePrefix={prefix}");
         let page: Value = site

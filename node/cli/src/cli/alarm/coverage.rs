@@ -76,6 +76,24 @@ pub(super) fn print_raised(raised: &RaisedAlarms) {
     outln!("{} alarms for {devices}", Paint::stdout().good("raised"));
 }
 
+/// Says how many of its devices a saved rule judges, if that is only some.
+pub(super) fn print_judged(rule: &AlarmRule) {
+    if let Some(coverage) = rule
+        .coverage
+        .as_ref()
+        .filter(|it| it.judged_devices > 0 && it.unjudged_devices > 0)
+    {
+        let (judged, all) = (
+            coverage.judged_devices,
+            coverage.judged_devices + coverage.unjudged_devices,
+        );
+        input::warn(&format!(
+            "the rule judges {judged} of {all} devices; `roost alarm unjudged {}` lists the others",
+            rule.name
+        ));
+    }
+}
+
 /// Warns of the devices that already meet a saved rule, but have no alarm.
 pub(super) fn suggest_raising(rule: &AlarmRule) {
     let count = rule

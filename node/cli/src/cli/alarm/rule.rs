@@ -250,6 +250,9 @@ impl RuleArgs {
         client: &ServiceClient,
         rule: &AlarmRule,
     ) -> anyhow::Result<()> {
+        if !self.dry_run {
+            coverage::print_judged(rule);
+        }
         if self.raise_existing {
             let raised = coverage::raise_existing(client, rule).await;
             let raised = raised.context("the rule is saved, but --raise-existing has failed")?;

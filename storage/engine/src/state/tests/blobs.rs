@@ -39,19 +39,12 @@ fn a_quiet_prefix_does_not_keep_the_files_of_a_busy_one() {
 /// Opens a store with ten rows in a blob file.
 fn open_with_blobs(dir: &Path, key: fn(u8) -> Vec<u8>) -> StateStore {
     let store = open(dir);
-    let set_blobs = |value| {
-        let family = &store.family(LARGE, b"").unwrap();
-        let options = [("enable_blob_files", value)];
-        store.db().set_options_cf(family, &options).unwrap();
-    };
-    set_blobs("true");
     let mut batch = Batch::default();
     for row in 0..10 {
         batch.put(LARGE, &key(row), &random_bytes(row.into(), 4000));
     }
     store.write(batch).unwrap();
-    store.flush().unwrap();
-    set_blobs("false");
+    store.flush_as_blobs(LARGE).unwrap();
     store
 }
 

@@ -117,6 +117,11 @@ impl AlarmRule {
             .map(str::to_owned)
     }
 
+    /// Returns whether a device can have several alarms of the rule.
+    pub fn has_sensors(&self) -> bool {
+        !self.options.per.is_empty() || self.measurement().is_some()
+    }
+
     /// Returns the name in a device's history of the only field that the rule's first condition reads. A `$body` path has no
     /// topic.
     pub fn only_field(&self) -> Option<String> {

@@ -21,6 +21,13 @@ const MAX_TIME_LEAD: Duration = Duration::from_secs(24 * 3600);
 /// The endings of the keys of numbers that can name a sensor. Other numbers that recur are usually readings.
 const ID_KEYS: [&str; 7] = ["id", "channel", "ch", "index", "sensor", "probe", "address"];
 
+/// The endings of keys, and the values, that describe a state, which can alternate like the names of two sensors.
+const STATE_KEYS: [&str; 6] = ["state", "status", "mode", "event", "action", "contact"];
+const STATES: [&str; 12] = [
+    "open", "opened", "closed", "locked", "unlocked", "online", "offline", "running", "stopped",
+    "idle", "ok", "error",
+];
+
 /// The candidates of one device, by topic and path.
 #[derive(Debug, Default)]
 pub(super) struct Candidates(BTreeMap<(String, String), Candidate>);
@@ -257,13 +264,13 @@ impl<'w> Walk<'w> {
 }
 
 fn sensor_name(key: &str, value: &Value) -> Option<String> {
-    let is_id = || {
-        ID_KEYS
-            .iter()
-            .any(|ending| key.to_lowercase().ends_with(ending))
-    };
+    let key = key.to_lowercase();
+    let ends_with = |endings: &[&str]| endings.iter().any(|ending| key.ends_with(ending));
     let text = text_of(value).filter(|text| text.len() <= Measurement::MAX_SENSOR_BYTES)?;
-    (number_or_switch(value).is_none() || is_id()).then(|| text.into_owned())
+    let is_state =
+        ends_with(&STATE_KEYS) || STATES.iter().any(|state| state.eq_ignore_ascii_case(&text));
+    (!is_state && number_or_switch(value).is_none() || ends_with(&ID_KEYS))
+        .then(|| text.into_owned())
 }
 
 /// Returns whether a few values take turns, unlike a counter, which does not recur, and a mode, which rarely changes.

@@ -8,15 +8,21 @@ use serde_json::Value;
 
 use super::pattern::{Context, match_topic, select};
 use super::{Measurement, Source, round, senml};
-use crate::event::{Event, SystemProperty};
-use crate::id::Identity;
-use crate::plain::is_notice_delivery;
-use crate::telemetry::fields::prefix;
+use crate::event::raw::Property;
+use crate::event::{Record, SystemProperty};
+use crate::plain::{TOPIC_PROPERTY, is_notice_delivery};
 use crate::telemetry::{Fields, number_in};
 use crate::time::Timestamp;
 
 /// A sensor whose time is before 2001 has not set its clock.
 const MIN_SENSOR_TIME: Timestamp = Timestamp::from_secs(978_307_200);
+
+/// A longer time is not examined, because every reading of a message may refer to it.
+const MAX_TIME_BYTES: usize = 128;
+/// A smaller lead of a sensor's clock is not reported.
+const MAX_SKEW: Duration = Duration::from_secs(60);
+/// A negative time of up to this many seconds is relative to now (RFC 8428, 4.5.3).
+const MAX_RELATIVE_SECONDS: f64 = (1 << 28) as f64;
 
 /// One value of a measurement.
 #[derive(Debug, Clone, PartialEq)]
@@ -26,6 +32,8 @@ pub struct SensorReading {
     /// The reading's own time, or else that of its message's arrival. It is never later than that.
     pub time: Timestamp,
     pub value: Result<f64, InvalidReading>,
+    /// Whether the message has a time for it that is unusable, or over a minute ahead.
+    pub has_bad_time: bool,
     /// The position of the source that has read it.
     pub source: usize,
 }
@@ -57,24 +65,29 @@ pub(super) struct Envelope<'m> {
 pub(super) type Selected = BTreeSet<*const Value>;
 
 impl<'m> Envelope<'m> {
-    /// Returns `None` for a gateway's notice.
-    pub(super) fn new(
-        sender: &'m Identity,
-        event: &'m Event,
-        body: &'m Value,
-        arrived_at: Timestamp,
-    ) -> Option<Self> {
-        let (topic, origin) = match event.system_property(SystemProperty::MqttDelivery) {
+    /// Returns `None` for a gateway's notice, and for a corrupt record.
+    pub(super) fn new(record: &'m Record, body: &'m Value, arrived_at: Timestamp) -> Option<Self> {
+        let (device, module) = record.sender_ids().ok()?;
+        let (mut delivery, mut component, mut topic) = (None, None, None);
+        let visit = |property| match property {
+            Property::System(SystemProperty::MqttDelivery, value) => {
+                delivery = delivery.or(Some(value))
+            }
+            Property::System(SystemProperty::Subject, value) => {
+                component = component.or(Some(value))
+            }
+            Property::Application(TOPIC_PROPERTY, value) => topic = topic.or(value),
+            _ => {}
+        };
+        record.visit_properties(visit).ok()?;
+        let (topic, origin) = match delivery {
             Some(delivery) if is_notice_delivery(delivery) => return None,
             // A plain MQTT client is a temporary module, whose name means nothing.
-            Some(_) => (prefix(event), [None; 2]),
-            None => (
-                None,
-                [sender.module.as_ref().map(|it| it.as_str()), prefix(event)],
-            ),
+            Some(_) => (topic, [None; 2]),
+            None => (None, [module, component]),
         };
         Some(Self {
-            device: sender.device.as_str(),
+            device,
             topic,
             origin,
             body: senml::resolve(body),
@@ -89,12 +102,11 @@ impl Measurement {
     /// A value belongs to the first source that selects it and names its sensor, and a sensor to the first source that has a value of it.
     pub fn extract(
         &self,
-        sender: &Identity,
-        event: &Event,
+        record: &Record,
         body: &Value,
         arrived_at: Timestamp,
     ) -> Vec<SensorReading> {
-        let message = Envelope::new(sender, event, body, arrived_at);
+        let message = Envelope::new(record, body, arrived_at);
         message.map_or_else(Vec::new, |message| {
             self.read(&message, &mut Selected::new())
         })
@@ -105,10 +117,11 @@ impl Measurement {
         message: &Envelope<'_>,
         selected: &mut Selected,
     ) -> Vec<SensorReading> {
-        let mut readings = Vec::new();
+        let mut readings = Vec::<SensorReading>::new();
         // The values whose sensor a source cannot name. A later source may still read them.
         let mut unnamed = BTreeMap::new();
-        let mut source_of = BTreeMap::<String, usize>::new();
+        // The sensors of the sources before the current one, and the number of their readings.
+        let (mut read_sensors, mut earlier) = (BTreeSet::new(), 0);
         for (index, source) in self.sources.iter().enumerate() {
             let captures = match message.topic {
                 _ if source.topic.is_empty() => Some(Vec::new()),
@@ -117,6 +130,8 @@ impl Measurement {
             let Some(captures) = captures else {
                 continue;
             };
+            read_sensors.extend(readings[earlier..].iter().map(|it| it.sensor.clone()));
+            earlier = readings.len();
             let mut context = Context {
                 captures,
                 items: Vec::new(),
@@ -129,18 +144,24 @@ impl Measurement {
                 };
                 if !selected.insert(value)
                     || source.except.contains(&sensor)
-                    || *source_of.entry(sensor.clone()).or_insert(index) != index
+                    || read_sensors.contains(&sensor)
                 {
                     return;
                 }
                 let value = self.value(source, value);
-                let time = look_up(&source.time, message, context)
-                    .and_then(|text| plausible_time(&text, message.arrived_at, Duration::ZERO));
-                let time = time.unwrap_or(message.arrived_at);
+                let text = look_up(&source.time, message, context);
+                let own = text
+                    .as_deref()
+                    .map(|text| own_time(text, message.arrived_at));
+                let has_bad_time = own.is_some_and(|time| {
+                    time.is_none_or(|it| it.since(message.arrived_at) > MAX_SKEW)
+                });
+                let time = own.flatten().unwrap_or(message.arrived_at);
                 readings.push(SensorReading {
                     sensor,
                     time,
                     value,
+                    has_bad_time,
                     source: index,
                 });
             });
@@ -154,10 +175,15 @@ impl Measurement {
                 sensor,
                 time: message.arrived_at,
                 value,
+                has_bad_time: false,
                 source,
             });
         }
+        // The readings of a clock that is ahead keep their order.
         readings.sort_by_key(|reading| reading.time);
+        for reading in &mut readings {
+            reading.time = reading.time.min(message.arrived_at);
+        }
         readings
     }
 
@@ -232,6 +258,17 @@ pub(super) fn number_or_switch(value: &Value) -> Option<f64> {
     number_in(value).or_else(|| value.as_bool().or_else(switch).map(f64::from))
 }
 
+/// Returns a reading's absolute or relative time, unless its clock is not set.
+fn own_time(text: &str, arrived_at: Timestamp) -> Option<Timestamp> {
+    let offset = (text.len() <= MAX_TIME_BYTES)
+        .then(|| text.parse().ok())
+        .flatten()
+        .filter(|seconds| (-MAX_RELATIVE_SECONDS..=0.0).contains(seconds));
+    let relative = offset
+        .map(|seconds: f64| arrived_at.saturating_sub(Duration::from_secs_f64(seconds.abs())));
+    relative.or_else(|| parse_time(text).filter(|time| *time >= MIN_SENSOR_TIME))
+}
+
 /// Returns a sensor's time, unless its clock is not set or more than `max_lead` ahead.
 pub(crate) fn plausible_time(
     text: &str,
@@ -244,9 +281,9 @@ pub(crate) fn plausible_time(
 
 /// Parses ISO 8601, or Unix time in seconds, milliseconds, microseconds or nanoseconds.
 fn parse_time(text: &str) -> Option<Timestamp> {
-    /// Longer text is not examined, because every reading of a message may refer to it.
-    const MAX_BYTES: usize = 128;
-    let text = Some(text).filter(|text| text.len() <= MAX_BYTES)?.trim();
+    let text = Some(text)
+        .filter(|text| text.len() <= MAX_TIME_BYTES)?
+        .trim();
     let Ok(number) = text.parse::<f64>() else {
         return Timestamp::parse_iso(text).ok();
     };

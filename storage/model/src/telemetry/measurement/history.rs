@@ -57,13 +57,18 @@ impl ReadingHistory {
 
     /// Adds a message that is older than all before it, or breaks if the page may have no room for its readings.
     pub fn add(&mut self, at: Timestamp, record: &Record) -> ControlFlow<()> {
-        let mut readings = Vec::new();
-        if record.generation().get() >= self.generation.get()
-            && let (Ok(sender), Ok(event)) = (record.identity(), record.event())
-            && let Some(fields) = Fields::with_non_finite(&event)
-        {
-            readings = self.measurement.extract(&sender, &event, fields.body(), at);
+        let Ok(event) = record.event() else {
+            return ControlFlow::Continue(());
+        };
+        if record.generation().get() < self.generation.get() {
+            return ControlFlow::Continue(());
         }
+        let Some(fields) = Fields::with_non_finite(&event) else {
+            // It has too many values or levels.
+            self.invalid += u64::from(matches!(event.body.first(), Some(b'{' | b'[')));
+            return ControlFlow::Continue(());
+        };
+        let mut readings = self.measurement.extract(record, fields.body(), at);
         readings.retain(|reading| self.times.contains(&reading.time));
         if self.entries.len() + readings.len() > Self::MAX_ENTRIES {
             return ControlFlow::Break(());

@@ -108,7 +108,11 @@ pub(super) fn select<'v>(
             }
         }
         Value::Object(members) => {
-            let pattern = path.split_once(SENSOR_PLACEHOLDER).map(|(before, after)| {
+            // A search for one byte is much faster, and most paths have no placeholder.
+            let split = path
+                .contains('{')
+                .then(|| path.split_once(SENSOR_PLACEHOLDER));
+            let pattern = split.flatten().map(|(before, after)| {
                 (
                     before,
                     after.split_at(after.find(['.', '[']).unwrap_or(after.len())),

@@ -105,9 +105,9 @@ impl MeasurementPreview {
         self.sampled_devices += 1;
         let mut candidates = Candidates::default();
         for (at, record) in messages {
-            if let (Ok(sender), Ok(event)) = (record.identity(), record.event())
+            if let Ok(event) = record.event()
                 && let Some(fields) = Fields::with_non_finite(&event)
-                && let Some(message) = Envelope::new(&sender, &event, fields.body(), *at)
+                && let Some(message) = Envelope::new(record, fields.body(), *at)
             {
                 let mut selected = Selected::new();
                 for reading in query.measurement.read(&message, &mut selected) {
@@ -291,17 +291,26 @@ fn generalizations(source: &Source, like: &str) -> Vec<(Source, String)> {
         Vec::from_iter(source.path.split('.')),
     );
     let replace = |parts: &[&str], range: std::ops::Range<usize>, separator: &str| {
-        let replaced = parts[range.clone()].join(separator);
+        let whole = parts[range.clone()].join(separator);
+        // Shelly numbers its sensors, as in `temperature:100`.
+        let kept = whole
+            .find(':')
+            .filter(|colon| whole[..*colon].to_lowercase().contains(like))
+            .map_or(0, |colon| colon + 1);
+        let (placeholder, replaced) = (
+            [&whole[..kept], SENSOR_PLACEHOLDER].concat(),
+            &whole[kept..],
+        );
         let is_name = !replaced.is_empty()
             && !replaced.contains(['+', '[', ']'])
             && !replaced.to_lowercase().contains(like);
         let pattern = [
             &parts[..range.start],
-            &[SENSOR_PLACEHOLDER],
+            &[placeholder.as_str()],
             &parts[range.end..],
         ]
         .concat();
-        is_name.then(|| (pattern.join(separator), replaced))
+        is_name.then(|| (pattern.join(separator), replaced.to_owned()))
     };
     for start in 0..levels.len() {
         for end in BTreeSet::from([start + 1, levels.len()])

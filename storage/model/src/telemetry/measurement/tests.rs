@@ -72,7 +72,7 @@ fn record(device: &str, topic: &str, body: &str) -> Record {
 fn extract(measurement: &Measurement, record: &Record) -> Vec<SensorReading> {
     let event = record.event().unwrap();
     let fields = Fields::with_non_finite(&event).unwrap();
-    measurement.extract(&record.identity().unwrap(), &event, fields.body(), NOW)
+    measurement.extract(record, fields.body(), NOW)
 }
 
 /// Returns `SENSOR=VALUE` for each reading of the device `d`, with `@SECONDS` if it is older than its message.
@@ -192,7 +192,21 @@ fn sensors_and_times_come_from_the_innermost_item_that_has_them() {
         "",
         &body.to_string(),
     );
-    assert_eq!(found, "a=2@1600000000 a=1@1600000002 box=3 box=4");
+    assert_eq!(found, "a=2@1600000000 a=1@1600000002 box=4 box=3");
+    let relative = r#"[{"v":20,"t":0},{"v":1,"t":-60}]"#;
+    assert_eq!(
+        read(&measurement(&["|[*].v||t"]), "", relative),
+        "=1@1699999940 =20"
+    );
+    let ahead = r#"[{"v":20,"t":1700000120},{"v":1,"t":1700000030}]"#;
+    let readings = extract(&measurement(&["|[*].v||t"]), &record("d", "", ahead));
+    let found = readings
+        .into_iter()
+        .map(|it| (it.value.unwrap(), it.time, it.has_bad_time));
+    assert_eq!(
+        Vec::from_iter(found),
+        [(1.0, NOW, false), (20.0, NOW, true)]
+    );
 }
 
 #[test]
@@ -277,7 +291,7 @@ fn proposals_merge_sensors_and_leave_out_what_is_read() {
             "shelly",
             one(
                 "shelly/events/rpc",
-                r#"{"params":{"temperature:0":{"tC":4.5}}}"#,
+                r#"{"params":{"temperature:0":{"id":0,"tC":4.5},"temperature:100":{"tC":1}}}"#,
             ),
         ),
         ("senml", one("", FORMATS[2][2])),
@@ -296,7 +310,7 @@ fn proposals_merge_sensors_and_leave_out_what_is_read() {
         "{deviceId}/sensor/temperature/state! 1",
         "|[n=temperature].v|bn|t! 1",
         "|rows[*].temperature||at! 1",
-        "{deviceId}/events/rpc|params.temperature:0.tC 1",
+        "{deviceId}/events/rpc|params.temperature:{sensor}.tC 1",
     ];
     assert_eq!(propose(Measurement::default(), &devices), expected);
     let exact = Vec::from_iter(expected.iter().filter_map(|it| Some(it.split_once('!')?.0)));
@@ -306,7 +320,11 @@ fn proposals_merge_sensors_and_leave_out_what_is_read() {
 #[test]
 fn only_a_member_whose_values_take_turns_is_proposed_as_the_sensor() {
     type Body = fn(u32) -> Value;
-    let cases: [(Body, &str); 5] = [
+    let cases: [(Body, &str); 6] = [
+        (
+            |n| json!({"temperature": n, "door": if n % 2 == 0 { "open" } else { "closed" }}),
+            "|temperature! 1",
+        ),
         (
             |n| json!({"temperature": n, "freezer": format!("f{}", n % 4)}),
             "|temperature|freezer! 1",
@@ -434,8 +452,10 @@ fn any_json() -> impl Strategy<Value = Value> {
 
 proptest! {
     #[test]
-    fn a_history_and_a_rule_see_the_same_readings(body in any_json()) {
-        let definition = measurement(&["|[*].t|id|at", "|{sensor}.t||at", "|t", "|[*].v|bn", "|x[*].t"]);
+    fn a_history_and_a_rule_see_the_same_readings(body in any_json(), has_capture: bool) {
+        // Without `{sensor}`, a rule parses only some members.
+        let nested = if has_capture { "|{sensor}.t||at" } else { "|x.t|id|at" };
+        let definition = measurement(&["|[*].t|id|at", nested, "|t", "|[*].v|bn", "|x[*].t"]);
         let record = record("d", "", &body.to_string());
         let valid = extract(&definition, &record).into_iter().filter_map(|it| Some((it.time, it.sensor, it.value.ok()?)));
         let mut expected = Vec::from_iter(valid);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use roost_model::Level;
 use roost_model::alarm::FaultKind;
 use roost_model::document::{AlarmRuleSpec, AlarmTrigger};
-use roost_model::page::PageRange;
+use roost_model::page::{PageRange, SortedPage};
 use roost_model::telemetry::{FleetQuery, Measurement, Source};
 
 use super::leader::{Leader, spec};
@@ -145,6 +145,13 @@ fn alarms_survive_an_appended_source_but_are_judged_again_after_another_change()
         leader.restore();
         leader.run();
         assert_eq!(leader.open(), open);
+        // The sensor's last reading is far beyond the messages that a search reads.
+        (0..1100).for_each(|_| leader.send_body("a", "{}"));
+        define(&mut leader, &["v", "t"]);
+        leader.run();
+        leader.begin_term();
+        leader.run();
+        assert_eq!(leader.summary(), ["x raised"]);
         define(&mut leader, &["u"]);
         leader.run();
         assert_eq!(leader.summary(), ["x raised", "x ruleChanged"]);
@@ -266,4 +273,22 @@ fn a_binary_body_is_a_fault_unless_the_device_also_sends_the_field() {
     }
     leader.run();
     assert_eq!(faults(&leader), [FaultKind::Unreadable; 2]);
+}
+
+#[test]
+fn the_latest_values_of_a_rule_with_times_are_those_of_the_newest_reading() {
+    let mut leader = leader_with(&["a"]);
+    let mut rule = spec("$body.t > 8", 0, "");
+    rule.options.time_from = "$body.at".to_owned();
+    leader.save(&rule);
+    send(&mut leader, "x", 12, 0);
+    send(&mut leader, "x", 3, 3600);
+    let mut page = SortedPage::new(&PageRange {
+        after: Vec::new(),
+        limit: 1,
+    });
+    page.push(vec![0], (leader.open().remove(0), None));
+    leader.values.survey().add_latest_values(&mut page).unwrap();
+    let latest = page.items.remove(0).1.1.unwrap();
+    assert_eq!(latest.values.to_json()["$body.t"], 12);
 }
