@@ -13,6 +13,7 @@ mod compression;
 mod cursor;
 mod families;
 mod files;
+mod marker;
 mod memory;
 mod removal;
 mod repair;

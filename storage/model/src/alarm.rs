@@ -11,7 +11,6 @@ mod members;
 mod mutes;
 mod reading;
 mod record;
-mod semantics;
 
 use std::time::Duration;
 
@@ -29,12 +28,12 @@ pub use self::reading::{MessageReader, Reading};
 pub use self::record::{
     AlarmCause, AlarmRecord, AlarmValues, HistoryPosition, PastAlarm, ValueCause,
 };
-pub use self::semantics::RuleSemantics;
 use crate::codec::CodecError;
 use crate::document::AlarmRule;
 pub use crate::document::Severity;
 use crate::id::{DeviceId, Generation};
 use crate::kv::{Entry, Key, Keyspace};
+pub use crate::rule_semantics::RuleSemantics;
 use crate::time::Timestamp;
 
 /// An open alarm of one rule for one device.

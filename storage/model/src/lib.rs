@@ -92,6 +92,7 @@ pub mod quota;
 mod rate;
 mod role;
 pub mod routing;
+mod rule_semantics;
 pub mod sas;
 pub mod sequence;
 pub mod telemetry;

@@ -11,7 +11,7 @@ use roost_model::alarm::Severity;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::page::SortedPage;
 use roost_model::telemetry::{
-    Fields, FleetField, FleetOrder, FleetPage, FleetQuery, FleetRow, FleetValue, Measurement,
+    Fields, FleetField, FleetOrder, FleetPage, FleetQuery, FleetRow, Measurement,
     MeasurementPreview, OpenAlarms, PreviewQuery, SensorRow, number_in,
 };
 use roost_model::twin::{TwinSection, ValueRef};
@@ -264,14 +264,8 @@ impl FleetTable {
             }
         }
         page.map(|(member, sensor, alarms)| {
-            let values = (0..columns.len()).map(|index| {
-                let cell = cell(member, sensor, index)?;
-                Some(FleetValue {
-                    json: cell.value.to_string(),
-                    at: cell.time,
-                    module: cell.module.as_deref().cloned(),
-                })
-            });
+            let values =
+                (0..columns.len()).map(|index| cell(member, sensor, index).map(Cell::to_value));
             let row = FleetRow {
                 device: member.id.clone(),
                 last_message_at: last_message_at(member),

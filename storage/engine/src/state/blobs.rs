@@ -5,33 +5,12 @@
 
 use rocksdb::ReadOptions;
 
-use super::repair::mark_damaged;
+use super::marker::{DamagedBlob, mark_damaged};
 use super::scan::bounds;
 use super::{DamagedFile, StateStore};
 use crate::error::EngineError;
 use crate::options::STATE_PREFIX_BYTES;
 use crate::table::TableId;
-
-/// The place of a damaged value. Errors and markers end with it, as `N.blob@KEY` with the key in hexadecimal.
-pub(super) struct DamagedBlob {
-    name: String,
-    pub(super) key: Vec<u8>,
-}
-
-impl DamagedBlob {
-    pub(super) fn parse(text: &str) -> Option<Self> {
-        let name = text.rsplit('/').next()?;
-        let (_, digits) = name.split_once(".blob@")?;
-        let byte = |at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
-        Some(Self {
-            name: name.to_owned(),
-            key: (0..digits.len())
-                .step_by(2)
-                .map(byte)
-                .collect::<Option<_>>()?,
-        })
-    }
-}
 
 impl DamagedFile {
     /// Returns whether the keys are those of consecutive rows with damaged blobs.

@@ -7,18 +7,15 @@ use std::sync::Arc;
 use rocksdb::{IngestExternalFileOptions, LiveFile};
 
 use super::StateStore;
-use super::blobs::DamagedBlob;
 use super::bulk::OpenFile;
 use super::families::Families;
+use super::marker::{DamagedBlob, MARKER_SUFFIX, mark_damaged};
 use super::scan::bounds;
 use crate::batch::Batch;
 use crate::error::EngineError;
 use crate::options::{Compaction, STATE_PREFIX_BYTES};
 use crate::properties::name_file;
 use crate::table::TableId;
-
-/// An empty file with this suffix after a damaged file's name has that file checked again after a restart.
-const MARKER_SUFFIX: &str = ".damaged";
 
 /// A file in which a read has found a damaged block, or a range of rows that is missing because its file was
 /// removed or its blobs are damaged. All its keys have the same prefix.
@@ -265,15 +262,6 @@ impl FileRepair {
             }
             Ok(())
         })
-    }
-}
-
-/// Logs new damage, and has it checked again after a restart.
-pub(super) fn mark_damaged(path: &Path, error: &str) {
-    tracing::error!(error, "a file of events is damaged");
-    let marker = format!("{}{MARKER_SUFFIX}", path.display());
-    if let Err(error) = fs::File::create(&marker) {
-        tracing::warn!(%error, "cannot create {marker}");
     }
 }
 

@@ -12,9 +12,9 @@ use super::fault::{self, Fault, FaultKind};
 use super::item::{self, Item};
 use super::reading::{MessageReader, Reading};
 use super::record::{AlarmValues, ValueCause};
-use super::semantics::RuleSemantics;
 use crate::document::{InvalidDocument, RuleOptions, ValueRule, find_measurement};
 use crate::routing::{AlarmCondition, AlarmOperand, Input};
+use crate::rule_semantics::RuleSemantics;
 use crate::telemetry::{Measurement, plausible_time};
 use crate::time::Timestamp;
 

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use serde_json::Value as Json;
 
 use super::members::MemberParser;
-use super::semantics::RuleSemantics;
 use crate::event::{Record, SystemProperty, raw};
 use crate::id::PartitionId;
 use crate::plain::is_notice_delivery;
 use crate::routing::{Input, Message, Subject};
+use crate::rule_semantics::RuleSemantics;
 use crate::sequence::SequenceNumber;
 use crate::telemetry::{Fields, Measurement, SensorReading};
 use crate::time::Timestamp;

@@ -1,7 +1,7 @@
 //! The latest values of one device.
 
 use roost_model::event::SystemProperty;
-use roost_model::telemetry::{Fields, Measurement};
+use roost_model::telemetry::{Fields, FleetValue, Measurement};
 use roost_model::{ModuleId, Record, SequenceNumber, Timestamp};
 use serde_json::Value as Json;
 
@@ -33,9 +33,19 @@ pub(super) struct Cell {
     sequence: SequenceNumber,
     pub(super) arrived_at: Timestamp,
     /// That of the reading. The newest one wins, and then the last to arrive.
-    pub(super) time: Timestamp,
+    time: Timestamp,
     pub(super) value: Json,
-    pub(super) module: Option<Box<ModuleId>>,
+    module: Option<Box<ModuleId>>,
+}
+
+impl Cell {
+    pub(super) fn to_value(&self) -> FleetValue {
+        FleetValue {
+            json: self.value.to_string(),
+            at: self.time,
+            module: self.module.as_deref().cloned(),
+        }
+    }
 }
 
 impl Row {

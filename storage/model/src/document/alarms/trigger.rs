@@ -6,11 +6,11 @@ use bincode::{Decode, Encode};
 use serde::Serialize;
 
 use super::invalid;
-use crate::alarm::RuleSemantics;
 use crate::document::InvalidDocument;
 use crate::duration;
 use crate::level::Level;
 use crate::routing::{AlarmCondition, describe_mistake};
+use crate::rule_semantics::RuleSemantics;
 use crate::time::Timestamp;
 
 const MAX_HOLD_FOR: Duration = Duration::from_secs(7 * 24 * 3600);

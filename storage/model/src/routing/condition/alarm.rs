@@ -12,11 +12,11 @@ use super::lexer::{Token, tokenize};
 use super::types::Expectation;
 use super::value::{Type, Value};
 use super::{Condition, InvalidCondition, Subject, Truth};
-use crate::alarm::RuleSemantics;
 use crate::event::SystemProperty;
 use crate::level::Level;
 use crate::limits::MAX_CONDITION_WORK_BYTES;
 use crate::plain::TOPIC_PROPERTY;
+use crate::rule_semantics::RuleSemantics;
 use crate::telemetry::DEVICE_PLACEHOLDER;
 
 /// The system property that marks a gateway's notice.

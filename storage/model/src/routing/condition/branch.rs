@@ -7,8 +7,8 @@ use super::inputs::Input;
 use super::types::{Expectation, is_threshold};
 use super::value::Value;
 use super::{Condition, Subject, Truth};
-use crate::alarm::RuleSemantics;
 use crate::plain::TOPIC_PROPERTY;
+use crate::rule_semantics::RuleSemantics;
 
 /// The properties that tell a device's series of values apart.
 pub(super) const SERIES_PROPERTIES: [&str; 3] =

@@ -2,15 +2,19 @@
 
 use std::time::Duration;
 
-use roost_model::Level;
+use bytes::BytesMut;
 use roost_model::alarm::FaultKind;
 use roost_model::document::{AlarmRuleSpec, AlarmTrigger};
+use roost_model::event::{Event, MessageSource, Origin, SystemProperty, encode_record};
 use roost_model::page::{PageRange, SortedPage};
+use roost_model::plain::TOPIC_PROPERTY;
 use roost_model::telemetry::{FleetQuery, Measurement, Source};
+use roost_model::{ConnectionEpoch, Level};
 
 use super::leader::{Leader, spec};
 use super::{id, one_shot};
 use crate::FleetTable;
+use crate::tests::support::SAS;
 
 const TOO_WARM: &str = "measurement('t') > 8";
 
@@ -291,4 +295,50 @@ fn the_latest_values_of_a_rule_with_times_are_those_of_the_newest_reading() {
     leader.values.survey().add_latest_values(&mut page).unwrap();
     let latest = page.items.remove(0).1.1.unwrap();
     assert_eq!(latest.values.to_json()["$body.t"], 12);
+}
+
+#[test]
+fn readings_of_several_topics_that_count_as_one_sensor_are_a_fault() {
+    let mut leader = leader_with(&["a"]);
+    let sources = vec![Source {
+        path: "t".to_owned(),
+        ..Source::default()
+    }];
+    leader
+        .rules
+        .save_measurement(
+            "t",
+            &Measurement {
+                sources,
+                ..Measurement::default()
+            },
+            leader.replica.now,
+        )
+        .unwrap();
+    leader.save(&spec(TOO_WARM, 0, ""));
+    let device = leader.replica.reader().identity(&id("a")).unwrap().unwrap();
+    let origin = Origin {
+        identity: &device.identity,
+        generation: device.generation,
+        auth: SAS,
+        source: MessageSource::Telemetry,
+        epoch: ConnectionEpoch(0),
+        sequence: 0,
+    };
+    for (topic, expected) in [
+        ("hall", &[][..]),
+        ("hall", &[]),
+        ("attic", &[FaultKind::SeveralSeries]),
+    ] {
+        let event = Event {
+            system: vec![(SystemProperty::MqttDelivery, "1".to_owned())],
+            properties: vec![(TOPIC_PROPERTY.to_owned(), Some(topic.to_owned()))],
+            body: r#"{"t":1}"#.into(),
+        };
+        let mut record = BytesMut::new();
+        encode_record(&mut record, &origin, &event);
+        leader.replica.append(&[record.freeze()]);
+        leader.run();
+        assert_eq!(faults(&leader), expected);
+    }
 }
