@@ -251,12 +251,12 @@ def sensors_and_mutes(site, server, others):
     assert list(sensors()) == ["a"], sensors()
 
     def silenced():
-        return [alert["labels"]["device"] for alert in server.alerts() if alert["status"]["silencedBy"]]
+        return {alert["labels"]["device"] for alert in server.alerts() if alert["status"]["silencedBy"]}
 
     print("a silence stops the reminders of the muted device alone, until the mute ends")
-    until("the silence", lambda: silenced() == ["brief"], ROUND_TIMEOUT)
+    until("the silence", lambda: silenced() == {"brief"}, ROUND_TIMEOUT)
     site.run("alarm", "unmute", str(mute["id"]))
-    until("the end of the silence", lambda: silenced() == [], ROUND_TIMEOUT)
+    until("the end of the silence", lambda: not silenced(), ROUND_TIMEOUT)
     assert [silence["status"]["state"] for silence in server.alerts("silences")] in (["expired"], ["expired"] * 2)
 
 

@@ -38,6 +38,7 @@ fn changes_and_reads_of_keys_are_audited() {
                     "/consumerGroups/{cg}",
                     "/files/{path}",
                     "/configurations/{id}",
+                    "/measurements/{name}",
                     "/applyConfigurationContent",
                     "/messages/retained",
                 ];

@@ -1,5 +1,7 @@
 //! The latest values of one device.
 
+use std::collections::BTreeMap;
+
 use roost_model::event::SystemProperty;
 use roost_model::telemetry::{Fields, FleetValue, Measurement};
 use roost_model::{ModuleId, Record, SequenceNumber, Timestamp};
@@ -125,10 +127,19 @@ impl Row {
                     }
                 }
                 Column::Measurement(measurement) => {
+                    // Adding a sensor takes time in proportion to the row, so a message adds no more than fit.
+                    let mut latest = BTreeMap::new();
                     for reading in measurement.extract(record, fields.body(), at) {
-                        if let Ok(value) = reading.value {
-                            self.insert(cell(reading.sensor, reading.time, value.into()));
-                        }
+                        latest.extend(
+                            reading
+                                .value
+                                .ok()
+                                .map(|value| (reading.sensor, (reading.time, value))),
+                        );
+                    }
+                    for (sensor, (time, value)) in latest.into_iter().take(Measurement::MAX_SENSORS)
+                    {
+                        self.insert(cell(sensor, time, value.into()));
                     }
                 }
             }

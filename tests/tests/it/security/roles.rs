@@ -48,6 +48,7 @@ const ROLES: &str = "
 /devices/{id}/messages                              Co      Co
 /devices/{id}/commands                              -       Co
 /devices/{id}/telemetry                             rctgCo  -
+/devices/{id}/readings                              rctgCo  -
 /devices/{id}/applyConfigurationContent             -       Co
 /devices                                            rtgCo   gCo
 /statistics                                         rtgCo   -
@@ -60,6 +61,7 @@ const ROLES: &str = "
 /alarms/rules                                       rtgCo   Co
 /alarms                                             rtgCo   tCo
 /fleet                                              rtgCo   -
+/measurements                                       rtgCo   Co
 /messages/serviceBound                              cCo     cCo
 /messages/events/consumerGroups/{cg}/partitions     rctgCo  cCo
 /messages                                           rctgCo  Co
