@@ -13,6 +13,8 @@
 #
 # Files with known faults are corrected first (scripts/correct-rocksdb.py). storage/engine/build.rs knows a corrected
 # library by the sources in "corrected" beside it.
+#
+# If CARGO_BUILD_TARGET names another architecture, Debian's cross compiler for it is used, such as aarch64-linux-gnu-g++.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -37,7 +39,11 @@ flags="-std=c++20 -O2 -g0 -fPIC -DNDEBUG -DLZ4=1 -DZSTD=1 -DHAVE_ALIGNED_NEW -DH
   -DOS_LINUX -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX -DROCKSDB_SCHED_GETCPU_PRESENT
   -DROCKSDB_AUXV_GETAUXVAL_PRESENT -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT
   -include cstdint -w"
-case $(uname -m) in
+target=${CARGO_BUILD_TARGET:-$(uname -m)}
+architecture=${target%%-*}
+compiler=c++
+[ "$architecture" = "$(uname -m)" ] || compiler=$architecture-linux-gnu-g++
+case $architecture in
   x86_64) flags="$flags -march=x86-64-v2 -mpclmul" ;;
   aarch64) flags="$flags -march=armv8-a+crc+crypto" ;;
 esac
@@ -50,7 +56,7 @@ if [ -z "${ROOST_COMPLETE_ROCKSDB:-}" ]; then
   flags="$flags -ffunction-sections -fdata-sections"
 fi
 
-key=$(printf '%s' "$flags" "$(c++ --version | head -n 1)" "$(cat scripts/correct-rocksdb.py)" "$unused" |
+key=$(printf '%s' "$flags" "$("$compiler" --version | head -n 1)" "$(cat scripts/correct-rocksdb.py)" "$unused" |
   sha256sum | cut -c1-12)
 out="$cache/rocksdb/$(basename "$source")-$key"
 if [ -f "$out/librocksdb.a" ]; then
@@ -75,11 +81,11 @@ python3 scripts/correct-rocksdb.py "$source/rocksdb" "$out/corrected"
 echo "building RocksDB once into $out" >&2
 
 compile() { # source file; an interrupted build goes on where it stopped
-  [ -f "$1.o" ] || { c++ $FLAGS -I"$CORRECTED" -I"$SOURCE/rocksdb/include" -I"$SOURCE/rocksdb" -I"$SOURCE" -I"$LZ4" \
-    -I"$ZSTD" -c "$1" -o "$1.part" && mv "$1.part" "$1.o"; }
+  [ -f "$1.o" ] || { "$COMPILER" $FLAGS -I"$CORRECTED" -I"$SOURCE/rocksdb/include" -I"$SOURCE/rocksdb" -I"$SOURCE" \
+    -I"$LZ4" -I"$ZSTD" -c "$1" -o "$1.part" && mv "$1.part" "$1.o"; }
 }
 export -f compile
-export FLAGS=$(tr '\n' ' ' <<<"$flags") CORRECTED=$out/corrected SOURCE=$source LZ4=$lz4 ZSTD=$zstd
+export COMPILER=$compiler FLAGS=$(tr '\n' ' ' <<<"$flags") CORRECTED=$out/corrected SOURCE=$source LZ4=$lz4 ZSTD=$zstd
 # In the order of their names, the largest units start early and the smallest last.
 printf '%s\0' "$objects"/*.cc | xargs -0 -n 1 -P "$(nproc)" bash -c 'compile "$1"' _
 
