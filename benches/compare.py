@@ -1,5 +1,17 @@
 #!/usr/bin/env python3
-"""Compares binaries and settings of Roost. In every round, each contender gets the same loads on three new nodes."""
+"""Compares binaries and settings of Roost. In every round, each contender gets the same loads on three new nodes.
+
+Each result is printed at once. The final table has medians, and the median and range of the rounds' ratios to the first
+contender. CPU time, context switches, proposed log entries and fsyncs of the log are sums over all nodes, per message.
+
+loads:
+  50x1, 500x1, 50x16, 500x16  telemetry at full speed: connections × window
+  steady                      1,000 messages a second
+  twins, connects             50 devices patch their twins, or connect for each message
+  twin-reads, twin-patches    50 back ends read or patch 20,000 twins in turn, so each request starts a device actor
+  delivered                   plain MQTT at 500 × 16, counted at one subscriber
+  job, upload, tunnel         steady alone, then beside that work; work/s is its speed in twins or megabytes
+"""
 
 import argparse
 import json
@@ -185,7 +197,7 @@ def parse_loads(text: str) -> list[str]:
 
 
 def parse_arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument(
         "contenders",
         nargs="+",

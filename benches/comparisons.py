@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the comparisons of `compare.py` that README.md shows, and prints their tables."""
+"""Runs the comparisons of `compare.py` that README.md describes, and prints their tables."""
 
 from pathlib import Path
 from statistics import median

@@ -17,7 +17,7 @@ KILL_ROWS = {
     "wait of bystanders": r"bystanders wait (.*) \(goal",
     "peak memory of a survivor": r"memory peaks at (.*) \(goal",
     "growth of the longest log": r"log grows by (.*) \(goal",
-    "bystanders disconnected": r"(\d+) bystanders disconnected",
+    "bystanders disconnected": r"(\d+) bystanders disconnected \(goal",
     "messages left unacknowledged": r"(\d+) messages still unacknowledged",
     "messages stored": r"(\d+) messages stored",
 }
@@ -42,6 +42,14 @@ def missed_goals(output: str) -> str:
     return find(r"^MISSED (.*)", output) if re.search(r"^(met|MISSED) ", output, re.MULTILINE) else "the run has failed"
 
 
+def report_misses(outputs: dict[str, str]) -> bool:
+    """Prints a line for each scenario that has failed a check, and returns whether all have passed."""
+    misses = {scenario: missed for scenario, output in outputs.items() if (missed := missed_goals(output))}
+    for scenario, missed in misses.items():
+        print(f"\n**`{scenario}` has failed a check:** {missed}.")
+    return not misses
+
+
 def million(binaries: Path, quick: bool) -> bool:
     devices = 5_000 if quick else 1_000_000
     output = run(binaries, "kill", devices, *(["--quick"] if quick else []))
@@ -53,27 +61,24 @@ def million(binaries: Path, quick: bool) -> bool:
     print_row(find(r"^(at \d+ messages/s):", output), find(r"^at \d+ messages/s: (.*), client", output))
     for name, pattern in KILL_ROWS.items():
         print_row(name, find(pattern, output))
-    print_row("missed goals", missed_goals(output) or "none")
-    return not missed_goals(output)
+    return report_misses({"kill": output})
 
 
 def scenarios(binaries: Path, quick: bool) -> bool:
     gateway_devices, sockets = (3_000, 1_000) if quick else (100_000, 20_000)
-    missed = []
-    print_head("scenario", "devices", "all are back after", "longest wait of a bystander", "missed goals")
+    outputs = {}
+    print_head("scenario", "devices", "all are back after", "longest wait of a bystander")
     for scenario, devices in [*((name, gateway_devices) for name in FAILURES), ("kill --over mqtt", sockets)]:
-        output = run(binaries, scenario, devices, "--quick")
+        output = outputs[scenario] = run(binaries, scenario, devices, "--quick")
         back = "none leaves" if scenario == "move" else find(r"all are back ([\d.]+ s)", output)
-        missed.append(missed_goals(output))
         wait = find(r"bystanders wait .* longest ([\d.]+ s)", output)
-        print_row(f"`{scenario}`", f"{devices:,}", back, wait or "–", missed[-1] or "none")
-    print_head("scenario", "peak", "completed in the rush", "missed goals")
+        print_row(f"`{scenario}`", f"{devices:,}", back, wait or "–")
+    print_head("scenario", "peak", "completed in the rush")
     for scenario in RUSHES:
-        output = run(binaries, scenario, min(gateway_devices, 10_000), "--quick")
-        missed.append(missed_goals(output))
+        output = outputs[scenario] = run(binaries, scenario, min(gateway_devices, 10_000), "--quick")
         completed = find(r"in the rush, (\d+ % of the peak)", output)
-        print_row(f"`{scenario}`", find(r"^peak: (\d+ \S+)", output), completed, missed[-1] or "none")
-    return not any(missed)
+        print_row(f"`{scenario}`", find(r"^peak: (\d+ \S+)", output), completed)
+    return report_misses(outputs)
 
 
 def main() -> None:

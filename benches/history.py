@@ -46,7 +46,7 @@ def fill(hub: DevHub, readings: int, events: int) -> int:
         list(pool.map(send_readings, [hub] * 4, [readings // 4] * 4))
     stored = readings
     while stored < events:
-        stored += publish(hub, 5, "-c", "500", "-w", "16", "--size", "64")["acked_in_all"]
+        stored += publish(hub, 5, "-c", "500", "-w", "16")["acked_in_all"]
     points = json.loads(call(hub.connect(), SERIES, hub.owner_token))["points"]
     if sum(point["count"] for point in points) != readings:
         raise SystemExit("the series does not count every reading once")

@@ -2,7 +2,7 @@
 """How long `roost import` takes for each form of file, against a clean file of the same devices.
 
 Every import goes into a new hub. Each round takes the forms in another order, and the table has the medians.
-Ends with 3 when a form takes more than 1.2 times as long as its clean file.
+A valid form that takes more than 1.2 times as long as the clean file is named below the table, and the status is 3.
 """
 
 import argparse
@@ -113,7 +113,7 @@ def main():
         print(f"| {form} | {medians[form]:.2f} | {min(times):.2f} to {max(times):.2f} | {medians[form] / medians[CLEAN]:.2f} |")
     slow = [form for form in medians if form != FAULTY and medians[form] > BUDGET * medians[CLEAN]]
     if slow:
-        print(f"more than {BUDGET} times as long as a clean file: {'; '.join(slow)}", file=sys.stderr)
+        print(f"\nMore than {BUDGET} times as long as the clean file: {'; '.join(slow)}.")
         sys.exit(MISSED_GOAL)
 
 

@@ -20,6 +20,7 @@ import month_copies
 import month_peers
 import results
 import sizing
+import summary
 from dev_hub import clean_environment
 from month_hub import Bench
 from side_by_side.processes import resident_bytes
@@ -151,7 +152,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--standby-nodes", type=int, default=3, help="each needs the disk space of the hub")
     add("--missed", type=int, default=1_000_000, help="readings that the returning node misses, at least")
     add("--first-address", type=IPv4Address, default=Roost.first_address, help="must stay the same for a kept hub")
-    add("--write", action="store_true", help="write the table into README.md, and derive the sizing page")
+    add("--write", action="store_true", help="publish the table, and update the pages that are derived from it")
     add("--note", default="", help="a sentence above the written table")
     options = parser.parse_args()
     options.folder = options.folder.resolve()
@@ -182,8 +183,9 @@ def main() -> None:
         }
         for build in builds:
             results.require_publishable(build)
-        note = f"{'; '.join(sorted(builds))}. {results.machine_note(results.README)} {options.note}".strip()
-        results.write(results.README, "month", f"{note}\n\n{table(benches)}")
+        text = f"{options.note}\n\n{table(benches)}"
+        results.publish("month", "; ".join(sorted(builds)), "benches/month.py --write", text)
+        summary.main()
         sizing.main()
     raise SystemExit(not all(outcomes))
 

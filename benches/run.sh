@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the packaged binary with scripts/build-dist.sh, measures it, and writes the results into benches/README.md.
+# Builds the packaged binary with scripts/build-dist.sh, measures it, and writes the results into benches/results/.
 # --help lists the options and sections.
 set -euo pipefail
 

@@ -1,8 +1,8 @@
-"""Measures the packaged binary, and writes each section's results into benches/README.md.
+"""Measures the packaged binary, and writes each section's results into its file in benches/results/.
 
-It then derives the tables of docs/operations/sizing.md from them. A section that fails keeps its old results, and does
-not stop the others. Other options go to the commands of the chosen parts or, without --part, to the comparisons with
-other systems (`python3 benches/side_by_side --help`).
+It then derives the figures of benches/README.md, README.md and docs/operations/sizing.md from those files. A section
+that fails keeps its old results, and does not stop the others. Other options go to the commands of the chosen parts or,
+without --part, to the comparisons with other systems (`python3 benches/side_by_side --help`).
 """
 
 import argparse
@@ -17,6 +17,7 @@ from pathlib import Path
 
 import results
 import sizing
+import summary
 from sections import SECTIONS, Section
 from side_by_side.systems import DATA
 
@@ -102,9 +103,9 @@ def execute(command: str, binaries: Path, output: Path, timeout_minutes: float) 
 
 
 def measure(section: Section, options: argparse.Namespace, further: list[str]) -> str:
+    further = further if options.part or section.is_side_by_side else []
     words = [section.command, section.quick if options.quick else "", "" if options.dry_run else section.chart]
-    if options.part or section.is_side_by_side:
-        words.append(shlex.join(further))
+    words.append(shlex.join(further))
     if options.dry_run and section.is_side_by_side:
         words.append("--dry-run")
     output = options.output / f"{section.name}.md"
@@ -118,10 +119,8 @@ def measure(section: Section, options: argparse.Namespace, further: list[str]) -
     if outcome != OK:
         print(*log.read_text().splitlines()[-10:], f"{section.name}: {outcome}\n", sep="\n", file=sys.stderr)
     if outcome in (OK, MISSED) and text and not options.dry_run:
-        # A text that does not begin with a table or a chart begins with the section's settings.
-        separator = "\n\n" if text.startswith(("|", "![")) else " "
-        note = f"{options.build}. {results.machine_note(results.README)}".strip()
-        results.write(results.README, section.name, note + separator + text)
+        command = shlex.join(["benches/run.sh", "--part", section.name, *further])
+        results.publish(section.name, options.build, command, text)
     return outcome
 
 
@@ -129,7 +128,7 @@ def main() -> None:
     options, further = parse_arguments()
     chosen = [s for s in SECTIONS if (not options.part or s.name in options.part) and s.name not in options.skip]
     for section in chosen:
-        results.split(results.README, section.name)
+        results.method_heading(section.name)
     options.binaries = (options.binaries or build()).resolve()
     options.build = results.build_of(options.binaries / "roost")
     if not options.dry_run:
@@ -143,6 +142,7 @@ def main() -> None:
     for name, minutes, outcome in outcomes:
         print(f"{name:<14}{minutes:>5.1f} min  {outcome}", file=sys.stderr)
     if not options.dry_run:
+        summary.main()
         sizing.main()
     raise SystemExit(any(outcome != OK for _, _, outcome in outcomes))
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Section:
-    # The name of its markers in README.md.
+    # Also the name of its file in results/.
     name: str
     summary: str
     # Roughly, on two cores.
@@ -52,7 +52,7 @@ SECTIONS = [
         40,
         script("sustained.py"),
         "--seconds 10",
-        chart="--chart benches/sustained.svg",
+        chart="--chart benches/results/sustained.svg",
     ),
     Section(
         "month",

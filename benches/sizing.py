@@ -1,14 +1,13 @@
 #!/usr/bin/env python3
-"""Derives the tables of docs/operations/sizing.md from the results in README.md, by the method that the page states."""
+"""Derives the tables of docs/operations/sizing.md from the files in results/, by the method that the page states."""
 
-import os
+import math
 import re
 from dataclasses import dataclass
 
 import results
 
 PAGE = results.ROOT / "docs/operations/sizing.md"
-LINK = os.path.relpath(results.README, PAGE.parent)
 FLEETS = [1_000, 10_000, 100_000, 1_000_000]
 SECONDS_PER_MESSAGE = 10
 SECONDS_PER_CONNECT = 3600
@@ -43,7 +42,7 @@ class Inputs:
 
 def figure(part: str, columns: list[str], where: dict[str, str]) -> float:
     """Returns the number in the last row with these cells, from the first of the columns that has one."""
-    rows = [row for row in results.rows(results.README, part) if where.items() <= row.items()]
+    rows = [row for row in results.rows(part) if where.items() <= row.items()]
     for column in columns:
         for row in reversed(rows):
             cell = next((text for name, text in row.items() if name.startswith(column)), "")
@@ -54,7 +53,7 @@ def figure(part: str, columns: list[str], where: dict[str, str]) -> float:
 
 def sustained_node_mib() -> float:
     """Returns a node's peak memory in the newest run, which is the table's last column."""
-    label, *_, newest = results.rows(results.README, "sustained")[0]
+    label, *_, newest = results.rows("sustained")[0]
     return figure("sustained", [newest], {label: "most memory of a node"})
 
 
@@ -102,15 +101,15 @@ def machine_row(inputs: Inputs, devices: int) -> list[str]:
 
 
 def input_rows(inputs: Inputs) -> list[list[str]]:
-    def row(name: str, anchor: str, value: float, unit: str) -> list[str]:
-        return [f"[{name}]({LINK}#{anchor})", f"{rounded(value)} {unit}"]
+    def row(name: str, part: str, value: float, unit: str) -> list[str]:
+        return [f"[{name}]({results.link(part, PAGE)})", f"{rounded(value)} {unit}"]
 
     return [
-        row("CPU time of a message at 1,000 a second", "the-cost-of-a-message", inputs.steady_us, "µs"),
+        row("CPU time of a message at 1,000 a second", "cost", inputs.steady_us, "µs"),
         row("CPU time of a message at full load", "scaling", inputs.message_us[1, NODES], "µs"),
-        row("CPU time of a connect", "the-cost-of-a-message", inputs.connect_us, "µs"),
-        row("memory of a busy node", "sustained-load", inputs.node_mib, "MiB"),
-        row("memory of a connection", "telemetry", inputs.connection_kib, "KiB"),
+        row("CPU time of a connect", "cost", inputs.connect_us, "µs"),
+        row("memory of a busy node", "sustained", inputs.node_mib, "MiB"),
+        row("memory of a connection", "memory", inputs.connection_kib, "KiB"),
         row("size of a stored event", "scaling", inputs.stored_bytes, "bytes"),
         row("estimated limit of a partition", "scaling", inputs.partition_limit[1], "messages a second"),
     ]
@@ -127,7 +126,7 @@ def capacity_rows(inputs: Inputs) -> list[list[str]]:
 
 def per_reading(name: str, count: str = "readings") -> float | None:
     """Returns a figure of the largest hub for which it was measured, divided by that run's `count`, if any."""
-    rows = {next(iter(row.values())): list(row.values())[1:] for row in results.rows(results.README, "month")}
+    rows = {next(iter(row.values())): list(row.values())[1:] for row in results.rows("month")}
     for column, cell in reversed(list(enumerate(rows.get(name, [])))):
         if cell[:1].isdigit():
             return float(cell.replace(",", "")) / (float(rows[count][column].replace(",", "")) if count else 1)
@@ -138,7 +137,14 @@ def gigabytes(size: float) -> str:
     return f"{rounded(size / 1e9)} GB"
 
 
+def with_arrivals(cost: float, rate: float) -> float:
+    """Returns the seconds in which a copy gains one reading on the devices, if it needs `cost` seconds for each."""
+    return cost / (1 - cost * rate) if cost * rate < 1 else math.inf
+
+
 def duration(seconds: float) -> str:
+    if math.isinf(seconds):
+        return "never finishes"
     unit, length = ("h", 3600) if seconds >= 5400 else ("min", 60) if seconds >= 90 else ("s", 1)
     return f"{rounded(seconds / length)} {unit}"
 
@@ -154,13 +160,21 @@ def volume_rows() -> list[list[str]]:
         ("a backup of 30 days", per_reading("bytes in a backup for a reading", ""), month, gigabytes),
         ("taking it", per_reading("backup, s"), month, duration),
         ("`cluster verify`, with 30 days", per_reading("cluster verify, s"), month, duration),
-        ("replacing a node, with 30 days", per_reading("new node, s"), month, duration),
-        ("creating a standby, with 30 days", per_reading("standby create, s"), month, duration),
-        ("a node catches up after four hours", returning, ABSENCE_SECONDS, duration),
     ]
+    # These end only when they have also copied what arrives meanwhile.
+    copies = [
+        ("replacing a node, with 30 days", per_reading("new node, s"), month),
+        ("creating a standby, with 30 days", per_reading("standby create, s"), month),
+        ("a node catches up after four hours", returning, ABSENCE_SECONDS),
+    ]
+    rates = [devices / SECONDS_PER_MESSAGE for devices in FLEETS]
     return [
-        [name, *(show(cost * seconds * devices / SECONDS_PER_MESSAGE) for devices in FLEETS)]
+        [name, *(show(cost * seconds * rate) for rate in rates)]
         for name, cost, seconds, show in rows
+        if cost is not None
+    ] + [
+        [name, *(duration(with_arrivals(cost, rate) * seconds * rate) for rate in rates)]
+        for name, cost, seconds in copies
         if cost is not None
     ]
 

@@ -19,11 +19,11 @@ import query
 import stream
 import table
 from measure import Throughput, idle_bytes, throughput, visits
-from results import MISSED_GOAL, build_of, require_publishable
+from results import FOLDER, MISSED_GOAL, build_of, require_publishable
 from rounds import alternate, logged, note, running
-from systems import HERE, System, all_systems
+from systems import System, all_systems
 
-CHART = HERE / "latency.svg"
+CHART = FOLDER / "latency.svg"
 
 
 def allow_many_sockets() -> None:

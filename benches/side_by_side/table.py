@@ -1,10 +1,10 @@
-"""The tables of benches/README.md."""
+"""The tables of the comparisons with other systems."""
 
 from measure import Throughput
 from rounds import median_cells, median_ratio
 from systems import System
 
-# Names of the parts of README.md that are written by measurements.
+# Names of the sections, as in sections.py.
 TELEMETRY = "measured"
 KAFKA_HIVEMQ = "kafka-hivemq"
 MEMORY = "memory"
