@@ -57,10 +57,9 @@ impl Failure {
         self.note_damage.get_or_init(|| Box::new(handler));
     }
 
-    /// Converts a read error. Corruption that cannot be repaired puts the store out of service, because a leader would
+    /// Returns a read error. Corruption that cannot be repaired puts the store out of service, because a leader would
     /// otherwise fail forever on rows that other replicas have intact.
-    pub(crate) fn on_read(&self, error: rocksdb::Error) -> EngineError {
-        let error = EngineError::from(error);
+    pub(crate) fn on_read(&self, error: EngineError) -> EngineError {
         if let EngineError::Corruption(message) = &error
             && self
                 .note_damage

@@ -15,6 +15,7 @@ mod families;
 mod files;
 mod marker;
 mod memory;
+mod range;
 mod removal;
 mod repair;
 mod scan;
@@ -29,7 +30,9 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
-use rocksdb::{Cache, ErrorKind, FlushOptions, LruCacheOptions, WriteBatch, WriteOptions};
+use rocksdb::{
+    Cache, Direction, ErrorKind, FlushOptions, LruCacheOptions, WriteBatch, WriteOptions,
+};
 
 use crate::batch::{Batch, Change};
 use crate::error::EngineError;
@@ -43,6 +46,7 @@ pub use backlog::Backlog;
 pub use bulk::BulkWriter;
 pub use cursor::Cursor;
 use families::{Database, Families, Family};
+use range::KeyRange;
 pub use removal::files_to_remove;
 pub use repair::{DamagedFile, FileRepair};
 pub use scan::{Row, Scan};
@@ -235,15 +239,23 @@ impl StateStore {
     /// # Errors
     /// [`EngineError`] when the disk cannot be read.
     pub fn get(&self, table: TableId, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        let row = self.db().get_cf(&self.family(table, key)?, key);
-        let row = row.map_err(|error| self.inner.failure.on_read(error))?;
+        let family = self.family(table, key)?;
+        let row = self.db().get_cf(&family, key).map_err(|error| {
+            let range = KeyRange::of_key(self.db(), family, key);
+            self.inner
+                .failure
+                .on_read(range.explain(error, Direction::Forward))
+        })?;
         Ok(row.map(Bytes::from))
     }
 
     /// The rows from `from` (inclusive) to `to` (exclusive), ascending, as of now.
     pub fn scan(&self, table: TableId, from: &[u8], to: &[u8]) -> Scan<'_> {
         match self.family(table, from) {
-            Ok(family) => Scan::over(self.db(), family, (from, to), &self.inner.failure),
+            Ok(family) => Scan::over(
+                KeyRange::new(self.db(), family, from, to),
+                &self.inner.failure,
+            ),
             Err(error) => Scan::failed(error),
         }
     }
@@ -272,7 +284,10 @@ impl StateStore {
         to: &[u8],
     ) -> Result<Option<Row>, EngineError> {
         let family = self.family(table, from)?;
-        scan::last(self.db(), &family, (from, to), &self.inner.failure)
+        scan::last(
+            &KeyRange::new(self.db(), family, from, to),
+            &self.inner.failure,
+        )
     }
 
     /// Returns a consistent snapshot of all tables.

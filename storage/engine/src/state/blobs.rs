@@ -1,12 +1,11 @@
 //! Finds the rows whose values are damaged in the blob files of releases up to 0.5.
 //!
-//! Such rows count as missing, and are [replaced](super::repair) like those of a removed file. Only a RocksDB with the
-//! patches of `scripts/correct-rocksdb.py` names them. With any other, the damage puts the store out of service.
+//! Such rows count as missing, and are [replaced](super::repair) like those of a removed file.
 
-use rocksdb::ReadOptions;
+use rocksdb::Direction;
 
 use super::marker::{DamagedBlob, mark_damaged};
-use super::scan::bounds;
+use super::range::{KeyRange, end_of, successor};
 use super::{DamagedFile, StateStore};
 use crate::error::EngineError;
 use crate::options::STATE_PREFIX_BYTES;
@@ -55,26 +54,23 @@ impl StateStore {
             return false;
         };
         // Returns the first or the last row within the bounds, if that is damaged.
-        let damaged_end = |options: ReadOptions, is_last: bool| {
-            let family = self.family(table, key).ok()?;
-            let mut rows = self.db().raw_iterator_cf_opt(&family, options);
-            if is_last {
-                rows.seek_to_last();
-            } else {
-                rows.seek_to_first();
-            }
-            DamagedBlob::parse(rows.status().err()?.as_ref())
+        let damaged_end = |from: &[u8], to: &[u8], direction| {
+            let range = KeyRange::new(self.db(), self.family(table, key).ok()?, from, to);
+            let error = range.rows(direction).status().err()?;
+            DamagedBlob::parse(&range.explain(error, direction).to_string())
                 .filter(|it| it.key.starts_with(prefix))
         };
         let mut first_key = key.clone();
-        while let Some(previous) = damaged_end(bounds(prefix, &first_key), true) {
+        while let Some(previous) = damaged_end(prefix, &first_key, Direction::Reverse) {
             first_key = previous.key;
         }
         let mut last = DamagedBlob {
             name: blob.name.clone(),
             key: key.clone(),
         };
-        while let Some(next) = damaged_end(after(&last.key), false) {
+        while let Some(next) =
+            damaged_end(&successor(&last.key), &end_of(prefix), Direction::Forward)
+        {
             last = next;
         }
         // A trim deletes the last row last, so the marker names that.
@@ -91,10 +87,4 @@ impl StateStore {
         }
         true
     }
-}
-
-fn after(key: &[u8]) -> ReadOptions {
-    let mut options = ReadOptions::default();
-    options.set_iterate_lower_bound([key, &[0]].concat());
-    options
 }

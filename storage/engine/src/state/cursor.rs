@@ -1,8 +1,9 @@
 //! Iterates over a table without copying its rows.
 
-use rocksdb::{DBRawIteratorWithThreadMode, ReadOptions, SnapshotWithThreadMode};
+use rocksdb::{DBRawIteratorWithThreadMode, Direction, ReadOptions, SnapshotWithThreadMode};
 
-use super::families::{Database, Family};
+use super::families::Database;
+use super::range::KeyRange;
 use crate::error::EngineError;
 use crate::failure::Failure;
 
@@ -10,7 +11,7 @@ use crate::failure::Failure;
 pub struct Cursor<'a> {
     rows: DBRawIteratorWithThreadMode<'a, Database>,
     /// Dropped after the iterator.
-    _family: Family<'a>,
+    range: KeyRange<'a>,
     failure: &'a Failure,
 }
 
@@ -23,18 +24,18 @@ impl std::fmt::Debug for Cursor<'_> {
 // === impl Cursor ===
 
 impl<'a> Cursor<'a> {
-    /// Creates a cursor on the first row within the bounds of `options`.
+    /// Creates a cursor on the first row of `range`, from which `options` come.
     pub(super) fn over(
         snapshot: &'a SnapshotWithThreadMode<'_, Database>,
-        family: Family<'a>,
+        range: KeyRange<'a>,
         options: ReadOptions,
         failure: &'a Failure,
     ) -> Cursor<'a> {
-        let mut rows = snapshot.raw_iterator_cf_opt(&family, options);
+        let mut rows = snapshot.raw_iterator_cf_opt(&range.family, options);
         rows.seek_to_first();
         Cursor {
             rows,
-            _family: family,
+            range,
             failure,
         }
     }
@@ -67,6 +68,9 @@ impl<'a> Cursor<'a> {
     /// [`EngineError`] when the disk could not be read.
     pub fn check(&self) -> Result<(), EngineError> {
         let status = self.rows.status();
-        status.map_err(|error| self.failure.on_read(error))
+        status.map_err(|error| {
+            self.failure
+                .on_read(self.range.explain(error, Direction::Forward))
+        })
     }
 }

@@ -4,13 +4,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rocksdb::{IngestExternalFileOptions, LiveFile};
+use rocksdb::{Direction, IngestExternalFileOptions, LiveFile};
 
 use super::StateStore;
 use super::bulk::OpenFile;
 use super::families::Families;
 use super::marker::{DamagedBlob, MARKER_SUFFIX, mark_damaged};
-use super::scan::bounds;
+use super::range::{KeyRange, successor};
 use crate::batch::Batch;
 use crate::error::EngineError;
 use crate::options::{Compaction, STATE_PREFIX_BYTES};
@@ -158,28 +158,26 @@ impl StateStore {
                 (from, to) = (from.min(file.first_key), to.max(file.last_key));
             }
         }
-        to.push(0);
-        let mut options = bounds(&from, &to);
-        options.fill_cache(false);
-        #[expect(
-            deprecated,
-            reason = "no other read visits the blocks under a range delete"
-        )]
-        options.set_ignore_range_deletions(true);
-        let family = self.family(table, first)?;
-        let mut rows = self.db().raw_iterator_cf_opt(&family, options);
-        rows.seek_to_first();
+        let mut range = KeyRange::new(
+            self.db(),
+            self.family(table, first)?,
+            &from,
+            &successor(&to),
+        );
+        range.has_deleted_rows = true;
         loop {
+            let mut rows = range.rows(Direction::Forward);
             while rows.valid() {
                 rows.next();
             }
             let Err(error) = rows.status() else {
                 return Ok(());
             };
-            match DamagedBlob::parse(error.as_ref()) {
+            let error = range.explain(error, Direction::Forward);
+            match DamagedBlob::parse(&error.to_string()).filter(|blob| blob.key >= range.from) {
                 // No compaction reads the blob of a deleted row.
-                Some(blob) if self.db().get_cf(&family, &blob.key).is_ok() => {
-                    rows.seek([&blob.key[..], &[0]].concat());
+                Some(blob) if self.db().get_cf(&range.family, &blob.key).is_ok() => {
+                    range.from = successor(&blob.key);
                 }
                 _ => return Err(self.inner.failure.on_read(error)),
             }
@@ -245,7 +243,7 @@ impl FileRepair {
         if !self.is_finished {
             // This tombstone replaces those of the damaged file, and spares the rows of its own file. Files are dropped by
             // key range, so it also makes the new file reach beyond that range.
-            let beyond = [&damaged.last_key[..], &[0]].concat();
+            let beyond = successor(&damaged.last_key);
             self.file.with_dependent_mut(|_, file| {
                 file.delete_range(&damaged.first_key, &beyond)
                     .and_then(|()| file.finish())
@@ -275,7 +273,7 @@ fn replace(store: &StateStore, damaged: &DamagedFile, new: &Path) -> Result<(), 
     // Ingestion looks for overlapping keys from the top down, and would fail on a damaged first block. This tombstone,
     // whose key no row has, ends that search in level 0.
     let mut batch = Batch::default();
-    batch.delete(damaged.table, &[&damaged.first_key[..], &[0]].concat());
+    batch.delete(damaged.table, &successor(&damaged.first_key));
     store.write(batch)?;
     let mut options = IngestExternalFileOptions::default();
     options.set_move_files(true);

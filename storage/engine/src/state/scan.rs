@@ -1,9 +1,10 @@
 //! Ordered reads of a key range.
 
 use bytes::Bytes;
-use rocksdb::{DBIteratorWithThreadMode, IteratorMode, ReadOptions};
+use rocksdb::{DBIteratorWithThreadMode, Direction, IteratorMode};
 
-use super::families::{Database, Family};
+use super::families::Database;
+use super::range::KeyRange;
 use crate::error::EngineError;
 use crate::failure::Failure;
 
@@ -19,7 +20,7 @@ pub struct Scan<'a> {
 struct Rows<'a> {
     inner: DBIteratorWithThreadMode<'a, Database>,
     /// Dropped after the iterator.
-    _family: Family<'a>,
+    range: KeyRange<'a>,
     failure: &'a Failure,
 }
 
@@ -34,20 +35,17 @@ impl std::fmt::Debug for Scan<'_> {
 // === impl Scan ===
 
 impl<'a> Scan<'a> {
-    pub(super) fn over(
-        db: &'a Database,
-        family: Family<'a>,
-        (from, to): (&[u8], &[u8]),
-        failure: &'a Failure,
-    ) -> Scan<'a> {
-        if from >= to {
+    pub(super) fn over(range: KeyRange<'a>, failure: &'a Failure) -> Scan<'a> {
+        if range.from >= range.to {
             return Scan { rows: Err(None) };
         }
-        let inner = db.iterator_cf_opt(&family, bounds(from, to), IteratorMode::Start);
+        let inner = range
+            .db
+            .iterator_cf_opt(&range.family, range.options(), IteratorMode::Start);
         Scan {
             rows: Ok(Rows {
                 inner,
-                _family: family,
+                range,
                 failure,
             }),
         }
@@ -69,7 +67,9 @@ impl Iterator for Scan<'_> {
             Ok(rows) => match rows.inner.next()? {
                 Ok((key, value)) => Some(Ok((key, Bytes::from(value)))),
                 Err(error) => {
-                    let error = rows.failure.on_read(error);
+                    let error = rows
+                        .failure
+                        .on_read(rows.range.explain(error, Direction::Forward));
                     self.rows = Err(None);
                     Some(Err(error))
                 }
@@ -79,31 +79,20 @@ impl Iterator for Scan<'_> {
 }
 
 /// The last row of a range.
-pub(super) fn last(
-    db: &Database,
-    family: &Family<'_>,
-    (from, to): (&[u8], &[u8]),
-    failure: &Failure,
-) -> Result<Option<Row>, EngineError> {
-    if from >= to {
+pub(super) fn last(range: &KeyRange<'_>, failure: &Failure) -> Result<Option<Row>, EngineError> {
+    if range.from >= range.to {
         return Ok(None);
     }
-    match db
-        .iterator_cf_opt(family, bounds(from, to), IteratorMode::End)
+    match range
+        .db
+        .iterator_cf_opt(&range.family, range.options(), IteratorMode::End)
         .next()
     {
         None => Ok(None),
         Some(row) => {
-            let (key, value) = row.map_err(|error| failure.on_read(error))?;
+            let (key, value) =
+                row.map_err(|error| failure.on_read(range.explain(error, Direction::Reverse)))?;
             Ok(Some((key, Bytes::from(value))))
         }
     }
-}
-
-/// Returns read options for `from..to`, which is empty if `to` is less than `from`.
-pub(super) fn bounds(from: &[u8], to: &[u8]) -> ReadOptions {
-    let mut options = ReadOptions::default();
-    options.set_iterate_lower_bound(from);
-    options.set_iterate_upper_bound(to.max(from));
-    options
 }

@@ -1,6 +1,7 @@
 //! Creating and dropping the shards of a table.
 
 use super::StateStore;
+use super::range::end_of;
 use crate::error::EngineError;
 use crate::options::for_shard;
 use crate::table::Shard;
@@ -65,11 +66,8 @@ impl StateStore {
 
     fn has_rows_in(&self, shard: Shard) -> Result<bool, EngineError> {
         let prefix = shard.prefix.to_be_bytes();
-        let family = self.family(shard.table, &prefix)?;
-        let mut rows = self.db().raw_iterator_cf(&family);
-        rows.seek(prefix);
-        rows.status()
-            .map_err(|error| self.inner.failure.on_read(error))?;
-        Ok(rows.key().is_some_and(|key| key.starts_with(&prefix)))
+        Ok(self
+            .first_from(shard.table, &prefix, &end_of(&prefix))?
+            .is_some())
     }
 }

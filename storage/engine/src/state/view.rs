@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use rocksdb::SnapshotWithThreadMode;
+use rocksdb::{Direction, SnapshotWithThreadMode};
 use self_cell::self_cell;
 
 use super::cursor::Cursor;
 use super::families::{Database, Families};
-use super::scan::bounds;
+use super::range::KeyRange;
 use crate::error::EngineError;
 use crate::failure::Failure;
 use crate::table::TableId;
@@ -87,9 +87,12 @@ impl View {
     /// [`EngineError`] when the disk cannot be read.
     pub fn get(&self, table: TableId, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         self.snapshot.with_dependent(|families, snapshot| {
-            let family = &families.for_key(table, key)?;
-            let row = snapshot.get_cf(family, key);
-            let row = row.map_err(|error| self.failure.on_read(error))?;
+            let family = families.for_key(table, key)?;
+            let row = snapshot.get_cf(&family, key).map_err(|error| {
+                let range = KeyRange::of_key(families.db(), family, key);
+                self.failure
+                    .on_read(range.explain(error, Direction::Forward))
+            })?;
             Ok(row.map(Bytes::from))
         })
     }
@@ -107,10 +110,10 @@ impl View {
         mut visit: impl FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, E>,
     ) -> Result<(), E> {
         self.snapshot.with_dependent(|families, snapshot| {
-            let family = families.for_key(table, from)?;
-            let mut options = bounds(from, to);
+            let range = KeyRange::new(families.db(), families.for_key(table, from)?, from, to);
+            let mut options = range.options();
             options.fill_cache(false);
-            let mut cursor = Cursor::over(snapshot, family, options, &self.failure);
+            let mut cursor = Cursor::over(snapshot, range, options, &self.failure);
             while let Some((key, value)) = cursor.row() {
                 if visit(key, value)?.is_break() {
                     return Ok(());
@@ -136,10 +139,10 @@ impl View {
             return Ok(());
         }
         self.snapshot.with_dependent(|families, snapshot| {
-            let family = families.for_key(table, from)?;
-            let mut options = bounds(from, to);
+            let range = KeyRange::new(families.db(), families.for_key(table, from)?, from, to);
+            let mut options = range.options();
             options.fill_cache(false);
-            let mut rows = snapshot.raw_iterator_cf_opt(&family, options);
+            let mut rows = snapshot.raw_iterator_cf_opt(&range.family, options);
             rows.seek_to_last();
             while let Some((key, value)) = rows.item() {
                 if visit(key, value)?.is_break() {
@@ -147,8 +150,12 @@ impl View {
                 }
                 rows.prev();
             }
-            rows.status()
-                .map_err(|error| E::from(self.failure.on_read(error)))
+            rows.status().map_err(|error| {
+                E::from(
+                    self.failure
+                        .on_read(range.explain(error, Direction::Reverse)),
+                )
+            })
         })
     }
 
@@ -164,9 +171,9 @@ impl View {
     ) -> Result<T, E> {
         self.snapshot.with_dependent(|families, snapshot| {
             let cursors = ranges.iter().map(|(table, from, to)| {
-                let family = families.for_key(*table, from)?;
-                let options = bounds(from, to);
-                Ok(Cursor::over(snapshot, family, options, &self.failure))
+                let range = KeyRange::new(families.db(), families.for_key(*table, from)?, from, to);
+                let options = range.options();
+                Ok(Cursor::over(snapshot, range, options, &self.failure))
             });
             walk(cursors.collect::<Result<_, EngineError>>()?)
         })

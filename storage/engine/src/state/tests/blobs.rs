@@ -103,7 +103,6 @@ fn a_blob_file_that_a_crash_left_unfinished_is_deleted() {
     assert_eq!(unfinished.exists(), cfg!(uncorrected_rocksdb));
 }
 
-#[cfg(not(uncorrected_rocksdb))]
 #[test]
 fn rows_with_damaged_blobs_are_missing_until_they_are_replaced() {
     let key = |row: u8| vec![0, 0, 0, 0, 0, 0, 0, 1, row];
@@ -130,14 +129,25 @@ fn rows_with_damaged_blobs_are_missing_until_they_are_replaced() {
         reopen().get(LARGE, &key(last)).unwrap_err();
 
         let store = reopen();
+        // This search does not depend on the text of RocksDB's error.
+        let range = KeyRange::new(
+            store.db(),
+            store.family(LARGE, &key(0)).unwrap(),
+            &[],
+            &key(10),
+        );
+        let ends = [Direction::Forward, Direction::Reverse].map(|it| range.damaged_key(it));
+        assert_eq!(ends, [first, last].map(|row| Some(key(row))));
+        drop(range);
         store.check_range(LARGE, &key(0), &key(9)).unwrap_err();
         let [damaged] = &store.damaged_files()[..] else {
             panic!("{:?}", store.damaged_files());
         };
         assert_eq!(
-            (&damaged.path, &damaged.first_key, &damaged.last_key),
-            (&blob, &key(first), &key(last))
+            (&damaged.first_key, &damaged.last_key),
+            (&key(first), &key(last))
         );
+        assert_eq!(damaged.path == blob, cfg!(not(uncorrected_rocksdb)));
         // As when events are given up, one row replaces all.
         let mut repair = store.repair_file(damaged, dir.path()).unwrap();
         repair.put(&key(first), b"gap").unwrap();
