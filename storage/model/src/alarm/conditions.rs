@@ -53,7 +53,7 @@ pub struct Verdict {
     /// The sensor's own time.
     pub time: Option<Timestamp>,
     pub fault: Option<Fault>,
-    /// A hash of the topic, if a source without one has read the device's only sensor from a plain MQTT message.
+    /// A hash of the topic, if a source whose topic has a wildcard has read the device's only sensor.
     pub unnamed_topic: Option<u8>,
 }
 
@@ -240,13 +240,15 @@ impl ValueConditions {
             };
             if found.has_bad_time {
                 let text = format!(
-                    "the time of a reading of {name} is unusable or in the future, so the time of arrival is used"
+                    "the time of a reading of {name} is unusable or in the future, so it is derived from the time of arrival"
                 );
                 verdict
                     .fault
                     .get_or_insert(FaultKind::BadTime.with_text(text));
             }
-            if found.sensor.is_empty() && measurement.sources[found.source].topic.is_empty() {
+            if found.sensor.is_empty()
+                && measurement.sources[found.source].topic.contains(['+', '#'])
+            {
                 verdict.unnamed_topic = reading
                     .topic()
                     .map(|topic| crc32c::crc32c(topic.as_bytes()) as u8);

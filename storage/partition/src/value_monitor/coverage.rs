@@ -201,7 +201,7 @@ impl DeviceCoverage<'_> {
         } else {
             *topics = UnnamedTopics::Several;
             verdict.fault.get_or_insert(FaultKind::SeveralSeries.with_text(
-                "readings from several topics count as one sensor, and clear each other's alarm: in the measurement, put a source whose topic has {sensor} before the one without a topic",
+                "readings from several topics count as one sensor, and clear each other's alarm: in the source's topic, replace + or # with {sensor}",
             ));
         }
     }

@@ -1,11 +1,12 @@
 //! Finds the fields in one device's messages that could be sources of a measurement.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use serde_json::{Map, Value};
 
-use super::extract::{Envelope, Selected, number_or_switch, plausible_time, text_of};
+use super::extract::{
+    Envelope, MAX_ZONE_LEAD, Selected, number_or_switch, plausible_time, text_of,
+};
 use super::pattern::last_key;
 use super::{Measurement, ReadingStats, Source};
 use crate::telemetry::fields::{MAX_NAME_BYTES, with_placeholder};
@@ -16,8 +17,6 @@ const MAX_CANDIDATES: usize = 256;
 const MAX_SAMPLES: usize = 256;
 /// The number of each object's members that are examined as siblings.
 const MAX_SIBLINGS: usize = 32;
-/// Local time without a zone is up to 14 hours ahead.
-const MAX_TIME_LEAD: Duration = Duration::from_secs(24 * 3600);
 /// The endings of the keys of numbers that can name a sensor. Other numbers that recur are usually readings.
 const ID_KEYS: [&str; 7] = ["id", "channel", "ch", "index", "sensor", "probe", "address"];
 
@@ -258,7 +257,7 @@ impl<'w> Walk<'w> {
 
     fn is_time(&self, value: &Value) -> bool {
         text_of(value).is_some_and(|text| {
-            plausible_time(&text, self.message.arrived_at, MAX_TIME_LEAD).is_some()
+            plausible_time(&text, self.message.arrived_at, MAX_ZONE_LEAD).is_some()
         })
     }
 }

@@ -21,6 +21,8 @@ const MIN_SENSOR_TIME: Timestamp = Timestamp::from_secs(978_307_200);
 const MAX_TIME_BYTES: usize = 128;
 /// A smaller lead of a sensor's clock is not reported.
 const MAX_SKEW: Duration = Duration::from_secs(60);
+/// Local time without a zone is up to 14 hours ahead.
+pub(super) const MAX_ZONE_LEAD: Duration = Duration::from_secs(24 * 3600);
 /// A negative time of up to this many seconds is relative to now (RFC 8428, 4.5.3).
 const MAX_RELATIVE_SECONDS: f64 = (1 << 28) as f64;
 
@@ -179,11 +181,8 @@ impl Measurement {
                 source,
             });
         }
-        // The readings of a clock that is ahead keep their order.
+        subtract_leads(&mut readings, message.arrived_at);
         readings.sort_by_key(|reading| reading.time);
-        for reading in &mut readings {
-            reading.time = reading.time.min(message.arrived_at);
-        }
         readings
     }
 
@@ -203,15 +202,21 @@ impl Measurement {
 
 impl Source {
     /// Joins module, component, captures and the value of `sensor`. Returns `None` if that is missing, or the name too long.
+    ///
+    /// Without `topic` and `sensor`, the name begins with the message's topic, so that each topic has its own alarms.
     fn sensor_name(&self, message: &Envelope<'_>, context: &Context<'_>) -> Option<String> {
         let named = look_up(&self.sensor, message, context);
         if named.is_none() && !self.sensor.is_empty() {
             return None;
         }
+        let topic = message
+            .topic
+            .filter(|_| self.topic.is_empty() && self.sensor.is_empty());
         let parts = message
             .origin
             .into_iter()
             .flatten()
+            .chain(topic.into_iter().flat_map(|topic| topic.split('/')))
             .chain(context.captures.iter().copied());
         let parts = Vec::from_iter(
             parts
@@ -220,6 +225,24 @@ impl Source {
         );
         let length: usize = parts.iter().map(|part| part.len() + 1).sum();
         (length <= Measurement::MAX_SENSOR_BYTES + 1).then(|| parts.join("/"))
+    }
+}
+
+/// Moves the readings of each sensor whose clock is ahead, so that the newest has the time of arrival and the intervals
+/// between them stay. Those beyond [`MAX_ZONE_LEAD`] move separately, so that one corrupt time does not move the others.
+fn subtract_leads(readings: &mut [SensorReading], arrived_at: Timestamp) {
+    let clock = |it: &SensorReading| (it.sensor.clone(), it.time.since(arrived_at) > MAX_ZONE_LEAD);
+    let mut leads = BTreeMap::<_, Duration>::new();
+    for reading in readings.iter().filter(|it| it.time > arrived_at) {
+        let lead = leads.entry(clock(reading)).or_default();
+        *lead = reading.time.since(arrived_at).max(*lead);
+    }
+    if leads.is_empty() {
+        return;
+    }
+    for reading in readings {
+        let lead = leads.get(&clock(reading)).copied().unwrap_or_default();
+        reading.time = reading.time.saturating_sub(lead);
     }
 }
 

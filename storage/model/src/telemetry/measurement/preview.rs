@@ -226,6 +226,16 @@ impl MeasurementPreview {
             proposals.push(merged);
         }
         proposals.extend(unmerged.into_values().cloned());
+        // If nothing else names the sensors, a UUID in the topic may be all that tells them apart.
+        for Source { topic, sensor, .. } in proposals.iter_mut().map(|it| &mut it.source) {
+            let is_unnamed = sensor.is_empty() && !topic.contains(SENSOR_PLACEHOLDER);
+            if let Some(at) = topic
+                .rfind('+')
+                .filter(|at| is_unnamed && !topic[*at..].contains(DEVICE_PLACEHOLDER))
+            {
+                topic.replace_range(at..=at, SENSOR_PLACEHOLDER);
+            }
+        }
         proposals.sort_by_key(|it| {
             (
                 !it.is_exact,

@@ -172,6 +172,8 @@ fn no_value_or_sensor_is_read_by_two_sources() {
     let mut all = measurement(&["z/{sensor}|t", "|t|probe", "|t", "|backup"]);
     all.sources[0].except.push("bridge".to_owned());
     assert_eq!(read(&all, "z/hall", r#"{"t":1}"#), "hall=1");
+    assert_eq!(read(&all, "d/attic", r#"{"t":1}"#), "attic=1");
+    assert_eq!(read(&all, "d/attic", r#"{"t":1,"probe":7}"#), "7=1");
     assert_eq!(read(&all, "z/bridge", r#"{"t":1}"#), "");
     assert_eq!(read(&all, "", r#"{"t":1,"probe":7}"#), "7=1");
     assert_eq!(read(&all, "", r#"{"t":1,"backup":2}"#), "=1");
@@ -192,7 +194,7 @@ fn sensors_and_times_come_from_the_innermost_item_that_has_them() {
         "",
         &body.to_string(),
     );
-    assert_eq!(found, "a=2@1600000000 a=1@1600000002 box=4 box=3");
+    assert_eq!(found, "a=2@1600000000 a=1@1600000002 box=3 box=4");
     let relative = r#"[{"v":20,"t":0},{"v":1,"t":-60}]"#;
     assert_eq!(
         read(&measurement(&["|[*].v||t"]), "", relative),
@@ -205,8 +207,31 @@ fn sensors_and_times_come_from_the_innermost_item_that_has_them() {
         .map(|it| (it.value.unwrap(), it.time, it.has_bad_time));
     assert_eq!(
         Vec::from_iter(found),
-        [(1.0, NOW, false), (20.0, NOW, true)]
+        [(1.0, Timestamp(NOW.0 - 90_000), false), (20.0, NOW, true)]
     );
+}
+
+#[test]
+fn a_clock_that_is_ahead_keeps_its_intervals_and_moves_no_other() {
+    // The seconds after the arrival that the sensors a, a and b send, and those before it that result.
+    for (sent, expected) in [
+        ([3000, 3600, -5], [600, 0, 5]),
+        ([-60, 60, 10], [120, 0, 0]),
+        ([900_000_000, 900_000_600, 0], [600, 0, 0]),
+        ([-600, 900_000_000, -5], [600, 0, 5]),
+    ] {
+        let rows = [0, 1, 2].map(|row| {
+            let (id, at) = (["a", "a", "b"][row], 1_700_000_000_i64 + sent[row]);
+            json!({"id": id, "v": row, "at": at})
+        });
+        let message = record("d", "", &json!(rows).to_string());
+        let mut ages = [0; 3];
+        for reading in extract(&measurement(&["|[*].v|id|at"]), &message) {
+            assert!(reading.time <= NOW);
+            ages[reading.value.unwrap() as usize] = NOW.since(reading.time).as_secs();
+        }
+        assert_eq!(ages, expected);
+    }
 }
 
 #[test]

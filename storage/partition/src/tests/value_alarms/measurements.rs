@@ -298,47 +298,61 @@ fn the_latest_values_of_a_rule_with_times_are_those_of_the_newest_reading() {
 }
 
 #[test]
-fn readings_of_several_topics_that_count_as_one_sensor_are_a_fault() {
-    let mut leader = leader_with(&["a"]);
-    let sources = vec![Source {
-        path: "t".to_owned(),
-        ..Source::default()
-    }];
-    leader
-        .rules
-        .save_measurement(
-            "t",
-            &Measurement {
-                sources,
-                ..Measurement::default()
-            },
-            leader.replica.now,
-        )
-        .unwrap();
-    leader.save(&spec(TOO_WARM, 0, ""));
-    let device = leader.replica.reader().identity(&id("a")).unwrap().unwrap();
-    let origin = Origin {
-        identity: &device.identity,
-        generation: device.generation,
-        auth: SAS,
-        source: MessageSource::Telemetry,
-        epoch: ConnectionEpoch(0),
-        sequence: 0,
-    };
-    for (topic, expected) in [
-        ("hall", &[][..]),
-        ("hall", &[]),
-        ("attic", &[FaultKind::SeveralSeries]),
-    ] {
-        let event = Event {
-            system: vec![(SystemProperty::MqttDelivery, "1".to_owned())],
-            properties: vec![(TOPIC_PROPERTY.to_owned(), Some(topic.to_owned()))],
-            body: r#"{"t":1}"#.into(),
+fn topics_have_their_own_alarms_unless_a_wildcard_merges_them() {
+    for (filter, alarms, expected) in [("", 1, &[][..]), ("+", 0, &[FaultKind::SeveralSeries])] {
+        let mut leader = leader_with(&["a"]);
+        let definition = Measurement {
+            sources: vec![Source {
+                topic: filter.to_owned(),
+                path: "t".to_owned(),
+                ..Source::default()
+            }],
+            ..Measurement::default()
         };
-        let mut record = BytesMut::new();
-        encode_record(&mut record, &origin, &event);
-        leader.replica.append(&[record.freeze()]);
-        leader.run();
+        let now = leader.replica.now;
+        leader
+            .rules
+            .save_measurement("t", &definition, now)
+            .unwrap();
+        leader.save(&spec(TOO_WARM, 0, ""));
+        let device = leader.replica.reader().identity(&id("a")).unwrap().unwrap();
+        let origin = Origin {
+            identity: &device.identity,
+            generation: device.generation,
+            auth: SAS,
+            source: MessageSource::Telemetry,
+            epoch: ConnectionEpoch(0),
+            sequence: 0,
+        };
+        for (topic, value) in [("hall", 9), ("hall", 9), ("attic", 1)] {
+            assert_eq!(faults(&leader), []);
+            let event = Event {
+                system: vec![(SystemProperty::MqttDelivery, "1".to_owned())],
+                properties: vec![(TOPIC_PROPERTY.to_owned(), Some(topic.to_owned()))],
+                body: format!(r#"{{"t":{value}}}"#).into(),
+            };
+            let mut record = BytesMut::new();
+            encode_record(&mut record, &origin, &event);
+            leader.replica.append(&[record.freeze()]);
+            leader.run();
+        }
         assert_eq!(faults(&leader), expected);
+        assert_eq!(leader.open().len(), alarms);
+    }
+}
+
+#[test]
+fn a_batch_from_a_clock_that_is_ahead_meets_the_hold_time() {
+    for (span, alarms) in [(240, 0), (360, 1)] {
+        let mut leader = leader_with(&["a"]);
+        define(&mut leader, &["[*].t"]);
+        leader.save(&spec(TOO_WARM, 300, ""));
+        leader.wait(3600);
+        let end = leader.replica.now.0 / 1000 + 7200;
+        let rows =
+            [end - span, end - span / 2, end].map(|at| format!(r#"{{"id":"s","t":9,"at":{at}}}"#));
+        leader.send_body("a", &format!("[{}]", rows.join(",")));
+        leader.run();
+        assert_eq!(leader.open().len(), alarms);
     }
 }
