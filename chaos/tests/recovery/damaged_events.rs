@@ -216,9 +216,7 @@ async fn a_rescue_keeps_the_tables_of_a_node_with_a_damaged_log_and_damaged_even
     hub.until_failed(1, "`roost rescue` if only the folder `log`")
         .await?;
 
-    let (config, name) = (hub.file("node-1.toml"), hub.fleet.hub());
-    hub.roost(&["rescue", "--config", &config, "--confirm", name])
-        .await?;
+    hub.rescue_first_node(&[]).await?;
     hub.fleet.start_all(1..=1).await?;
     let operator = hub.fleet.operator(1);
     operator.verify().await.unwrap_err();
@@ -251,9 +249,7 @@ async fn a_rescue_keeps_the_writes_before_the_damage_in_a_log() -> anyhow::Resul
         hub.until_failed(1, "`roost rescue` if only the folder `log`")
             .await?;
 
-        let (config, name) = (hub.file("node-1.toml"), hub.fleet.hub());
-        hub.roost(&["rescue", "--config", &config, "--confirm", name])
-            .await?;
+        hub.rescue_first_node(&[]).await?;
         hub.start(1..=1).await?;
         // The device's creation, and three of the eight messages.
         assert_eq!(hub.fleet.service(1)?.events(0, 0).await?.len(), 4);
@@ -273,17 +269,7 @@ async fn events_that_all_replicas_lack_are_given_up_after_a_rescue() -> anyhow::
             .open(largest_file(&hub, node)?)?;
         file.write_all_at(b"damage", 300_000)?;
     }
-    let (config, name) = (hub.file("node-1.toml"), hub.fleet.hub());
-    hub.roost(&[
-        "rescue",
-        "--config",
-        &config,
-        "--lost",
-        "2,3",
-        "--confirm",
-        name,
-    ])
-    .await?;
+    hub.rescue_first_node(&["--lost", "2,3"]).await?;
     hub.fleet.start_all(1..=1).await?;
     let operator = hub.fleet.operator(1);
     operator.verify().await.unwrap_err();

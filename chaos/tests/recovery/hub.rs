@@ -140,6 +140,13 @@ impl Hub {
         self.fleet.operator(1).run_locally(args).await
     }
 
+    /// Makes the stopped node 1 a cluster of its own.
+    pub(crate) async fn rescue_first_node(&self, options: &[&str]) -> anyhow::Result<String> {
+        let config = self.file("node-1.toml");
+        let rescue = ["rescue", "--config", &config, "--confirm", self.fleet.hub()];
+        self.roost(&[&rescue, options].concat()).await
+    }
+
     /// Checks that a local command fails with `cause` in its error.
     pub(crate) async fn assert_fails(&self, args: &[&str], cause: &str) -> anyhow::Result<()> {
         match self.roost(args).await {

@@ -99,19 +99,12 @@ async fn a_killed_node_does_not_start_without_its_log_until_it_is_rescued() -> a
         hub.until_failed(1, cause).await?;
     }
     let config = hub.file("node-1.toml");
-    let rescue = [
-        "rescue",
-        "--config",
-        &config,
-        "--confirm",
-        "fleet.example.com",
-    ];
-    hub.roost(&rescue[..3]).await?;
+    hub.roost(&["rescue", "--config", &config]).await?;
     hub.fleet.start(1, [1])?;
     hub.until_failed(1, "has lost acknowledged writes").await?;
 
     println!("a rescue keeps what was written before the lost file");
-    hub.roost(&rescue).await?;
+    hub.rescue_first_node(&[]).await?;
     hub.start(1..=1).await?;
     hub.add_device(1).await?;
     hub.check_devices(1).await

@@ -69,17 +69,7 @@ async fn a_node_with_a_diverged_log_exits_and_newer_writes_survive() -> anyhow::
     for id in [2, 3] {
         hub.fleet.kill(id)?;
     }
-    let config = hub.file("node-1.toml");
-    hub.roost(&[
-        "rescue",
-        "--config",
-        &config,
-        "--lost",
-        "2,3",
-        "--confirm",
-        "fleet.example.com",
-    ])
-    .await?;
+    hub.rescue_first_node(&["--lost", "2,3"]).await?;
     hub.fleet.start(1, 1..=3)?;
     hub.fleet.until_ready(1).await?;
     assert!(count_events(&hub, 1, b"only at nodes 1 and 3").await? >= hub.devices.len());

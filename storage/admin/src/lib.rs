@@ -67,3 +67,9 @@ pub use status::MissingLinks;
 pub use status::{ClusterStatus, NodeStatus, PartitionStatus, TimeSource};
 pub use stream::DeviceStream;
 pub use whoami::WhoAmI;
+
+/// Returns `None` for an empty string, which stored records have in place of an absent value.
+#[doc(hidden)]
+pub fn non_empty(text: impl Into<String>) -> Option<String> {
+    Some(text.into()).filter(|text| !text.is_empty())
+}

@@ -5,6 +5,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 
+use crate::non_empty;
+
 /// A quantity such as temperature, and where messages have it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
@@ -285,8 +287,4 @@ impl Reading {
         cells.extend(self.count.map(Value::from));
         cells
     }
-}
-
-pub fn non_empty(text: String) -> Option<String> {
-    Some(text).filter(|text| !text.is_empty())
 }

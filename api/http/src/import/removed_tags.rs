@@ -53,7 +53,7 @@ impl RemovedTags {
         let old = serde_json::to_value(stored.twin.view().tags).ok()?;
         let new = serde_json::to_value(tags.view()).ok()?;
         if matches!(change, SectionChange::Merge(_)) {
-            self.state().similar.check(&old, &new);
+            self.state().similar.check("", &old, &new);
             return None;
         }
         Some(self.state().missing("", &old, &new))

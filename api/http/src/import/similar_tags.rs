@@ -10,12 +10,8 @@ const MAX_WARNINGS: usize = 20;
 pub(super) struct SimilarTags(BTreeSet<String>);
 
 impl SimilarTags {
-    /// Compares a twin's tags with a patch of them, or with its result.
-    pub(super) fn check(&mut self, stored: &Value, new: &Value) {
-        self.check_below("", stored, new);
-    }
-
-    fn check_below(&mut self, prefix: &str, stored: &Value, new: &Value) {
+    /// Compares a twin's tags with a patch of them, or with its result. `prefix` is the path of both, with a final dot.
+    pub(super) fn check(&mut self, prefix: &str, stored: &Value, new: &Value) {
         let (Some(stored), Some(new)) = (stored.as_object(), new.as_object()) else {
             return;
         };
@@ -24,7 +20,7 @@ impl SimilarTags {
                 other.eq_ignore_ascii_case(key) && new.get(*other) != Some(&Value::Null)
             };
             if let Some(inner) = stored.get(key) {
-                self.check_below(&format!("{prefix}{key:.80}."), inner, value);
+                self.check(&format!("{prefix}{key:.80}."), inner, value);
             } else if let Some(other) = stored
                 .keys()
                 .find(is_similar)
@@ -57,7 +53,7 @@ mod tests {
             (json!({"Limit": 4, "limit": null}), 0),
         ] {
             let mut found = SimilarTags::default();
-            found.check(&json!({"limit": 8, "site": {"floor": 1}}), &patch);
+            found.check("", &json!({"limit": 8, "site": {"floor": 1}}), &patch);
             assert_eq!(found.to_vec().len(), expected, "{patch}");
         }
     }

@@ -4,6 +4,8 @@ use roost_model::history::{Connection, ConnectionEnd, protocol_name};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::non_empty;
+
 /// One of the last connections of a device or module.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
@@ -49,7 +51,6 @@ pub struct ConnectionSuccessor {
 
 impl From<&Connection> for ConnectionRecord {
     fn from(connection: &Connection) -> Self {
-        let non_empty = |peer: &str| (!peer.is_empty()).then(|| peer.to_owned());
         let (kind, name) = connection.credential.describe();
         let end = connection.end.as_ref();
         ConnectionRecord {

@@ -95,7 +95,7 @@ impl Simulation {
         if let (Some(before), Some(after)) = (&before, &after) {
             let [old, new] = [before, after]
                 .map(|it| serde_json::to_value(it.twin.view().tags).unwrap_or_default());
-            self.similar_tags.check(&old, &new);
+            self.similar_tags.check("", &old, &new);
         }
         self.insert(identity, after);
         Ok(Change { action, fields })

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use roost_admin::alarm::{AlarmActionRequest, AlarmActionResult, AlarmReference, SkippedAlarm};
+use roost_admin::non_empty;
 use roost_model::Timestamp;
 use roost_model::alarm::{AlarmAction, AlarmId};
 
-use super::document::non_empty;
 use super::open::caller_name;
 use super::request::{parse_device, parse_time};
 use crate::audit::{ChangedItem, Effect, Record};

@@ -1,8 +1,8 @@
 //! The devices that a rule cannot judge, and those that met it before it was saved.
 
 use roost_admin::alarm::{RaisedAlarms, UnjudgedDevice, UnjudgedPage};
+use roost_admin::non_empty;
 
-use super::document::non_empty;
 use crate::audit::Record;
 use crate::call::Call;
 use crate::respond::{self, HandlerResult};

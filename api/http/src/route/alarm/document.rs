@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use roost_admin::alarm::{Alarm, AlarmCoverage, AlarmDryRun, AlarmNote, AlarmRule, AlarmSeverity};
+use roost_admin::non_empty;
 use roost_model::alarm::{AlarmCause, AlarmRecord, CoverageCounts, DryRun, PastAlarm, Severity};
 use roost_model::{Timestamp, document, duration};
 
@@ -92,10 +93,6 @@ pub(super) fn coverage(counts: CoverageCounts) -> AlarmCoverage {
         meeting_devices: counts.meeting,
         complete: !counts.is_partial,
     }
-}
-
-pub(super) fn non_empty(text: &str) -> Option<String> {
-    (!text.is_empty()).then(|| text.to_owned())
 }
 
 fn non_zero(time: Duration) -> Option<String> {

@@ -1,10 +1,10 @@
 //! `/alarms/mutes`: the times during which alarms are raised without their events.
 
 use roost_admin::alarm::{AlarmMute, AlarmMuteRequest};
+use roost_admin::non_empty;
 use roost_model::Action;
 use roost_model::alarm::{Acknowledgement, AlarmMute as StoredMute};
 
-use super::document::non_empty;
 use super::open::caller_name;
 use super::request::{parse_device, parse_duration, parse_time};
 use crate::audit::{ChangedItem, Effect, Record};

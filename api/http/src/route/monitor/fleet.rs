@@ -6,7 +6,7 @@ use std::time::Duration;
 use actix_web::HttpResponse;
 use actix_web::http::header::CONTENT_TYPE;
 use roost_admin::fleet::{FleetDevice, FleetField, FleetPage, FleetValue};
-use roost_admin::measurement::non_empty;
+use roost_admin::non_empty;
 use roost_model::telemetry::{self, FleetOrder, FleetQuery, SensorRow, spreadsheet_file};
 use roost_model::{DeviceId, ErrorCode};
 use tokio::time::{sleep, timeout};

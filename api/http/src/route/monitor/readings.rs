@@ -2,7 +2,8 @@
 
 use actix_web::HttpResponse;
 use actix_web::http::header::CONTENT_TYPE;
-use roost_admin::measurement::{Reading, ReadingPage, non_empty};
+use roost_admin::measurement::{Reading, ReadingPage};
+use roost_admin::non_empty;
 use roost_model::telemetry::{EventQuery, ReadingHistory, spreadsheet_file};
 use roost_model::{Generation, Timestamp};
 
@@ -76,14 +77,14 @@ async fn read(call: &Call, is_step: bool) -> Result<ReadingPage, ApiError> {
         })?;
     }
     let mut page = ReadingPage {
-        unit: non_empty(measurement.unit.clone()),
+        unit: non_empty(&measurement.unit),
         ..ReadingPage::default()
     };
     if let Some((query, older)) = queries.split_first() {
         let empty = ReadingHistory::new(measurement, times, step, generation);
         let (found, scan) = call.hub().history_readings(query, empty).await?;
         let entries = found.entries().map(|(time, sensor, stats)| {
-            Reading::new(time.to_iso(), non_empty(sensor.to_owned()), stats, is_step)
+            Reading::new(time.to_iso(), non_empty(sensor), stats, is_step)
         });
         page.readings = entries.collect();
         page.invalid = found.invalid;
