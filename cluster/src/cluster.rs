@@ -347,6 +347,7 @@ impl Shared {
                 addresses: Default::default(),
                 hosting: Default::default(),
                 was_contacted: Default::default(),
+                has_lost_data: Default::default(),
                 withheld: watch::channel(None).0,
                 failed: watch::channel(None).0,
                 stop: CancellationToken::new(),

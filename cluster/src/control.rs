@@ -18,6 +18,7 @@ pub(crate) mod maintenance;
 pub(crate) mod membership;
 pub(crate) mod missing_files;
 pub(crate) mod moves;
+pub(crate) mod node_certificate;
 pub(crate) mod other_cluster;
 pub(crate) mod propose;
 pub(crate) mod quorum_loss;

@@ -15,7 +15,8 @@ use crate::backup;
 use crate::control::hosting::replacement;
 use crate::control::{
     addresses, bootstrap, clock_sync, disk_space, divergence, drain, failover, hosting, hub_admin,
-    membership, moves, removal, report, server_certificates, store_reports, usage,
+    membership, moves, node_certificate, removal, report, server_certificates, store_reports,
+    usage,
 };
 use crate::event_files::skip;
 use crate::hub::reading::barrier;
@@ -100,6 +101,9 @@ impl Acceptor for Inbound {
             message_kinds::LOST_LINK => failover::handle_lost_link(&shared, payload),
             message_kinds::CLOCK if shared.config.newest_level > Level::FIRST => {
                 Ok(clock_sync::handle_clock(&shared.clock))
+            }
+            message_kinds::CERTIFICATE_EXPIRY => {
+                node_certificate::handle_expiry(&shared, from, payload)
             }
             message_kinds::SERVER_CERTIFICATES => Ok(server_certificates::handle_request(&shared)),
             message_kinds::SERVICE_CALL | message_kinds::CHECKSUM | message_kinds::HUB_ENVELOPE => {

@@ -124,6 +124,8 @@ pub(crate) struct Shared {
     pub(crate) damaged_replicas: Mutex<BTreeMap<GroupId, Reader>>,
     /// Whether any peer has contacted this process, which shows that its address in the meta state is reachable.
     pub(crate) was_contacted: AtomicBool,
+    /// Whether the cluster has refused this node because its data is missing or outdated.
+    pub(crate) has_lost_data: AtomicBool,
     /// Why this restored or rescued node does not serve, if it does not.
     pub(crate) withheld: watch::Sender<Option<String>>,
     pub(crate) failed: watch::Sender<Option<String>>,

@@ -10,6 +10,7 @@ mod follower;
 mod full_disks;
 mod health;
 mod hub;
+mod node_identity;
 mod one_hub;
 mod ownership;
 mod removed_files;

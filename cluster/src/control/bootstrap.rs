@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
@@ -61,7 +62,7 @@ async fn initialize(shared: &Shared) {
         if let Some((peer, response)) = responses.iter().find(|(_, response)| response.initialized)
         {
             if let Some(reason) = stale_data_error(shared, response) {
-                return shared.fail(reason);
+                return refuse(shared, reason);
             }
             if !std::mem::replace(&mut logged, true) {
                 let known = response.caller.is_some();
@@ -97,6 +98,11 @@ fn stale_data_error(shared: &Shared, response: &ProbeResponse) -> Option<String>
              acknowledged; run `roost cluster remove --id {me}` and join under a new id"
         )
     })
+}
+
+fn refuse(shared: &Shared, reason: String) {
+    shared.has_lost_data.store(true, Ordering::Relaxed);
+    shared.fail(reason);
 }
 
 async fn probe(shared: &Shared, peers: &BTreeSet<NodeId>) -> Vec<(NodeId, ProbeResponse)> {
@@ -235,6 +241,10 @@ async fn request_admission(shared: &Shared) -> bool {
             }
             Ok(MetaOutcome::Rejected(MetaRejection::UnknownNode(_))) => {
                 tokio::time::sleep(PROBE_INTERVAL * 5).await;
+            }
+            Ok(MetaOutcome::Rejected(rejection @ MetaRejection::StaleIncarnation(_))) => {
+                refuse(shared, rejection.to_string());
+                return false;
             }
             Ok(MetaOutcome::Rejected(rejection)) => {
                 shared.fail(rejection.to_string());

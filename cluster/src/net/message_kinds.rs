@@ -74,6 +74,8 @@ pub(crate) const REPLAY_PROGRESS: u8 = 51;
 pub(crate) const RESTART_REPORT: u8 = 55;
 /// Call: lists the damaged events that only the peer has, or gives them up. Since level 10.
 pub(crate) const DAMAGED_EVENTS: u8 = 56;
+/// Call: tells the peer when the caller's node certificate expires. Only to releases that support level 10.
+pub(crate) const CERTIFICATE_EXPIRY: u8 = 57;
 
 /// Stream: append requests of a group and their responses, in order.
 pub(crate) const APPEND_STREAM: u8 = 1;

@@ -52,6 +52,15 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
     fn authorities(&self) -> Vec<CertificateDer<'static>> {
         Vec::new()
     }
+
+    /// Reloads the certificates of node `me` if their files have changed or `is_forced`. Returns whether it did.
+    ///
+    /// # Errors
+    /// The files are unusable, or the certificate is not valid for this node. The previous ones then stay in use.
+    #[doc(hidden)]
+    fn refresh(&self, _me: NodeId, _is_forced: bool) -> Result<bool, TransportError> {
+        Ok(false)
+    }
 }
 
 /// A bidirectional byte stream.

@@ -53,9 +53,11 @@ impl Readiness {
 // === impl Cluster ===
 
 impl Cluster {
-    /// Returns whether this node has voted or logged an entry, so that peers may depend on its data.
+    /// Returns whether this node has voted or logged an entry, so that peers may depend on its data. That does not
+    /// apply to a node that has lost its earlier data, because the cluster never admits it again.
     pub fn has_taken_part(&self) -> bool {
-        !self.shared().storage.log.groups().is_empty()
+        let shared = self.shared();
+        !shared.storage.log.groups().is_empty() && !shared.has_lost_data.load(Ordering::Relaxed)
     }
 
     /// Returns the expiry times of the node certificates that this node has seen.

@@ -29,7 +29,7 @@ impl Signals {
         })
     }
 
-    /// Stops treating SIGHUP as a stop signal. A node uses it to reload its certificate.
+    /// Stops treating SIGHUP as a stop signal. A node uses it to reload its certificates.
     pub fn without_hang_up(mut self) -> Self {
         self.hang_up = None;
         self

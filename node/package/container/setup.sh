@@ -34,7 +34,7 @@ create_pki() {
   echo "created the CA, the certificates and the keys of $HUB"
 }
 
-# Replaces the file by renaming, because a running node reloads the server's certificate.
+# Replaces the file by renaming, because a running node reloads its certificates.
 copy() { # file in pki, destination
   local mode=0644
   [[ $1 != *-key.pem && $1 != policies.toml ]] || mode=0600
@@ -49,7 +49,7 @@ copy() { # file in pki, destination
   fail "this cluster was created as $(<pki/hub-name), but ROOST_HUB is $HUB; correct it in .env"
 if [ "$*" = renew ]; then
   issue_certificates pki
-  echo "renewed the certificates; restart the nodes one at a time"
+  echo "renewed the certificates"
 fi
 chown -R roost:roost pki owner.key
 

@@ -27,7 +27,7 @@ use super::options::NetworkOptions;
 use super::stream::Stream;
 use super::{dialer, listener, metrics};
 use crate::lateness::Lateness;
-use crate::net::transport::{Transport, not_after};
+use crate::net::transport::{Transport, TransportError, not_after};
 
 /// A handle for calls and streams to other nodes. Cheap to clone; when the last clone is dropped, all connections are
 /// closed. An [`Acceptor`] should therefore not hold one, or only weakly.
@@ -86,6 +86,17 @@ impl Network {
         let mut expiries = core.certificates.lock().clone();
         expiries.extend(own);
         expiries
+    }
+
+    /// Replaces the expiry time that a peer's certificate had when the peer connected.
+    pub(crate) fn note_certificate(&self, peer: NodeId, not_after: Timestamp) {
+        self.inner.core.certificates.lock().insert(peer, not_after);
+    }
+
+    /// See [`Transport::refresh`].
+    pub(crate) fn refresh_certificates(&self, is_forced: bool) -> Result<bool, TransportError> {
+        let core = &self.inner.core;
+        core.transport.refresh(core.me, is_forced)
     }
 
     /// Replaces the address book: nodes and where to dial them, `host:port`. Several addresses of a node are tried in

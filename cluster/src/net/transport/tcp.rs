@@ -13,7 +13,7 @@ use tokio::io::BufReader;
 use tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
 
 pub use super::tls::CertificatePaths;
-use super::tls::{NodeTls, server_name};
+use super::tls::{LinkCertificates, NodeTls, file_error, server_name};
 use super::{Credential, Incoming, PeerStream, Transport, TransportError, failure};
 
 /// Connections that the kernel completes before they are accepted.
@@ -117,6 +117,17 @@ impl Transport for TcpTransport {
 
     fn authorities(&self) -> Vec<CertificateDer<'static>> {
         self.tls.load().authorities.clone()
+    }
+
+    fn refresh(&self, me: NodeId, is_forced: bool) -> Result<bool, TransportError> {
+        if !is_forced && self.tls.load().mtimes == self.paths.mtimes() {
+            return Ok(false);
+        }
+        // A wrong certificate would go unnoticed until the next link fails.
+        let new = LinkCertificates::read(&self.paths)?;
+        new.verify(me, &new)
+            .map_err(file_error(&self.paths.certificate))?;
+        self.reload().map(|()| true)
     }
 }
 

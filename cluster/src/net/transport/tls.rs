@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use bincode::{Decode, Encode};
 use roost_model::{CertificateFacts, NodeId};
@@ -39,6 +40,8 @@ pub(super) struct NodeTls {
     pub(super) acceptor: TlsAcceptor,
     pub(super) certificate: CertificateDer<'static>,
     pub(super) authorities: Vec<CertificateDer<'static>>,
+    /// The files' modification times just before they were read.
+    pub(super) mtimes: [Option<SystemTime>; 3],
 }
 
 /// The certificate chain that a node presents, and the CAs that it trusts, in DER.
@@ -62,6 +65,14 @@ pub(super) fn is_valid_for(certificate: &CertificateDer<'_>, node: NodeId) -> bo
     webpki::EndEntityCert::try_from(certificate)
         .and_then(|certificate| certificate.verify_is_valid_for_subject_name(&name))
         .is_ok()
+}
+
+// === impl CertificatePaths ===
+
+impl CertificatePaths {
+    pub(super) fn mtimes(&self) -> [Option<SystemTime>; 3] {
+        [&self.ca, &self.certificate, &self.key].map(|path| path.metadata().ok()?.modified().ok())
+    }
 }
 
 // === impl LinkCertificates ===
@@ -111,6 +122,7 @@ impl LinkCertificates {
 impl NodeTls {
     /// Reads the files; blocking.
     pub(super) fn load(paths: &CertificatePaths) -> Result<NodeTls, TransportError> {
+        let mtimes = paths.mtimes();
         let provider = Arc::new(ring::default_provider());
         let authorities = certificates(&paths.ca)?;
         let roots = Arc::new(roots(&authorities, &paths.ca)?);
@@ -127,6 +139,7 @@ impl NodeTls {
             acceptor: TlsAcceptor::from(Arc::new(server)),
             certificate,
             authorities,
+            mtimes,
         })
     }
 }
@@ -224,7 +237,7 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TransportEr
     Ok(found)
 }
 
-fn file_error<E: ToString>(path: &Path) -> impl Fn(E) -> TransportError + '_ {
+pub(super) fn file_error<E: ToString>(path: &Path) -> impl Fn(E) -> TransportError + '_ {
     move |error| TransportError::Certificate {
         path: path.display().to_string(),
         reason: error.to_string(),

@@ -1,4 +1,4 @@
-//! Reloads the server certificate when its files change, and warns of certificates that expire.
+//! Reloads the server and node certificates when their files change, and warns of certificates that expire.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -87,7 +87,7 @@ impl Certificates {
             .collect()
     }
 
-    /// Reloads the server certificate on SIGHUP or a file change, and warns daily of expiring certificates, until
+    /// Reloads the certificates on SIGHUP or a file change, and warns daily of expiring certificates, until
     /// shutdown.
     ///
     /// A partly written file fails to load, and is retried at the next check.
@@ -98,7 +98,7 @@ impl Certificates {
         };
         let mut tick = tokio::time::interval(RELOAD_INTERVAL);
         let mut daily = tokio::time::interval(DAY);
-        let mut error_logged = false;
+        let mut errors_logged = [false; 2];
         loop {
             let is_forced = tokio::select! {
                 () = shutdown.cancelled() => return,
@@ -106,25 +106,37 @@ impl Certificates {
                 _ = tick.tick() => false,
                 _ = daily.tick() => {
                     self.warn();
+                    self.cluster.announce_node_certificate().await;
                     continue;
                 }
             };
-            if !is_forced && !self.server.has_changed() {
-                continue;
-            }
-            match self.server.reload() {
-                Ok(()) => {
-                    self.cluster.publish_server_certificates(self.server.ends());
-                    error_logged = false;
-                    daily.reset_immediately();
+            let results = [
+                self.reload_server(is_forced),
+                self.cluster
+                    .reload_node_certificate(is_forced)
+                    .map_err(Into::into),
+            ];
+            for (result, error_logged) in results.into_iter().zip(&mut errors_logged) {
+                match &result {
+                    Ok(true) => daily.reset_immediately(),
+                    Err(error) if is_forced || !*error_logged => {
+                        tracing::error!(%error, "the certificate is not replaced; the previous one stays");
+                    }
+                    _ => {}
                 }
-                Err(error) if is_forced || !error_logged => {
-                    error_logged = true;
-                    tracing::error!(%error, "the certificate is not replaced; the previous one stays");
-                }
-                Err(_) => {}
+                *error_logged = result.is_err();
             }
         }
+    }
+
+    /// Returns whether the server certificate was reloaded.
+    fn reload_server(&self, is_forced: bool) -> anyhow::Result<bool> {
+        let is_due = is_forced || self.server.has_changed();
+        if is_due {
+            self.server.reload()?;
+            self.cluster.publish_server_certificates(self.server.ends());
+        }
+        Ok(is_due)
     }
 
     /// Logs each expiring certificate, except those of other nodes, which log their own.
@@ -256,10 +268,9 @@ impl fmt::Display for Expiry {
             Some(days) => write!(f, " expires in {days} days")?,
         }
         match &self.holder {
-            Holder::Node { id, .. } => write!(
-                f,
-                ": `roost pki issue node --id {id}` makes a new one, which takes effect after a restart"
-            ),
+            Holder::Node { id, .. } => {
+                write!(f, ": `roost pki issue node --id {id}` makes a new one")
+            }
             Holder::Server { .. } => write!(f, ": `roost pki issue server` makes a new one"),
             Holder::Hub(_) => write!(f, ": `roost hub certificate set` takes a new one"),
             Holder::DeviceCa(_) => write!(

@@ -1,0 +1,70 @@
+//! A node's id and certificate are replaced.
+
+use std::fs;
+
+use roost_chaos::harness::until;
+
+use crate::hub::{Hub, WAIT_TIMEOUT};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refused_start_leaves_an_empty_folder_to_the_next_node() -> anyhow::Result<()> {
+    let mut hub = Hub::small("lost-volume", 3).await?;
+    hub.stop(2).await?;
+    let folder = hub.fleet.data(2);
+    // Without a peer that it can ask, the node learns of the refusal from the replicated log.
+    for (peers, cause) in [([1, 2, 3], "new id"), ([2, 4, 5], "older copy")] {
+        fs::remove_dir_all(&folder)?;
+        hub.fleet.start(2, peers)?;
+        hub.until_failed(2, cause).await?;
+        assert!(!folder.join("state").exists() && !folder.join("log").exists());
+    }
+    hub.set(4, &[&format!("STORAGE__DIR={}", folder.display())]);
+    hub.fleet.start(4, 1..=3)?;
+    let operator = hub.fleet.operator(1);
+    let join = || operator.join(4, hub.fleet.peer_address(4));
+    until("the join", WAIT_TIMEOUT, join).await?;
+    operator.run(&["cluster", "remove", "--id", "2"]).await?;
+    hub.fleet.until_ready(4).await?;
+    hub.check_devices(1).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_reloads_its_certificate_unless_it_is_of_another_node() -> anyhow::Result<()> {
+    let mut hub = Hub::small("node-certificate", 3).await?;
+    let (pki, operator) = (hub.file(""), hub.fleet.operator(1));
+    for (days, is_expiring) in [("10", true), ("100", false)] {
+        hub.roost(&[
+            "pki", "issue", "node", "--pki", &pki, "--id", "2", "--days", days,
+        ])
+        .await?;
+        until(
+            "another node to know the expiry",
+            WAIT_TIMEOUT,
+            async || {
+                let status = operator.run(&["cluster", "status"]).await?;
+                let warns = status.contains("the certificate of node 2 expires");
+                anyhow::ensure!(warns == is_expiring, "{status}");
+                Ok(())
+            },
+        )
+        .await?;
+    }
+    for name in ["node-N-key.pem", "node-N.pem"] {
+        let [from, to] = ["3", "2"].map(|id| hub.file(&name.replace('N', id)));
+        fs::copy(from, to)?;
+    }
+    // It logs only the first error, which may be that of a key without its certificate.
+    until("the refusal", WAIT_TIMEOUT, async || {
+        let log = hub.fleet.log(2);
+        log.contains("the previous one stays")
+            .then_some(())
+            .ok_or(log)
+    })
+    .await?;
+    // Nodes 1 and 2 need a new link to have a quorum.
+    hub.stop(3).await?;
+    hub.stop(1).await?;
+    hub.fleet.start(1, 1..=3)?;
+    hub.fleet.until_ready(1).await?;
+    hub.check_devices(1).await
+}
