@@ -1,16 +1,17 @@
 #!/usr/bin/env bash
 # Prints the path of a release's binary, for the upgrade tests.
-# scripts/release-binary.sh COMMIT     tests/released/README.md lists the commits
+# scripts/release-binary.sh VERSION|COMMIT     tests/released/README.md lists both
 #
 # The binary is kept in the cache. It is unpacked from COMMIT/roost-MACHINE.xz in the folder ROOST_RELEASED if that file
 # exists, and is otherwise built from the commit, by the commit's own scripts.
 set -euo pipefail
-commit=${1:-}
-commit=${commit:0:7}
 cd "$(dirname "$0")/.."
+commit=$(awk -F '[ |`]+' -v version="${1:-}" '$2 == version { print $3 }' tests/released/README.md)
+commit=${commit:-${1:-}}
+commit=${commit:0:7}
 
 if [ ! -f "tests/released/$commit/data.tar.gz" ]; then
-  echo "error: '$commit' is not the commit of a release; tests/released/README.md lists them" >&2
+  echo "error: '$commit' is not a release; tests/released/README.md lists them" >&2
   exit 2
 fi
 folder=${ROOST_CACHE:-$HOME/.cache/roost}/released

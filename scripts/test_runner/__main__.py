@@ -17,7 +17,7 @@ from schedule import Queue, run_all
 
 CARGO = "scripts/dev-cargo.sh"
 # The upgrade tests of chaos/tests/upgrade.rs start from this commit.
-NEWEST_RELEASE = "650049c"
+NEWEST_RELEASE = "0.6.0"
 # Other steps need the results of these, so `--only` keeps them.
 PREREQUISITES = ["Python SDKs", "npm SDKs", "RocksDB", "build"]
 CORES = len(os.sched_getaffinity(0))

@@ -28,21 +28,21 @@ impl Release {
         })
     }
 
-    /// Returns the release built from `commit`. Blocks the thread while `scripts/release-binary.sh` unpacks or builds it.
+    /// Returns the release with this version or commit. Blocks the thread while `scripts/release-binary.sh` unpacks or builds it.
     ///
     /// # Errors
     /// The script fails. It prints the cause to standard error.
-    pub fn released(commit: &str) -> anyhow::Result<Self> {
+    pub fn released(version: &str) -> anyhow::Result<Self> {
         let script = concat!(
             env!("CARGO_MANIFEST_DIR"),
             "/../../scripts/release-binary.sh"
         );
         let output = Command::new(script)
-            .arg(commit)
+            .arg(version)
             .stderr(Stdio::inherit())
             .output();
         let output = output.with_context(|| format!("cannot start {script}"))?;
-        ensure!(output.status.success(), "there is no binary of {commit}");
+        ensure!(output.status.success(), "there is no binary of {version}");
         Ok(Self {
             binary: String::from_utf8(output.stdout)?.trim_end().into(),
             is_current: false,
