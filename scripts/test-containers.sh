@@ -12,6 +12,7 @@ scripts=$(dirname "$(realpath "$0")")
 . "$scripts/test-install/machines.sh"
 . "$scripts/test-install/assertions.sh"
 . "$scripts/test-containers/engine.sh"
+. "$scripts/test-containers/devices.sh"
 
 # === the operator's routines ===
 
@@ -31,10 +32,6 @@ may_stop() { # node, time to wait
   compose run --rm roost cluster status --may-stop "$1" --wait "$2" | grep 'may be stopped now'
 }
 
-quietly() { # command...
-  prints '' "$@" >/dev/null
-}
-
 fetch() { # argument of curl...
   curl -sS --fail --max-time 90 --cacert ca.pem "$@"
 }
@@ -47,21 +44,8 @@ inspect() { # service, template
   podman inspect --format "$2" "$(container_of "$1")"
 }
 
-has_acknowledged() { # count
-  [ "$(wc -l <"$work/acknowledged")" -ge "$1" ]
-}
-
-assert_device_sends() {
-  eventually has_acknowledged $(($(wc -l <"$work/acknowledged") + 5))
-}
-
-has_all_events() {
-  local expected missing
-  expected=$(sort "$work/acknowledged")
-  compose run --rm --entrypoint timeout roost 1m roost monitor-events --since 1d --json >"$work/events" || true
-  missing=$(comm -23 - <(jq -rR 'fromjson? | .bodyText | ltrimstr("number ")' "$work/events" | sort -u) <<<"$expected")
-  echo "$(wc -w <<<"$missing") of $(wc -w <<<"$expected") acknowledged messages are missing"
-  [ -z "$missing" ]
+read_events() {
+  compose run --rm --entrypoint timeout roost 1m roost monitor-events --since 1d --json
 }
 
 # === steps with the network ===
@@ -122,13 +106,8 @@ open_dashboard() {
 }
 
 start_device() {
-  local connection_string
-  roost device create thermostat-1
-  connection_string=$(roost device connection-string thermostat-1)
-  : >"$work/acknowledged"
-  "$python" -B "$scripts/test-containers/device.py" "$connection_string" ca.pem >>"$work/acknowledged" 2>"$work/device.log" &
-  device=$!
-  assert_device_sends
+  connect_device thermostat-1 ca.pem
+  assert_devices_send
 }
 
 upgrade_under_load() {
@@ -140,7 +119,7 @@ upgrade_under_load() {
     may_stop "$id" 5m
     compose up --no-deps --force-recreate --wait "node-$id"
     prints "roost-node:$version" inspect "node-$id" '{{.ImageName}}'
-    assert_device_sends
+    assert_devices_send
   done
   roost cluster status --wait
   prints 'the upgrade is finished' roost cluster upgrade
@@ -152,7 +131,7 @@ kill_each_node() {
   local id
   for id in 1 2 3; do
     compose kill "node-$id"
-    assert_device_sends
+    assert_devices_send
     podman start "$(container_of "node-$id")"
     eventually roost cluster status --wait
   done
@@ -168,7 +147,7 @@ stop_gracefully_until_the_quorum_is_lost() {
   compose stop node-2
   prints '^0 30$' inspect node-2 '{{.State.ExitCode}} {{.Config.StopTimeout}}'
   prints 'run: stopped' compose logs --tail 1 node-2
-  assert_device_sends
+  assert_devices_send
   refuses 'without node 3' may_stop 3 1s
   compose stop node-3
   # Podman 4.3 ignores failed checks during the whole start period, so the engine's status may lag by minutes.
@@ -181,7 +160,7 @@ come_back_at_other_addresses() {
   echo ROOST_SUBNET=10.76.0 >>.env
   compose up --wait
   prints '"10.76.0.12"' inspect node-2 '{{json .NetworkSettings.Networks}}' >/dev/null
-  assert_device_sends
+  assert_devices_send
 }
 
 served_serial() {
@@ -201,12 +180,12 @@ renew_certificates() {
   may_stop 1 5m
   compose up --no-deps --force-recreate --wait node-1
   roost cluster status --wait
-  assert_device_sends
+  assert_devices_send
 }
 
 find_every_message() {
-  kill "$device"
-  eventually has_all_events
+  kill "${devices[@]}"
+  eventually has_all_events read_events
   roost cluster verify
   compose run --rm -T --entrypoint tar roost -c pki >pki.tar
   prints pki/ca-key.pem tar -tf pki.tar
@@ -280,13 +259,6 @@ start_development_image() {
   compose down --volumes
 }
 
-run_steps() { # step...
-  for step; do
-    printf '\n=== %s (at %d s)\n' "${step//_/ }" $((EPOCHSECONDS - started))
-    "$step"
-  done
-}
-
 report_failure() {
   local container
   [ "$1" -ne 0 ] || return 0
@@ -300,10 +272,10 @@ report_failure() {
 
 if [ $$ -eq 1 ] && [ "${1:-}" = --isolated ]; then
   trap 'report_failure $?' EXIT
-  run_steps start_engine import_base_image refuse_to_guess_the_release start_cluster check_confinement open_dashboard \
-    start_device upgrade_under_load kill_each_node restart_a_crashed_node stop_gracefully_until_the_quorum_is_lost \
-    come_back_at_other_addresses renew_certificates find_every_message refuse_mistakes start_with_another_name \
-    hold_a_floating_ip start_development_image
+  run_steps start_engine start_service import_base_image refuse_to_guess_the_release start_cluster check_confinement \
+    open_dashboard start_device upgrade_under_load kill_each_node restart_a_crashed_node \
+    stop_gracefully_until_the_quorum_is_lost come_back_at_other_addresses renew_certificates find_every_message \
+    refuse_mistakes start_with_another_name hold_a_floating_ip start_development_image
   exit
 fi
 
@@ -319,6 +291,6 @@ export binary version python started work
 trap 'remove_control_groups; rm -rf --one-file-system "$work"' EXIT
 trap 'exit 130' INT TERM
 
-run_steps install_tools bootstrap_debian install_engine download_packages copy_checkout
+run_steps install_tools bootstrap_debian install_engine install_compose download_packages copy_checkout
 isolated "$0" --isolated
 printf '\n=== passed in %d s\n' $((EPOCHSECONDS - started))

@@ -7,6 +7,7 @@ set -euo pipefail
 
 name=${1:-}
 program=$name
+alternative=
 installed=$(type -P "$name" || true)
 case $name in
   actionlint) package=actionlint=1.7.12 alternative="put actionlint on the PATH" ;;
@@ -14,6 +15,12 @@ case $name in
   docker-compose) # The one on the PATH may be Debian's Compose 1, which lacks `up --wait`.
     package=docker-compose=5.5.1 installed=${COMPOSE:-} alternative="set COMPOSE to the path of Compose 2 or newer"
     ;;
+  # The parts of a Kubernetes must fit each other, so those on the PATH will not do.
+  coredns) package=coredns=1.8.4 installed= ;;
+  etcd) package=etcd=3.4.16 installed= ;;
+  helm) package=kubernetes-helm=4.2.0 installed= ;;
+  kubectl) package=kubernetes-client=1.34.3 installed= ;;
+  kube-apiserver) package=kubernetes-server=1.34.3 installed= ;; # with the other servers, and the kubelet
   mdbook) package=mdbook=0.5.2 alternative="run 'cargo install --locked mdbook@${package#*=}'" ;;
   llvm-profdata) # It must read the profiles of this rustc, so the one on the PATH will not do.
     major=$(rustc -vV | sed -n 's/^LLVM version: \([0-9]*\).*/\1/p')
@@ -21,7 +28,7 @@ case $name in
     installed=$(rustc --print target-libdir)/../bin/llvm-profdata
     ;;
   *)
-    echo "usage: scripts/tool.sh actionlint|cargo-deny|docker-compose|llvm-profdata|mdbook" >&2
+    echo "usage: scripts/tool.sh actionlint|cargo-deny|coredns|docker-compose|etcd|helm|kube-apiserver|kubectl|llvm-profdata|mdbook" >&2
     exit 2
     ;;
 esac
@@ -34,7 +41,7 @@ exec 9>"$prefix.lock"
 flock 9
 if [ ! -x "$prefix/bin/$program" ]; then
   if ! command -v micromamba >/dev/null; then
-    echo "$name is missing; $alternative, or install micromamba" >&2
+    echo "$name is missing; ${alternative:+$alternative, or }install micromamba" >&2
     exit 3
   fi
   echo "installing $name in $prefix" >&2

@@ -1,12 +1,18 @@
 # shellcheck shell=bash
-# A private Podman for test-containers.sh. It runs in namespaces of its own, without a route to the host or anywhere
-# else, and keeps its files in $work.
+# A private Podman for test-containers.sh and test-kubernetes.sh. It runs in namespaces of its own, without a route to
+# the host or anywhere else, and keeps its files in $work.
 
 base_image=localhost/debian
 
+install_packages() { # package...
+  dpkg-query --status "$@" >/dev/null 2>&1 || "$scripts/install-packages.sh" "$@"
+}
+
 install_engine() {
-  local packages=(podman runc netavark aardvark-dns catatonit iptables dpkg-dev curl openssl)
-  dpkg-query --status "${packages[@]}" >/dev/null 2>&1 || "$scripts/install-packages.sh" "${packages[@]}"
+  install_packages podman runc netavark aardvark-dns catatonit iptables dpkg-dev curl openssl
+}
+
+install_compose() {
   "$scripts/tool.sh" docker-compose
 }
 
@@ -38,7 +44,6 @@ mount_control_groups() {
 }
 
 start_engine() {
-  compose_program=$("$scripts/tool.sh" docker-compose)
   mount_control_groups
   mount -t tmpfs tmpfs /run
   mount -t tmpfs tmpfs /dev/shm
@@ -59,6 +64,11 @@ network_backend = "netavark"
 network_config_dir = "$work/networks"
 CONFIG
   export CONTAINERS_CONF=$work/containers.conf STORAGE_DRIVER=overlay DISABLE_HC_SYSTEMD=true
+}
+
+# The API that Compose uses.
+start_service() {
+  compose_program=$("$scripts/tool.sh" docker-compose)
   export DOCKER_HOST=unix:///run/podman.sock DOCKER_CONFIG=$work/docker DOCKER_BUILDKIT=0
   podman system service --time 0 "$DOCKER_HOST" >"$work/podman.log" 2>&1 &
   eventually podman --url "$DOCKER_HOST" version
@@ -84,9 +94,10 @@ import_base_image() {
   rm "$work/base.tar"
 }
 
-# Removes the empty groups that Podman leaves. Call it outside of the namespaces, when their processes have ended.
+# Removes the empty groups that Podman and containerd leave. Call it outside of the namespaces, when their processes
+# have ended.
 remove_control_groups() {
-  find /sys/fs/cgroup -depth -type d -path '*/libpod_parent*' -delete 2>/dev/null || true
+  find /sys/fs/cgroup -depth -type d \( -path '*/libpod_parent*' -o -path '*/k8s.io*' \) -delete 2>/dev/null || true
 }
 
 compose() {

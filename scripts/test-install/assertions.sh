@@ -7,7 +7,7 @@ fail() {
 }
 
 eventually() { # command...
-  local deadline=$((SECONDS + 90)) output
+  local deadline=$((SECONDS + ${timeout_seconds:-90})) output
   until output=$("$@" 2>&1 3>&1); do
     [ "$SECONDS" -lt "$deadline" ] || fail "timed out: $output"
     sleep 1
@@ -27,4 +27,16 @@ refuses() { # pattern, command...
   output=$("${@:2}" 2>&1) && fail "not refused: $output"
   echo "$output"
   grep -Eq "$1" <<<"$output" || fail "expected: $1"
+}
+
+quietly() { # command...
+  prints '' "$@" >/dev/null
+}
+
+# The caller sets $started to the time at which the test began.
+run_steps() { # step...
+  for step; do
+    printf '\n=== %s (at %d s)\n' "${step//_/ }" $((EPOCHSECONDS - started))
+    "$step"
+  done
 }

@@ -1,0 +1,37 @@
+#!/bin/bash
+# Runs `roost` with the settings of this pod's node: node.sh ARGUMENT...
+#
+# The pod's ordinal selects the id from /etc/roost/nodes, which changes without a restart of the pods.
+set -euo pipefail
+
+read -ra ids </etc/roost/nodes
+id=${ids[${HOSTNAME##*-}]:?the value \"nodes\" has no id for this pod}
+keys=/etc/roost-keys
+
+# Only a node that is among its own peers can form a cluster. After the first start none is, so pods that have lost
+# their volumes never form a second, empty one.
+if [ -f /etc/roost/policies.toml ] && [ "${ids[*]:0:3}" = "1 2 3" ] && [ "$id" -le 3 ]; then
+  export ROOST_HUB__POLICIES_FILE=/etc/roost/policies.toml
+  ids=(1 2 3)
+else
+  unset "ids[${HOSTNAME##*-}]"
+fi
+peers=
+for ordinal in "${!ids[@]}"; do
+  peers+="${peers:+,}{id=${ids[ordinal]},address=\"$RELEASE-$ordinal.$DOMAIN:7600\"}"
+done
+
+export ROOST_CLUSTER__NODE_ID=$id
+export ROOST_CLUSTER__PEERS="[$peers]"
+export ROOST_CLUSTER__LISTEN=0.0.0.0:7600
+export ROOST_CLUSTER__ADVERTISE=$HOSTNAME.$DOMAIN:7600
+export ROOST_CLUSTER__CERTIFICATES__CA=$keys/ca.pem
+export ROOST_CLUSTER__CERTIFICATES__CERTIFICATE=$keys/node-$id.pem
+export ROOST_CLUSTER__CERTIFICATES__KEY=$keys/node-$id-key.pem
+export ROOST_TLS__CERTIFICATE=$keys/server.pem
+export ROOST_TLS__KEY=$keys/server-key.pem
+export ROOST_HUB__NAME=$HUB
+export ROOST_HTTPS__PROBES=0.0.0.0:9600
+# The volume's root belongs to root, so the node could not restrict its permissions.
+export ROOST_STORAGE__DIR=/var/lib/roost/data
+exec roost "$@"

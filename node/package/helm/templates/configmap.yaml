@@ -1,0 +1,8 @@
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "roost.labels" . | nindent 4 }}
+data:
+  nodes: "{{ join " " .Values.nodes }}\n"
+  {{- include "roost.files" . | nindent 2 }}
