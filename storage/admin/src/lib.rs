@@ -69,7 +69,6 @@ pub use stream::DeviceStream;
 pub use whoami::WhoAmI;
 
 /// Returns `None` for an empty string, which stored records have in place of an absent value.
-#[doc(hidden)]
 pub fn non_empty(text: impl Into<String>) -> Option<String> {
     Some(text.into()).filter(|text| !text.is_empty())
 }

@@ -18,8 +18,8 @@ pub use fleet::{
 pub use latest::LatestValues;
 pub(crate) use measurement::plausible_time;
 pub use measurement::{
-    InvalidReading, Measurement, MeasurementPreview, PreviewQuery, Proposal, ReadingHistory,
-    ReadingStats, SensorReading, Source, SourceSummary,
+    InvalidReading, MAX_SENSOR_LEAD, Measurement, MeasurementPreview, PreviewQuery, Proposal,
+    ReadingHistory, ReadingStats, SensorReading, Source, SourceSummary,
 };
 pub use number::number_in;
 pub use query::{EventQuery, ScanSummary};

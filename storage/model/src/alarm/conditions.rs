@@ -1,8 +1,8 @@
 //! Decides what one message says about one rule on values.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use serde_json::Value as Json;
 
@@ -15,13 +15,12 @@ use super::record::{AlarmValues, ValueCause};
 use crate::document::{InvalidDocument, RuleOptions, ValueRule, find_measurement};
 use crate::routing::{AlarmCondition, AlarmOperand, Input};
 use crate::rule_semantics::RuleSemantics;
+use crate::telemetry::{MAX_SENSOR_LEAD, SensorReading};
 use crate::telemetry::{Measurement, plausible_time};
 use crate::time::Timestamp;
 
 /// The number of a dry run's undefined messages whose fields are noted, to suggest a name for a mistyped one.
 const SAMPLED_MESSAGES: u64 = 256;
-/// How far a sensor's time may be ahead. Local time without a zone is up to 14 hours ahead.
-const MAX_SENSOR_LEAD: Duration = Duration::from_secs(15 * 3600);
 
 /// The compiled conditions of a rule on values. For a rule on a silent field, `raiseWhen` is that the field has a value.
 #[derive(Debug)]
@@ -32,6 +31,7 @@ pub struct ValueConditions {
     is_hysteresis: bool,
     per: Option<AlarmOperand>,
     time: Option<AlarmOperand>,
+    has_times: bool,
     tests_every_item: bool,
     /// The measurement as the conditions write it, and its definition. Each of its readings is an item.
     measurement: Option<(Arc<str>, Measurement)>,
@@ -53,8 +53,6 @@ pub struct Verdict {
     /// The sensor's own time.
     pub time: Option<Timestamp>,
     pub fault: Option<Fault>,
-    /// A hash of the topic, if a source whose topic has a wildcard has read the device's only sensor.
-    pub unnamed_topic: Option<u8>,
 }
 
 impl Verdict {
@@ -98,12 +96,16 @@ impl ValueConditions {
             .peekable();
         let is_hysteresis =
             semantics.has_hysteresis && fields.peek().is_some() && fields.all(is_shared);
+        // A silence counts from the arrival of a reading, whatever its own time.
+        let has_times = time.is_some()
+            || presence.is_none() && measurement.as_ref().is_some_and(|(_, it)| it.has_times());
         Ok(Self {
             raise,
             clear,
             is_hysteresis,
             per,
             time,
+            has_times,
             tests_every_item: options.tests_every_item,
             measurement,
             raise_when: truncated(&rule.trigger.raise_when, MAX_TEXT_BYTES),
@@ -156,11 +158,7 @@ impl ValueConditions {
 
     /// Returns whether a reading can be older than its message.
     pub fn has_times(&self) -> bool {
-        self.time.is_some()
-            || self
-                .measurement
-                .as_ref()
-                .is_some_and(|(_, it)| it.has_times())
+        self.has_times
     }
 
     /// Returns the bit set of all alternatives of `raiseWhen`.
@@ -229,32 +227,36 @@ impl ValueConditions {
         if readings.is_empty() && reading.lacks_fields() {
             visit(&Item::whole(reading), of_fault(fault::of_unreadable()));
         }
-        for found in readings.iter() {
+        let judge = |found: &SensorReading| {
             let item = Item::of_measurement(reading, found.value.as_ref().ok().copied());
             let verdict = match &found.value {
                 Ok(_) => self.verdict(&item, twin),
                 Err(cause) => Some(of_fault(fault::of_reading(name, measurement, cause))),
             };
-            let Some(mut verdict) = verdict else {
+            Some((item, verdict?))
+        };
+        // Readings with the same sensor and time may be of different probes, so a false one must not undo a true one.
+        let several = readings.iter().filter(|_| readings.len() > 1);
+        let raising =
+            several.filter(|found| judge(found).is_some_and(|(_, it)| it.true_branches != 0));
+        let raising = BTreeSet::from_iter(raising.map(|found| (&found.sensor, found.own_time)));
+        for found in readings.iter() {
+            let Some((item, mut verdict)) = judge(found) else {
                 continue;
             };
+            if raising.contains(&(&found.sensor, found.own_time)) && verdict.true_branches == 0 {
+                (verdict.false_branches, verdict.clears) = (0, false);
+            }
             if found.has_bad_time {
-                let text = format!(
-                    "the time of a reading of {name} is unusable or in the future, so it is derived from the time of arrival"
-                );
+                let text = format!("the time of a reading of {name} is unusable or in the future");
                 verdict
                     .fault
                     .get_or_insert(FaultKind::BadTime.with_text(text));
             }
-            if found.sensor.is_empty()
-                && measurement.sources[found.source].topic.contains(['+', '#'])
-            {
-                verdict.unnamed_topic = reading
-                    .topic()
-                    .map(|topic| crc32c::crc32c(topic.as_bytes()) as u8);
-            }
-            (verdict.sensor, verdict.time) =
-                (found.sensor.clone(), self.has_times().then_some(found.time));
+            (verdict.sensor, verdict.time) = (
+                found.sensor.clone(),
+                self.has_times().then_some(found.own_time),
+            );
             visit(&item, verdict);
         }
     }

@@ -33,7 +33,7 @@ pub enum FaultKind {
     BadSensor,
     TooManySensors,
     BadTime,
-    /// Only dry runs look for this, except in rules on measurements.
+    /// Only dry runs look for this.
     SeveralSeries,
     /// Only dry runs look for this.
     SeveralItems,

@@ -162,13 +162,6 @@ impl Reading<'_> {
             && self.message().is_some_and(|it| it.json_body().is_none())
     }
 
-    /// Returns the topic of a plain MQTT message.
-    pub(super) fn topic(&self) -> Option<&str> {
-        self.record
-            .first_system_property(SystemProperty::MqttDelivery)?;
-        self.message()?.topic()
-    }
-
     pub(super) fn readings_of(&self, name: &Arc<str>, measurement: &Measurement) -> SharedReadings {
         let mut measured = self.measured.borrow_mut();
         let index = measured

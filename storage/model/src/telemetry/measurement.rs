@@ -13,7 +13,7 @@ mod senml;
 use bincode::{Decode, Encode};
 
 pub(crate) use self::extract::plausible_time;
-pub use self::extract::{InvalidReading, SensorReading};
+pub use self::extract::{InvalidReading, MAX_SENSOR_LEAD, SensorReading};
 pub use self::history::{ReadingHistory, ReadingStats};
 pub use self::preview::{MeasurementPreview, PreviewQuery, Proposal, SourceSummary};
 use super::fields::{DEVICE_PLACEHOLDER, MAX_NAME_BYTES};

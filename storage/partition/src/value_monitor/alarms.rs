@@ -83,7 +83,12 @@ impl Alarms {
                 )));
             }
             Some(_) if !starts && self.changes.len() >= MAX_ITEM_CHANGES => {}
-            Some(phase) if !starts && verdict.time.is_some() && verdict.time < phase.last_time => {
+            Some(phase)
+                if !starts
+                    && verdict
+                        .time
+                        .is_some_and(|time| phase.is_late(time, arrival.at)) =>
+            {
                 let text =
                     "a reading is older than one that met the condition, so it ends no alarm";
                 verdict.fault = Some(FaultKind::BadTime.with_text(text));

@@ -40,7 +40,6 @@ pub(super) struct Standing {
     gap: u16,
     longest_gap: u16,
     regular_gaps: u8,
-    topics: UnnamedTopics,
     pub(super) findings: Vec<Finding>,
 }
 
@@ -54,15 +53,6 @@ pub(super) enum Status {
     /// No message has had the fields, and one was binary.
     Binary,
     HasField,
-}
-
-/// The [topics](Verdict::unnamed_topic) from which a measurement has read the device's only sensor.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-enum UnnamedTopics {
-    #[default]
-    None,
-    One(u8),
-    Several,
 }
 
 /// Something about a sensor's last message.
@@ -188,22 +178,6 @@ impl DeviceCoverage<'_> {
         standing.add_to(&mut self.counts[rule], -1);
         change(standing);
         standing.add_to(&mut self.counts[rule], 1);
-    }
-
-    /// Sets the verdict's fault if the device's readings come from several topics, but count as one sensor.
-    pub(super) fn check_topic(&mut self, rule: RuleIndex, verdict: &mut Verdict) {
-        let Some(topic) = verdict.unnamed_topic.map(UnnamedTopics::One) else {
-            return;
-        };
-        let topics = &mut self.standings[rule].topics;
-        if [UnnamedTopics::None, topic].contains(topics) {
-            *topics = topic;
-        } else {
-            *topics = UnnamedTopics::Several;
-            verdict.fault.get_or_insert(FaultKind::SeveralSeries.with_text(
-                "readings from several topics count as one sensor, and clear each other's alarm: in the source's topic, replace + or # with {sensor}",
-            ));
-        }
     }
 
     /// Records a message that has the rule's fields.

@@ -152,7 +152,6 @@ impl Evaluator {
                 rule.conditions
                     .judge(&reading, twin, &mut |item, mut verdict| {
                         applies = true;
-                        coverage.check_topic(index, &mut verdict);
                         self.alarms.receive(arrival, index, &mut verdict, &|| {
                             rule.conditions.cause(item, twin)
                         });

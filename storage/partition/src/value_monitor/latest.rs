@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 
 use roost_model::alarm::{Fault, ValueCause, Verdict};
 use roost_model::document::RuleOptions;
+use roost_model::telemetry::MAX_SENSOR_LEAD;
 use roost_model::telemetry::Measurement;
 use roost_model::{DeviceId, Record, Timestamp};
 use serde_json::Value as Json;
@@ -112,7 +113,10 @@ impl Evaluator {
                 items.push((verdict, conditions.cause(item, twin)))
             });
             for (verdict, cause) in items.into_iter().rev() {
-                let time = is_timed.then(|| verdict.time.unwrap_or(at));
+                let own = verdict
+                    .time
+                    .filter(|time| time.since(at) <= MAX_SENSOR_LEAD);
+                let time = is_timed.then(|| own.unwrap_or(at));
                 let decided = found.add(Slot::new(index, &verdict.sensor), time, verdict, cause);
                 if decided == conditions.all_branches() && !conditions.has_sensors() && !is_timed {
                     undecided.remove(index);

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
 use roost_model::alarm::{AlarmProgress, AlarmRecord};
+use roost_model::telemetry::MAX_SENSOR_LEAD;
 use roost_model::{DeviceId, Timestamp};
 
 use super::rule_set::RuleIndex;
@@ -13,6 +14,7 @@ use crate::table::identity::device_key;
 
 /// How often the time of the last true message is stored, for a rule with a [timeout](Rule::timeout).
 pub(super) const SEEN_INTERVAL: Duration = Duration::from_secs(3600);
+const WRONG_CLOCK_LIFETIME: Duration = Duration::from_secs(3600);
 
 /// Identifies an alarm within its device.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,6 +60,16 @@ pub(super) struct Phase {
 }
 
 impl Phase {
+    /// Returns whether a reading that arrives `at` is older by the sensor's clock than the newest true one. A clock that
+    /// is far ahead may have been corrected since, so it counts only for [`WRONG_CLOCK_LIFETIME`].
+    pub(super) fn is_late(&self, time: Timestamp, at: Timestamp) -> bool {
+        self.last_time.is_some_and(|last| {
+            time < last
+                && (last.since(at) <= MAX_SENSOR_LEAD
+                    || at.since(self.seen_at.max(self.since)) < WRONG_CLOCK_LIFETIME)
+        })
+    }
+
     pub(super) fn of(record: &AlarmRecord, is_raised: bool) -> Self {
         let details = &record.details;
         Self {

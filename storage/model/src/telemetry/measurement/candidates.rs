@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value};
 
 use super::extract::{
-    Envelope, MAX_ZONE_LEAD, Selected, number_or_switch, plausible_time, text_of,
+    Envelope, MAX_SENSOR_LEAD, Selected, number_or_switch, plausible_time, text_of,
 };
 use super::pattern::last_key;
 use super::{Measurement, ReadingStats, Source};
@@ -17,6 +17,8 @@ const MAX_CANDIDATES: usize = 256;
 const MAX_SAMPLES: usize = 256;
 /// The number of each object's members that are examined as siblings.
 const MAX_SIBLINGS: usize = 32;
+/// The keys that name a sensor as soon as they have two values.
+const NAME_KEYS: [&str; 3] = ["bn", "sensor", "probe"];
 /// The endings of the keys of numbers that can name a sensor. Other numbers that recur are usually readings.
 const ID_KEYS: [&str; 7] = ["id", "channel", "ch", "index", "sensor", "probe", "address"];
 
@@ -109,8 +111,9 @@ impl Candidates {
     ) -> impl Iterator<Item = (Source, ReadingStats, Vec<String>, bool)> {
         self.0.into_iter().map(|((topic, path), found)| {
             let is_sensor = |(path, values): &(String, Vec<String>)| {
-                let is_base_name = path == "bn" && values.iter().any(|it| *it != values[0]);
-                is_base_name || Some(path.as_str()) == found.item_name || recur_in_turn(values)
+                let is_name =
+                    NAME_KEYS.contains(&last_key(path)) && values.iter().any(|it| *it != values[0]);
+                is_name || Some(path.as_str()) == found.item_name || recur_in_turn(values)
             };
             let (sensor, names) = found
                 .siblings
@@ -257,7 +260,7 @@ impl<'w> Walk<'w> {
 
     fn is_time(&self, value: &Value) -> bool {
         text_of(value).is_some_and(|text| {
-            plausible_time(&text, self.message.arrived_at, MAX_ZONE_LEAD).is_some()
+            plausible_time(&text, self.message.arrived_at, MAX_SENSOR_LEAD).is_some()
         })
     }
 }

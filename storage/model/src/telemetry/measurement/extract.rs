@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::pattern::{Context, match_topic, select};
+use super::pattern::{Context, match_topic, select, wildcard_levels};
 use super::{Measurement, Source, round, senml};
 use crate::event::raw::Property;
 use crate::event::{Record, SystemProperty};
@@ -21,8 +21,8 @@ const MIN_SENSOR_TIME: Timestamp = Timestamp::from_secs(978_307_200);
 const MAX_TIME_BYTES: usize = 128;
 /// A smaller lead of a sensor's clock is not reported.
 const MAX_SKEW: Duration = Duration::from_secs(60);
-/// Local time without a zone is up to 14 hours ahead.
-pub(super) const MAX_ZONE_LEAD: Duration = Duration::from_secs(24 * 3600);
+/// How far a working clock may be ahead. Local time without a zone is up to 14 hours ahead.
+pub const MAX_SENSOR_LEAD: Duration = Duration::from_secs(15 * 3600);
 /// A negative time of up to this many seconds is relative to now (RFC 8428, 4.5.3).
 const MAX_RELATIVE_SECONDS: f64 = (1 << 28) as f64;
 
@@ -33,6 +33,8 @@ pub struct SensorReading {
     pub sensor: String,
     /// The reading's own time, or else that of its message's arrival. It is never later than that.
     pub time: Timestamp,
+    /// Like `time`, but by the sensor's clock even if that is ahead. Only this is comparable between its messages.
+    pub own_time: Timestamp,
     pub value: Result<f64, InvalidReading>,
     /// Whether the message has a time for it that is unusable, or over a minute ahead.
     pub has_bad_time: bool,
@@ -162,6 +164,7 @@ impl Measurement {
                 readings.push(SensorReading {
                     sensor,
                     time,
+                    own_time: time,
                     value,
                     has_bad_time,
                     source: index,
@@ -176,6 +179,7 @@ impl Measurement {
             readings.push(SensorReading {
                 sensor,
                 time: message.arrived_at,
+                own_time: message.arrived_at,
                 value,
                 has_bad_time: false,
                 source,
@@ -203,20 +207,22 @@ impl Measurement {
 impl Source {
     /// Joins module, component, captures and the value of `sensor`. Returns `None` if that is missing, or the name too long.
     ///
-    /// Without `topic` and `sensor`, the name begins with the message's topic, so that each topic has its own alarms.
+    /// Without `sensor`, the name also has the [`wildcard_levels`], so that one topic does not clear the alarm of another.
     fn sensor_name(&self, message: &Envelope<'_>, context: &Context<'_>) -> Option<String> {
         let named = look_up(&self.sensor, message, context);
         if named.is_none() && !self.sensor.is_empty() {
             return None;
         }
-        let topic = message
-            .topic
-            .filter(|_| self.topic.is_empty() && self.sensor.is_empty());
+        let topic = message.topic.filter(|_| self.sensor.is_empty());
         let parts = message
             .origin
             .into_iter()
             .flatten()
-            .chain(topic.into_iter().flat_map(|topic| topic.split('/')))
+            .chain(
+                topic
+                    .into_iter()
+                    .flat_map(|topic| wildcard_levels(&self.topic, topic)),
+            )
             .chain(context.captures.iter().copied());
         let parts = Vec::from_iter(
             parts
@@ -229,9 +235,14 @@ impl Source {
 }
 
 /// Moves the readings of each sensor whose clock is ahead, so that the newest has the time of arrival and the intervals
-/// between them stay. Those beyond [`MAX_ZONE_LEAD`] move separately, so that one corrupt time does not move the others.
+/// between them stay. Those beyond [`MAX_SENSOR_LEAD`] move separately, so that one corrupt time does not move the others.
 fn subtract_leads(readings: &mut [SensorReading], arrived_at: Timestamp) {
-    let clock = |it: &SensorReading| (it.sensor.clone(), it.time.since(arrived_at) > MAX_ZONE_LEAD);
+    let clock = |it: &SensorReading| {
+        (
+            it.sensor.clone(),
+            it.time.since(arrived_at) > MAX_SENSOR_LEAD,
+        )
+    };
     let mut leads = BTreeMap::<_, Duration>::new();
     for reading in readings.iter().filter(|it| it.time > arrived_at) {
         let lead = leads.entry(clock(reading)).or_default();

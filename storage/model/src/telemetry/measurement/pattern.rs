@@ -55,6 +55,25 @@ pub(super) fn last_key(path: &str) -> &str {
     path.rsplit(['.', ']']).next().unwrap_or_default()
 }
 
+/// Returns the levels of a matching topic that `+` and `#` match after the filter's last placeholder. An empty filter
+/// counts as `#`.
+pub(super) fn wildcard_levels<'t>(filter: &str, topic: &'t str) -> impl Iterator<Item = &'t str> {
+    let start = filter
+        .rfind('}')
+        .map_or(0, |end| filter[..end].split('/').count());
+    let rest = if filter.is_empty() || filter.ends_with('#') {
+        "#"
+    } else {
+        ""
+    };
+    let levels = filter
+        .split('/')
+        .filter(|_| !filter.is_empty())
+        .chain(std::iter::repeat(rest));
+    let pairs = topic.split('/').zip(levels).skip(start);
+    pairs.filter_map(|(name, level)| matches!(level, "+" | "#").then_some(name))
+}
+
 /// Returns the captures if a filter matches a topic. At the filter's end, `{sensor}` matches all remaining levels.
 pub(super) fn match_topic<'t>(filter: &str, topic: &'t str, device: &str) -> Option<Vec<&'t str>> {
     let count = if filter.ends_with(SENSOR_PLACEHOLDER) {

@@ -17,6 +17,7 @@ use crate::time::Timestamp;
 /// The maximum number of distinct fields in a preview.
 const MAX_FIELDS: usize = 2048;
 const MAX_PROPOSALS: usize = 100;
+const CHIRPSTACK_PREFIX: &str = "application/+/";
 
 /// A definition to try.
 #[derive(Debug, Clone, Encode, Decode)]
@@ -226,15 +227,14 @@ impl MeasurementPreview {
             proposals.push(merged);
         }
         proposals.extend(unmerged.into_values().cloned());
-        // If nothing else names the sensors, a UUID in the topic may be all that tells them apart.
-        for Source { topic, sensor, .. } in proposals.iter_mut().map(|it| &mut it.source) {
-            let is_unnamed = sensor.is_empty() && !topic.contains(SENSOR_PLACEHOLDER);
-            if let Some(at) = topic
-                .rfind('+')
-                .filter(|at| is_unnamed && !topic[*at..].contains(DEVICE_PLACEHOLDER))
-            {
-                topic.replace_range(at..=at, SENSOR_PLACEHOLDER);
-            }
+        // A UUID may be all that tells two sensors apart, unless it is that of a ChirpStack application.
+        for Proposal { source, .. } in &mut proposals {
+            let kept = source
+                .topic
+                .strip_prefix(CHIRPSTACK_PREFIX)
+                .map_or(0, |_| CHIRPSTACK_PREFIX.len());
+            let rest = source.topic.split_off(kept);
+            source.topic += &rest.replace('+', SENSOR_PLACEHOLDER);
         }
         proposals.sort_by_key(|it| {
             (

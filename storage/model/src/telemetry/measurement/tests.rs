@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::alarm::{RuleSemantics, ValueConditions};
+use crate::alarm::{FaultKind, RuleSemantics, ValueConditions};
 use crate::document::{
     AlarmRuleSpec, AlarmRules, AlarmTrigger, Document as _, RuleOptions, ValueTrigger,
 };
@@ -184,6 +184,23 @@ fn no_value_or_sensor_is_read_by_two_sources() {
 }
 
 #[test]
+fn wildcards_after_the_last_placeholder_name_the_sensor() {
+    for (source, sensor) in [
+        ("|t", "a/b/c"),
+        ("#|t", "a/b/c"),
+        ("a/#|t", "b/c"),
+        ("+/d/+/c|t", "a/b"),
+        ("+/{deviceId}/+/c|t", "b"),
+        ("+/+/{sensor}|t", "b/c"),
+        ("a/d/b/c|t", ""),
+        ("#|t|id", "7"),
+    ] {
+        let found = read(&measurement(&[source]), "a/d/b/c", r#"{"t":1,"id":7}"#);
+        assert_eq!(found, format!("{sensor}=1"), "{source}");
+    }
+}
+
+#[test]
 fn sensors_and_times_come_from_the_innermost_item_that_has_them() {
     let body = json!({"id": "box", "at": 1_600_000_000, "rows": [
         {"id": "a", "values": [{"t": 1, "at": "2020-09-13T12:26:42Z"}, {"t": 2}]},
@@ -232,6 +249,33 @@ fn a_clock_that_is_ahead_keeps_its_intervals_and_moves_no_other() {
         }
         assert_eq!(ages, expected);
     }
+}
+
+#[test]
+fn proposals_keep_uuids_and_probes_apart() {
+    let uuid = |digit: u8| format!("11111111-2222-4333-8444-55555555555{digit}");
+    let rooms = [(1, "a"), (2, "a"), (2, "b")].map(|(room, name)| {
+        (
+            format!("room/{}/{name}", uuid(room)),
+            r#"{"temperature":1}"#.to_owned(),
+        )
+    });
+    let probes = ["a", "b"].map(|name| {
+        (
+            String::new(),
+            json!({"probe": name, "temperature": 1}).to_string(),
+        )
+    });
+    assert_eq!(
+        propose(
+            Measurement::default(),
+            &[("x", rooms.into()), ("y", probes.into())]
+        ),
+        [
+            "room/{sensor}/{sensor}|temperature! 1",
+            "|temperature|probe! 1"
+        ]
+    );
 }
 
 #[test]
@@ -482,7 +526,7 @@ proptest! {
         let nested = if has_capture { "|{sensor}.t||at" } else { "|x.t|id|at" };
         let definition = measurement(&["|[*].t|id|at", nested, "|t", "|[*].v|bn", "|x[*].t"]);
         let record = record("d", "", &body.to_string());
-        let valid = extract(&definition, &record).into_iter().filter_map(|it| Some((it.time, it.sensor, it.value.ok()?)));
+        let valid = extract(&definition, &record).into_iter().filter_map(|it| Some((it.time, it.sensor, it.value.ok()?, it.own_time)));
         let mut expected = Vec::from_iter(valid);
 
         let rules = rules_with(&definition);
@@ -491,14 +535,14 @@ proptest! {
         let mut reader = ValueConditions::message_reader([&conditions].into_iter(), RuleSemantics::default());
         let mut judged = Vec::new();
         conditions.judge(&reader.read(&record, NOW), &Value::Null, &mut |_, verdict| {
-            judged.extend(verdict.is_decisive().then(|| (verdict.time.unwrap(), verdict.sensor, verdict.true_branches != 0)));
+            judged.extend(verdict.fault.as_ref().is_none_or(|it| it.kind == FaultKind::BadTime).then(|| (verdict.time.unwrap(), verdict.sensor, verdict.true_branches != 0)));
         });
-        prop_assert_eq!(judged, Vec::from_iter(expected.iter().map(|it| (it.0, it.1.clone(), it.2 > 8.0))));
+        prop_assert_eq!(judged, Vec::from_iter(expected.iter().map(|it| (it.3, it.1.clone(), it.2 > 8.0))));
 
         let mut history = ReadingHistory::new(definition, Timestamp::NEVER..Timestamp::MAX, None, Generation(1));
         prop_assert!(history.add(NOW, &record).is_continue());
         expected.sort_by(|left, right| (left.0, &left.1).cmp(&(right.0, &right.1)));
         expected.reverse();
-        prop_assert_eq!(Vec::from_iter(history.entries().map(|it| (it.0, it.1.to_owned(), it.2.min))), expected);
+        prop_assert_eq!(Vec::from_iter(history.entries().map(|it| (it.0, it.1.to_owned(), it.2.min))), Vec::from_iter(expected.into_iter().map(|it| (it.0, it.1, it.2))));
     }
 }

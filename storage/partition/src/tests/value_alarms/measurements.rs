@@ -10,6 +10,7 @@ use roost_model::page::{PageRange, SortedPage};
 use roost_model::plain::TOPIC_PROPERTY;
 use roost_model::telemetry::{FleetQuery, Measurement, Source};
 use roost_model::{ConnectionEpoch, Level};
+use serde_json::json;
 
 use super::leader::{Leader, spec};
 use super::{id, one_shot};
@@ -40,6 +41,15 @@ fn define(leader: &mut Leader, paths: &[&str]) {
         .unwrap();
     let previous = leader.begin_term();
     leader.values.continue_from(previous);
+}
+
+fn silence() -> AlarmRuleSpec {
+    let mut silence = AlarmRuleSpec {
+        trigger: AlarmTrigger::Silence(Duration::from_secs(60)),
+        ..spec("", 0, "")
+    };
+    silence.options.field = "measurement('t')".to_owned();
+    silence
 }
 
 fn leader_with(devices: &[&str]) -> Leader {
@@ -127,12 +137,7 @@ fn each_sensor_has_its_own_alarm_and_row_and_its_newest_valid_reading_counts() {
 
 #[test]
 fn alarms_survive_an_appended_source_but_are_judged_again_after_another_change() {
-    let mut silence = AlarmRuleSpec {
-        trigger: AlarmTrigger::Silence(Duration::from_secs(60)),
-        ..spec("", 0, "")
-    };
-    silence.options.field = "measurement('t')".to_owned();
-    for rule in [spec(TOO_WARM, 0, ""), silence] {
+    for rule in [spec(TOO_WARM, 0, ""), silence()] {
         let mut leader = leader_with(&["a"]);
         leader.save(&rule);
         send(&mut leader, "x", 12, 0);
@@ -298,8 +303,8 @@ fn the_latest_values_of_a_rule_with_times_are_those_of_the_newest_reading() {
 }
 
 #[test]
-fn topics_have_their_own_alarms_unless_a_wildcard_merges_them() {
-    for (filter, alarms, expected) in [("", 1, &[][..]), ("+", 0, &[FaultKind::SeveralSeries])] {
+fn topics_have_their_own_alarms() {
+    for filter in ["", "+"] {
         let mut leader = leader_with(&["a"]);
         let definition = Measurement {
             sources: vec![Source {
@@ -325,7 +330,6 @@ fn topics_have_their_own_alarms_unless_a_wildcard_merges_them() {
             sequence: 0,
         };
         for (topic, value) in [("hall", 9), ("hall", 9), ("attic", 1)] {
-            assert_eq!(faults(&leader), []);
             let event = Event {
                 system: vec![(SystemProperty::MqttDelivery, "1".to_owned())],
                 properties: vec![(TOPIC_PROPERTY.to_owned(), Some(topic.to_owned()))],
@@ -336,23 +340,75 @@ fn topics_have_their_own_alarms_unless_a_wildcard_merges_them() {
             leader.replica.append(&[record.freeze()]);
             leader.run();
         }
-        assert_eq!(faults(&leader), expected);
+        assert_eq!(leader.summary(), ["hall raised"]);
+    }
+}
+
+/// Sends the values of the sensor `s` in one message, each with its time in minutes after `start`.
+fn send_batch(leader: &mut Leader, start: u64, values: &[(u64, i32)]) {
+    let rows = values
+        .iter()
+        .map(|(minute, value)| json!({"id": "s", "t": value, "at": start + 60 * minute}));
+    leader.send_body("a", &json!(Vec::from_iter(rows)).to_string());
+    leader.wait(1);
+}
+
+#[test]
+fn a_backlog_raises_and_clears_alike_whatever_the_lead_of_its_clock() {
+    for lead in [0, 7200, 100_000_000] {
+        let mut leader = leader_with(&["a"]);
+        define(&mut leader, &["[*].t"]);
+        leader.save(&spec(TOO_WARM, 300, ""));
+        leader.wait(3600);
+        let start = leader.replica.now.0 / 1000 + lead - 1200;
+        send_batch(&mut leader, start, &[(0, 9), (4, 1), (5, 9), (9, 9)]);
+        assert!(leader.summary().is_empty());
+        send_batch(&mut leader, start, &[(10, 9), (11, 9)]);
+        send_batch(&mut leader, start, &[(4, 1)]);
+        assert_eq!(leader.summary(), ["s raised"]);
+        send_batch(&mut leader, start, &[(12, 1)]);
+        assert_eq!(leader.summary(), ["s raised", "s conditionCleared"]);
+    }
+}
+
+#[test]
+fn a_time_far_in_the_future_delays_the_end_of_an_alarm_by_an_hour() {
+    let mut leader = leader_with(&["a"]);
+    define(&mut leader, &["[*].t"]);
+    leader.save(&spec(TOO_WARM, 0, ""));
+    send_batch(&mut leader, 4_000_000_000, &[(0, 9)]);
+    for (seconds, alarms) in [(3500, 1), (100, 0)] {
+        leader.wait(seconds);
+        let now = leader.replica.now.0 / 1000;
+        send_batch(&mut leader, now, &[(0, 1)]);
         assert_eq!(leader.open().len(), alarms);
     }
 }
 
 #[test]
-fn a_batch_from_a_clock_that_is_ahead_meets_the_hold_time() {
-    for (span, alarms) in [(240, 0), (360, 1)] {
+fn a_reading_does_not_undo_one_of_the_same_time() {
+    for values in [[(0, 9), (0, 1)], [(0, 1), (0, 9)]] {
         let mut leader = leader_with(&["a"]);
         define(&mut leader, &["[*].t"]);
-        leader.save(&spec(TOO_WARM, 300, ""));
-        leader.wait(3600);
-        let end = leader.replica.now.0 / 1000 + 7200;
-        let rows =
-            [end - span, end - span / 2, end].map(|at| format!(r#"{{"id":"s","t":9,"at":{at}}}"#));
-        leader.send_body("a", &format!("[{}]", rows.join(",")));
-        leader.run();
-        assert_eq!(leader.open().len(), alarms);
+        leader.save(&spec(TOO_WARM, 100, ""));
+        for _ in 0..3 {
+            let now = leader.replica.now.0 / 1000;
+            send_batch(&mut leader, now, &values);
+            leader.wait(40);
+        }
+        assert_eq!(leader.summary(), ["s raised"]);
     }
+}
+
+#[test]
+fn regular_readings_with_their_own_times_are_no_silence() {
+    let mut leader = leader_with(&["a"]);
+    leader.save(&silence());
+    for _ in 0..6 {
+        send(&mut leader, "x", 1, 0);
+        leader.wait(30);
+    }
+    assert!(leader.summary().is_empty());
+    leader.wait(120);
+    assert_eq!(leader.summary(), ["x raised"]);
 }

@@ -131,7 +131,7 @@ type Columns = (Column<FleetDevice> | false)[];
 
 export const fleetColumns = (fields: string[], alarms: Alarm[] = [], hasSensors = false): Columns => [
   ["Device", (row) => labelled(row.deviceId, row.label), "id", "deviceId"],
-  hasSensors && ["Sensor", (row) => row.sensor && <span title={row.sensor}>{row.sensor}</span>, "capped"],
+  hasSensors && ["Sensor", (row) => row.sensor && <span title={row.sensor}>{row.sensor}</span>, "capped narrow"],
   ["Alarms", (row) => alarmCount(row, alarms), "", "alarms"],
   ...fields.map(
     (name): Column<FleetDevice> => [
