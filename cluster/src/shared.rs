@@ -29,6 +29,7 @@ use crate::local_addresses::LocalAddresses;
 use crate::meta::MetaState;
 use crate::net::restart_report::RestartCheck;
 use crate::net::rpc::{ClusterIdentity, Network};
+use crate::net::transport::LinkCertificates;
 use crate::replica::confirm::{Confirmer, is_majority};
 use crate::replica::elections::log_wins;
 use crate::replica::group::{Group, Host};
@@ -126,6 +127,8 @@ pub(crate) struct Shared {
     pub(crate) was_contacted: AtomicBool,
     /// Whether the cluster has refused this node because its data is missing or outdated.
     pub(crate) has_lost_data: AtomicBool,
+    /// The certificates that new links use.
+    pub(crate) link_certificates: Mutex<Option<LinkCertificates>>,
     /// Why this restored or rescued node does not serve, if it does not.
     pub(crate) withheld: watch::Sender<Option<String>>,
     pub(crate) failed: watch::Sender<Option<String>>,
@@ -254,6 +257,11 @@ impl Shared {
         let (server, network) = (self.server.clone(), self.network.clone());
         log_wins(self.me, &group, server, network, self.meta_state.clone());
         Ok(group)
+    }
+
+    /// Must be called while the certificates' files are those in use.
+    pub(crate) fn remember_certificates(&self) {
+        *self.link_certificates.lock() = LinkCertificates::read(&self.config.certificates).ok();
     }
 
     /// Publishes a fatal error through [`Cluster::failed`], which makes the node exit.

@@ -68,3 +68,29 @@ async fn a_node_reloads_its_certificate_unless_it_is_of_another_node() -> anyhow
     hub.fleet.until_ready(1).await?;
     hub.check_devices(1).await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_ca_is_changed_in_two_rounds_without_a_restart() -> anyhow::Result<()> {
+    let hub = Hub::small("node-ca", 3).await?;
+    let pki = hub.file("new");
+    hub.roost(&["pki", "init", "--pki", &pki, "--hub", hub.fleet.hub()])
+        .await?;
+    let [old, new] = ["ca.pem", "new/ca.pem"].map(|name| fs::read(hub.file(name)));
+    fs::write(hub.file("ca.pem"), [old?, new?].concat())?;
+    for id in ["1", "2", "3"] {
+        hub.roost(&["pki", "issue", "node", "--pki", &pki, "--id", id])
+            .await?;
+        for name in [format!("node-{id}-key.pem"), format!("node-{id}.pem")] {
+            fs::rename(hub.file(&format!("new/{name}")), hub.file(&name))?;
+        }
+    }
+    let operator = hub.fleet.operator(1);
+    let check = || operator.run(&["cluster", "status", "--may-restart", "2"]);
+    until(
+        "the others to accept the new certificate",
+        WAIT_TIMEOUT,
+        check,
+    )
+    .await?;
+    Ok(())
+}

@@ -21,13 +21,15 @@ impl Cluster {
     ///
     /// # Errors
     /// The files are unusable, or the certificate is not valid for this node. The previous ones then stay in use.
-    #[doc(hidden)]
     pub fn reload_node_certificate(&self, is_forced: bool) -> Result<bool, TransportError> {
-        self.shared().network.refresh_certificates(is_forced)
+        let is_reloaded = self.shared().network.refresh_certificates(is_forced)?;
+        if is_reloaded {
+            self.shared().remember_certificates();
+        }
+        Ok(is_reloaded)
     }
 
     /// Tells the connected nodes when this node's certificate expires. They would otherwise learn it only from a new link.
-    #[doc(hidden)]
     pub async fn announce_node_certificate(&self) {
         let network = &self.shared().network;
         let certificates = network.certificates();

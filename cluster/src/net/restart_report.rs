@@ -4,8 +4,8 @@ use bincode::{Decode, Encode};
 
 use super::transport::LinkCertificates;
 
-/// Reads this node's files for a report. Blocks.
-pub(crate) type RestartCheck = Box<dyn Fn() -> RestartReport + Send + Sync>;
+/// Reads this node's files for [`RestartReport::next`]. Blocks.
+pub(crate) type RestartCheck = Box<dyn Fn() -> Result<LinkCertificates, String> + Send + Sync>;
 
 #[derive(Debug, Encode, Decode)]
 pub(crate) struct RestartReport {

@@ -57,7 +57,6 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
     ///
     /// # Errors
     /// The files are unusable, or the certificate is not valid for this node. The previous ones then stay in use.
-    #[doc(hidden)]
     fn refresh(&self, _me: NodeId, _is_forced: bool) -> Result<bool, TransportError> {
         Ok(false)
     }

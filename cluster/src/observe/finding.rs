@@ -45,6 +45,9 @@ pub(crate) enum Finding {
     },
     #[error("{}", .slot.line(.hub))]
     BackupSlot { hub: String, slot: Box<SlotStatus> },
+    /// The lag of a standby site that keeps up.
+    #[error("{text}")]
+    StandbyFollows { hub: String, text: String },
     /// A problem that another component has described.
     #[error("{1}")]
     Error(ProblemKind, String),
@@ -75,6 +78,9 @@ impl From<Finding> for Problem {
                 Some(_) => Problem::error(ProblemKind::Backup, title).with_subject(slot.name),
                 None => Problem::warning(ProblemKind::Backup, title).with_subject(slot.name),
             },
+            Finding::StandbyFollows { hub, .. } => {
+                Problem::warning(ProblemKind::Cluster, title).with_subject(hub)
+            }
             Finding::Error(kind, _) => Problem::error(kind, title),
             Finding::Note(kind, _) => Problem::warning(kind, title),
         }

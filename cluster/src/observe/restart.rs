@@ -1,7 +1,7 @@
 //! Predicts whether each node would start and reconnect after a restart.
 //!
-//! A node reads its configuration and the certificate for its links only at the start, and an open link outlives its
-//! certificates. So a node that works now may not come back.
+//! A node reads its configuration only at the start, ignores unusable certificates until then, and keeps a link
+//! that has outlived its certificates. So a node that works now may not come back.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -40,13 +40,9 @@ impl Cluster {
         check: impl Fn() -> Result<CertificatePaths, String> + Send + Sync + 'static,
     ) {
         let shared = self.shared();
-        let current = LinkCertificates::read(&shared.config.certificates).ok();
-        let report: RestartCheck = Box::new(move || RestartReport {
-            current: current.clone(),
-            next: check().and_then(|paths| {
-                LinkCertificates::read(&paths).map_err(|error| error.to_string())
-            }),
-        });
+        shared.remember_certificates();
+        let report: RestartCheck =
+            Box::new(move || LinkCertificates::read(&check()?).map_err(|error| error.to_string()));
         *shared.restart_check.lock().await = Some(report);
     }
 
@@ -110,8 +106,11 @@ pub(crate) async fn handle_request(
         blocking::run(move || guard.as_ref().map(|check| check())).await
     });
     let read = read.await.map_err(|error| refused(NOT_READY, error))?;
-    let report = read.map_err(|error| refused(STOPPED, error))?;
-    let mut report = report.ok_or_else(|| refused(NOT_READY, "the node is starting"))?;
+    let next = read.map_err(|error| refused(STOPPED, error))?;
+    let mut report = RestartReport {
+        next: next.ok_or_else(|| refused(NOT_READY, "the node is starting"))?,
+        current: shared.link_certificates.lock().clone(),
+    };
     let stores = shared.stores.health(Check::Known).await;
     if stores
         .iter()

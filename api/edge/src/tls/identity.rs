@@ -36,6 +36,9 @@ pub enum TlsError {
 fn cause(error: &PemError) -> String {
     match error {
         PemError::Io(error) => error.to_string(),
+        PemError::MissingSectionEnd { .. } => {
+            "the file is cut short: it has no END line".to_owned()
+        }
         error => error.to_string(),
     }
 }

@@ -126,6 +126,7 @@ impl Transport for TcpTransport {
         // A wrong certificate would go unnoticed until the next link fails.
         let new = LinkCertificates::read(&self.paths)?;
         new.verify(me, &new)
+            .map_err(|reason| reason.replace("the peer's", "this node's"))
             .map_err(file_error(&self.paths.certificate))?;
         self.reload().map(|()| true)
     }

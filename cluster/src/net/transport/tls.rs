@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use bincode::{Decode, Encode};
 use roost_model::{CertificateFacts, NodeId};
-use rustls_pki_types::pem::PemObject as _;
+use rustls_pki_types::pem::{self, PemObject as _};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use serde::{Deserialize, Serialize};
 use tokio_rustls::rustls::client::Resumption;
@@ -83,7 +83,7 @@ impl LinkCertificates {
         let authorities = certificates(&paths.ca)?;
         let roots = Arc::new(roots(&authorities, &paths.ca)?);
         let chain = certificates(&paths.certificate)?;
-        let key = PrivateKeyDer::from_pem_file(&paths.key).map_err(file_error(&paths.key))?;
+        let key = read_key(&paths.key)?;
         let provider = Arc::new(ring::default_provider());
         server(&provider, &roots, chain.clone(), key, paths)?;
         Ok(Self {
@@ -131,7 +131,7 @@ impl NodeTls {
         let certificate = chain.first().cloned();
         let certificate =
             certificate.ok_or_else(|| file_error(&paths.certificate)("it is empty"))?;
-        let key = PrivateKeyDer::from_pem_file(&paths.key).map_err(file_error(&paths.key))?;
+        let key = read_key(&paths.key)?;
         let server = server(&provider, &roots, chain.clone(), key.clone_key(), paths)?;
         let client = client(&provider, &roots, chain, key, paths)?;
         Ok(NodeTls {
@@ -230,11 +230,26 @@ fn roots(
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TransportError> {
     let found: Vec<_> = CertificateDer::pem_file_iter(path)
         .and_then(|certificates| certificates.collect())
+        .map_err(describe_pem_error)
         .map_err(file_error(path))?;
     if found.is_empty() {
         return Err(file_error(path)("no certificate in the file"));
     }
     Ok(found)
+}
+
+fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TransportError> {
+    let key = PrivateKeyDer::from_pem_file(path);
+    key.map_err(describe_pem_error).map_err(file_error(path))
+}
+
+fn describe_pem_error(error: pem::Error) -> String {
+    match error {
+        pem::Error::MissingSectionEnd { .. } => {
+            "the file is cut short: it has no END line".to_owned()
+        }
+        error => error.to_string(),
+    }
 }
 
 pub(super) fn file_error<E: ToString>(path: &Path) -> impl Fn(E) -> TransportError + '_ {

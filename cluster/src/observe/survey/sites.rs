@@ -81,9 +81,17 @@ pub(super) fn of_slot(meta: &MetaState, hub: HubId, slot: Option<&SlotStatus>) -
         (Some(cause), _) => error(format!(
             "{subject} has lost its slot, because {cause}: {RECREATE}"
         )),
-        (None, Some(_)) => note(format!(
-            "{subject} has confirmed all writes older than {lag}"
-        )),
+        (None, Some(_)) => {
+            let (hub, text) = (
+                meta.hub_label(hub),
+                format!("{subject} has confirmed all writes older than {lag}"),
+            );
+            if slot.lag <= MAX_STANDBY_LAG {
+                Finding::StandbyFollows { hub, text }
+            } else {
+                note(text)
+            }
+        }
         (None, None) => note(format!("{subject} has confirmed nothing yet, after {lag}")),
     })
 }
@@ -94,7 +102,8 @@ fn of_lag(name: &str, lag: Option<Duration>) -> Finding {
     };
     let text = format!("standby of {name}: lag {:.1} s", lag.as_secs_f64());
     if lag <= MAX_STANDBY_LAG {
-        return note(text);
+        let hub = name.to_owned();
+        return Finding::StandbyFollows { hub, text };
     }
     error(format!(
         "{text}, which is above {} s: `roost standby status {name}` says why",
@@ -144,10 +153,10 @@ mod tests {
     #[test]
     fn the_lag_of_the_slowest_partition_is_a_note_and_above_the_limit_a_problem() {
         let close = finding(SiteRole::Standby, [following(99_900), following(99_600)]).unwrap();
-        assert!(matches!(close, Finding::Note(..)));
+        assert!(matches!(close, Finding::StandbyFollows { .. }));
         assert_eq!(close.to_string(), "standby of hub0.local: lag 0.4 s");
         let at_limit = finding(SiteRole::Standby, [following(99_900), following(70_000)]);
-        assert!(matches!(at_limit, Some(Finding::Note(..))));
+        assert!(matches!(at_limit, Some(Finding::StandbyFollows { .. })));
         let behind = finding(SiteRole::Standby, [following(99_900), following(69_999)]);
         assert!(matches!(behind, Some(Finding::Error(..))));
     }

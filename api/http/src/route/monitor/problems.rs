@@ -39,8 +39,11 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
         .iter()
         .any(|entry| matches!(entry.kind, ProblemKind::Node | ProblemKind::Partition));
     if !is_degraded && let Some(mut findings) = cluster_findings(&call).await {
-        // Problems with the hub's backup slots are already in the list.
-        findings.retain(|finding| finding.kind != ProblemKind::Backup || finding.subject.is_none());
+        // Problems with the hub's backup slots are already in the list, and a standby that keeps up is none.
+        findings.retain(|finding| {
+            finding.subject.is_none()
+                || !matches!(finding.kind, ProblemKind::Backup | ProblemKind::Cluster)
+        });
         for mut finding in findings {
             (finding.kind, finding.subject) = (ProblemKind::Cluster, None);
             finding.title.insert_str(0, "Cluster: ");
