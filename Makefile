@@ -28,7 +28,7 @@ QUICK = $(if $(filter-out 0,$(OPTIMIZED)),,RUSTC_WORKSPACE_WRAPPER="$(CURDIR)/sc
 CLUSTER = $(if $(NODES),--nodes $(NODES)) $(if $(ADDRESS),--first-address $(ADDRESS)) --data "$(patsubst ~/%,$(HOME)/%,$(DATA))"
 
 .DEFAULT_GOAL := help
-.PHONY: help setup build dev check unit it test test-all test-unprivileged test-clients test-endpoints chaos package test-install test-containers fuzz advisories bench fmt lint doc docs clean-data
+.PHONY: help setup build dev check unit it test test-all test-unprivileged test-clients test-endpoints chaos package test-install test-containers test-kubernetes fuzz advisories bench fmt lint doc docs pictures clean-data
 
 help: ## list the commands
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -104,6 +104,11 @@ test-containers: ## as root: build the images, and run and upgrade (from OLD=BIN
 	@scripts/build.sh
 	@scripts/test-containers.sh roost $(OLD)
 
+test-kubernetes: ## as root: install, upgrade (from OLD=BINARY), repair and grow the Helm chart's cluster on a private Kubernetes
+	@$(SETUP) build
+	@scripts/build.sh
+	@scripts/test-kubernetes.sh roost $(OLD)
+
 fuzz: ## property tests with a random seed, and a random search in the AMQP and Kafka decoders and the AMQP engine (SECONDS_EACH=300)
 	@$(SETUP) build
 	PROPTEST_RNG_SEED=$(shell od -An -N4 -tu4 /dev/urandom | tr -d ' ') $(CARGO) test --lib --no-fail-fast
@@ -112,7 +117,7 @@ fuzz: ## property tests with a random seed, and a random search in the AMQP and 
 advisories: ## fetch the RustSec database, and check the dependencies against it (needs cargo-deny or micromamba)
 	@scripts/check-dependencies.sh advisories
 
-bench: ## measure the packaged binary, also beside other brokers (needs a JDK and Maven); the results go to benches/README.md
+bench: ## measure the packaged binary, also beside other brokers (needs a JDK and Maven); the results go to benches/results/
 	@$(SETUP) build nodes tests servers
 	@benches/run.sh
 
@@ -129,6 +134,11 @@ doc: ## build the Rust docs, private items included; warnings are errors
 
 docs: ## build the manual as a searchable site in target/manual, and check its links (needs mdbook or micromamba)
 	@scripts/build-manual.py
+
+pictures: ## replace the manual's pictures with screenshots of the demo fleet
+	@$(SETUP) build nodes tests
+	@scripts/build.sh --dev
+	@NODE_PATH=$$(scripts/node-env.sh api/http/ui) node scripts/take-pictures.js
 
 clean-data: ## delete the development cluster's data (DATA=roost-data)
 	@scripts/clean-data.sh "$(DATA)"

@@ -4,19 +4,14 @@
 //   NODE_PATH=$(scripts/node-env.sh api/http/ui) node benches/dashboard.js FOLDER_OF_BINARIES [DEVICES [SECONDS]]
 "use strict";
 
-const { execFile, spawn } = require("node:child_process");
-const { once } = require("node:events");
 const fs = require("node:fs");
-const os = require("node:os");
 const path = require("node:path");
 const { setTimeout: delay } = require("node:timers/promises");
-const { promisify } = require("node:util");
-const { chromium } = require("playwright-core");
+const { folder, roost, withBrowser } = require("../scripts/dev-browser");
 
 /** @typedef {import("playwright-core").Page} Page */
-/** @typedef {{ pid: number, dashboard: string }} DevNode */
+/** @typedef {import("../scripts/dev-browser").DevNode} DevNode */
 
-const binary = path.resolve(process.argv[2] ?? ".", "roost");
 const DEVICES = Number(process.argv[3] ?? 100_000);
 /** A simulated device, which has a history. */
 const SENDER = "sim-0001";
@@ -50,14 +45,6 @@ const REPORT_FIRST_CONTENT = `new MutationObserver((_, observer) => {
   observer.disconnect();
   requestAnimationFrame(() => setTimeout(() => console.log("painted " + performance.now())));
 }).observe(document, { attributes: true, childList: true, subtree: true })`;
-
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), "roost-dashboard-"));
-const data = path.join(folder, "hub");
-const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("ROOST_")));
-
-/** @type {(...words: string[]) => Promise<string>} */
-const roost = async (...words) =>
-  (await promisify(execFile)(binary, [...words, "--data", data], { env })).stdout.trim();
 
 /** @type {(values: number[]) => number} */
 const median = (values) => [...values].sort((a, b) => a - b)[values.length >> 1];
@@ -172,28 +159,7 @@ async function main() {
     JSON.stringify({ id: `device-${`${number}`.padStart(6, "0")}`, tags: { site: `site-${number % 100}` } }),
   );
   fs.writeFileSync(devices, lines.join("\n"));
-  const words = ["dev", "--data", data, "--first-address", "127.0.85.1", "--devices", devices, "--until-stdin-closes"];
-  const dev = spawn(binary, words, { env, stdio: ["pipe", "ignore", "inherit"] });
-  const exited = once(dev, "exit");
-  try {
-    const manifest = path.join(data, "dev.json");
-    while (!fs.existsSync(manifest)) {
-      if (dev.exitCode !== null) throw new Error("roost dev has exited");
-      await delay(200);
-    }
-    const executablePath = (process.env.PATH ?? "")
-      .split(path.delimiter)
-      .map((place) => path.join(place, "chromium"))
-      .find(fs.existsSync);
-    const browser = await chromium.launch({ executablePath, args: ["--no-proxy-server"] });
-    // The policy forbids the expressions that wait for content.
-    const page = await browser.newPage({ bypassCSP: true });
-    await measure(page, JSON.parse(fs.readFileSync(manifest, "utf8")).nodes).finally(() => browser.close());
-  } finally {
-    dev.stdin.end();
-    await exited;
-    fs.rmSync(folder, { recursive: true });
-  }
+  await withBrowser(["--devices", devices], measure);
 }
 
 main();
