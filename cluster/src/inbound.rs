@@ -20,6 +20,7 @@ use crate::control::{
 };
 use crate::event_files::skip;
 use crate::hub::reading::barrier;
+use crate::ids::META_GROUP;
 use crate::net::message_kinds;
 use crate::net::peer_call::serve;
 use crate::net::refusal::{MALFORMED, NOT_READY, refused};
@@ -266,6 +267,11 @@ async fn handle_slow_call(
             "this node belongs to a restored cluster",
         )),
         _ => {
+            let is_meta_vote = matches!(kind, message_kinds::VOTE | message_kinds::PRE_VOTE)
+                && payload.starts_with(&META_GROUP.0.to_le_bytes());
+            if is_meta_vote && !bootstrap::may_vote(shared, from).await {
+                return Err(refused(NOT_READY, "this node may have lost its data"));
+            }
             let lost = |node| node != shared.me && !shared.network.is_up(node);
             shared.server.call(kind, payload, lost).await
         }

@@ -29,6 +29,31 @@ async fn a_refused_start_leaves_an_empty_folder_to_the_next_node() -> anyhow::Re
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_has_lost_its_data_elects_no_node_that_is_behind() -> anyhow::Result<()> {
+    let mut hub = Hub::small("lost-vote", 3).await?;
+    let operator = hub.fleet.operator(1);
+    hub.stop(3).await?;
+    operator.run(&["consumer-group", "create", "kept"]).await?;
+    hub.fleet.kill(1)?;
+    hub.fleet.kill(2)?;
+    fs::remove_dir_all(hub.fleet.data(2))?;
+    // Node 2 reaches none of its peers, but node 3 reaches it.
+    hub.fleet.start(2, [2, 4, 5])?;
+    hub.fleet.start(3, 1..=3)?;
+    hub.until_logged(2, "not voting for a node").await?;
+    hub.fleet.start(1, 1..=3)?;
+    hub.until_failed(2, "new id").await?;
+    hub.fleet.until_ready(1).await?;
+    assert!(
+        operator
+            .run(&["consumer-group", "list"])
+            .await?
+            .contains("kept")
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_reloads_its_certificate_unless_it_is_of_another_node() -> anyhow::Result<()> {
     let mut hub = Hub::small("node-certificate", 3).await?;
     let (pki, operator) = (hub.file(""), hub.fleet.operator(1));
@@ -54,13 +79,7 @@ async fn a_node_reloads_its_certificate_unless_it_is_of_another_node() -> anyhow
         fs::copy(from, to)?;
     }
     // It logs only the first error, which may be that of a key without its certificate.
-    until("the refusal", WAIT_TIMEOUT, async || {
-        let log = hub.fleet.log(2);
-        log.contains("the previous one stays")
-            .then_some(())
-            .ok_or(log)
-    })
-    .await?;
+    hub.until_logged(2, "the previous one stays").await?;
     // Nodes 1 and 2 need a new link to have a quorum.
     hub.stop(3).await?;
     hub.stop(1).await?;
