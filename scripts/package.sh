@@ -27,7 +27,7 @@ for unit in roost.service roost-addresses.service roost-agent.service roost-back
 done
 place 0644 node/package/roost.rules.yml $share/roost/prometheus/roost.rules.yml
 place 0644 node/package/roost.board.json $share/roost/grafana/roost.board.json
-for file in $(find node/package/ansible -name "*.yml" -o -name "*.py" | sort); do
+for file in $(find node/package/{ansible,helm} -type f \( -path "*/helm/*" -o -name "*.yml" -o -name "*.py" \) | sort); do
   place 0644 "$file" "$share/roost/${file#node/package/}"
 done
 place 0644 LICENSE $share/doc/roost/copyright
