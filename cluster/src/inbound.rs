@@ -262,20 +262,29 @@ async fn handle_slow_call(
         message_kinds::FORK => {
             serve(payload, |call| hub_rescue::handle_request(shared, call)).await
         }
-        _ if shared.is_forming_elsewhere(from) => Err(refused(
+        _ => handle_raft_call(shared, from, kind, payload).await,
+    }
+}
+
+async fn handle_raft_call(
+    shared: &Shared,
+    from: NodeId,
+    kind: u8,
+    payload: Bytes,
+) -> Result<Bytes, Refused> {
+    if shared.is_forming_elsewhere(from) {
+        return Err(refused(
             NOT_READY,
             "this node belongs to a restored cluster",
-        )),
-        _ => {
-            let is_meta_vote = matches!(kind, message_kinds::VOTE | message_kinds::PRE_VOTE)
-                && payload.starts_with(&META_GROUP.0.to_le_bytes());
-            if is_meta_vote && !bootstrap::may_vote(shared, from).await {
-                return Err(refused(NOT_READY, "this node may have lost its data"));
-            }
-            let lost = |node| node != shared.me && !shared.network.is_up(node);
-            shared.server.call(kind, payload, lost).await
-        }
+        ));
     }
+    let is_meta_vote = matches!(kind, message_kinds::VOTE | message_kinds::PRE_VOTE)
+        && payload.starts_with(&META_GROUP.0.to_le_bytes());
+    if is_meta_vote && !bootstrap::may_vote(shared, from).await {
+        return Err(refused(NOT_READY, "this node may have lost its data"));
+    }
+    let lost = |node| node != shared.me && !shared.network.is_up(node);
+    shared.server.call(kind, payload, lost).await
 }
 
 fn on_hub_call(cluster: &Cluster, from: NodeId, kind: u8, payload: Bytes, reply: Responder) {
