@@ -15,8 +15,7 @@ use super::record::{AlarmValues, ValueCause};
 use crate::document::{InvalidDocument, RuleOptions, ValueRule, find_measurement};
 use crate::routing::{AlarmCondition, AlarmOperand, Input};
 use crate::rule_semantics::RuleSemantics;
-use crate::telemetry::{MAX_SENSOR_LEAD, SensorReading};
-use crate::telemetry::{Measurement, plausible_time};
+use crate::telemetry::{MAX_SENSOR_LEAD, Measurement, plausible_time};
 use crate::time::Timestamp;
 
 /// The number of a dry run's undefined messages whose fields are noted, to suggest a name for a mistyped one.
@@ -227,23 +226,18 @@ impl ValueConditions {
         if readings.is_empty() && reading.lacks_fields() {
             visit(&Item::whole(reading), of_fault(fault::of_unreadable()));
         }
-        let judge = |found: &SensorReading| {
+        let judged = Vec::from_iter(readings.iter().filter_map(|found| {
             let item = Item::of_measurement(reading, found.value.as_ref().ok().copied());
             let verdict = match &found.value {
-                Ok(_) => self.verdict(&item, twin),
-                Err(cause) => Some(of_fault(fault::of_reading(name, measurement, cause))),
+                Ok(_) => self.verdict(&item, twin)?,
+                Err(cause) => of_fault(fault::of_reading(name, measurement, cause)),
             };
-            Some((item, verdict?))
-        };
+            Some((found, item, verdict))
+        }));
         // Readings with the same sensor and time may be of different probes, so a false one must not undo a true one.
-        let several = readings.iter().filter(|_| readings.len() > 1);
-        let raising =
-            several.filter(|found| judge(found).is_some_and(|(_, it)| it.true_branches != 0));
-        let raising = BTreeSet::from_iter(raising.map(|found| (&found.sensor, found.own_time)));
-        for found in readings.iter() {
-            let Some((item, mut verdict)) = judge(found) else {
-                continue;
-            };
+        let raising = judged.iter().filter(|(.., it)| it.true_branches != 0);
+        let raising = BTreeSet::from_iter(raising.map(|&(it, ..)| (&it.sensor, it.own_time)));
+        for (found, item, mut verdict) in judged {
             if raising.contains(&(&found.sensor, found.own_time)) && verdict.true_branches == 0 {
                 (verdict.false_branches, verdict.clears) = (0, false);
             }

@@ -60,8 +60,8 @@ pub(super) struct Phase {
 }
 
 impl Phase {
-    /// Returns whether a reading that arrives `at` is older by the sensor's clock than the newest true one. A clock that
-    /// is far ahead may have been corrected since, so it counts only for [`WRONG_CLOCK_LIFETIME`].
+    /// Returns whether `time` precedes the last reading that met the condition. If that reading's time is far ahead of
+    /// the arrival time `at`, it is ignored after [`WRONG_CLOCK_LIFETIME`], because the clock may have been corrected.
     pub(super) fn is_late(&self, time: Timestamp, at: Timestamp) -> bool {
         self.last_time.is_some_and(|last| {
             time < last

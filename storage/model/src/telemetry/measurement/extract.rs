@@ -234,8 +234,8 @@ impl Source {
     }
 }
 
-/// Moves the readings of each sensor whose clock is ahead, so that the newest has the time of arrival and the intervals
-/// between them stay. Those beyond [`MAX_SENSOR_LEAD`] move separately, so that one corrupt time does not move the others.
+/// Shifts the times of each sensor whose clock is ahead, so that its newest reading has the time of arrival. Readings
+/// more than [`MAX_SENSOR_LEAD`] ahead are shifted separately, so that one corrupt time does not affect the others.
 fn subtract_leads(readings: &mut [SensorReading], arrived_at: Timestamp) {
     let clock = |it: &SensorReading| {
         (
