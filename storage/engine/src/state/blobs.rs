@@ -57,7 +57,8 @@ impl StateStore {
         let damaged_end = |from: &[u8], to: &[u8], direction| {
             let range = KeyRange::new(self.db(), self.family(table, key).ok()?, from, to);
             let error = range.rows(direction).status().err()?;
-            DamagedBlob::parse(&range.explain(error, direction).to_string())
+            range
+                .damaged_blob(&error, direction)
                 .filter(|it| it.key.starts_with(prefix))
         };
         let mut first_key = key.clone();

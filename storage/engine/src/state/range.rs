@@ -64,17 +64,32 @@ impl<'a> KeyRange<'a> {
         rows
     }
 
-    /// Converts the error of a read in that direction. One for a damaged blob then ends with a [`DamagedBlob`].
+    /// Converts the error of a read, and appends the location of the damaged blob if RocksDB has omitted it.
     pub(super) fn explain(&self, error: rocksdb::Error, direction: Direction) -> EngineError {
-        let text = error.as_ref();
-        if DamagedBlob::parse(text).is_some() || !is_damaged_blob(&error) {
-            return error.into();
+        match self.damaged_blob(&error, direction) {
+            Some(DamagedBlob { name, .. }) if !error.as_ref().ends_with(&name) => {
+                EngineError::damaged(format!("{error} in {}/{name}", self.db.path().display()))
+            }
+            _ => error.into(),
         }
-        let mut message = format!("{text} in {}/unknown.blob@", self.db.path().display());
-        for byte in self.damaged_key(direction).unwrap_or_default() {
-            let _ = write!(message, "{byte:02X}");
+    }
+
+    /// Returns the damaged blob that a read has failed on, if that is the cause of `error`.
+    pub(super) fn damaged_blob(
+        &self,
+        error: &rocksdb::Error,
+        direction: Direction,
+    ) -> Option<DamagedBlob> {
+        let named = DamagedBlob::parse(error.as_ref());
+        if named.is_some() || !is_damaged_blob(error) {
+            return named;
         }
-        EngineError::damaged(message)
+        let key = self.damaged_key(direction).unwrap_or_default();
+        let mut name = "unknown.blob@".to_owned();
+        for byte in &key {
+            let _ = write!(name, "{byte:02X}");
+        }
+        Some(DamagedBlob { name, key })
     }
 
     /// Returns the first key in that direction that cannot be read.

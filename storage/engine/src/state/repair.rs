@@ -173,13 +173,16 @@ impl StateStore {
             let Err(error) = rows.status() else {
                 return Ok(());
             };
-            let error = range.explain(error, Direction::Forward);
-            match DamagedBlob::parse(&error.to_string()).filter(|blob| blob.key >= range.from) {
+            let blob = range.damaged_blob(&error, Direction::Forward);
+            match blob.filter(|blob| blob.key >= range.from) {
                 // No compaction reads the blob of a deleted row.
                 Some(blob) if self.db().get_cf(&range.family, &blob.key).is_ok() => {
                     range.from = successor(&blob.key);
                 }
-                _ => return Err(self.inner.failure.on_read(error)),
+                _ => {
+                    let error = range.explain(error, Direction::Forward);
+                    return Err(self.inner.failure.on_read(error));
+                }
             }
         }
     }
