@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use super::options::Mix;
 use crate::methods::{METHOD_FILTER, echo};
+use crate::sensor::Sensor;
 use crate::twins::{RESPONSE_PREFIX, parse_response_topic, patch_body};
 
 const PAYLOAD_BYTES: usize = 256;
@@ -137,8 +138,8 @@ impl Worker {
         }
         if self.mix.telemetry > 0 {
             let topic = device.topic(&[]);
-            let payload: [u8; PAYLOAD_BYTES] = rand::random();
-            let messages = (0..self.mix.telemetry).map(|_| (topic.clone(), payload));
+            let mut sensor = Sensor::new(rand::random::<u16>().into(), PAYLOAD_BYTES);
+            let messages = (0..self.mix.telemetry).map(|_| (topic.clone(), sensor.next_body()));
             client.publish_many(messages).await?.await?;
             self.progress.add(self.mix.telemetry);
         }
