@@ -348,7 +348,6 @@ impl Shared {
                 hosting: Default::default(),
                 was_contacted: Default::default(),
                 has_lost_data: Default::default(),
-                link_certificates: Default::default(),
                 withheld: watch::channel(None).0,
                 failed: watch::channel(None).0,
                 stop: CancellationToken::new(),

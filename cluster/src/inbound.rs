@@ -20,7 +20,6 @@ use crate::control::{
 };
 use crate::event_files::skip;
 use crate::hub::reading::barrier;
-use crate::ids::META_GROUP;
 use crate::net::message_kinds;
 use crate::net::peer_call::serve;
 use crate::net::refusal::{MALFORMED, NOT_READY, refused};
@@ -103,6 +102,7 @@ impl Acceptor for Inbound {
             message_kinds::CLOCK if shared.config.newest_level > Level::FIRST => {
                 Ok(clock_sync::handle_clock(&shared.clock))
             }
+            message_kinds::STARTS => Ok(shared.start_check().handle_request(from)),
             message_kinds::CERTIFICATE_EXPIRY => {
                 node_certificate::handle_expiry(&shared, from, payload)
             }
@@ -277,11 +277,6 @@ async fn handle_raft_call(
             NOT_READY,
             "this node belongs to a restored cluster",
         ));
-    }
-    let is_meta_vote = matches!(kind, message_kinds::VOTE | message_kinds::PRE_VOTE)
-        && payload.starts_with(&META_GROUP.0.to_le_bytes());
-    if is_meta_vote && !bootstrap::may_vote(shared, from).await {
-        return Err(refused(NOT_READY, "this node may have lost its data"));
     }
     let lost = |node| node != shared.me && !shared.network.is_up(node);
     shared.server.call(kind, payload, lost).await

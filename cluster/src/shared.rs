@@ -29,7 +29,6 @@ use crate::local_addresses::LocalAddresses;
 use crate::meta::MetaState;
 use crate::net::restart_report::RestartCheck;
 use crate::net::rpc::{ClusterIdentity, Network};
-use crate::net::transport::LinkCertificates;
 use crate::replica::confirm::{Confirmer, is_majority};
 use crate::replica::elections::log_wins;
 use crate::replica::group::{Group, Host};
@@ -37,6 +36,7 @@ use crate::replica::hosted_hub::HostedHub;
 use crate::replica::partition::PartitionHandle;
 use crate::replica::raft::machine::Machine;
 use crate::replica::raft::server::RaftServer;
+use crate::replica::raft::start_check::StartCheck;
 use crate::replica::storage::Storage;
 use crate::runtime::ConsensusRuntime;
 use crate::store::Stores;
@@ -127,8 +127,6 @@ pub(crate) struct Shared {
     pub(crate) was_contacted: AtomicBool,
     /// Whether the cluster has refused this node because its data is missing or outdated.
     pub(crate) has_lost_data: AtomicBool,
-    /// The certificates that new links use.
-    pub(crate) link_certificates: Mutex<Option<LinkCertificates>>,
     /// Why this restored or rescued node does not serve, if it does not.
     pub(crate) withheld: watch::Sender<Option<String>>,
     pub(crate) failed: watch::Sender<Option<String>>,
@@ -245,6 +243,7 @@ impl Shared {
             storage: &self.storage,
             network: &self.network,
             confirmer: &self.confirmer,
+            start_check: self.start_check(),
         };
         let group = Group::open(id, machine, host).await?;
         self.server.insert(
@@ -259,9 +258,8 @@ impl Shared {
         Ok(group)
     }
 
-    /// Must be called while the certificates' files are those in use.
-    pub(crate) fn remember_certificates(&self) {
-        *self.link_certificates.lock() = LinkCertificates::read(&self.config.certificates).ok();
+    pub(crate) fn start_check(&self) -> StartCheck {
+        StartCheck::new(self.me, self.storage.start, self.meta_state.clone())
     }
 
     /// Publishes a fatal error through [`Cluster::failed`], which makes the node exit.

@@ -1,9 +1,11 @@
 //! A node's id and certificate are replaced.
 
 use std::fs;
+use std::path::{Path, PathBuf};
 
 use roost_chaos::harness::until;
 
+use crate::files::copy_folder;
 use crate::hub::{Hub, WAIT_TIMEOUT};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -28,29 +30,50 @@ async fn a_refused_start_leaves_an_empty_folder_to_the_next_node() -> anyhow::Re
     hub.check_devices(1).await
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_has_lost_its_data_elects_no_node_that_is_behind() -> anyhow::Result<()> {
-    let mut hub = Hub::small("lost-vote", 3).await?;
+/// Creates a consumer group on nodes 1 and 2 only, and replaces the folder of node 2 with `copy`, or deletes it. Checks
+/// that nodes 2 and 3 elect no leader, which would not know the group.
+async fn lose_a_voter(mut hub: Hub, copy: Option<&Path>) -> anyhow::Result<()> {
     let operator = hub.fleet.operator(1);
     hub.stop(3).await?;
     operator.run(&["consumer-group", "create", "kept"]).await?;
     hub.fleet.kill(1)?;
     hub.fleet.kill(2)?;
     fs::remove_dir_all(hub.fleet.data(2))?;
-    // Node 2 reaches none of its peers, but node 3 reaches it.
+    if let Some(copy) = copy {
+        copy_folder(copy, &hub.fleet.data(2))?;
+    }
+    // An empty node 2 reaches none of these peers, which would refuse it, but node 3 reaches it.
     hub.fleet.start(2, [2, 4, 5])?;
     hub.fleet.start(3, 1..=3)?;
-    hub.until_logged(2, "not voting for a node").await?;
+    hub.until_logged(3, "the data folder of node 2 is empty or older")
+        .await?;
     hub.fleet.start(1, 1..=3)?;
-    hub.until_failed(2, "new id").await?;
+    hub.until_failed(2, "older copy").await?;
     hub.fleet.until_ready(1).await?;
-    assert!(
-        operator
-            .run(&["consumer-group", "list"])
-            .await?
-            .contains("kept")
-    );
+    let groups = operator.run(&["consumer-group", "list"]).await?;
+    assert!(groups.contains("kept"), "{groups}");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_vote_of_a_node_with_an_empty_folder_does_not_count() -> anyhow::Result<()> {
+    lose_a_voter(Hub::small("empty-voter", 3).await?, None).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_vote_of_a_node_with_an_older_copy_does_not_count() -> anyhow::Result<()> {
+    let mut hub = Hub::small("outdated-voter", 3).await?;
+    let copy = PathBuf::from(hub.file("copy"));
+    hub.stop(2).await?;
+    copy_folder(&hub.fleet.data(2), &copy)?;
+    hub.fleet.start(2, 1..=3)?;
+    hub.wait_until_healthy(1..=3).await?;
+    // Node 3 must know of the later start, which precedes this change in the log.
+    hub.fleet
+        .operator(3)
+        .run(&["consumer-group", "create", "later"])
+        .await?;
+    lose_a_voter(hub, Some(&copy)).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

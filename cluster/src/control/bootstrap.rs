@@ -100,23 +100,6 @@ fn stale_data_error(shared: &Shared, response: &ProbeResponse) -> Option<String>
     })
 }
 
-/// Returns whether this node may vote for `candidate` in the meta group.
-///
-/// A node that has lost its data would vote for a candidate that lacks what the node has acknowledged. So one with a new
-/// folder first asks the candidate whether the cluster has admitted its id before.
-pub(crate) async fn may_vote(shared: &Shared, candidate: NodeId) -> bool {
-    let start = shared.storage.start;
-    if start.after != 0 || announced(shared) {
-        return true;
-    }
-    let Some((_, response)) = probe(shared, &[candidate].into()).await.pop() else {
-        tracing::info!(%candidate, "not voting for a node that this one cannot reach");
-        return false;
-    };
-    let error = stale_data_error(shared, &response).filter(|_| response.caller != Some(start));
-    error.map(|reason| refuse(shared, reason)).is_none()
-}
-
 fn refuse(shared: &Shared, reason: String) {
     shared.has_lost_data.store(true, Ordering::Relaxed);
     shared.fail(reason);

@@ -22,11 +22,7 @@ impl Cluster {
     /// # Errors
     /// The files are unusable, or the certificate is not valid for this node. The previous ones then stay in use.
     pub fn reload_node_certificate(&self, is_forced: bool) -> Result<bool, TransportError> {
-        let is_reloaded = self.shared().network.refresh_certificates(is_forced)?;
-        if is_reloaded {
-            self.shared().remember_certificates();
-        }
-        Ok(is_reloaded)
+        self.shared().network.refresh_certificates(is_forced)
     }
 
     /// Tells the connected nodes when this node's certificate expires. They would otherwise learn it only from a new link.

@@ -73,6 +73,22 @@ impl Start {
             || last_admitted.mark == self.after;
         has_matching_mark && self.incarnation > last_admitted.incarnation
     }
+
+    /// Returns whether the cluster will refuse this start, given the starts that replicas of the meta group know to be
+    /// admitted. A replica may be behind, so only starts that cannot precede the folder's last one count.
+    pub(crate) fn is_outdated(&self, admitted: &[Start]) -> bool {
+        let previous = admitted.iter().find(|start| start.mark == self.after);
+        let is_later = |start: &Start| {
+            self.after == 0
+                || start.after == self.after
+                || start.incarnation >= self.incarnation
+                || previous.is_some_and(|previous| start.incarnation > previous.incarnation)
+        };
+        let conflicts = |start: &Start| start != self && !self.continues(start);
+        admitted
+            .iter()
+            .any(|start| is_later(start) && conflicts(start))
+    }
 }
 
 impl Decode<Version> for Start {
@@ -108,4 +124,40 @@ fn write(store: &StateStore, row: &Row) -> Result<(), StorageError> {
     );
     store.write(batch)?;
     Ok(store.flush()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn start(incarnation: u64, mark: u64, after: u64) -> Start {
+        Start {
+            incarnation: Incarnation(incarnation),
+            mark,
+            after,
+        }
+    }
+
+    #[test]
+    fn a_start_is_outdated_only_by_one_that_its_folder_lacks() {
+        let [first, second, third, fourth] = [1, 2, 3, 4].map(|n| start(n, n, n - 1));
+        let never = Start::default();
+        for (current, admitted, is_outdated) in [
+            (first, [never, never], false),
+            (fourth, [fourth, third], false),
+            // Both replicas are behind.
+            (fourth, [first, second], false),
+            // The node stopped before it had recorded its admission.
+            (start(5, 4, 3), [third, fourth], false),
+            // An empty folder, at its first and at a later start.
+            (start(1, 9, 0), [never, first], true),
+            (start(7, 9, 0), [third, never], true),
+            // A copy from the second start, before and after its replica has caught up.
+            (start(3, 9, 2), [second, fourth], true),
+            (start(7, 9, 2), [second, fourth], true),
+            (start(7, 9, 2), [third, first], true),
+        ] {
+            assert_eq!(current.is_outdated(&admitted), is_outdated, "{current:?}");
+        }
+    }
 }

@@ -76,6 +76,8 @@ pub(crate) const RESTART_REPORT: u8 = 55;
 pub(crate) const DAMAGED_EVENTS: u8 = 56;
 /// Call: tells the peer when the caller's node certificate expires. Only to releases that support level 10.
 pub(crate) const CERTIFICATE_EXPIRY: u8 = 57;
+/// Call: fetches what a voter knows about its own starts and the caller's. Only to releases that support level 10.
+pub(crate) const STARTS: u8 = 58;
 
 /// Stream: append requests of a group and their responses, in order.
 pub(crate) const APPEND_STREAM: u8 = 1;
@@ -111,6 +113,7 @@ pub(crate) fn is_urgent_call(kind: u8) -> bool {
             | CLOCK
             | ADDRESSES
             | HISTORY
+            | STARTS
             | STORES
             | DISK_NOTICE
     )

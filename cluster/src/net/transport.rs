@@ -18,7 +18,7 @@ use rustls_pki_types::CertificateDer;
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-pub(crate) use self::tls::LinkCertificates;
+pub use self::tls::LinkCertificates;
 
 /// An accepted connection whose handshake is still to be run, in a task of its own.
 pub type Incoming = BoxFuture<'static, Result<PeerStream, TransportError>>;
@@ -51,6 +51,11 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
     /// Returns the CAs trusted for node certificates; empty if the transport uses none.
     fn authorities(&self) -> Vec<CertificateDer<'static>> {
         Vec::new()
+    }
+
+    /// Returns the certificates that new links use, if the transport uses any.
+    fn link_certificates(&self) -> Option<LinkCertificates> {
+        None
     }
 
     /// Reloads the certificates of node `me` if their files have changed or `is_forced`. Returns whether it did.

@@ -33,17 +33,14 @@ impl PeerCall for RestartRequest {
 }
 
 impl Cluster {
-    /// Sets the function that checks this node's configuration, and returns the certificates that it names. Must be
-    /// called at the start, while the files are still those in use.
+    /// Sets the function that checks this node's configuration, and returns the certificates that it names.
     pub async fn set_restart_check(
         &self,
         check: impl Fn() -> Result<CertificatePaths, String> + Send + Sync + 'static,
     ) {
-        let shared = self.shared();
-        shared.remember_certificates();
         let report: RestartCheck =
             Box::new(move || LinkCertificates::read(&check()?).map_err(|error| error.to_string()));
-        *shared.restart_check.lock().await = Some(report);
+        *self.shared().restart_check.lock().await = Some(report);
     }
 
     /// Returns why each node would not come back from a restart, or `None` if it would. Omits the nodes that do not
@@ -109,7 +106,7 @@ pub(crate) async fn handle_request(
     let next = read.map_err(|error| refused(STOPPED, error))?;
     let mut report = RestartReport {
         next: next.ok_or_else(|| refused(NOT_READY, "the node is starting"))?,
-        current: shared.link_certificates.lock().clone(),
+        current: shared.network.link_certificates(),
     };
     let stores = shared.stores.health(Check::Known).await;
     if stores

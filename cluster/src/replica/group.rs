@@ -11,11 +11,12 @@ use openraft::errors::Fatal;
 use openraft::raft::linearizable_read::LinearizerOption;
 use openraft::{Config, RaftState, ServerState};
 use roost_engine::{GroupId, SeededBug};
-use roost_model::NodeId;
+use roost_model::{Level, NodeId};
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::config::{ClusterSettings, RaftTimings};
+use crate::ids::META_GROUP;
 use crate::net::rpc::Network;
 use crate::replica::confirm::{Claim, Confirmer, is_majority};
 use crate::replica::raft::Raft;
@@ -25,6 +26,7 @@ use crate::replica::raft::guard::HistoryGuard;
 use crate::replica::raft::log_store::LogStore;
 use crate::replica::raft::machine::Machine;
 use crate::replica::raft::network::PeerFactory;
+use crate::replica::raft::start_check::StartCheck;
 use crate::replica::raft::state_machine::{Flushed, StateMachine};
 use crate::replica::raft::types::{LogId, TypeConfig};
 use crate::replica::storage::Storage;
@@ -79,6 +81,7 @@ pub(crate) struct Host<'a> {
     pub(crate) storage: &'a Storage,
     pub(crate) network: &'a Network,
     pub(crate) confirmer: &'a Arc<Confirmer>,
+    pub(crate) start_check: StartCheck,
 }
 
 /// A leader's own view of its leadership, not yet confirmed by a majority.
@@ -153,7 +156,10 @@ impl Group {
             host.config.newest_level,
         );
         let deferral = Arc::<Deferral>::default();
+        // Partitions open only after the node's start is admitted.
+        let checks_starts = id == META_GROUP && host.config.newest_level >= Level::V0_7;
         let peers = PeerFactory {
+            start_check: checks_starts.then_some(host.start_check),
             deferral: deferral.clone(),
             group: id,
             network: host.network.clone(),

@@ -24,6 +24,7 @@ mod runtime;
 pub(crate) mod server;
 pub(crate) mod snapshot;
 pub(crate) mod snapshot_receiver;
+pub(crate) mod start_check;
 pub(crate) mod state_machine;
 #[cfg(test)]
 mod suite;

@@ -25,8 +25,8 @@ pub use authority::{CertificateAuthority, InvalidAuthority, is_within_authority}
 pub use chain::{CertificateChain, InvalidChain};
 pub use error::CertificateError;
 pub use facts::{CertificateFacts, attribute_text, certificate_version, thumbprints};
-pub use pem::certificate_to_pem;
 pub use pem::{InvalidPem, certificate_from, certificates_from, crl_from};
+pub use pem::{certificate_to_pem, describe_pem_error};
 pub use subject_key::SubjectKey;
 pub use trust::{AuthorityGrant, IssuedCertificate, TrustStore, Trusted};
 

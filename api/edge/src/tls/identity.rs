@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
-use roost_model::x509::{SubjectKey, certificates_from};
+use roost_model::x509::{SubjectKey, certificates_from, describe_pem_error};
 use roost_model::{CertificateFacts, Timestamp};
 use rustls::client::verify_server_name;
 use rustls::pki_types::pem::Error as PemError;
@@ -22,7 +22,7 @@ use super::revocation_list::RevocationList;
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file cannot be read.
-    #[error("cannot read {}: {}", path.display(), cause(error))]
+    #[error("cannot read {}: {}", path.display(), describe_pem_error(error))]
     Read { path: PathBuf, error: PemError },
     /// The certificate is invalid or does not match the key.
     #[error("cannot use the certificate {}: {reason}", path.display())]
@@ -30,17 +30,6 @@ pub enum TlsError {
     /// There is no key in the file, or one that cannot be used.
     #[error("cannot use the key {}: {reason}", path.display())]
     Key { path: PathBuf, reason: InvalidKey },
-}
-
-/// Formats the error, unwrapping an I/O error to its OS message.
-fn cause(error: &PemError) -> String {
-    match error {
-        PemError::Io(error) => error.to_string(),
-        PemError::MissingSectionEnd { .. } => {
-            "the file is cut short: it has no END line".to_owned()
-        }
-        error => error.to_string(),
-    }
 }
 
 /// A server's certificate chain and its signing key.

@@ -27,7 +27,7 @@ use super::options::NetworkOptions;
 use super::stream::Stream;
 use super::{dialer, listener, metrics};
 use crate::lateness::Lateness;
-use crate::net::transport::{Transport, TransportError, not_after};
+use crate::net::transport::{LinkCertificates, Transport, TransportError, not_after};
 
 /// A handle for calls and streams to other nodes. Cheap to clone; when the last clone is dropped, all connections are
 /// closed. An [`Acceptor`] should therefore not hold one, or only weakly.
@@ -91,6 +91,11 @@ impl Network {
     /// Replaces the expiry time that a peer's certificate had when the peer connected.
     pub(crate) fn note_certificate(&self, peer: NodeId, not_after: Timestamp) {
         self.inner.core.certificates.lock().insert(peer, not_after);
+    }
+
+    /// See [`Transport::link_certificates`].
+    pub(crate) fn link_certificates(&self) -> Option<LinkCertificates> {
+        self.inner.core.transport.link_certificates()
     }
 
     /// See [`Transport::refresh`].

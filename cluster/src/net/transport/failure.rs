@@ -7,9 +7,13 @@ use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
 /// Replaces the message of a known TLS error with an explanation, keeping its kind.
 pub(super) fn explain(error: io::Error) -> io::Error {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
+    if let Some(Error::InvalidCertificate(reason)) = inner
+        && let Some(explanation) = describe_certificate_error(reason, "the peer's")
+    {
+        return io::Error::new(error.kind(), explanation);
+    }
     let explanation = match inner {
         Some(Error::AlertReceived(alert)) => describe_alert(*alert),
-        Some(Error::InvalidCertificate(reason)) => describe_certificate_error(reason),
         Some(Error::NoCertificatesPresented) => Some(
             "the peer presents no certificate, so it is not a node: only nodes connect to this port",
         ),
@@ -44,23 +48,24 @@ fn describe_alert(alert: AlertDescription) -> Option<&'static str> {
     })
 }
 
-/// Explains why this node refuses the peer's certificate.
-pub(super) fn describe_certificate_error(reason: &CertificateError) -> Option<&'static str> {
-    Some(match reason {
+/// Explains why this node refuses a certificate, in a sentence that starts with `whose`.
+pub(super) fn describe_certificate_error(reason: &CertificateError, whose: &str) -> Option<String> {
+    let fault = match reason {
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-            "the peer's certificate has expired: reissue it, or check the clocks of both machines"
+            "has expired: reissue it, or check the clocks of both machines"
         }
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-            "the peer's certificate is not valid yet: check the clocks of both machines"
+            "is not valid yet: check the clocks of both machines"
         }
         CertificateError::UnknownIssuer => {
-            "the peer's certificate was issued by a CA that is not in this node's `ca` file"
+            "was issued by a CA that is not in this node's `ca` file"
         }
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-            "the peer's certificate is that of another node: check the address, and the peer's `certificate`"
+            "is that of another node: check the address, and its `certificate` setting"
         }
         _ => return None,
-    })
+    };
+    Some(format!("{whose} certificate {fault}"))
 }
 
 #[cfg(test)]

@@ -37,7 +37,8 @@ impl TcpTransport {
     /// [`TransportError::Certificate`] for an unusable file, [`TransportError::Io`] when the
     /// address cannot be bound.
     pub fn bind(listen: SocketAddr, paths: &CertificatePaths) -> Result<Self, TransportError> {
-        let tls = ArcSwap::from_pointee(NodeTls::load(paths)?);
+        let tls = NodeTls::read(paths)?;
+        tls.check_validity(paths)?;
         let socket = socket_for(listen)?;
         socket.set_reuseaddr(true)?;
         socket.bind(listen)?;
@@ -46,7 +47,7 @@ impl TcpTransport {
         Ok(TcpTransport {
             listener,
             paths: paths.clone(),
-            tls,
+            tls: ArcSwap::from_pointee(tls),
         })
     }
 
@@ -63,7 +64,12 @@ impl TcpTransport {
     /// # Errors
     /// [`TransportError::Certificate`]; the old certificates then stay in use.
     pub fn reload(&self) -> Result<(), TransportError> {
-        self.tls.store(Arc::new(NodeTls::load(&self.paths)?));
+        self.replace(NodeTls::read(&self.paths)?)
+    }
+
+    fn replace(&self, tls: NodeTls) -> Result<(), TransportError> {
+        tls.check_validity(&self.paths)?;
+        self.tls.store(Arc::new(tls));
         Ok(())
     }
 
@@ -112,11 +118,16 @@ impl Transport for TcpTransport {
     }
 
     fn certificate(&self) -> Option<CertificateDer<'static>> {
-        Some(self.tls.load().certificate.clone())
+        Some(self.tls.load().certificates.chain.first()?.clone().into())
     }
 
     fn authorities(&self) -> Vec<CertificateDer<'static>> {
-        self.tls.load().authorities.clone()
+        let authorities = self.tls.load().certificates.authorities.clone();
+        authorities.into_iter().map(Into::into).collect()
+    }
+
+    fn link_certificates(&self) -> Option<LinkCertificates> {
+        Some(self.tls.load().certificates.clone())
     }
 
     fn refresh(&self, me: NodeId, is_forced: bool) -> Result<bool, TransportError> {
@@ -124,11 +135,10 @@ impl Transport for TcpTransport {
             return Ok(false);
         }
         // A wrong certificate would go unnoticed until the next link fails.
-        let new = LinkCertificates::read(&self.paths)?;
-        new.verify(me, &new)
-            .map_err(|reason| reason.replace("the peer's", "this node's"))
-            .map_err(file_error(&self.paths.certificate))?;
-        self.reload().map(|()| true)
+        let new = NodeTls::read(&self.paths)?;
+        let verified = new.certificates.verify(me, &new.certificates);
+        verified.map_err(file_error(&self.paths.certificate))?;
+        self.replace(new).map(|()| true)
     }
 }
 

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use bincode::{Decode, Encode};
+use roost_model::x509::describe_pem_error;
 use roost_model::{CertificateFacts, NodeId};
-use rustls_pki_types::pem::{self, PemObject as _};
+use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use serde::{Deserialize, Serialize};
 use tokio_rustls::rustls::client::Resumption;
@@ -38,17 +39,16 @@ pub struct CertificatePaths {
 pub(super) struct NodeTls {
     pub(super) connector: TlsConnector,
     pub(super) acceptor: TlsAcceptor,
-    pub(super) certificate: CertificateDer<'static>,
-    pub(super) authorities: Vec<CertificateDer<'static>>,
+    pub(super) certificates: LinkCertificates,
     /// The files' modification times just before they were read.
     pub(super) mtimes: [Option<SystemTime>; 3],
 }
 
 /// The certificate chain that a node presents, and the CAs that it trusts, in DER.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct LinkCertificates {
-    chain: Vec<Vec<u8>>,
-    authorities: Vec<Vec<u8>>,
+pub struct LinkCertificates {
+    pub(super) chain: Vec<Vec<u8>>,
+    pub(super) authorities: Vec<Vec<u8>>,
 }
 
 /// The DNS name that a node's certificate must carry.
@@ -80,16 +80,7 @@ impl CertificatePaths {
 impl LinkCertificates {
     /// Reads the files, and checks that the key fits the certificate. Blocks.
     pub(crate) fn read(paths: &CertificatePaths) -> Result<Self, TransportError> {
-        let authorities = certificates(&paths.ca)?;
-        let roots = Arc::new(roots(&authorities, &paths.ca)?);
-        let chain = certificates(&paths.certificate)?;
-        let key = read_key(&paths.key)?;
-        let provider = Arc::new(ring::default_provider());
-        server(&provider, &roots, chain.clone(), key, paths)?;
-        Ok(Self {
-            chain: chain.iter().map(|der| der.to_vec()).collect(),
-            authorities: authorities.iter().map(|der| der.to_vec()).collect(),
-        })
+        Ok(NodeTls::read(paths)?.certificates)
     }
 
     /// Checks that a node with these CAs would accept a new link from `peer`, which has the certificates `presented`.
@@ -112,68 +103,67 @@ impl LinkCertificates {
             Err(Error::InvalidCertificate(reason)) => reason,
             Err(error) => return Err(error.to_string()),
         };
-        Err(describe_certificate_error(&reason)
-            .map_or_else(|| format!("{reason:?}"), str::to_owned))
+        Err(describe_certificate_error(&reason, "the").unwrap_or_else(|| format!("{reason:?}")))
     }
 }
 
 // === impl NodeTls ===
 
 impl NodeTls {
-    /// Reads the files; blocking.
-    pub(super) fn load(paths: &CertificatePaths) -> Result<NodeTls, TransportError> {
+    /// Reads the files, and checks that the key fits the certificate. Blocks.
+    pub(super) fn read(paths: &CertificatePaths) -> Result<NodeTls, TransportError> {
         let mtimes = paths.mtimes();
         let provider = Arc::new(ring::default_provider());
         let authorities = certificates(&paths.ca)?;
         let roots = Arc::new(roots(&authorities, &paths.ca)?);
         let chain = certificates(&paths.certificate)?;
-        check_validity(&chain, paths)?;
-        let certificate = chain.first().cloned();
-        let certificate =
-            certificate.ok_or_else(|| file_error(&paths.certificate)("it is empty"))?;
+        let certificates = LinkCertificates {
+            chain: chain.iter().map(|der| der.to_vec()).collect(),
+            authorities: authorities.iter().map(|der| der.to_vec()).collect(),
+        };
         let key = read_key(&paths.key)?;
         let server = server(&provider, &roots, chain.clone(), key.clone_key(), paths)?;
         let client = client(&provider, &roots, chain, key, paths)?;
         Ok(NodeTls {
             connector: TlsConnector::from(Arc::new(client)),
             acceptor: TlsAcceptor::from(Arc::new(server)),
-            certificate,
-            authorities,
+            certificates,
             mtimes,
         })
     }
-}
 
-/// Logs and exports the certificate's expiry, and fails if it is not valid yet. Expiry only affects new links.
-fn check_validity(
-    chain: &[CertificateDer<'_>],
-    paths: &CertificatePaths,
-) -> Result<(), TransportError> {
-    let own = chain.first().map_or(&[][..], |own| own.as_ref());
-    let facts = CertificateFacts::read(own).map_err(file_error(&paths.certificate))?;
-    let now = SystemClock.now();
-    if now < facts.not_before {
-        let reason = format!(
-            "it is valid from {} on, and this machine's clock says {now}: set the clock, for example by NTP",
-            facts.not_before
+    /// Logs and exports the certificate's expiry, and fails if it is not valid yet. Expiry only affects new links.
+    pub(super) fn check_validity(&self, paths: &CertificatePaths) -> Result<(), TransportError> {
+        let own = self
+            .certificates
+            .chain
+            .first()
+            .map_or(&[][..], Vec::as_slice);
+        let facts = CertificateFacts::read(own).map_err(file_error(&paths.certificate))?;
+        let now = SystemClock.now();
+        if now < facts.not_before {
+            let reason = format!(
+                "it is valid from {} on, and this machine's clock says {now}: set the clock, for example by NTP",
+                facts.not_before
+            );
+            return Err(file_error(&paths.certificate)(reason));
+        }
+        metrics::certificate_not_after(facts.not_after);
+        if now > facts.not_after {
+            tracing::error!(
+                not_after = %facts.not_after, %now,
+                "the certificate for links to other nodes has expired by this machine's clock, and they refuse it: \
+                     reissue it, or set the clock"
+            );
+        }
+        tracing::info!(
+            subject = facts.subject,
+            serial = facts.serial,
+            not_after = %facts.not_after,
+            "the certificate for links to other nodes"
         );
-        return Err(file_error(&paths.certificate)(reason));
+        Ok(())
     }
-    metrics::certificate_not_after(facts.not_after);
-    if now > facts.not_after {
-        tracing::error!(
-            not_after = %facts.not_after, %now,
-            "the certificate for links to other nodes has expired by this machine's clock, and they refuse it: reissue \
-             it, or set the clock"
-        );
-    }
-    tracing::info!(
-        subject = facts.subject,
-        serial = facts.serial,
-        not_after = %facts.not_after,
-        "the certificate for links to other nodes"
-    );
-    Ok(())
 }
 
 fn server(
@@ -230,7 +220,7 @@ fn roots(
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TransportError> {
     let found: Vec<_> = CertificateDer::pem_file_iter(path)
         .and_then(|certificates| certificates.collect())
-        .map_err(describe_pem_error)
+        .map_err(|error| describe_pem_error(&error))
         .map_err(file_error(path))?;
     if found.is_empty() {
         return Err(file_error(path)("no certificate in the file"));
@@ -240,16 +230,8 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TransportEr
 
 fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TransportError> {
     let key = PrivateKeyDer::from_pem_file(path);
-    key.map_err(describe_pem_error).map_err(file_error(path))
-}
-
-fn describe_pem_error(error: pem::Error) -> String {
-    match error {
-        pem::Error::MissingSectionEnd { .. } => {
-            "the file is cut short: it has no END line".to_owned()
-        }
-        error => error.to_string(),
-    }
+    key.map_err(|error| describe_pem_error(&error))
+        .map_err(file_error(path))
 }
 
 pub(super) fn file_error<E: ToString>(path: &Path) -> impl Fn(E) -> TransportError + '_ {

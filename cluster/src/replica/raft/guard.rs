@@ -51,6 +51,8 @@ pub(crate) enum Excluded {
     Contradiction(u64),
     #[error("it has entry {0}, which this leader lacks")]
     Ahead(u64),
+    #[error("the data folder of node {0} is empty or older than what the node has acknowledged")]
+    Outdated(NodeId),
     #[error(transparent)]
     Call(#[from] PeerCallError),
     #[error(transparent)]

@@ -2,6 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use rustls_pki_types::pem::Error as PemError;
 use thiserror::Error;
 use x509_parser::asn1_rs::{Any, FromDer as _};
 
@@ -32,6 +33,17 @@ pub enum InvalidPem {
         "it is a PKCS #12 file (.pfx, .p12): `openssl pkcs12 -nokeys` extracts the certificates"
     )]
     KeyStore,
+}
+
+/// Describes why rustls cannot read a PEM file.
+pub fn describe_pem_error(error: &PemError) -> String {
+    match error {
+        PemError::Io(error) => error.to_string(),
+        PemError::MissingSectionEnd { .. } => {
+            "the file is cut short: it has no END line".to_owned()
+        }
+        error => error.to_string(),
+    }
 }
 
 /// Parses all certificates in PEM, or one in DER or bare base64. PEM may be UTF-8 or UTF-16, with surrounding text.
