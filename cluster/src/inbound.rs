@@ -102,7 +102,6 @@ impl Acceptor for Inbound {
             message_kinds::CLOCK if shared.config.newest_level > Level::FIRST => {
                 Ok(clock_sync::handle_clock(&shared.clock))
             }
-            message_kinds::STARTS => Ok(shared.start_check().handle_request(from)),
             message_kinds::CERTIFICATE_EXPIRY => {
                 node_certificate::handle_expiry(&shared, from, payload)
             }
@@ -201,6 +200,7 @@ async fn handle_slow_call(
 ) -> Result<Bytes, Refused> {
     match kind {
         message_kinds::PROBE => Ok(bootstrap::handle_probe(shared, from).await),
+        message_kinds::STARTS => bootstrap::handle_starts(shared, from),
         message_kinds::LEADER_REPORTS => Ok(removal::handle_leader_reports(shared).await),
         message_kinds::COMMIT_INDEXES => barrier::handle_commit_indexes(shared, from, payload)
             .await

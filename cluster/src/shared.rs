@@ -36,7 +36,6 @@ use crate::replica::hosted_hub::HostedHub;
 use crate::replica::partition::PartitionHandle;
 use crate::replica::raft::machine::Machine;
 use crate::replica::raft::server::RaftServer;
-use crate::replica::raft::start_check::StartCheck;
 use crate::replica::storage::Storage;
 use crate::runtime::ConsensusRuntime;
 use crate::store::Stores;
@@ -243,7 +242,7 @@ impl Shared {
             storage: &self.storage,
             network: &self.network,
             confirmer: &self.confirmer,
-            start_check: self.start_check(),
+            meta: &self.meta_state,
         };
         let group = Group::open(id, machine, host).await?;
         self.server.insert(
@@ -256,10 +255,6 @@ impl Shared {
         let (server, network) = (self.server.clone(), self.network.clone());
         log_wins(self.me, &group, server, network, self.meta_state.clone());
         Ok(group)
-    }
-
-    pub(crate) fn start_check(&self) -> StartCheck {
-        StartCheck::new(self.me, self.storage.start, self.meta_state.clone())
     }
 
     /// Publishes a fatal error through [`Cluster::failed`], which makes the node exit.

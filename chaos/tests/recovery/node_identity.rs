@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use roost_chaos::harness::until;
+use serde_json::Value;
 
 use crate::files::copy_folder;
 use crate::hub::{Hub, WAIT_TIMEOUT};
@@ -34,7 +35,8 @@ async fn a_refused_start_leaves_an_empty_folder_to_the_next_node() -> anyhow::Re
 /// that nodes 2 and 3 elect no leader, which would not know the group.
 async fn lose_a_voter(mut hub: Hub, copy: Option<&Path>) -> anyhow::Result<()> {
     let operator = hub.fleet.operator(1);
-    hub.stop(3).await?;
+    // It forgets that its last entry is committed.
+    hub.fleet.kill(3)?;
     operator.run(&["consumer-group", "create", "kept"]).await?;
     hub.fleet.kill(1)?;
     hub.fleet.kill(2)?;
@@ -68,11 +70,14 @@ async fn the_vote_of_a_node_with_an_older_copy_does_not_count() -> anyhow::Resul
     copy_folder(&hub.fleet.data(2), &copy)?;
     hub.fleet.start(2, 1..=3)?;
     hub.wait_until_healthy(1..=3).await?;
-    // Node 3 must know of the later start, which precedes this change in the log.
-    hub.fleet
-        .operator(3)
-        .run(&["consumer-group", "create", "later"])
-        .await?;
+    let operator = hub.fleet.operator(3);
+    until("node 3 to know of that start", WAIT_TIMEOUT, async || {
+        let status = operator.run(&["cluster", "status", "--json"]).await?;
+        let status: Value = serde_json::from_str(&status)?;
+        anyhow::ensure!(status["nodes"][1]["incarnation"] == 2, "{status}");
+        Ok(())
+    })
+    .await?;
     lose_a_voter(hub, Some(&copy)).await
 }
 

@@ -23,6 +23,8 @@ use crate::meta::{
     MetaCommand, MetaOutcome, MetaRejection, NewUnit, TopologyCommand, VERSION, version_of,
 };
 use crate::net::message_kinds;
+use crate::net::refusal::{NOT_READY, STOPPED, refused};
+use crate::net::rpc::Refused;
 use crate::replica::group::Role;
 use crate::shared::Shared;
 
@@ -136,6 +138,14 @@ pub(crate) async fn handle_probe(shared: &Shared, caller: NodeId) -> Bytes {
     };
     // Use the oldest version: the caller may run any release.
     codec::encode(version_of(Level::FIRST), &response).into()
+}
+
+/// Handles [`message_kinds::STARTS`].
+pub(crate) fn handle_starts(shared: &Shared, candidate: NodeId) -> Result<Bytes, Refused> {
+    let check = shared.meta_group().and_then(|it| it.start_check.as_ref());
+    let check = check.ok_or_else(|| refused(NOT_READY, "the node is starting"))?;
+    let response = check.handle_request(candidate);
+    response.map_err(|error| refused(STOPPED, error))
 }
 
 async fn initialize_meta(shared: &Shared, peers: &BTreeSet<NodeId>) {

@@ -17,6 +17,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::config::{ClusterSettings, RaftTimings};
 use crate::ids::META_GROUP;
+use crate::meta::MetaState;
 use crate::net::rpc::Network;
 use crate::replica::confirm::{Claim, Confirmer, is_majority};
 use crate::replica::raft::Raft;
@@ -60,6 +61,8 @@ pub(crate) struct Group {
     pub(crate) prior_log_end: Option<LogId>,
     pub(crate) log: LogStore,
     pub(crate) guard: Arc<HistoryGuard>,
+    /// Only the meta group needs it, because partitions open after the node's start is admitted.
+    pub(crate) start_check: Option<StartCheck>,
     pub(crate) deferral: Arc<Deferral>,
     /// Whether the replica may serve reads: its history has been compared with those of its peers, and none contradicts
     /// it.
@@ -81,7 +84,7 @@ pub(crate) struct Host<'a> {
     pub(crate) storage: &'a Storage,
     pub(crate) network: &'a Network,
     pub(crate) confirmer: &'a Arc<Confirmer>,
-    pub(crate) start_check: StartCheck,
+    pub(crate) meta: &'a watch::Receiver<Arc<MetaState>>,
 }
 
 /// A leader's own view of its leadership, not yet confirmed by a majority.
@@ -156,10 +159,17 @@ impl Group {
             host.config.newest_level,
         );
         let deferral = Arc::<Deferral>::default();
-        // Partitions open only after the node's start is admitted.
         let checks_starts = id == META_GROUP && host.config.newest_level >= Level::V0_7;
+        let start_check = checks_starts.then(|| {
+            StartCheck::new(
+                host.config.me(),
+                storage.start,
+                host.meta.clone(),
+                log.clone(),
+            )
+        });
         let peers = PeerFactory {
-            start_check: checks_starts.then_some(host.start_check),
+            start_check: start_check.clone(),
             deferral: deferral.clone(),
             group: id,
             network: host.network.clone(),
@@ -186,6 +196,7 @@ impl Group {
             is_trusted: Arc::new(AtomicBool::new(log.is_empty())),
             log,
             guard,
+            start_check,
             deferral,
             flushed,
             handed_over: Arc::default(),

@@ -4,19 +4,22 @@
 //! leader. So a candidate and each voter exchange the admitted starts that they know of, and the vote counts only if
 //! both folders are up to date.
 
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
+use openraft::EntryPayload;
 use roost_model::codec::{self, Version};
 use roost_model::{Level, NodeId};
 use tokio::sync::watch;
 
 use super::guard::Excluded;
+use super::log_store::LogStore;
 use crate::meta::start::Start;
-use crate::meta::{MetaState, VERSION, version_of};
+use crate::meta::{MetaCommand, MetaEntry, MetaState, VERSION, version_of};
 use crate::net::message_kinds;
 use crate::net::peer_call::PeerCallError;
 use crate::net::rpc::Network;
@@ -29,6 +32,7 @@ pub(crate) struct StartCheck {
     me: NodeId,
     start: Start,
     meta: watch::Receiver<Arc<MetaState>>,
+    log: LogStore,
     has_warned: Arc<AtomicBool>,
 }
 
@@ -42,11 +46,17 @@ struct KnownStarts {
 }
 
 impl StartCheck {
-    pub(crate) fn new(me: NodeId, start: Start, meta: watch::Receiver<Arc<MetaState>>) -> Self {
+    pub(crate) fn new(
+        me: NodeId,
+        start: Start,
+        meta: watch::Receiver<Arc<MetaState>>,
+        log: LogStore,
+    ) -> Self {
         Self {
             me,
             start,
             meta,
+            log,
             has_warned: Arc::default(),
         }
     }
@@ -63,7 +73,7 @@ impl StartCheck {
         let response = call.await.map_err(PeerCallError::from)?;
         let theirs: KnownStarts =
             codec::decode_versioned(VERSION, &response).map_err(PeerCallError::from)?;
-        let ours = self.known_starts(voter);
+        let ours = self.known_starts(voter)?;
         for (node, own, other) in [(self.me, &ours, &theirs), (voter, &theirs, &ours)] {
             let admitted = [own.last_admitted, other.last_admitted_of_peer];
             if own.current.is_outdated(&admitted) {
@@ -78,17 +88,48 @@ impl StartCheck {
     }
 
     /// Handles [`message_kinds::STARTS`].
-    pub(crate) fn handle_request(&self, candidate: NodeId) -> Bytes {
-        codec::encode(version_of(Level::FIRST), &self.known_starts(candidate)).into()
+    pub(crate) fn handle_request(&self, candidate: NodeId) -> io::Result<Bytes> {
+        let starts = self.known_starts(candidate)?;
+        Ok(codec::encode(version_of(Level::FIRST), &starts).into())
     }
 
-    fn known_starts(&self, peer: NodeId) -> KnownStarts {
+    fn known_starts(&self, peer: NodeId) -> io::Result<KnownStarts> {
+        // After a crash, a replica does not know that its last entries are committed until it has a leader.
+        let announced = self.uncommitted_starts()?;
         let meta = self.meta.borrow().clone();
-        let last_admitted = |node| meta.nodes.get(&node).map(|record| record.start);
-        KnownStarts {
+        let last_admitted = |node| {
+            let mut last = meta.nodes.get(&node)?.start;
+            for (_, start) in announced.iter().filter(|(id, _)| *id == node) {
+                if start.continues(&last) {
+                    last = *start;
+                }
+            }
+            Some(last)
+        };
+        Ok(KnownStarts {
             current: self.start,
             last_admitted: last_admitted(self.me).unwrap_or_default(),
             last_admitted_of_peer: last_admitted(peer).unwrap_or_default(),
+        })
+    }
+
+    /// Returns the starts that are announced in the log after its commit index.
+    fn uncommitted_starts(&self) -> io::Result<Vec<(NodeId, Start)>> {
+        let first = self.log.committed()?.map_or(0, |id| id.index + 1);
+        let count = self
+            .log
+            .last_index()
+            .map_or(0, |last| (last + 1).saturating_sub(first));
+        let tail = self.log.tail(count, usize::MAX)?;
+        let mut starts = Vec::new();
+        for entry in tail.into_iter().flat_map(|tail| tail.entries) {
+            if let EntryPayload::Normal(proposal) = entry.payload
+                && let Ok(MetaEntry::Command(MetaCommand::Announce { node, start, .. })) =
+                    MetaEntry::decode(Level::NEWEST, &proposal.command()?)
+            {
+                starts.push((node, start));
+            }
         }
+        Ok(starts)
     }
 }
