@@ -213,8 +213,10 @@ refuse_mistakes() {
   refuses_list 'node 4 is running' set_nodes 1,7,3,5,6
   refuses_list 'has no node-10.pem' set_nodes 1,4,3,5,6,10
   refuses_list 'shorten the list by one' set_nodes 1,4,3
-  refuses_list 'node 4 is running|shorten the list' helm rollback roost 1
+  refuses_list 'node 4 is running|shorten the list|while other values change' helm rollback roost 1
   helm rollback roost "$(helm history roost --output json | jq '.[] | select(.status == "deployed").revision')" --wait
+  refuses_list 'while other values change' helm upgrade roost "$CHART" --reuse-values --set 'nodes={1,4,3,5},podAnnotations.a=b'
+  refuses replicaCount helm upgrade roost "$CHART" --reuse-values --set replicaCount=7
   prints "^$before\$" containers
   assert_members '1:0 3:2 4:1 5:3 6:4'
 }
@@ -272,6 +274,15 @@ form_no_second_cluster() {
   for ordinal in 0 1 2; do
     eventually refuses 'waiting for `roost cluster join' kubectl exec "roost-$ordinal" -- roost-ready
   done
+  prints 'To form a new cluster' kubectl logs roost-0
+}
+
+refuse_a_wrong_hub_name() {
+  uninstall
+  kubectl delete pvc --all
+  kubectl create secret generic roost-first-start --from-file pki/policies.toml
+  helm install roost "$CHART" --values values.yaml --set image=localhost/roost-node:new,hub=typo.example.com
+  eventually prints 'not the HostName in owner.key' kubectl logs roost-0
 }
 
 refuse_to_share_a_machine() {
@@ -296,7 +307,7 @@ if [ $$ -eq 1 ] && [ "${1:-}" = --isolated ]; then
   run_steps shield_the_host start_engine start_control_plane start_kubelet create_volumes import_base_image build_images \
     install_chart check_confinement upgrade_under_load change_an_address keep_a_needed_node lose_the_quorum \
     roll_back_a_bad_setting lose_a_volume grow_to_five refuse_mistakes renew_certificates shrink_to_four install_again \
-    find_every_message form_no_second_cluster refuse_to_share_a_machine
+    find_every_message form_no_second_cluster refuse_to_share_a_machine refuse_a_wrong_hub_name
   exit
 fi
 

@@ -116,7 +116,7 @@ build_image() { # name, argument of `podman build`...
 # Stands in for a provisioner. The files of volume-N are in $work/volumes/N.
 create_volumes() {
   local number
-  for number in {1..9}; do
+  for number in {1..12}; do
     mkdir -p "$work/volumes/$number"
     kubectl create --filename - <<VOLUME
 apiVersion: v1

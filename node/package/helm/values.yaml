@@ -4,7 +4,7 @@
 image: ""
 imagePullSecrets: []
 
-# Required: the hub's name in connection strings.
+# Required: the hub's name in connection strings. It cannot be changed later.
 hub: ""
 
 # The node id of each pod: the first is that of pod 0. A new cluster begins with 1, 2 and 3. An id is never used twice.
@@ -28,7 +28,7 @@ service:
   type: ClusterIP
   annotations: {}
   externalTrafficPolicy: "" # Local keeps the clients' addresses
-  ports: # add kafka or dashboard once `settings` turns on that listener
+  ports: # the listeners' own numbers; add kafka or dashboard once `settings` turns it on
     https: 443
     amqps: 5671
     mqtts: 8883

@@ -1,11 +1,12 @@
 #!/bin/bash
 # Compares the cluster's members with a list that has the node id of each pod.
 #
-#   members.sh check ID...      before an upgrade or a rollback: fails if the list would harm the cluster
-#   members.sh apply ID...      joins the listed nodes, and then removes the others
+#   members.sh check CHECKSUM ID...      before an upgrade or a rollback: fails if the list would harm the cluster
+#   members.sh apply CHECKSUM ID...      joins the listed nodes, and then removes the others
 set -euo pipefail
 action=$1
-ids=("${@:2}")
+checksum=$2 # of the other values
+ids=("${@:3}")
 declare -A ordinals states # of the members, by id
 
 cluster() {
@@ -55,6 +56,9 @@ check() {
       [ "${ids[ordinal]:-}" = "$id" ] || refuse "node $id must keep its place in the list, for pod $RELEASE-$ordinal"
     elif [ "$ordinal" -ge "${#ids[@]}" ]; then
       ((++dropped == 1)) || refuse "stopping several nodes at once could cost the quorum: shorten the list by one"
+      # A rolling update would stop a second pod at the same moment.
+      [ "$(</etc/roost/checksum)" = "$checksum" ] ||
+        refuse "the list drops node $id while other values change: keep $id in \"nodes\", or drop it in an upgrade of its own"
     else
       is_down "$id" || refuse "node $id is running in pod $RELEASE-$ordinal, so node ${ids[ordinal]} cannot replace it"
     fi

@@ -8,12 +8,22 @@ read -ra ids </etc/roost/nodes
 id=${ids[${HOSTNAME##*-}]:?the value \"nodes\" has no id for this pod}
 keys=/etc/roost-keys
 
+is_empty() {
+  [ ! -e /var/lib/roost/data/state ]
+}
+
 # Only a node that is among its own peers can form a cluster. After the first start none is, so pods that have lost
 # their volumes never form a second, empty one.
 if [ -f /etc/roost/policies.toml ] && [ "${ids[*]:0:3}" = "1 2 3" ] && [ "$id" -le 3 ]; then
+  if is_empty && [ -f $keys/owner.key ] && ! grep -qiF "HostName=$HUB;" $keys/owner.key; then
+    echo "error: the value \"hub\" is $HUB, which is not the HostName in owner.key" >&2
+    exit 1
+  fi
   export ROOST_HUB__POLICIES_FILE=/etc/roost/policies.toml
   ids=(1 2 3)
 else
+  ! is_empty || echo "The volume is empty, so node $id waits to be joined. If the cluster knows that id, put an unused one in" \
+    "the value \"nodes\". To form a new cluster, create the Secret with policies.toml, and delete the pods." >&2
   unset "ids[${HOSTNAME##*-}]"
 fi
 peers=

@@ -15,6 +15,11 @@ node.toml: {{ .Values.settings | quote }}
 {{ (.Files.Glob "scripts/{node,before-stop}.sh").AsConfig }}
 {{- end }}
 
+{{/* Changes with everything but the list of nodes. */}}
+{{- define "roost.checksum" -}}
+{{ print (omit .Values "nodes" | toJson) (include "roost.files" .) .Chart.Version | sha256sum }}
+{{- end }}
+
 {{/* What all pods share. It ends with the list of volumes. */}}
 {{- define "roost.pod" -}}
 automountServiceAccountToken: false
@@ -90,7 +95,7 @@ spec:
     - name: members
       # The script is inline, because a hook would find that of the former chart in the ConfigMap.
       command: [bash, -c, {{ $.Files.Get "scripts/members.sh" | quote }}, members.sh]
-      args: {{ prepend $.Values.nodes (last .) | toStrings | toJson }}
+      args: {{ concat (list (last .) (include "roost.checksum" $)) $.Values.nodes | toStrings | toJson }}
       resources:
         requests: { cpu: 10m, memory: 32Mi }
         limits: { memory: 256Mi }

@@ -4,5 +4,6 @@ metadata:
   name: {{ .Release.Name }}
   labels: {{- include "roost.labels" . | nindent 4 }}
 data:
+  checksum: {{ include "roost.checksum" . | quote }}
   nodes: "{{ join " " .Values.nodes }}\n"
   {{- include "roost.files" . | nindent 2 }}
