@@ -122,7 +122,7 @@ impl Instance {
             return;
         }
         let path = |name| self.directory.join(name);
-        let folders = INITIAL_FOLDERS.map(|name| std::fs::remove_dir_all(path(name)));
+        let folders = INITIAL_FOLDERS.map(|name| remove_folder(&path(name)));
         let files = INITIAL_FILES.map(|name| std::fs::remove_file(path(name)));
         let failures = folders.into_iter().chain(files).filter_map(Result::err);
         for error in failures.filter(|error| error.kind() != io::ErrorKind::NotFound) {
@@ -138,6 +138,16 @@ pub fn running(directory: &Path) -> Option<u32> {
     match file.try_lock_shared() {
         Err(TryLockError::WouldBlock) => read_pid(&mut file),
         Ok(()) | Err(TryLockError::Error(_)) => None,
+    }
+}
+
+/// Deletes a folder, and starts again if a background thread creates a file in it meanwhile, such as the ballast.
+fn remove_folder(folder: &Path) -> io::Result<()> {
+    loop {
+        match std::fs::remove_dir_all(folder) {
+            Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => {}
+            result => return result,
+        }
     }
 }
 
