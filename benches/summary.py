@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Derives the summary of benches/README.md and the figures of the project's README.md from the files in results/."""
 
+import re
 import sys
 import textwrap
 
@@ -99,6 +100,13 @@ def read(section: str, cell: Cell) -> str:
     return "–"
 
 
+def setup_of(section: str) -> str:
+    """Returns the build and the processor of a section's results, such as `0.7.0, optimized, AMD EPYC`."""
+    build = results.fact(section, "Build").removeprefix("Roost ").replace(" build", "")
+    processor = re.findall(r"[A-Za-z]+", results.fact(section, "Machine").partition("(")[2].replace("(R)", ""))
+    return f"{build}, {' '.join(processor[:2])}"
+
+
 def copy_figures() -> list[Figure]:
     """Returns the speeds from which the sizing page is derived."""
     costs = {"a backup": per_reading("backup, s"), "replacing a node": per_reading("new node, s")}
@@ -110,16 +118,16 @@ def summary_table(title: str, figures: list[Figure]) -> str:
         [
             f"[{label}]({results.link(section, results.README)})",
             result.format(*(read(section, cell) for cell in cells)),
-            results.fact(section, "Build").replace("Roost ", "").replace(" build", ""),
+            setup_of(section),
         ]
         for label, section, result, cells in figures
     ]
-    return table([title, "result", "build"], rows, text_columns=3)
+    return table([title, "result", "build and processor"], rows, text_columns=3)
 
 
 def front_page_text() -> str:
     def source(section: str) -> str:
-        return f"([{results.fact(section, 'Build')}]({results.link(section, FRONT_PAGE)}))"
+        return f"([Roost {setup_of(section)}]({results.link(section, FRONT_PAGE)}))"
 
     rate, minutes, wait = (read("sustained", cell) for cell in (SUSTAINED_RATE, SUSTAINED_MINUTES, LONGEST_WAIT))
     burst, nats, mosquitto = (
