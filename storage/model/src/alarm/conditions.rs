@@ -226,21 +226,12 @@ impl ValueConditions {
         if readings.is_empty() && reading.lacks_fields() {
             visit(&Item::whole(reading), of_fault(fault::of_unreadable()));
         }
-        let judged = Vec::from_iter(readings.iter().filter_map(|found| {
+        let judged = readings.iter().filter_map(|found| {
             let item = Item::of_measurement(reading, found.value.as_ref().ok().copied());
-            let verdict = match &found.value {
+            let mut verdict = match &found.value {
                 Ok(_) => self.verdict(&item, twin)?,
                 Err(cause) => of_fault(fault::of_reading(name, measurement, cause)),
             };
-            Some((found, item, verdict))
-        }));
-        // Readings with the same sensor and time may be of different probes, so a false one must not undo a true one.
-        let raising = judged.iter().filter(|(.., it)| it.true_branches != 0);
-        let raising = BTreeSet::from_iter(raising.map(|&(it, ..)| (&it.sensor, it.own_time)));
-        for (found, item, mut verdict) in judged {
-            if raising.contains(&(&found.sensor, found.own_time)) && verdict.true_branches == 0 {
-                (verdict.false_branches, verdict.clears) = (0, false);
-            }
             if found.has_bad_time {
                 let text = format!("the time of a reading of {name} is unusable or in the future");
                 verdict
@@ -251,6 +242,20 @@ impl ValueConditions {
                 found.sensor.clone(),
                 self.has_times().then_some(found.own_time),
             );
+            Some((found, item, verdict))
+        });
+        if readings.len() == 1 {
+            // The common case needs no buffer.
+            return judged.for_each(|(_, item, verdict)| visit(&item, verdict));
+        }
+        // Readings with the same sensor and time may be of different probes, so a false one must not undo a true one.
+        let judged = Vec::from_iter(judged);
+        let raising = judged.iter().filter(|(.., it)| it.true_branches != 0);
+        let raising = BTreeSet::from_iter(raising.map(|&(it, ..)| (&it.sensor, it.own_time)));
+        for (found, item, mut verdict) in judged {
+            if raising.contains(&(&found.sensor, found.own_time)) && verdict.true_branches == 0 {
+                (verdict.false_branches, verdict.clears) = (0, false);
+            }
             visit(&item, verdict);
         }
     }
