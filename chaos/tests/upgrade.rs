@@ -6,7 +6,12 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests fail as tests do")]
 
-use roost_chaos::harness::{Release, loopback_network, python, roost_binary, scratch};
+use std::fs;
+use std::process::Command;
+
+use roost_chaos::harness::{
+    FleetPlan, Logs, Release, Timeout, loopback_network, python, roost_binary, scratch, until,
+};
 use roost_chaos::publish;
 use roost_chaos::upgrade::{self, Plan, Report};
 
@@ -127,6 +132,77 @@ fn upgrade_two_sites(version: &str) {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the binary of release 0.6"]
+async fn a_node_that_lost_data_elects_no_node_of_the_newest_release() {
+    lose_an_upgraded_voter("upgrade-empty-voter", false)
+        .await
+        .unwrap();
+    lose_an_upgraded_voter("upgrade-outdated-voter", true)
+        .await
+        .unwrap();
+}
+
+/// Upgrades node 2 and creates a consumer group while node 3 is down. Then deletes the folder of node 2, or restores an
+/// older copy, and checks that it does not elect node 3, which would not know the group.
+async fn lose_an_upgraded_voter(name: &str, has_copy: bool) -> anyhow::Result<()> {
+    let folder = scratch(env!("CARGO_TARGET_TMPDIR"), name);
+    let plan = FleetPlan {
+        logs: Logs::Usual,
+        ..FleetPlan::new(&folder, 3)
+    };
+    let mut fleet = plan.prepare().await?;
+    let earlier = Release::released("0.6.0")?;
+    (1..=3).for_each(|id| fleet.install(id, &earlier));
+    fleet.start_all(1..=3).await?;
+    let (data, copy) = (fleet.data(2), folder.join("copy"));
+    fleet.kill(2)?;
+    assert!(
+        Command::new("cp")
+            .arg("-a")
+            .args([&data, &copy])
+            .status()?
+            .success()
+    );
+
+    // With their data intact, two nodes of different releases are a quorum.
+    fleet.kill(1)?;
+    fleet.install(2, &Release::current()?);
+    fleet.start(2, 1..=3)?;
+    fleet.until_ready(2).await?;
+    fleet
+        .operator(3)
+        .run(&["consumer-group", "create", "first"])
+        .await?;
+    fleet.start(1, 1..=3)?;
+    fleet.until_ready(1).await?;
+
+    fleet.kill(3)?;
+    let operator = fleet.operator(1);
+    operator.run(&["consumer-group", "create", "kept"]).await?;
+    fleet.kill(1)?;
+    fleet.kill(2)?;
+    fs::remove_dir_all(&data)?;
+    if has_copy {
+        fs::rename(&copy, &data)?;
+    }
+    // An empty node 2 reaches none of these peers, which would refuse it, but node 3 reaches it.
+    fleet.start(2, [2, 4, 5])?;
+    fleet.start(3, 1..=3)?;
+    until("a refused vote", Timeout::seconds(90), async || {
+        let log = fleet.log(2);
+        log.contains("a vote does not count")
+            .then_some(())
+            .ok_or(log)
+    })
+    .await?;
+    fleet.start(1, 1..=3)?;
+    fleet.until_ready(1).await?;
+    let groups = operator.run(&["consumer-group", "list"]).await?;
+    assert!(groups.contains("kept"), "{groups}");
+    Ok(())
+}
+
 fn run_archive_story(version: &str, story: &str) {
     run_story("point_in_time.py", "upgrade-archive", version, story);
 }
@@ -135,7 +211,7 @@ fn run_archive_story(version: &str, story: &str) {
 fn run_story(script: &str, name: &str, version: &str, story: &str) {
     let name = format!("{name}-{version}");
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/tests/python");
-    let status = std::process::Command::new(python().unwrap())
+    let status = Command::new(python().unwrap())
         .args(["-B", &format!("{folder}/{script}")])
         .arg(roost_binary().unwrap())
         .arg(Release::released(version).unwrap().binary)

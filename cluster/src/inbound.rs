@@ -20,6 +20,7 @@ use crate::control::{
 };
 use crate::event_files::skip;
 use crate::hub::reading::barrier;
+use crate::ids::META_GROUP;
 use crate::net::message_kinds;
 use crate::net::peer_call::serve;
 use crate::net::refusal::{MALFORMED, NOT_READY, refused};
@@ -27,6 +28,7 @@ use crate::net::rpc::{Acceptor, Refused, Responder, Stream};
 use crate::observe::{comparing, disks, restart, scrub};
 use crate::recovery::{hub_rescue, receive_events};
 use crate::replica::confirm;
+use crate::replica::raft::start_check::StartsRequest;
 use crate::shared::{Cluster, Shared};
 use crate::site;
 use crate::slot;
@@ -200,7 +202,12 @@ async fn handle_slow_call(
 ) -> Result<Bytes, Refused> {
     match kind {
         message_kinds::PROBE => Ok(bootstrap::handle_probe(shared, from).await),
-        message_kinds::STARTS => bootstrap::handle_starts(shared, from),
+        message_kinds::STARTS => {
+            serve(payload, |_: StartsRequest| {
+                bootstrap::handle_starts(shared, from)
+            })
+            .await
+        }
         message_kinds::LEADER_REPORTS => Ok(removal::handle_leader_reports(shared).await),
         message_kinds::COMMIT_INDEXES => barrier::handle_commit_indexes(shared, from, payload)
             .await
@@ -277,6 +284,11 @@ async fn handle_raft_call(
             NOT_READY,
             "this node belongs to a restored cluster",
         ));
+    }
+    if matches!(kind, message_kinds::VOTE | message_kinds::PRE_VOTE)
+        && payload.starts_with(&META_GROUP.0.to_le_bytes())
+    {
+        bootstrap::check_vote(shared, from).await?;
     }
     let lost = |node| node != shared.me && !shared.network.is_up(node);
     shared.server.call(kind, payload, lost).await

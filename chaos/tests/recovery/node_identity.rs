@@ -35,7 +35,7 @@ async fn a_refused_start_leaves_an_empty_folder_to_the_next_node() -> anyhow::Re
 /// that nodes 2 and 3 elect no leader, which would not know the group.
 async fn lose_a_voter(mut hub: Hub, copy: Option<&Path>) -> anyhow::Result<()> {
     let operator = hub.fleet.operator(1);
-    // It forgets that its last entry is committed.
+    // After a kill, node 3 has the last start of node 2 in its log, but does not know that it is committed.
     hub.fleet.kill(3)?;
     operator.run(&["consumer-group", "create", "kept"]).await?;
     hub.fleet.kill(1)?;

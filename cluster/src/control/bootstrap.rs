@@ -9,39 +9,26 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bincode::{Decode, Encode};
 use bytes::Bytes;
 use futures::future::join_all;
-use roost_model::codec::{self, Version};
-use roost_model::{Level, NodeId};
+use roost_model::{Level, NodeId, codec};
 
 use crate::blocking;
 use crate::clock::Clock as _;
 use crate::control::upgrade::UpgradeError;
-use crate::meta::start::Start;
-use crate::meta::{
-    MetaCommand, MetaOutcome, MetaRejection, NewUnit, TopologyCommand, VERSION, version_of,
-};
-use crate::net::message_kinds;
+use crate::meta::{MetaCommand, MetaOutcome, MetaRejection, NewUnit, TopologyCommand, version_of};
+use crate::net::peer_call::PeerCall as _;
 use crate::net::refusal::{NOT_READY, STOPPED, refused};
 use crate::net::rpc::Refused;
 use crate::replica::group::Role;
+use crate::replica::raft::start_check::{
+    self, KnownStarts, ProbeResponse, StartCheck, StartsRequest,
+};
 use crate::shared::Shared;
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum attempts to raise a new cluster to the newest level.
 const LEVEL_ATTEMPTS: usize = 60;
-
-/// The response to a probe for an existing cluster.
-#[derive(Debug, Clone, Encode, Decode)]
-#[bincode(decode_context = "Version")]
-struct ProbeResponse {
-    /// This node's meta replica belongs to a cluster already.
-    initialized: bool,
-    /// The most recent start of the calling node that the cluster has admitted.
-    caller: Option<Start>,
-}
 
 pub(crate) async fn run(shared: Arc<Shared>, first_hub: NewUnit) {
     if !shared.meta_initialized().await {
@@ -112,11 +99,7 @@ async fn probe(shared: &Shared, peers: &BTreeSet<NodeId>) -> Vec<(NodeId, ProbeR
         .iter()
         .filter(|peer| **peer != shared.me)
         .map(|peer| async move {
-            let call =
-                shared
-                    .network
-                    .call(*peer, message_kinds::PROBE, Bytes::new(), PROBE_TIMEOUT);
-            let response = codec::decode_versioned::<ProbeResponse>(VERSION, &call.await.ok()?);
+            let response = start_check::probe(&shared.network, *peer).await;
             Some((*peer, response.ok()?))
         });
     join_all(calls).await.into_iter().flatten().collect()
@@ -128,7 +111,7 @@ pub(crate) async fn is_empty(shared: &Shared, node: NodeId) -> bool {
     responses.iter().any(|(_, response)| !response.initialized)
 }
 
-/// Handles [`message_kinds::PROBE`].
+/// Responds to a [`start_check::probe`].
 pub(crate) async fn handle_probe(shared: &Shared, caller: NodeId) -> Bytes {
     let meta = shared.meta_state();
     let response = ProbeResponse {
@@ -140,12 +123,28 @@ pub(crate) async fn handle_probe(shared: &Shared, caller: NodeId) -> Bytes {
     codec::encode(version_of(Level::FIRST), &response).into()
 }
 
-/// Handles [`message_kinds::STARTS`].
-pub(crate) fn handle_starts(shared: &Shared, candidate: NodeId) -> Result<Bytes, Refused> {
-    let check = shared.meta_group().and_then(|it| it.start_check.as_ref());
-    let check = check.ok_or_else(|| refused(NOT_READY, "the node is starting"))?;
-    let response = check.handle_request(candidate);
-    response.map_err(|error| refused(STOPPED, error))
+/// Responds to a [`StartsRequest`].
+pub(crate) async fn handle_starts(
+    shared: &Shared,
+    candidate: NodeId,
+) -> Result<KnownStarts, Refused> {
+    let check = start_check(shared).ok_or_else(|| refused(NOT_READY, "the node is starting"))?;
+    let starts = check.known_starts(candidate).await;
+    starts.map_err(|error| refused(STOPPED, error))
+}
+
+/// Fails if this node must not vote for `candidate` in the meta group. A candidate of this release checks that itself.
+pub(crate) async fn check_vote(shared: &Shared, candidate: NodeId) -> Result<(), Refused> {
+    let is_older = shared.network.level_of_caller(candidate) < Some(StartsRequest::LEVEL);
+    let Some(check) = start_check(shared).filter(|_| is_older) else {
+        return Ok(());
+    };
+    let checked = check.check_self(&shared.network, candidate).await;
+    checked.map_err(|error| refused(NOT_READY, error))
+}
+
+fn start_check(shared: &Shared) -> Option<&StartCheck> {
+    shared.meta_group()?.start_check.as_ref()
 }
 
 async fn initialize_meta(shared: &Shared, peers: &BTreeSet<NodeId>) {

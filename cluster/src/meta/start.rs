@@ -74,8 +74,10 @@ impl Start {
         has_matching_mark && self.incarnation > last_admitted.incarnation
     }
 
-    /// Returns whether the cluster will refuse this start, given the starts that replicas of the meta group know to be
-    /// admitted. A replica may be behind, so only starts that cannot precede the folder's last one count.
+    /// Returns whether the cluster has admitted a start that this folder has not seen, and so will refuse this one.
+    ///
+    /// `admitted` holds the last start that each of several replicas knows. A replica that lags reports an earlier
+    /// start, which is no conflict, so a start counts only if it is certainly later than the folder's last one.
     pub(crate) fn is_outdated(&self, admitted: &[Start]) -> bool {
         let previous = admitted.iter().find(|start| start.mark == self.after);
         let is_later = |start: &Start| {
@@ -107,6 +109,16 @@ impl Decode<Version> for Start {
 }
 
 bincode::impl_borrow_decode_with_context!(Start, Version);
+
+/// Decodes the layout with marks, as calls between nodes carry it.
+#[doc(hidden)]
+impl Decode<()> for Start {
+    fn decode<D: Decoder<Context = ()>>(decoder: &mut D) -> Result<Start, DecodeError> {
+        Decode::decode(&mut decoder.with_context(FIRST_VERSION_WITH_MARKS))
+    }
+}
+
+bincode::impl_borrow_decode_with_context!(Start, ());
 
 fn read(store: &StateStore) -> Result<Row, StorageError> {
     let bytes = store.get(roost_partition::META_TABLE, ROW)?;

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use roost_model::memory::Buffer;
-use roost_model::{Incarnation, NodeId};
+use roost_model::{Incarnation, Level, NodeId};
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 use tokio::task::unconstrained;
 use tokio_util::sync::CancellationToken;
@@ -32,6 +32,8 @@ pub(crate) struct Connection {
     incarnation: Incarnation,
     /// The cluster id that the peer had at the handshake.
     cluster: Option<u128>,
+    /// The highest level that the peer's release supports.
+    pub(super) newest_level: Level,
     lane: LinkLane,
     outbox: Outbox,
     calls: Mutex<Table<oneshot::Sender<Response>>>,
@@ -85,6 +87,7 @@ impl Connection {
             peer: hello.node,
             incarnation: hello.incarnation,
             cluster: hello.cluster_id(),
+            newest_level: hello.newest_level(),
             lane: hello.lane,
             outbox: Outbox::new(options.queue_bytes),
             calls: Table::new(),

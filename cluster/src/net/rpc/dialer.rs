@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
-use roost_model::{Level, NodeId, exponential_backoff};
+use roost_model::{NodeId, exponential_backoff};
 use tokio::time::{Instant, sleep};
 
 use super::connection::Connection;
@@ -117,10 +117,8 @@ impl Link {
         }
         let control = self.lane == LinkLane::Control;
         if control {
-            let release = hello.identity.as_ref();
-            let newest_level = release.map_or(Level::FIRST, |release| release.newest_level);
             core.link_registry
-                .up(self.to, self.id, hello.incarnation, newest_level);
+                .up(self.to, self.id, hello.incarnation, hello.newest_level());
         }
         tracing::info!(
             peer = %self.to, incarnation = %hello.incarnation, lane = self.lane.name(), "link up"

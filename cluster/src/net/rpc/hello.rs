@@ -1,7 +1,7 @@
 //! The first frame in each direction of a connection.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut, TryGetError};
-use roost_model::{Incarnation, NodeId};
+use roost_model::{Incarnation, Level, NodeId};
 use thiserror::Error;
 
 use super::identity::{ClusterIdentity, Standing};
@@ -139,6 +139,12 @@ impl Hello {
     /// Returns the id of the sender's cluster, if it is formed.
     pub(crate) fn cluster_id(&self) -> Option<u128> {
         self.identity.as_ref()?.cluster
+    }
+
+    /// Returns the highest level that the sender's release supports.
+    pub(crate) fn newest_level(&self) -> Level {
+        let identity = self.identity.as_ref();
+        identity.map_or(Level::FIRST, |identity| identity.newest_level)
     }
 
     pub(crate) fn check_cluster(&self, ours: &str) -> Result<(), HelloError> {

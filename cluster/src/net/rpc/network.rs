@@ -223,6 +223,12 @@ impl Network {
         self.inner.core.link_registry.newest_level(node)
     }
 
+    /// Like [`Self::newest_level`], but for a node that has connected to this one, even if it cannot be dialed.
+    pub(crate) fn level_of_caller(&self, node: NodeId) -> Option<Level> {
+        let accepted = self.inner.core.accepted.lock();
+        Some(accepted.get(&(node, LinkLane::Control))?.newest_level)
+    }
+
     /// Becomes true when a peer reports that this node was removed from the cluster.
     pub fn expelled(&self) -> watch::Receiver<bool> {
         self.inner.core.expelled.subscribe()

@@ -53,6 +53,10 @@ pub(crate) enum Excluded {
     Ahead(u64),
     #[error("the data folder of node {0} is empty or older than what the node has acknowledged")]
     Outdated(NodeId),
+    #[error(
+        "this node's data folder is new, and it cannot ask node {0} whether it has had another"
+    )]
+    Unverified(NodeId),
     #[error(transparent)]
     Call(#[from] PeerCallError),
     #[error(transparent)]

@@ -79,7 +79,7 @@ impl LogStore {
         self.read(range)
     }
 
-    fn entry(&self, index: u64) -> Result<Entry, io::Error> {
+    pub(super) fn entry(&self, index: u64) -> Result<Entry, io::Error> {
         let entry = self.read(index..index + 1)?.pop();
         entry.ok_or_else(|| io::Error::other(format!("log entry {index} is missing")))
     }

@@ -150,7 +150,8 @@ impl PeerClient {
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let vote = self.call(kind, vote_request_bytes(request), option);
         let starts = self.start_check.as_ref();
-        let starts = OptionFuture::from(starts.map(|it| it.verify(&self.network, self.target)));
+        let starts =
+            OptionFuture::from(starts.map(|it| it.check_voter(&self.network, self.target)));
         let (response, compared, starts) =
             tokio::join!(vote, self.guard.compare(self.target), starts);
         let response = response?;
