@@ -7,13 +7,18 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests fail as tests do")]
 
 use std::fs;
+use std::future::ready;
 use std::process::Command;
 
+use anyhow::ensure;
 use roost_chaos::harness::{
-    FleetPlan, Logs, Release, Timeout, loopback_network, python, roost_binary, scratch, until,
+    Fleet, FleetPlan, Logs, Release, Signal, Timeout, loopback_network, python, roost_binary,
+    scratch, until,
 };
 use roost_chaos::publish;
 use roost_chaos::upgrade::{self, Plan, Report};
+
+const WAIT_TIMEOUT: Timeout = Timeout::seconds(90);
 
 async fn upgrade_from(version: &str) -> Report {
     let name = format!("upgrade-{version}");
@@ -134,72 +139,104 @@ fn upgrade_two_sites(version: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the binary of release 0.6"]
-async fn a_node_that_lost_data_elects_no_node_of_the_newest_release() {
-    lose_an_upgraded_voter("upgrade-empty-voter", false)
-        .await
-        .unwrap();
-    lose_an_upgraded_voter("upgrade-outdated-voter", true)
-        .await
-        .unwrap();
+async fn a_node_that_lost_data_elects_no_node_of_the_newest_release() -> anyhow::Result<()> {
+    for (name, has_copy) in [("empty-voter", false), ("outdated-voter", true)] {
+        let mut fleet = upgrade_node_2(name, &Release::released("0.6.0")?).await?;
+        // With their data intact, two nodes of different releases are a quorum.
+        fleet.kill(1)?;
+        create_group(&fleet, 3, "first").await?;
+        fleet.start(1, 1..=3)?;
+        fleet.until_ready(1).await?;
+
+        fleet.kill(3)?;
+        create_group(&fleet, 1, "kept").await?;
+        fleet.kill(1)?;
+        lose_folder_2(&mut fleet, has_copy)?;
+        // An empty node 2 reaches none of these peers, which would refuse it, but node 3 reaches it.
+        fleet.start(2, [2, 4, 5])?;
+        fleet.start(3, 1..=3)?;
+        let refusal = ["a vote does not count", "older copy"][usize::from(has_copy)];
+        check_kept(&mut fleet, refusal, 1).await?;
+    }
+    Ok(())
 }
 
-/// Upgrades node 2 and creates a consumer group while node 3 is down. Then deletes the folder of node 2, or restores an
-/// older copy, and checks that it does not elect node 3, which would not know the group.
-async fn lose_an_upgraded_voter(name: &str, has_copy: bool) -> anyhow::Result<()> {
-    let folder = scratch(env!("CARGO_TARGET_TMPDIR"), name);
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the binary of release 0.6"]
+async fn an_outdated_node_follows_no_deposed_leader_of_this_or_the_newest_release()
+-> anyhow::Result<()> {
+    let (earlier, current) = (Release::released("0.6.0")?, Release::current()?);
+    for (name, release) in [("earlier-leader", earlier), ("current-leader", current)] {
+        let mut fleet = upgrade_node_2(name, &release).await?;
+        assert_eq!(fleet.service(1)?.cluster().await?.meta_leader, Some(1));
+        fleet.signal(1, Signal::STOP)?;
+        create_group(&fleet, 3, "kept").await?;
+        fleet.kill(3)?;
+        lose_folder_2(&mut fleet, true)?;
+        fleet.start(2, 1..=3)?;
+        let probes = fleet.probes(2)?;
+        until("node 2 to listen", WAIT_TIMEOUT, || probes.readiness()).await?;
+        fleet.signal(1, Signal::CONT)?;
+        check_kept(&mut fleet, "older copy", 3).await?;
+    }
+    Ok(())
+}
+
+/// Starts three nodes of `release`, copies the folder of node 2, and starts that node with this release.
+async fn upgrade_node_2(name: &str, release: &Release) -> anyhow::Result<Fleet> {
+    let folder = scratch(env!("CARGO_TARGET_TMPDIR"), &format!("upgrade-{name}"));
     let plan = FleetPlan {
         logs: Logs::Usual,
         ..FleetPlan::new(&folder, 3)
     };
     let mut fleet = plan.prepare().await?;
-    let earlier = Release::released("0.6.0")?;
-    (1..=3).for_each(|id| fleet.install(id, &earlier));
+    (1..=3).for_each(|id| fleet.install(id, release));
     fleet.start_all(1..=3).await?;
-    let (data, copy) = (fleet.data(2), folder.join("copy"));
     fleet.kill(2)?;
-    assert!(
+    let folders = [fleet.data(2), folder.join("copy")];
+    ensure!(
         Command::new("cp")
             .arg("-a")
-            .args([&data, &copy])
+            .args(folders)
             .status()?
             .success()
     );
-
-    // With their data intact, two nodes of different releases are a quorum.
-    fleet.kill(1)?;
     fleet.install(2, &Release::current()?);
     fleet.start(2, 1..=3)?;
     fleet.until_ready(2).await?;
-    fleet
-        .operator(3)
-        .run(&["consumer-group", "create", "first"])
-        .await?;
-    fleet.start(1, 1..=3)?;
-    fleet.until_ready(1).await?;
+    Ok(fleet)
+}
 
-    fleet.kill(3)?;
-    let operator = fleet.operator(1);
-    operator.run(&["consumer-group", "create", "kept"]).await?;
-    fleet.kill(1)?;
+async fn create_group(fleet: &Fleet, via: u64, name: &str) -> anyhow::Result<()> {
+    let (operator, words) = (fleet.operator(via), ["consumer-group", "create", name]);
+    until("a quorum", WAIT_TIMEOUT, || operator.run(&words)).await?;
+    Ok(())
+}
+
+/// Kills node 2, and deletes its folder or replaces it with the copy.
+fn lose_folder_2(fleet: &mut Fleet, has_copy: bool) -> anyhow::Result<()> {
     fleet.kill(2)?;
-    fs::remove_dir_all(&data)?;
+    fs::remove_dir_all(fleet.data(2))?;
     if has_copy {
-        fs::rename(&copy, &data)?;
+        fs::rename(fleet.folder().join("copy"), fleet.data(2))?;
     }
-    // An empty node 2 reaches none of these peers, which would refuse it, but node 3 reaches it.
-    fleet.start(2, [2, 4, 5])?;
-    fleet.start(3, 1..=3)?;
-    until("a refused vote", Timeout::seconds(90), async || {
+    Ok(())
+}
+
+/// Waits for node 2 to log `refusal`, starts the only node that has the consumer group, and checks that it is kept.
+async fn check_kept(fleet: &mut Fleet, refusal: &str, holder: u64) -> anyhow::Result<()> {
+    until(refusal, WAIT_TIMEOUT, || {
         let log = fleet.log(2);
-        log.contains("a vote does not count")
-            .then_some(())
-            .ok_or(log)
+        ready(log.contains(refusal).then_some(()).ok_or(log))
     })
     .await?;
-    fleet.start(1, 1..=3)?;
-    fleet.until_ready(1).await?;
-    let groups = operator.run(&["consumer-group", "list"]).await?;
-    assert!(groups.contains("kept"), "{groups}");
+    fleet.start(holder, 1..=3)?;
+    fleet.until_ready(holder).await?;
+    let groups = fleet
+        .operator(holder)
+        .run(&["consumer-group", "list"])
+        .await?;
+    ensure!(groups.contains("kept"), "{groups}");
     Ok(())
 }
 

@@ -28,7 +28,6 @@ use crate::net::rpc::{Acceptor, Refused, Responder, Stream};
 use crate::observe::{comparing, disks, restart, scrub};
 use crate::recovery::{hub_rescue, receive_events};
 use crate::replica::confirm;
-use crate::replica::raft::start_check::StartsRequest;
 use crate::shared::{Cluster, Shared};
 use crate::site;
 use crate::slot;
@@ -203,10 +202,7 @@ async fn handle_slow_call(
     match kind {
         message_kinds::PROBE => Ok(bootstrap::handle_probe(shared, from).await),
         message_kinds::STARTS => {
-            serve(payload, |_: StartsRequest| {
-                bootstrap::handle_starts(shared, from)
-            })
-            .await
+            serve(payload, |call| bootstrap::handle_starts(shared, from, call)).await
         }
         message_kinds::LEADER_REPORTS => Ok(removal::handle_leader_reports(shared).await),
         message_kinds::COMMIT_INDEXES => barrier::handle_commit_indexes(shared, from, payload)

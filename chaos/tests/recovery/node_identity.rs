@@ -14,11 +14,11 @@ async fn a_refused_start_leaves_an_empty_folder_to_the_next_node() -> anyhow::Re
     let mut hub = Hub::small("lost-volume", 3).await?;
     hub.stop(2).await?;
     let folder = hub.fleet.data(2);
-    // Without a peer that it can ask, the node learns of the refusal from the replicated log.
-    for (peers, cause) in [([1, 2, 3], "new id"), ([2, 4, 5], "older copy")] {
+    // Without a peer that it can ask, the node learns of its earlier start from those that call it.
+    for peers in [[1, 2, 3], [2, 4, 5]] {
         fs::remove_dir_all(&folder)?;
         hub.fleet.start(2, peers)?;
-        hub.until_failed(2, cause).await?;
+        hub.until_failed(2, "data directory is empty").await?;
         assert!(!folder.join("state").exists() && !folder.join("log").exists());
     }
     hub.set(4, &[&format!("STORAGE__DIR={}", folder.display())]);
@@ -47,10 +47,9 @@ async fn lose_a_voter(mut hub: Hub, copy: Option<&Path>) -> anyhow::Result<()> {
     // An empty node 2 reaches none of these peers, which would refuse it, but node 3 reaches it.
     hub.fleet.start(2, [2, 4, 5])?;
     hub.fleet.start(3, 1..=3)?;
-    hub.until_logged(3, "the data folder of node 2 is empty or older")
-        .await?;
+    let cause = copy.map_or("data directory is empty", |_| "older copy");
+    hub.until_failed(2, cause).await?;
     hub.fleet.start(1, 1..=3)?;
-    hub.until_failed(2, "older copy").await?;
     hub.fleet.until_ready(1).await?;
     let groups = operator.run(&["consumer-group", "list"]).await?;
     assert!(groups.contains("kept"), "{groups}");

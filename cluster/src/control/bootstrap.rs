@@ -16,14 +16,12 @@ use roost_model::{Level, NodeId, codec};
 use crate::blocking;
 use crate::clock::Clock as _;
 use crate::control::upgrade::UpgradeError;
+use crate::meta::start::Start;
 use crate::meta::{MetaCommand, MetaOutcome, MetaRejection, NewUnit, TopologyCommand, version_of};
-use crate::net::peer_call::PeerCall as _;
-use crate::net::refusal::{NOT_READY, STOPPED, refused};
+use crate::net::refusal::{NOT_READY, refused};
 use crate::net::rpc::Refused;
 use crate::replica::group::Role;
-use crate::replica::raft::start_check::{
-    self, KnownStarts, ProbeResponse, StartCheck, StartsRequest,
-};
+use crate::replica::raft::start_check::{self, ProbeResponse, StartCheck, StartsRequest};
 use crate::shared::Shared;
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
@@ -31,11 +29,18 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 const LEVEL_ATTEMPTS: usize = 60;
 
 pub(crate) async fn run(shared: Arc<Shared>, first_hub: NewUnit) {
-    if !shared.meta_initialized().await {
-        initialize(&shared).await;
+    let admission = async {
+        if !shared.meta_initialized().await {
+            initialize(&shared).await;
+        }
+        form(&shared, first_hub).await;
+        announce(&shared).await;
+    };
+    let outdated = start_check(&shared).map(|check| check.outdated.clone());
+    let outdated = outdated.unwrap_or_default();
+    if outdated.run_until_cancelled(admission).await.is_none() {
+        refuse(&shared);
     }
-    form(&shared, first_hub).await;
-    announce(&shared).await;
 }
 
 async fn initialize(shared: &Shared) {
@@ -50,8 +55,9 @@ async fn initialize(shared: &Shared) {
         let responses = probe(shared, &static_peers).await;
         if let Some((peer, response)) = responses.iter().find(|(_, response)| response.initialized)
         {
-            if let Some(reason) = stale_data_error(shared, response) {
-                return refuse(shared, reason);
+            let start = shared.storage.start;
+            if response.caller.is_some_and(|last| !start.continues(&last)) {
+                return refuse(shared);
             }
             if !std::mem::replace(&mut logged, true) {
                 let known = response.caller.is_some();
@@ -77,21 +83,18 @@ async fn initialize(shared: &Shared) {
     }
 }
 
-/// Returns an error message if this node's data directory is older than the last start that the cluster admitted.
-fn stale_data_error(shared: &Shared, response: &ProbeResponse) -> Option<String> {
+/// Ends this node, whose data directory is older than the last start that the cluster admitted.
+fn refuse(shared: &Shared) {
     let me = shared.me;
-    let last_admitted = response.caller?;
-    (!shared.storage.start.continues(&last_admitted)).then(|| {
+    shared.has_lost_data.store(true, Ordering::Relaxed);
+    shared.fail(if shared.storage.start.after == 0 {
         format!(
             "the cluster knows node {me}, but its data directory is empty or older than what it \
              acknowledged; run `roost cluster remove --id {me}` and join under a new id"
         )
-    })
-}
-
-fn refuse(shared: &Shared, reason: String) {
-    shared.has_lost_data.store(true, Ordering::Relaxed);
-    shared.fail(reason);
+    } else {
+        MetaRejection::StaleIncarnation(me).to_string()
+    });
 }
 
 async fn probe(shared: &Shared, peers: &BTreeSet<NodeId>) -> Vec<(NodeId, ProbeResponse)> {
@@ -126,25 +129,25 @@ pub(crate) async fn handle_probe(shared: &Shared, caller: NodeId) -> Bytes {
 /// Responds to a [`StartsRequest`].
 pub(crate) async fn handle_starts(
     shared: &Shared,
-    candidate: NodeId,
-) -> Result<KnownStarts, Refused> {
+    caller: NodeId,
+    request: StartsRequest,
+) -> Result<Start, Refused> {
     let check = start_check(shared).ok_or_else(|| refused(NOT_READY, "the node is starting"))?;
-    let starts = check.known_starts(candidate).await;
-    starts.map_err(|error| refused(STOPPED, error))
+    let start = check.handle_request(caller, request).await;
+    start.map_err(|error| refused(NOT_READY, error))
 }
 
-/// Fails if this node must not vote for `candidate` in the meta group. A candidate of this release checks that itself.
+/// Fails if this node must not vote for `candidate` in the meta group.
 pub(crate) async fn check_vote(shared: &Shared, candidate: NodeId) -> Result<(), Refused> {
-    let is_older = shared.network.level_of_caller(candidate) < Some(StartsRequest::LEVEL);
-    let Some(check) = start_check(shared).filter(|_| is_older) else {
+    let Some(check) = start_check(shared) else {
         return Ok(());
     };
-    let checked = check.check_self(&shared.network, candidate).await;
+    let checked = check.check_for_older(candidate, true).await;
     checked.map_err(|error| refused(NOT_READY, error))
 }
 
 fn start_check(shared: &Shared) -> Option<&StartCheck> {
-    shared.meta_group()?.start_check.as_ref()
+    shared.meta_group()?.guard.start_check.as_ref()
 }
 
 async fn initialize_meta(shared: &Shared, peers: &BTreeSet<NodeId>) {
@@ -251,8 +254,8 @@ async fn request_admission(shared: &Shared) -> bool {
             Ok(MetaOutcome::Rejected(MetaRejection::UnknownNode(_))) => {
                 tokio::time::sleep(PROBE_INTERVAL * 5).await;
             }
-            Ok(MetaOutcome::Rejected(rejection @ MetaRejection::StaleIncarnation(_))) => {
-                refuse(shared, rejection.to_string());
+            Ok(MetaOutcome::Rejected(MetaRejection::StaleIncarnation(_))) => {
+                refuse(shared);
                 return false;
             }
             Ok(MetaOutcome::Rejected(rejection)) => {

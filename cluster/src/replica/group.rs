@@ -61,8 +61,6 @@ pub(crate) struct Group {
     pub(crate) prior_log_end: Option<LogId>,
     pub(crate) log: LogStore,
     pub(crate) guard: Arc<HistoryGuard>,
-    /// Only the meta group needs it, because partitions open after the node's start is admitted.
-    pub(crate) start_check: Option<StartCheck>,
     pub(crate) deferral: Arc<Deferral>,
     /// Whether the replica may serve reads: its history has been compared with those of its peers, and none contradicts
     /// it.
@@ -152,24 +150,14 @@ impl Group {
             flushed.clone(),
         );
         let machine_dropped = state_machine.dropped.clone();
-        let guard = HistoryGuard::new(
-            id,
-            host.network.clone(),
-            log.clone(),
-            host.config.newest_level,
-        );
-        let deferral = Arc::<Deferral>::default();
-        let checks_starts = id == META_GROUP && host.config.newest_level >= Level::V0_7;
-        let start_check = checks_starts.then(|| {
-            StartCheck::new(
-                host.config.me(),
-                storage.start,
-                host.meta.clone(),
-                log.clone(),
-            )
+        let (network, newest) = (host.network, host.config.newest_level);
+        let start_check = (id == META_GROUP && newest >= Level::V0_7).then(|| {
+            let (me, meta) = (host.config.me(), host.meta.clone());
+            StartCheck::new(me, storage.start, network.clone(), meta, log.clone())
         });
+        let guard = HistoryGuard::new(id, network.clone(), log.clone(), newest, start_check);
+        let deferral = Arc::<Deferral>::default();
         let peers = PeerFactory {
-            start_check: start_check.clone(),
             deferral: deferral.clone(),
             group: id,
             network: host.network.clone(),
@@ -196,7 +184,6 @@ impl Group {
             is_trusted: Arc::new(AtomicBool::new(log.is_empty())),
             log,
             guard,
-            start_check,
             deferral,
             flushed,
             handed_over: Arc::default(),

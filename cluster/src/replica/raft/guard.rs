@@ -1,7 +1,8 @@
 //! Isolates a replica from replicas with a different [history](super::history).
 //!
 //! A candidate compares histories with each voter, and a leader with each follower before its first entry of a term
-//! and after each broken link. Where they contradict each other no vote counts and no entry is sent.
+//! and after each broken link. Where they contradict each other no vote counts and no entry is sent. In the meta group,
+//! the same holds if either node has [lost data](super::start_check).
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,6 +18,7 @@ use tokio::time::Instant;
 
 use super::history::History;
 use super::log_store::LogStore;
+use super::start_check::StartCheck;
 use crate::net::message_kinds;
 use crate::net::peer_call::{self, PeerCall, PeerCallError};
 use crate::net::rpc::Network;
@@ -51,8 +53,8 @@ pub(crate) enum Excluded {
     Contradiction(u64),
     #[error("it has entry {0}, which this leader lacks")]
     Ahead(u64),
-    #[error("the data folder of node {0} is empty or older than what the node has acknowledged")]
-    Outdated(NodeId),
+    #[error("this node's data folder is empty or older than what it has acknowledged")]
+    Outdated,
     #[error(
         "this node's data folder is new, and it cannot ask node {0} whether it has had another"
     )]
@@ -71,6 +73,8 @@ pub(crate) struct HistoryGuard {
     log: LogStore,
     /// False in a simulated node of an earlier release.
     is_enabled: bool,
+    /// Only the meta group needs it, because partitions open after the node's start is admitted.
+    pub(crate) start_check: Option<StartCheck>,
     /// The term and the link's start time when each follower was last compared.
     admitted: Mutex<BTreeMap<NodeId, (u64, Instant)>>,
     /// The peers whose logs contradict this one, each with the index of a conflicting entry.
@@ -83,12 +87,14 @@ impl HistoryGuard {
         network: Network,
         log: LogStore,
         newest: Level,
+        start_check: Option<StartCheck>,
     ) -> Arc<HistoryGuard> {
         Arc::new(HistoryGuard {
             group,
             network,
             log,
             is_enabled: newest >= CompareHistory::LEVEL,
+            start_check,
             admitted: Mutex::default(),
             contradictions: watch::Sender::default(),
         })
@@ -98,8 +104,18 @@ impl HistoryGuard {
         self.contradictions.subscribe()
     }
 
-    /// Compares histories with a peer, and returns the peer's. A peer of an earlier release has an empty one.
+    /// Compares histories and starts with a peer, and returns the peer's history.
     pub(crate) async fn compare(&self, peer: NodeId) -> Result<History, Excluded> {
+        // Histories come first, because a replica that has diverged may be wrong about starts.
+        let history = self.compare_histories(peer).await?;
+        if let Some(check) = &self.start_check {
+            check.compare(peer).await?;
+        }
+        Ok(history)
+    }
+
+    /// Returns the peer's history, unless it contradicts this one. A peer of an earlier release has an empty one.
+    async fn compare_histories(&self, peer: NodeId) -> Result<History, Excluded> {
         if !self.is_enabled {
             return Ok(History::default());
         }
@@ -158,14 +174,17 @@ impl HistoryGuard {
         admission.await.map_err(io::Error::other)?
     }
 
-    pub(crate) fn handle_request(
+    pub(crate) async fn handle_request(
         &self,
         peer: NodeId,
         request: &CompareHistory,
-    ) -> io::Result<HistoryResponse> {
+    ) -> Result<HistoryResponse, Excluded> {
         let conflict = request.history.contradiction(&self.log)?;
         self.record(peer, conflict.or(request.conflict));
         let history = History::of(&self.log)?;
+        if let (Some(check), None) = (&self.start_check, conflict.or(request.conflict)) {
+            check.check_for_older(peer, false).await?;
+        }
         Ok(HistoryResponse { history, conflict })
     }
 

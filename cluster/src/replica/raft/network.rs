@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use futures::future::{BoxFuture, OptionFuture};
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _};
 use openraft::entry::RaftEntry as _;
@@ -31,7 +31,6 @@ use super::guard::{Excluded, HistoryGuard};
 use super::log_store::{LogStore, LogTail};
 use super::machine::Export;
 use super::snapshot::{HeldEventsRequest, SnapshotData};
-use super::start_check::StartCheck;
 use super::types::{LogId, TypeConfig, Vote};
 use crate::blocking;
 use crate::ids::META_GROUP;
@@ -63,7 +62,6 @@ pub(crate) struct PeerFactory {
     pub(crate) log: LogStore,
     pub(crate) guard: Arc<HistoryGuard>,
     pub(crate) deferral: Arc<Deferral>,
-    pub(crate) start_check: Option<StartCheck>,
 }
 
 /// The Raft client for one group and one peer.
@@ -75,7 +73,6 @@ pub(crate) struct PeerClient {
     log: LogStore,
     guard: Arc<HistoryGuard>,
     deferral: Arc<Deferral>,
-    start_check: Option<StartCheck>,
     /// Whether the peer's match position has been probed.
     has_probed: bool,
     matched: Option<MatchPosition>,
@@ -102,7 +99,6 @@ impl RaftNetworkFactory<TypeConfig> for PeerFactory {
             log: self.log.clone(),
             guard: self.guard.clone(),
             deferral: self.deferral.clone(),
-            start_check: self.start_check.clone(),
             has_probed: false,
             matched: None,
         }
@@ -149,14 +145,9 @@ impl PeerClient {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let vote = self.call(kind, vote_request_bytes(request), option);
-        let starts = self.start_check.as_ref();
-        let starts =
-            OptionFuture::from(starts.map(|it| it.check_voter(&self.network, self.target)));
-        let (response, compared, starts) =
-            tokio::join!(vote, self.guard.compare(self.target), starts);
+        let (response, compared) = tokio::join!(vote, self.guard.compare(self.target));
         let response = response?;
         compared.map_err(excluded)?;
-        starts.transpose().map_err(excluded)?;
         vote_response_from(response).map_err(malformed)
     }
 

@@ -1,8 +1,8 @@
-//! Keeps a node whose data folder is empty or outdated from deciding an election of the meta group.
+//! Keeps a node that has lost data out of the meta group's quorums.
 //!
 //! Such a node has forgotten entries that it acknowledged. The meta group refuses its [`Start`], but that takes a
-//! leader. So a candidate and each voter exchange the admitted starts that they know of, and the vote counts only if
-//! both folders are up to date. An earlier release does not take part, so its peer checks itself with a [`probe`].
+//! quorum. So whenever two replicas compare their histories, each also tells the other's last admitted start, and one
+//! whose folder is older takes no further part. An earlier release must be asked for that start with a [`probe`].
 
 use std::io;
 use std::sync::Arc;
@@ -16,6 +16,7 @@ use roost_model::codec::{self, Version};
 use roost_model::{Level, NodeId};
 use tokio::sync::watch;
 use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 
 use super::guard::Excluded;
 use super::log_store::LogStore;
@@ -27,37 +28,32 @@ use crate::net::peer_call::{PeerCall, PeerCallError, call_peer};
 use crate::net::rpc::{CallError, Network};
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a voter waits for its own link to a candidate, which it dials as soon as the candidate has connected.
+/// How long a node waits for its own link to a caller, which it dials as soon as the caller has connected.
 const LINK_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Compares this node's start with a peer's.
-#[derive(Debug, Clone)]
+/// Compares this node's start with those that the cluster has admitted.
+#[derive(Debug)]
 pub(crate) struct StartCheck {
     me: NodeId,
     start: Start,
+    network: Network,
     meta: watch::Receiver<Arc<MetaState>>,
     log: LogStore,
-    has_warned: Arc<AtomicBool>,
+    /// Cancelled once this node's data folder is known to be outdated.
+    pub(crate) outdated: CancellationToken,
+    has_warned: AtomicBool,
 }
 
-/// Asks a voter what it knows about its own starts and the caller's.
-#[derive(Debug, Encode, Decode)]
-pub(crate) struct StartsRequest;
-
-/// What one node knows about its own starts and a peer's.
+/// Carries the peer's last admitted start. The response is the caller's.
 #[derive(Debug, Encode, Decode)]
 #[bincode(decode_context = "()")]
-pub(crate) struct KnownStarts {
-    current: Start,
-    last_admitted: Start,
-    last_admitted_of_peer: Start,
-}
+pub(crate) struct StartsRequest(Start);
 
 impl PeerCall for StartsRequest {
     const KIND: u8 = message_kinds::STARTS;
     const LEVEL: Level = Level::V0_7;
     const TIMEOUT: Duration = Duration::from_secs(3);
-    type Response = KnownStarts;
+    type Response = Start;
 }
 
 /// The response to a [`probe`].
@@ -76,89 +72,99 @@ impl StartCheck {
     pub(crate) fn new(
         me: NodeId,
         start: Start,
+        network: Network,
         meta: watch::Receiver<Arc<MetaState>>,
         log: LogStore,
     ) -> Self {
         Self {
             me,
             start,
+            network,
             meta,
             log,
-            has_warned: Arc::default(),
+            outdated: CancellationToken::new(),
+            has_warned: AtomicBool::new(false),
         }
     }
 
-    /// Fails if the data folder of this node or of `voter` is outdated.
-    pub(super) async fn check_voter(
-        &self,
-        network: &Network,
-        voter: NodeId,
-    ) -> Result<(), Excluded> {
-        let theirs = match call_peer(network, voter, &StartsRequest).await {
-            Err(PeerCallError::OlderRelease) => return self.check_self(network, voter).await,
-            response => response?,
+    /// Fails if the data folder of this node or of `peer` is outdated. A peer of an earlier release is not checked.
+    pub(super) async fn compare(&self, peer: NodeId) -> Result<(), Excluded> {
+        let request = StartsRequest(self.last_admitted(peer).await?);
+        let known_to_peer = match call_peer(&self.network, peer, &request).await {
+            Err(PeerCallError::OlderRelease) => probe(&self.network, peer).await?.caller,
+            response => Some(response?),
         };
-        let ours = self.known_starts(voter).await?;
-        for (node, own, other) in [(self.me, &ours, &theirs), (voter, &theirs, &ours)] {
-            let admitted = [own.last_admitted, other.last_admitted_of_peer];
-            if own.current.is_outdated(&admitted) {
-                return Err(self.warn_once(Excluded::Outdated(node)));
-            }
-        }
-        Ok(())
+        self.check(known_to_peer).await
     }
 
-    /// Fails if this node's data folder is outdated, judging by what `peer`, a node of an earlier release, knows.
-    pub(crate) async fn check_self(&self, network: &Network, peer: NodeId) -> Result<(), Excluded> {
-        let meta = self.meta.borrow().clone();
-        if meta.nodes.get(&self.me).map(|record| record.start) == Some(self.start) {
+    /// Returns the last admitted start of `peer`, unless this node's data folder is outdated.
+    pub(crate) async fn handle_request(
+        &self,
+        peer: NodeId,
+        request: StartsRequest,
+    ) -> Result<Start, Excluded> {
+        self.check(Some(request.0)).await?;
+        Ok(self.last_admitted(peer).await?)
+    }
+
+    /// Checks this node's data folder on behalf of a caller of an earlier release, which sends no [`StartsRequest`].
+    pub(crate) async fn check_for_older(
+        &self,
+        peer: NodeId,
+        is_vote: bool,
+    ) -> Result<(), Excluded> {
+        if self.network.level_of_caller(peer) >= Some(StartsRequest::LEVEL)
+            || self.last_admitted(self.me).await? == self.start
+        {
             return Ok(());
         }
-        let mut links = network.links();
+        let mut links = self.network.links();
         let _ = timeout(LINK_TIMEOUT, links.wait_for(|up| up.contains_key(&peer))).await;
-        let known_to_peer = match probe(network, peer).await {
-            Err(PeerCallError::Call(CallError::Unreachable)) if self.start.after == 0 => {
-                return Err(self.warn_once(Excluded::Unverified(peer)));
+        let known_to_peer = match probe(&self.network, peer).await {
+            Err(PeerCallError::Call(CallError::Unreachable))
+                if is_vote && self.start.after == 0 =>
+            {
+                let error = Excluded::Unverified(peer);
+                if !self.has_warned.swap(true, Ordering::Relaxed) {
+                    tracing::warn!("a vote does not count, because {error}; check cluster.peers");
+                }
+                return Err(error);
             }
-            // The peer may have a new address, which it can announce only to a leader.
+            // A node learns addresses from the log, and a peer can announce a new one only to a leader.
             Err(PeerCallError::Call(CallError::Unreachable)) => None,
             response => response?.caller,
         };
-        let ours = self.known_starts(peer).await?;
-        let admitted = [ours.last_admitted, known_to_peer.unwrap_or_default()];
-        if self.start.is_outdated(&admitted) {
-            return Err(self.warn_once(Excluded::Outdated(self.me)));
+        self.check(known_to_peer).await
+    }
+
+    /// Fails if this replica or a peer knows of a start that this node's data folder has not seen.
+    async fn check(&self, known_to_peer: Option<Start>) -> Result<(), Excluded> {
+        let known = self.last_admitted(self.me).await?;
+        let admitted = [known, known_to_peer.unwrap_or_default()];
+        // Once the current start is admitted, a peer that disagrees has diverged.
+        if known != self.start && self.start.is_outdated(&admitted) {
+            self.outdated.cancel();
+        }
+        if self.outdated.is_cancelled() {
+            return Err(Excluded::Outdated);
         }
         Ok(())
     }
 
-    fn warn_once(&self, error: Excluded) -> Excluded {
-        if !self.has_warned.swap(true, Ordering::Relaxed) {
-            tracing::warn!("a vote does not count, because {error}; start the other nodes");
-        }
-        error
-    }
-
-    /// Returns what this replica knows about the starts of this node and of `peer`.
-    pub(crate) async fn known_starts(&self, peer: NodeId) -> io::Result<KnownStarts> {
+    /// Returns the last start of `node` that this replica's log admits, or the default if there is none.
+    async fn last_admitted(&self, node: NodeId) -> io::Result<Start> {
         // After a crash, a replica does not know that its last entries are committed until it has a leader.
         let log = self.log.clone();
-        let announced = blocking::run(move || uncommitted_starts(&log)).await??;
-        let meta = self.meta.borrow().clone();
-        let last_admitted = |node| {
-            let mut last = meta.nodes.get(&node)?.start;
-            for (_, start) in announced.iter().filter(|(id, _)| *id == node) {
-                if start.continues(&last) {
-                    last = *start;
-                }
-            }
-            Some(last)
+        let announced = blocking::run(move || uncommitted_starts(&log, node)).await??;
+        let Some(mut last) = self.meta.borrow().nodes.get(&node).map(|it| it.start) else {
+            return Ok(Start::default());
         };
-        Ok(KnownStarts {
-            current: self.start,
-            last_admitted: last_admitted(self.me).unwrap_or_default(),
-            last_admitted_of_peer: last_admitted(peer).unwrap_or_default(),
-        })
+        for start in announced {
+            if start.continues(&last) {
+                last = start;
+            }
+        }
+        Ok(last)
     }
 }
 
@@ -168,8 +174,8 @@ pub(crate) async fn probe(network: &Network, peer: NodeId) -> Result<ProbeRespon
     Ok(codec::decode_versioned(VERSION, &call.await?)?)
 }
 
-/// Returns the starts that are announced in the log after its commit index. Reads one entry at a time.
-fn uncommitted_starts(log: &LogStore) -> io::Result<Vec<(NodeId, Start)>> {
+/// Returns the starts of `id` that are announced in the log after its commit index. Reads one entry at a time.
+fn uncommitted_starts(log: &LogStore, id: NodeId) -> io::Result<Vec<Start>> {
     let known = log.committed()?.max(log.purged()?);
     let first = known.map_or(0, |id| id.index + 1);
     let mut starts = Vec::new();
@@ -178,8 +184,9 @@ fn uncommitted_starts(log: &LogStore) -> io::Result<Vec<(NodeId, Start)>> {
         if let EntryPayload::Normal(proposal) = log.entry(index)?.payload
             && let Ok(MetaEntry::Command(MetaCommand::Announce { node, start, .. })) =
                 MetaEntry::decode(Level::NEWEST, &proposal.command()?)
+            && node == id
         {
-            starts.push((node, start));
+            starts.push(start);
         }
     }
     Ok(starts)
