@@ -11,6 +11,7 @@
 
 pub(crate) mod deferral;
 pub(crate) mod encoding;
+mod excluded;
 mod feeder;
 pub(crate) mod guard;
 mod history;

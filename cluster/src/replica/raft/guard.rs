@@ -16,6 +16,7 @@ use roost_model::{Level, NodeId};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::excluded::Excluded;
 use super::history::History;
 use super::log_store::LogStore;
 use super::start_check::StartCheck;
@@ -44,25 +45,6 @@ impl PeerCall for CompareHistory {
     const LEVEL: Level = Level::DOCUMENTS;
     const TIMEOUT: Duration = Duration::from_secs(3);
     type Response = HistoryResponse;
-}
-
-/// Why a peer is excluded from elections and replication.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum Excluded {
-    #[error("its log and this one contradict each other at entry {0}")]
-    Contradiction(u64),
-    #[error("it has entry {0}, which this leader lacks")]
-    Ahead(u64),
-    #[error("this node's data folder is empty or older than what it has acknowledged")]
-    Outdated,
-    #[error(
-        "this node's data folder is new, and it cannot ask node {0} whether it has had another"
-    )]
-    Unverified(NodeId),
-    #[error(transparent)]
-    Call(#[from] PeerCallError),
-    #[error(transparent)]
-    Io(#[from] io::Error),
 }
 
 /// Tracks the results of comparing one replica's history with those of its peers.

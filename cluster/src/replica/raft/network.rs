@@ -26,8 +26,9 @@ use super::encoding::{
     append_request_bytes, append_result_from, get_vote, put_snapshot_meta, put_vote,
     transfer_request_bytes, vote_request_bytes, vote_response_from,
 };
+use super::excluded::Excluded;
 use super::feeder::Feeder;
-use super::guard::{Excluded, HistoryGuard};
+use super::guard::HistoryGuard;
 use super::log_store::{LogStore, LogTail};
 use super::machine::Export;
 use super::snapshot::{HeldEventsRequest, SnapshotData};

@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::guard::Excluded;
+use super::excluded::Excluded;
 use super::log_store::LogStore;
 use crate::blocking;
 use crate::meta::start::Start;
@@ -156,7 +156,8 @@ impl StartCheck {
         // After a crash, a replica does not know that its last entries are committed until it has a leader.
         let log = self.log.clone();
         let announced = blocking::run(move || uncommitted_starts(&log, node)).await??;
-        let Some(mut last) = self.meta.borrow().nodes.get(&node).map(|it| it.start) else {
+        let meta = self.meta.borrow().clone();
+        let Some(mut last) = meta.nodes.get(&node).map(|it| it.start) else {
             return Ok(Start::default());
         };
         for start in announced {
