@@ -28,7 +28,8 @@ async fn has_upload(owner: &ServiceClient) -> bool {
 fn remove_named(events: &mut Events, printed: &str) -> anyhow::Result<()> {
     for line in printed.lines().filter(|line| line.contains("enqueued")) {
         println!("  {line}");
-        let words = line.split([' ', ':', ',']);
+        let (_, range) = line.rsplit_once("partition ").context(line.to_owned())?;
+        let words = range.split([' ', ':', ',']);
         let numbers = Vec::from_iter(words.filter_map(|word| word.parse::<u64>().ok()));
         let [partition, first, last] = *numbers.first_chunk().context(line.to_owned())?;
         events.retain(|(id, number), _| {
@@ -57,9 +58,11 @@ async fn a_single_node_loses_only_the_events_that_it_names() -> anyhow::Result<(
                 "wrong events"
             );
             if operator.verify().await.is_err() && !is_upload {
+                // The command gives up what it has listed, and then fails, if another partition opens meanwhile.
                 let printed = operator
                     .run(&["cluster", "skip-damaged-events", "--yes"])
-                    .await?;
+                    .await
+                    .unwrap_or_else(|error| error.to_string());
                 remove_named(&mut expected.borrow_mut(), &printed)?;
                 anyhow::bail!("it must be verified again");
             }
