@@ -76,7 +76,7 @@ SECTIONS = [
         script("kafka.py", python=TEST_PYTHON),
         "--readings 200000 --rounds 1 --seconds 3",
     ),
-    Section("alarms", "alarms and the fleet's values", 8, script("alarms.py"), "--quick"),
+    Section("alarms", "alarms and the fleet's values", 12, script("alarms.py"), "--quick"),
     Section("tokens", "tokens and the IP filter", 1, script("tokens.py"), "--quick"),
     Section("archive", "continuous backup", 3, script("archive.py"), "--quick"),
     Section("standby", "a standby site", 3.5, script("standby.py"), "--quick"),
