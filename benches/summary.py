@@ -36,7 +36,7 @@ MAIN: list[Figure] = [
         [("acked msg/s", ROOST, "500 × 16"), ("× NATS", ROOST, "500 × 16")],
     ),
     ("the same, against Kafka with fsync", "kafka-hivemq", "{} times its rate", [AGAINST_KAFKA_FSYNC]),
-    ("PUBACK at 1,000 messages a second", "latency", "p50 / p99: {} ms", [("1,000", f"{ROOST}, TLS")]),
+    ("PUBACK at 2,000 messages a second", "latency", "p50 / p99: {} ms", [("2,000", f"{ROOST}, TLS")]),
     ("an idle TLS connection", "memory", "{} KiB", [(LAST, ROOST)]),
     (
         "reported twin patches, 50 × 16",
@@ -48,7 +48,7 @@ MAIN: list[Figure] = [
     ("reading a burst's events over AMQP", "stream", "{} a second", [("read events/s", "4")]),
     ("a device's last 100 messages, among ten million", "history", "p50 {} ms", [("p50 ms", "last 100")]),
     (
-        "a node is killed under a million devices",
+        "a node is killed under a million devices behind gateways",
         "million",
         "its devices are back after {}; the others wait {}",
         [(LAST, "all devices are back after"), (LAST, "wait of bystanders")],
@@ -86,6 +86,12 @@ WEAK: list[Figure] = [
         "routes",
         "{} times that without one",
         [("50 × 16", "PostgreSQL, TLS")],
+    ),
+    (
+        "a route to three Kafka brokers on the same cores",
+        "routes",
+        "delivers {}, {} and {} of peak ingest in three rounds",
+        [("ratio", f"round {number}") for number in (1, 2, 3)],
     ),
 ]
 

@@ -72,15 +72,16 @@ class Run:
                 thirds[third] = max(thirds.get(third, 0), mib)
         return f"{'; '.join(f'{mib:,}' for mib in thirds.values())} MiB" if thirds else "not reported"
 
-    def figures(self, baseline: "Run") -> dict[str, str]:
+    def figures(self, baseline: "Run | None") -> dict[str, str]:
         samples, first, last = self.samples, self.samples[0], self.samples[-1]
         acked = sum(sample.acked for sample in samples)
         written = max(after - before for before, after in zip(first.written_mib, last.written_mib, strict=True))
+        ratio = {f"that rate, against {baseline.name}": f"{self.rate() / baseline.rate():.2f}"} if baseline else {}
         return {
             "minutes": f"{last.seconds / 60:.1f}",
             "messages a second": f"{self.rate():,.0f}",
             "that rate, against the first minute": f"{self.rate() / self.rate(until=60):.2f}",
-            f"that rate, against {baseline.name}": f"{self.rate() / baseline.rate():.2f}",
+            **ratio,
             "longest wait for a PUBACK": f"{max(sample.longest_wait for sample in samples):.1f} s",
             "elections of partitions' leaders": f"{last.terms - first.terms:,}",
             "failed connections": f"{sum(sample.failed_connections for sample in samples):,}",
@@ -240,7 +241,7 @@ def main() -> None:
         options.chart.write_text(chart(runs), encoding="utf-8")
         print(f"![{TITLE}]({options.chart.name})")
     print_head(f"{DEVICES:,} × {WINDOW}", *(run.name for run in runs))
-    columns = [run.figures(baseline=runs[0]) for run in runs]
+    columns = [run.figures(baseline=runs[0] if len(runs) > 1 else None) for run in runs]
     for name in columns[0]:
         print_row(name, *(column[name] for column in columns))
     raise SystemExit(MISSED_GOAL if any(run.missing for run in runs) else 0)
