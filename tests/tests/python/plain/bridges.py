@@ -117,7 +117,7 @@ class Bridge:
         return (NO_DELAY if self.remote.ca and not leaks_quota else REFERENCE) + config
 
     def await_bridge(self, marker):
-        """Waits until a message has crossed in each direction. Earlier ones have then arrived, or never will."""
+        """Waits until a message has crossed in each direction, which shows that the bridge is connected."""
         for name, side in self.sides.items():
             until(f"{marker!r} from {name}", lambda side=side, name=name: self.crosses(side, name, marker))
 
@@ -135,19 +135,26 @@ class Bridge:
         sent = [(f"{phase} {number}", self.qos) for number in range(count)]
         for (source, publisher), (target, side) in itertools.product(self.sides.items(), repeat=2):
             until("the last marker", lambda side=side, topic=publisher.topic: side.received(topic, f"end of {phase}"))
-            found, expected = side.received(publisher.topic, phase), sent
+            may_reorder = False
             if phase == "failure":
                 has_session = self.version == "mqttv311"
-                if self.qos == 1:
-                    found = list(dict.fromkeys(found))
-                # After a reconnect, mosquitto can send a new message ahead of one in its queue.
-                if (source, target) == ("local", "remote") or not self.remote.ca:
-                    found.sort(key=sent.index)
                 # Without a session, only mosquitto's own queue is left, and only QoS 1 needs nothing else.
                 is_resent = self.qos == 1 and source == "local"
                 if self.qos == 0 or not (has_session or is_resent or source == target):
                     continue
-            self.results[phase, source, target] = (found, expected)
+                # After a reconnect, mosquitto can send a new message, such as the marker, ahead of those in its queue.
+                may_reorder = (source, target) == ("local", "remote") or not self.remote.ca
+            if may_reorder:
+                until(
+                    f"all messages from {source} at {target}",
+                    lambda side=side, topic=publisher.topic: set(side.received(topic, phase)) >= set(sent),
+                )
+            found = side.received(publisher.topic, phase)
+            if phase == "failure" and self.qos == 1:
+                found = list(dict.fromkeys(found))
+            if may_reorder:
+                found.sort(key=sent.index)
+            self.results[phase, source, target] = (found, sent)
 
     def run(self, failure):
         try:
