@@ -57,7 +57,7 @@ pub struct NodeSettings {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consensus_threads: Option<NonZeroUsize>,
     /// Whether the node's threads run under Linux's `SCHED_BATCH`; false when absent. It can save some CPU time
-    /// when many devices connect, but adds latency to other work, above all where other programs keep the cores busy.
+    /// when many devices connect, but can delay other work, above all where other programs keep the cores busy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub batch_scheduling: Option<bool>,
     /// How long one write may hang before the node gives up its leaderships, readiness and floating IPs; 8 s when
