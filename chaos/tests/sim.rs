@@ -28,6 +28,15 @@ fn assert_success(seed: u64, output: &Output) {
     );
 }
 
+/// Panics with the first line in which the histories differ.
+fn assert_same_history(one: &[u8], other: &[u8]) {
+    let [one, other] = [one, other].map(String::from_utf8_lossy);
+    for (index, (one, other)) in one.lines().zip(other.lines()).enumerate() {
+        assert_eq!(one, other, "two runs differ in line {}", index + 1);
+    }
+    assert_eq!(one.len(), other.len(), "one history is longer");
+}
+
 #[test]
 fn the_same_seed_gives_the_same_history_byte_for_byte() {
     let one = simulate(7, 10);
@@ -35,7 +44,7 @@ fn the_same_seed_gives_the_same_history_byte_for_byte() {
     assert_success(7, &one);
     let end = String::from_utf8_lossy(&one.stdout);
     assert!(end.lines().count() > 1_000, "hardly anything happened");
-    assert!(one.stdout == other.stdout, "two runs of one seed differ");
+    assert_same_history(&one.stdout, &other.stdout);
     assert!(
         one.stdout != simulate(8, 10).stdout,
         "seeds make no difference"
@@ -49,7 +58,7 @@ fn a_run_that_deletes_and_recreates_a_hub_is_deterministic() {
         .find(|(_, run)| String::from_utf8_lossy(&run.stdout).contains("[hub 2] created"))
         .expect("a seed that creates a hub again");
     assert_success(seed, &one);
-    assert!(one.stdout == simulate(seed, 3).stdout, "two runs differ");
+    assert_same_history(&one.stdout, &simulate(seed, 3).stdout);
 }
 
 #[test]
@@ -73,8 +82,7 @@ fn check_planned_failovers(seed: u64) -> Vec<u8> {
 
 #[test]
 fn planned_failovers_break_no_promise_and_are_deterministic() {
-    let history = check_planned_failovers(1);
-    assert!(history == check_planned_failovers(1), "two runs differ");
+    assert_same_history(&check_planned_failovers(1), &check_planned_failovers(1));
 }
 
 #[test]

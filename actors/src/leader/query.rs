@@ -2,12 +2,13 @@
 
 pub(super) mod indexing;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use roost_cluster::blocking;
 use roost_model::ErrorCode;
 use roost_model::query::{Program, Query};
 use roost_partition::{QueryFailure, QueryRun};
+use tokio::time::Instant;
 
 use super::{Leadership, ServeAtLeader};
 use crate::node::metrics;

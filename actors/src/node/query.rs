@@ -3,11 +3,12 @@
 pub(crate) mod inline;
 
 use std::collections::HashMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use roost_model::PartitionId;
 use roost_partition::IndexPath;
+use tokio::time::Instant;
 
 /// A node that serves queries locally still sends one query per interval to the leader, so that the leader does not
 /// evict the index as unused.

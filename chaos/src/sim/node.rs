@@ -152,6 +152,14 @@ impl SimNode {
         self.running.as_ref()?.services.get()
     }
 
+    /// Returns whether the node is running and reports that it is ready.
+    pub(super) fn is_ready(&self) -> bool {
+        // Readiness reads the clock, which outside the node's runtime is the real one.
+        let _entered = self.running.as_ref().map(|running| running.runtime.enter());
+        self.services()
+            .is_some_and(|services| services.system.cluster().readiness().is_ready())
+    }
+
     /// Returns the services of one hub, or `None` if the node is not running that hub.
     pub(super) fn services_of(&self, hub: HubId) -> Option<Services> {
         let services = self.services()?;
@@ -333,11 +341,11 @@ impl SimNode {
         let call = Call::Serve {
             level: self.level(),
         };
-        let Some(running) = &mut self.running else {
-            return;
-        };
-        let serves = |services: &Services| services.system.cluster().readiness().is_ready();
-        if running.service.is_none() && running.services.get().is_some_and(serves) {
+        let is_recorded = self.running.as_ref().is_some_and(|it| it.service.is_some());
+        if !is_recorded
+            && self.is_ready()
+            && let Some(running) = &mut self.running
+        {
             running.service = Some(history.begin(self.id, call));
         }
     }

@@ -322,10 +322,7 @@ impl World {
 
     /// Whether every node is ready.
     pub(super) fn is_ready(&self) -> bool {
-        self.nodes.values().all(|node| {
-            let services = node.services();
-            services.is_some_and(|services| services.system.cluster().readiness().is_ready())
-        })
+        self.nodes.values().all(SimNode::is_ready)
     }
 
     /// Whether no move is in progress, and only the assigned node answers for the floating IP, if there is one.

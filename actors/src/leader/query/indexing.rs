@@ -4,11 +4,12 @@
 //! a time per partition. At the index limit, the least recently used one is evicted if it has been idle long enough.
 
 use std::collections::HashMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use roost_partition::{BuildIndex, IndexPath, IndexStep, QueryRun};
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use crate::leader::Leadership;
 use crate::node::metrics;
@@ -119,7 +120,7 @@ async fn build_index(leadership: &Leadership, mut command: BuildIndex) {
     let partition = leadership.partition();
     tracing::info!(%partition, path = %command.path, "building an index");
     loop {
-        let started_at = tokio::time::Instant::now();
+        let started_at = Instant::now();
         command.step = budget.batch_size(TWINS_PER_STEP as usize) as u32;
         match leadership.propose(command.clone()).await {
             Ok(IndexStep::Unfinished) => budget.spend(started_at.elapsed()).await,

@@ -8,7 +8,7 @@ fn freeze(world: &mut World, node: NodeId, is_frozen: bool) {
 }
 
 fn is_ready(world: &World, node: NodeId) -> bool {
-    cluster(world, node.get()).readiness().is_ready()
+    world.nodes[&node].is_ready()
 }
 
 #[test]

@@ -197,7 +197,7 @@ fn a_node_that_loses_its_quorum_is_not_ready_within_two_seconds() {
         }
         advance_time(&mut world, 2_000);
         assert!(
-            !cluster(&world, survivor).readiness().is_ready(),
+            !world.nodes[&NodeId(survivor)].is_ready(),
             "node {survivor}"
         );
     }

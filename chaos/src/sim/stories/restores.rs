@@ -139,10 +139,7 @@ impl Site {
 
     /// Checks that exactly the cluster of `node` acknowledges writes, and that it has all that it has acknowledged.
     fn assert_serves_alone(&mut self, node: u64) {
-        let is_ready = |world: &mut World| {
-            let services = world.nodes[&NodeId(node)].services();
-            services.is_some_and(|services| services.system.cluster().readiness().is_ready())
-        };
+        let is_ready = |world: &mut World| world.nodes[&NodeId(node)].is_ready();
         assert!(
             self.world.run_until(LIMIT, is_ready).unwrap(),
             "seed {}",

@@ -1,6 +1,6 @@
 //! The house rules that no compiler checks: the direction of imports between crates and between modules, the crate
 //! of each framework, the length of files and functions, retired names, the files that comments and docs cite, locks
-//! on the meta state, examples in doc comments, and the manual.
+//! on the meta state, the clock of simulated code, examples in doc comments, and the manual.
 
 mod arrows;
 mod circles;
@@ -193,6 +193,25 @@ fn the_name_of_a_duration_states_its_purpose() {
     assert!(
         violations.is_empty(),
         "one-word durations (write QUERY_TIMEOUT, RETRY_DELAY): {violations:#?}"
+    );
+}
+
+#[test]
+fn simulated_crates_use_the_clock_of_the_runtime() {
+    const CRATES: [&str; 2] = ["actors", "cluster"];
+    let names_real_clock = |line: &str| {
+        line.contains("std::time::Instant")
+            || (line.contains("std::time::{") && line.contains("Instant"))
+    };
+    let violations: Vec<_> = source::SplitSource::all()
+        .into_iter()
+        .filter(|file| CRATES.iter().any(|folder| file.path.starts_with(folder)))
+        .filter(|file| file.product.lines().any(names_real_clock))
+        .map(|file| file.path)
+        .collect();
+    assert!(
+        violations.is_empty(),
+        "real time makes a simulation differ from run to run; use tokio::time::Instant: {violations:#?}"
     );
 }
 
