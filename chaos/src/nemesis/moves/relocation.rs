@@ -52,8 +52,9 @@ async fn until_progress(
     .await
 }
 
+/// Returns the size of a folder without RocksDB's diagnostic logs, which have a limit of their own and hold no rows.
 fn bytes_in(folder: &Path) -> anyhow::Result<u64> {
-    let output = run(&["du", "-sb", &folder.to_string_lossy()])?;
+    let output = run(&["du", "-sb", "--exclude=LOG*", &folder.to_string_lossy()])?;
     Ok(output
         .split_whitespace()
         .next()
