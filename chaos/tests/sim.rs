@@ -30,11 +30,11 @@ fn assert_success(seed: u64, output: &Output) {
 
 /// Panics with the first line in which the histories differ.
 fn assert_same_history(one: &[u8], other: &[u8]) {
-    let [one, other] = [one, other].map(String::from_utf8_lossy);
-    for (index, (one, other)) in one.lines().zip(other.lines()).enumerate() {
+    let [first, second] = [one, other].map(String::from_utf8_lossy);
+    for (index, (one, other)) in first.lines().zip(second.lines()).enumerate() {
         assert_eq!(one, other, "two runs differ in line {}", index + 1);
     }
-    assert_eq!(one.len(), other.len(), "one history is longer");
+    assert!(one == other, "two runs differ in length or encoding");
 }
 
 #[test]
