@@ -19,7 +19,7 @@ use roost::output::Bar;
 use roost_admin::slot::ZSTD_CHUNKS_HEADER;
 use roost_cluster::rpc::MAX_PAYLOAD;
 use roost_model::file::FileContent;
-use roost_model::{ByteSize, ErrorCode, Level, PartitionId, SequenceNumber};
+use roost_model::{ByteSize, Level, PartitionId, SequenceNumber};
 use roost_partition::compression::decompress;
 use roost_partition::{PartitionBackup, page};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -48,17 +48,15 @@ pub(crate) struct Options {
     pub(crate) events: bool,
     pub(crate) files: bool,
     /// Whether the backup must have all the state needed to replay the log on top of it, as a continuous backup does.
-    /// Without `events`, it needs level 9, and the caller copies the events and their index.
+    /// Without `events`, the caller copies the events and their index.
     pub(crate) exact: bool,
     /// The maximum bytes per second.
     pub(crate) rate: Option<ByteSize>,
 }
 
-/// What a backup's destination can do, and what it has already.
+/// What a backup's destination has already.
 #[derive(Debug, Default)]
 pub(crate) struct Destination<'a> {
-    /// Whether the output is compressed if the hub has level 9.
-    pub(crate) may_compress: bool,
     /// The incomplete backup of a killed command.
     pub(crate) partial: Option<PartialBackup>,
     /// Takes the events in place of the output.
@@ -70,8 +68,6 @@ struct Fetch<'a> {
     output: &'a Output,
     destination: Destination<'a>,
     contents: Contents,
-    /// The hub's level at the start, which decides the format.
-    level: Level,
     needs_event_index: bool,
     exact: bool,
     rate: Option<ByteSize>,
@@ -87,6 +83,8 @@ struct Fetch<'a> {
 
 /// The length-prefixed chunks of a response from a backup route.
 pub(crate) struct Chunks {
+    /// The level of the sending cluster.
+    pub(crate) level: Level,
     response: Response,
     buffered: Bytes,
 }
@@ -123,7 +121,6 @@ pub(crate) async fn fetch_to<'a>(
         output,
         destination,
         contents: Contents::default(),
-        level: Level::FIRST,
         needs_event_index: options.events,
         exact: options.exact,
         rate: options.rate,
@@ -169,8 +166,8 @@ pub(crate) async fn fetch_to<'a>(
     Ok((backup, fetch.bytes))
 }
 
-/// Asks the nodes to keep the data of files that are deleted or replaced while `work` runs. Errors are ignored, because
-/// an earlier release without file storage refuses the request.
+/// Asks the nodes to keep the data of files that are deleted or replaced while `work` runs. Errors are ignored: a
+/// file that is gone by the time it is read is reported as missing.
 async fn with_files_held<T>(client: &ServiceClient, work: impl Future<Output = T>) -> T {
     let id = rand::random::<u64>().to_string();
     let hold = async |duration: Duration| {
@@ -272,12 +269,6 @@ impl Fetch<'_> {
     async fn attempt(&mut self, kind: Kind, id: PartitionId) -> anyhow::Result<()> {
         for _ in 0..FILE_ATTEMPTS {
             let mut chunks = Chunks::open(self.request(kind, id)).await?;
-            if self.bytes == 0 {
-                self.level = chunks.level().unwrap_or_default();
-                if self.destination.may_compress {
-                    self.output.set_level(self.level);
-                }
-            }
             while let Some(piece) = chunks.next().await? {
                 self.store(kind, id, piece).await?;
             }
@@ -295,25 +286,13 @@ impl Fetch<'_> {
 
     async fn request(&mut self, kind: Kind, id: PartitionId) -> anyhow::Result<Response> {
         let number = id.to_string();
-        let partition_path = |resource| ["admin", "backup", "partitions", &number, resource];
         Ok(match kind {
-            Kind::Rows if self.exact && !self.needs_event_index => {
-                let query = [("exact", "true"), ("noEventIndex", "true")];
-                self.client
-                    .download(&partition_path("rows"), &query)
-                    .await?
+            Kind::Rows => {
+                let mut query = Vec::from_iter(self.exact.then_some(("exact", "true")));
+                query.extend((!self.needs_event_index).then_some(("noEventIndex", "true")));
+                let path = ["admin", "backup", "partitions", &number, "rows"];
+                self.client.download(&path, &query).await?
             }
-            Kind::Rows if self.exact => {
-                self.client
-                    .download(&partition_path("rows"), &[("exact", "true")])
-                    .await?
-            }
-            Kind::Rows if self.level >= Level::V0_6 && !self.needs_event_index => {
-                self.client
-                    .download(&partition_path("rows"), &[("noEventIndex", "true")])
-                    .await?
-            }
-            Kind::Rows => self.client.download(&partition_path("rows"), &[]).await?,
             Kind::Files => {
                 let missing = self.contents.partition(id)?.files().missing();
                 let requested = self
@@ -325,17 +304,9 @@ impl Fetch<'_> {
             Kind::Events => {
                 let missing = self.contents.partition(id)?.missing_events();
                 let start = missing.start.max(self.events.start);
-                events::request(self.client, self.level, id, start..self.events.end).await?
+                events::request(self.client, id, start..self.events.end).await?
             }
-            _ => match request_record(self.client).await {
-                // The node runs release 0.2.
-                Err(error) if error.is_not_found() => {
-                    self.client
-                        .download(&["admin", "backup", "hub"], &[])
-                        .await?
-                }
-                response => response?,
-            },
+            _ => request_record(self.client).await?,
         })
     }
 
@@ -374,14 +345,18 @@ impl Chunks {
     pub(crate) async fn open<E: Into<anyhow::Error>>(
         request: impl Future<Output = Result<Response, E>>,
     ) -> anyhow::Result<Self> {
-        match timeout(IDLE_TIMEOUT, Box::pin(request)).await {
-            Ok(Ok(response)) => Ok(Self {
-                response,
-                buffered: Bytes::new(),
-            }),
-            Ok(Err(error)) => Err(error.into()),
-            Err(_) => Err(Truncated.into()),
-        }
+        let response = timeout(IDLE_TIMEOUT, Box::pin(request)).await;
+        let response = response.map_err(|_| Truncated)?.map_err(Into::into)?;
+        let header = response.headers().get(roost_http::LEVEL_HEADER);
+        let level = header.and_then(|value| value.to_str().ok()?.parse().ok());
+        let level = level.context(
+            "the response has no level; if the node runs a release before 0.7, use the command of that release",
+        )?;
+        Ok(Self {
+            level: Level(level),
+            response,
+            buffered: Bytes::new(),
+        })
     }
 
     /// Sends the next request to another node than the one that sent these chunks. Returns whether there is one.
@@ -389,24 +364,10 @@ impl Chunks {
         leave_node(&self.response)
     }
 
-    /// Returns whether the chunks are sent compressed, which shows that the hub has level 9.
-    pub(crate) fn is_compressed(&self) -> bool {
-        self.response.headers().contains_key(ZSTD_CHUNKS_HEADER.0)
-    }
-
-    /// Returns the level of the sending cluster. Nodes before 0.7 report none, but compress only at level 9.
-    pub(crate) fn level(&self) -> Option<Level> {
-        let header = self.response.headers().get(roost_http::LEVEL_HEADER);
-        let reported = header.and_then(|value| value.to_str().ok()?.parse().ok());
-        reported
-            .map(Level)
-            .or(self.is_compressed().then_some(Level::V0_6))
-    }
-
     /// Returns the next chunk, or `None` at the end marker.
     pub(crate) async fn next(&mut self) -> anyhow::Result<Option<Bytes>> {
-        let is_compressed = self.is_compressed();
-        let Self { response, buffered } = self;
+        let (response, buffered) = (&mut self.response, &mut self.buffered);
+        let is_compressed = response.headers().contains_key(ZSTD_CHUNKS_HEADER.0);
         let length = read_exact(response, buffered, size_of::<u32>())
             .await?
             .get_u32_le();
@@ -438,18 +399,11 @@ pub(crate) fn is_transient(error: &anyhow::Error) -> bool {
     }
 }
 
-/// Requests the hub's record, with its lineage and origin if the hub can add them.
+/// Requests the hub's record, with its lineage and origin.
 pub(crate) async fn request_record(client: &ServiceClient) -> Result<Response, ServiceError> {
     let path = ["admin", "backup", "record"];
-    let mut query = vec![("lineage", "true"), ("origin", "true")];
-    loop {
-        let response = client.download(&path, &query).await;
-        // Releases 0.4 and 0.5 refuse a parameter that they do not know.
-        let is_refused = matches!(&response, Err(error) if error.is(ErrorCode::ArgumentInvalid));
-        if !is_refused || query.pop().is_none() {
-            return response;
-        }
-    }
+    let query = [("lineage", "true"), ("origin", "true")];
+    client.download(&path, &query).await
 }
 
 /// Requests the bytes of at most [`FILES_PER_REQUEST`] files.

@@ -98,7 +98,7 @@ async fn run_sessions(
     let mut slot = retry_while_unavailable(acquire).await?;
     has_slot.store(true, Ordering::Relaxed);
     loop {
-        let session_client = client.at_primary(source.epoch);
+        let session_client = client.at_primary(Some(source.epoch));
         let session = Session {
             client: &session_client,
             options,
@@ -147,7 +147,7 @@ async fn run_sessions(
 
 /// Retries while the hub is down or unavailable. Any other failure at the start is likely a wrong option.
 ///
-/// A node of release 0.4 responds with 412 if another follower acquires the hub's first slot at the same time.
+/// A node responds with 412 if other followers keep acquiring the hub's first slot at the same time.
 async fn retry_while_unavailable<T>(
     request: impl AsyncFn() -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {

@@ -1,8 +1,4 @@
 //! The command line, and its supporting modules: the hub's HTTPS client, transfers, certificates, `roost dev`.
-//!
-//! This crate is internal to the `roost` binary and has no stable API.
-
-#![doc(hidden)]
 
 mod cli;
 mod dev;
@@ -10,8 +6,6 @@ mod fetch_backup;
 mod follow_backup;
 mod pki;
 mod point_in_time;
-#[cfg(test)]
-mod released_tests;
 mod service;
 mod simulate;
 mod style;

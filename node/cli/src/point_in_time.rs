@@ -13,7 +13,7 @@ use roost::archive::{Archive, RestorePlan, RestoreTime, StoreArgs, is_archive};
 use roost::backup::{InputArgs, Kind, Output};
 use roost::output::Bar;
 use roost::replay::{Scope, replay};
-use roost_model::{Level, SequenceNumber, Timestamp};
+use roost_model::{SequenceNumber, Timestamp};
 use roost_partition::page;
 use tokio::runtime::Handle;
 
@@ -128,11 +128,12 @@ pub(crate) async fn replay_into(
     out: Option<&Path>,
 ) -> anyhow::Result<()> {
     let file = out.map_or_else(|| folder.path().join("replayed.backup"), Path::to_owned);
-    let output = Output::open(&file, Vec::new())?;
-    let may_compress = !roost::files::is_standard(&file);
-    if plan.is_incremental() && may_compress {
-        output.set_level(Level::V0_6);
-    }
+    let is_uncompressed = roost::files::is_standard(&file);
+    let output = if is_uncompressed {
+        Output::open_uncompressed(&file)?
+    } else {
+        Output::open(&file, Vec::new())?
+    };
     plan.skips_damaged_events |= !scope.events;
     let work = tempfile::tempdir_in(folder.path())?;
     if let Some(warning) = &plan.warning {
@@ -148,20 +149,12 @@ pub(crate) async fn replay_into(
     let key = input.key.clone();
     let runtime = Handle::current();
     let replaying = tokio::task::spawn_blocking(move || {
-        let replayed = replay(
-            &plan,
-            key.as_deref(),
-            &scope,
-            work.path(),
-            |level, mut frame| {
-                if !may_compress && frame.kind == Kind::Events {
-                    frame.payload = page::unpack(&frame.payload, SequenceNumber(u64::MAX))?;
-                } else if may_compress && level >= Level::V0_7 {
-                    output.set_level(level);
-                }
-                runtime.block_on(output.write(frame))
-            },
-        );
+        let replayed = replay(&plan, key.as_deref(), &scope, work.path(), |mut frame| {
+            if is_uncompressed && frame.kind == Kind::Events {
+                frame.payload = page::unpack(&frame.payload, SequenceNumber(u64::MAX))?;
+            }
+            runtime.block_on(output.write(frame))
+        });
         runtime.block_on(output.close()).and(replayed)
     });
     replaying.await?.context(error_context)?;

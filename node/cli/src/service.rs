@@ -17,7 +17,6 @@ mod failure;
 mod files;
 mod follow;
 mod hubs;
-mod identity;
 mod jobs;
 mod login;
 mod message;
@@ -52,7 +51,7 @@ pub(crate) use provisioning::{EnrollmentDocument, bulk_operation, enrollments_pa
 pub(crate) use received::Received;
 pub(crate) use resolver::failover_client;
 pub(crate) use routing::{endpoint_named, position_of, remove_endpoint, route_position};
-pub(crate) use sse::SseParser;
+pub(crate) use sse::read_events;
 pub(crate) use target::{Target, TargetArgs};
 pub(crate) use transport::{http_client, is_loopback, without_port};
 pub(crate) use trust::load_tls_config;

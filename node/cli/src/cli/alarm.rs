@@ -8,7 +8,6 @@ mod rule;
 mod tables;
 
 use clap::{Args, Subcommand};
-use reqwest::StatusCode;
 use roost::output::{out, outln, pretty_json};
 use roost_model::Timestamp;
 
@@ -149,23 +148,7 @@ impl OpenArgs {
         filter.extend([("order", "urgency"), ("latest", "true")]);
         filter.extend(self.unacknowledged.then_some(("acknowledged", "false")));
         filter.extend(severity.map(|name| ("severity", name)));
-        let sorted = client.alarms(&["alarms"], &filter, usize::MAX).await;
-        let status = sorted
-            .as_ref()
-            .err()
-            .and_then(|error| Some(error.refusal()?.status));
-        // A hub refuses these parameters until its upgrade to 0.6 is finished.
-        let alarms = if matches!(status, Some(StatusCode::BAD_REQUEST | StatusCode::CONFLICT)) {
-            let mut alarms = client
-                .alarms(&["alarms"], &self.list.filter(), usize::MAX)
-                .await?;
-            alarms.retain(|alarm| !self.unacknowledged || alarm.acknowledged_by.is_none());
-            alarms.retain(|alarm| severity.is_none_or(|name| name == alarm.severity.name()));
-            alarms.sort_by(|a, b| a.device_id.cmp(&b.device_id));
-            alarms
-        } else {
-            sorted?
-        };
+        let alarms = client.alarms(&["alarms"], &filter, usize::MAX).await?;
         if self.list.json {
             outln!("{}", pretty_json(&alarms)?);
         } else {

@@ -150,7 +150,6 @@ impl BackupArgs {
             _ => None,
         };
         let destination = Destination {
-            may_compress: true,
             partial: regular_file
                 .as_deref()
                 .filter(|_| options.events)

@@ -183,7 +183,7 @@ impl ListArgs {
                 if style::is_terminal() {
                     style::time(&authority.expiry)
                 } else {
-                    authority.expiry.chars().take(10).collect()
+                    format!("{:.10}", authority.expiry)
                 },
                 revoked.map_or_else(|| "-".to_owned(), |list| list.entries.to_string()),
             ]);

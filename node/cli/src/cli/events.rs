@@ -11,7 +11,7 @@ use serde::Deserialize;
 
 use crate::cli::input::device_id;
 use crate::cli::time;
-use crate::service::{Follower, Received, ServiceClient, ServiceError, TargetArgs};
+use crate::service::{Follower, Received, ServiceClient, TargetArgs};
 use crate::style;
 
 const PATH: &[&str] = &["admin", "events"];
@@ -119,12 +119,7 @@ impl EventsArgs {
             if !last.cursor.is_empty() {
                 pairs.push(("cursor", last.cursor.as_str()));
             }
-            let page: Page = client
-                .get(PATH, &pairs)
-                .await
-                .map_err(with_upgrade_hint)?
-                .json()
-                .await?;
+            let page: Page = client.get(PATH, &pairs).await?.json().await?;
             for operation in page.operations.iter().take(remaining) {
                 self.print(operation)?;
             }
@@ -139,7 +134,7 @@ impl EventsArgs {
 
     async fn print_stream(&self, client: ServiceClient) -> anyhow::Result<()> {
         let mut follower = Follower::new(client, PATH, self.query(), None);
-        follower.open().await.map_err(with_upgrade_hint)?;
+        follower.open().await?;
         let mut last = StreamPosition::default();
         loop {
             let event = follower.next().await?;
@@ -167,16 +162,6 @@ impl EventsArgs {
 /// Like [`time::time_or_utc`], but `0` is a duration.
 fn since(text: &str) -> Result<Timestamp, String> {
     time::time_or_utc(if text == "0" { "0s" } else { text })
-}
-
-fn with_upgrade_hint(error: ServiceError) -> anyhow::Error {
-    if error.is_not_found() {
-        anyhow::anyhow!(
-            "this node runs a release without the event feed: upgrade it, or read its log"
-        )
-    } else {
-        error.into()
-    }
 }
 
 /// Reports dropped records and unavailable sources on standard error.

@@ -9,7 +9,6 @@ use clap::Args;
 use roost::output::{Paint, one_line, outln};
 use roost::{backup, files};
 
-use super::confirm::Confirm;
 use crate::service::{ServiceClient, TargetArgs};
 use crate::transfer::{Generations, Import, Imported};
 
@@ -36,8 +35,7 @@ accepted: multi-line documents, a JSON array of documents, the output of `az iot
 and CSV whose first line names the columns: id, status, …, and tags such as site or tags.room.floor.
 
 An existing device keeps the fields that its line omits. Tags and properties that a line gives
-replace the old ones. A node of a release before 0.5 resets omitted fields instead, so the command
-prefers an upgraded node. If it finds none, it warns, and asks on a terminal.";
+replace the old ones.";
 
 /// Create, change or delete the devices listed in a file
 #[derive(Debug, Args)]
@@ -91,8 +89,9 @@ pub(super) struct ImportArgs {
     #[arg(long, conflicts_with = "errors")]
     dry_run: bool,
 
-    #[command(flatten)]
-    confirm: Confirm,
+    /// Has no effect, because an import asks nothing
+    #[arg(long)]
+    yes: bool,
 
     #[command(flatten)]
     target: TargetArgs,
@@ -130,8 +129,7 @@ impl ImportArgs {
         let import = import
             .with_generations(generations)
             .with_merge_tags(self.merge_tags);
-        let confirmation = confirm_old_node(self.confirm, &file);
-        let imported = import.run_avoiding_old_nodes(confirmation).await?;
+        let imported = import.run().await?;
         for warning in &imported.warnings {
             eprintln!("warning: {}", one_line(warning));
         }
@@ -176,24 +174,6 @@ impl ImportArgs {
         let keys = keys.map(|keys| format!("; {keys}")).unwrap_or_default();
         outln!("{} {total}{keys}", Paint::stdout().good("imported"));
         Ok(())
-    }
-}
-
-/// Warns that the node resets omitted fields, and asks whether to go on unless standard input holds the lines.
-async fn confirm_old_node(confirm: Confirm, file: &Path) -> anyhow::Result<()> {
-    eprintln!(
-        "warning: the node runs a release before 0.5, and resets the fields that a line omits: it enables disabled \
-         devices and removes parents. To keep these fields, name an upgraded node with --via"
-    );
-    if files::is_standard(file) {
-        return Ok(());
-    }
-    // The import handles Ctrl-C, so the signal would not end a blocking read.
-    let (send, answer) = tokio::sync::oneshot::channel();
-    std::thread::spawn(move || drop(send.send(confirm.ask("Import through this node?"))));
-    tokio::select! {
-        answer = answer => answer?,
-        _ = tokio::signal::ctrl_c() => bail!("interrupted"),
     }
 }
 

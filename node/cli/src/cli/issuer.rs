@@ -128,19 +128,17 @@ impl IssuerArgs {
 impl SetArgs {
     async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let mut update = IssuerUpdate::default();
-        update.url = Some(self.url);
-        update.audience = Some(self.audience);
-        update.client_id = self.client_id;
-        update.client_secret = self
-            .client_secret
-            .as_deref()
-            .map(input::read_secret)
-            .transpose()?;
-        update.scope = self.scope;
-        update.allow_id_tokens = self.allow_id_tokens.then_some(true);
-        update.groups_claim = self.groups_claim;
-        update.ca_certificate = self.issuer_ca.as_deref().map(files::read).transpose()?;
+        let secret = self.client_secret.as_deref().map(input::read_secret);
+        let update = IssuerUpdate {
+            url: Some(self.url),
+            audience: Some(self.audience),
+            client_id: self.client_id,
+            client_secret: secret.transpose()?,
+            scope: self.scope,
+            groups_claim: self.groups_claim,
+            ca_certificate: self.issuer_ca.as_deref().map(files::read).transpose()?,
+            allow_id_tokens: self.allow_id_tokens.then_some(true),
+        };
         let path = ["admin", "issuers", &self.name];
         let response = client.send_json(Method::PUT, &path, &update).await;
         let issuer: Issuer = response.map_err(with_advice)?.json().await?;
@@ -176,8 +174,9 @@ fn with_advice(error: ServiceError) -> anyhow::Error {
 impl TestArgs {
     async fn execute(self) -> anyhow::Result<()> {
         let client = ServiceClient::new(&self.target.resolve()?)?;
-        let mut test = TokenTest::default();
-        test.token = tidy(&files::secret(&self.jwt)?).to_owned();
+        let test = TokenTest {
+            token: tidy(&files::secret(&self.jwt)?).to_owned(),
+        };
         let response = client
             .send_json(Method::POST, &["admin", "token-test"], &test)
             .await?;

@@ -1,6 +1,5 @@
 //! `roost lag`
 
-use anyhow::bail;
 use clap::Args;
 use roost::output::{Table, out, outln, pretty_json};
 use roost_admin::kafka::LAG_PREFIX;
@@ -42,13 +41,8 @@ impl LagArgs {
             .iter()
             .map(|name| ("consumerGroup", name.as_str()))
             .collect();
-        let lag: Received<LagReport> =
-            match client.get(&["messages", "events", "lag"], &query).await {
-                Err(error) if error.is_not_found() && self.group.is_none() => {
-                    bail!("this node runs a release that does not measure lag: upgrade it")
-                }
-                response => response?.json().await?,
-            };
+        let response = client.get(&["messages", "events", "lag"], &query).await?;
+        let lag: Received<LagReport> = response.json().await?;
         match (self.json, &self.group, lag.consumer_groups.first()) {
             (true, ..) => outln!("{}", pretty_json(&lag)?),
             (false, Some(_), Some(group)) if !group.partitions.is_empty() => {

@@ -163,7 +163,7 @@ async fn identify(
     token: &str,
     issuer: &SignInIssuer,
 ) -> anyhow::Result<Received<WhoAmI>> {
-    whoami::fetch(client).await.map_err(|error| {
+    client.whoami().await.map_err(|error| {
         let now = clock::after(Duration::ZERO);
         match roost_edge::explain_refused_token(token, settings(issuer), now) {
             Some(reason) => anyhow!("{}", one_line(&reason)),
@@ -239,10 +239,9 @@ mod tests {
     #[test]
     fn an_issuer_must_be_named_if_the_hub_has_several() {
         let chosen = |names: &[&str], requested: Option<&str>| {
-            let issuers = names.iter().map(|name| {
-                let mut issuer = SignInIssuer::default();
-                issuer.name = (*name).to_owned();
-                issuer
+            let issuers = names.iter().map(|name| SignInIssuer {
+                name: (*name).to_owned(),
+                ..SignInIssuer::default()
             });
             choose(issuers.collect(), requested)
                 .map_or_else(|error| error.to_string(), |selected| selected.name)

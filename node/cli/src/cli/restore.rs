@@ -212,7 +212,7 @@ impl RestoreArgs {
             .map(|input| Preview::of_backup(&input));
         let further = further.collect::<anyhow::Result<Vec<_>>>()?;
         if let (Some(hub), Some(count)) = (&first.hub, self.partitions) {
-            check_partition_count(hub.unit.partitions, count)?;
+            check_partition_count(hub.definition.partitions, count)?;
         }
         if let Some(hub) = first
             .hub
@@ -306,7 +306,7 @@ impl RestoreArgs {
         let mut hubs = Vec::from_iter(first.into_iter().chain(further).cloned());
         for hub in &mut hubs {
             adjust(hub, &options);
-            hub.unit.partitions = self.partitions.unwrap_or(hub.unit.partitions);
+            hub.definition.partitions = self.partitions.unwrap_or(hub.definition.partitions);
         }
         match destination {
             Destination::NewCluster(folder) => {

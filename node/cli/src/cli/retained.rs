@@ -100,7 +100,7 @@ async fn list(client: &ServiceClient, filter: &str, json: bool) -> anyhow::Resul
             let text =
                 |field: &str| one_line(message[field].as_str().unwrap_or_default()).to_string();
             let payload = match message.get("payload") {
-                Some(_) => text("payload").chars().take(PREVIEW_CHARS).collect(),
+                Some(_) => format!("{:.PREVIEW_CHARS$}", text("payload")),
                 None => "(binary)".to_owned(),
             };
             table.row([

@@ -86,12 +86,12 @@ impl RoleArgs {
 
 impl GrantArgs {
     fn grant(&self) -> RoleGrant {
-        let mut grant = RoleGrant::default();
-        grant.role.clone_from(&self.role);
-        grant.issuer.clone_from(&self.issuer);
-        grant.group.clone_from(&self.group);
-        grant.subject.clone_from(&self.subject);
-        grant
+        RoleGrant {
+            role: self.role.clone(),
+            issuer: self.issuer.clone(),
+            group: self.group.clone(),
+            subject: self.subject.clone(),
+        }
     }
 }
 

@@ -6,7 +6,6 @@ mod series;
 
 use std::time::Duration;
 
-use anyhow::bail;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use roost::output::{Paint, Table, json, one_line, out, outln, pretty_json, value_text};
@@ -21,7 +20,7 @@ use super::identity::IdentityArgs;
 use super::input::device_id;
 use super::monitor_events::render::Renderer;
 use super::time::time;
-use crate::service::{Received, ServiceClient, ServiceError, TargetArgs};
+use crate::service::{Received, ServiceClient, TargetArgs};
 use crate::style;
 
 const DEFAULT_LAST: usize = 20;
@@ -166,23 +165,7 @@ impl TelemetryArgs {
             tokio::time::sleep(RETRY_INTERVAL).await;
             response = client.get(path, &query).await;
         }
-        match response {
-            Err(error)
-                if error.is_not_found()
-                    && !error.is(ErrorCode::DeviceNotFound)
-                    && !error.is(ErrorCode::ModuleNotFound) =>
-            {
-                let feature = if self.measurement.is_some() {
-                    "measurements"
-                } else {
-                    "history"
-                };
-                bail!(
-                    "this node runs a release without {feature}: upgrade it, or use `roost monitor-events`"
-                )
-            }
-            response => Ok(response?.json().await?),
-        }
+        Ok(response?.json().await?)
     }
 
     async fn print_messages(&self, client: &ServiceClient) -> anyhow::Result<()> {
@@ -299,8 +282,9 @@ impl TelemetryArgs {
             .collect();
         query.extend(aggregates.iter().map(|name| ("aggregate", *name)));
         query.extend(step.as_deref().map(|step| ("step", step)));
+        query.push(("paged", "true"));
         let writer = self.csv_writer();
-        let mut page = self.first_series_page(client, &mut query).await?;
+        let mut page: Received<TelemetrySeries> = self.get(client, &["series"], &query).await?;
         if let Some(writer) = writer {
             writer.header(["time", "field"].iter().chain(&aggregates).copied());
         }
@@ -347,23 +331,6 @@ impl TelemetryArgs {
             );
         }
         Ok(())
-    }
-
-    /// Reads the first page of a series, and leaves `query` ready for the next ones. Nodes before release 0.6 refuse
-    /// `paged`, and are asked for the whole series instead.
-    async fn first_series_page(
-        &self,
-        client: &ServiceClient,
-        query: &mut Vec<(&str, &str)>,
-    ) -> anyhow::Result<Received<TelemetrySeries>> {
-        let is_invalid = |error: &ServiceError| error.is(ErrorCode::ArgumentInvalid);
-        query.push(("paged", "true"));
-        match self.get(client, &["series"], query.as_slice()).await {
-            Err(error) if error.downcast_ref::<ServiceError>().is_some_and(is_invalid) => {}
-            page => return page,
-        }
-        query.pop();
-        self.get(client, &["series"], query.as_slice()).await
     }
 
     /// Reports on standard error if the range begins before the stored events.

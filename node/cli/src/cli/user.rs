@@ -90,10 +90,10 @@ impl UserArgs {
 
 impl SubjectArgs {
     fn user(&self) -> BlockedUser {
-        let mut user = BlockedUser::default();
-        user.issuer.clone_from(&self.issuer);
-        user.subject.clone_from(&self.subject);
-        user
+        BlockedUser {
+            issuer: self.issuer.clone(),
+            subject: self.subject.clone(),
+        }
     }
 }
 
@@ -103,7 +103,6 @@ pub(super) async fn check_subject(
     issuer: &str,
     subject: &str,
 ) -> Option<String> {
-    // Nodes of release 0.4 have no list of users.
     let known = fetch_known(client).await.ok();
     let known = known.iter().flat_map(|users| users.iter());
     let users = Vec::from_iter(known.filter(|user| user.issuer == issuer));

@@ -5,7 +5,7 @@ use roost::output::{one_line, outln, pretty_json};
 use roost_admin::WhoAmI;
 
 use super::input;
-use crate::service::{Received, ServiceClient, ServiceError, TargetArgs};
+use crate::service::{ServiceClient, TargetArgs};
 use crate::style;
 
 const LABEL_WIDTH: usize = 10;
@@ -30,7 +30,9 @@ pub(super) struct WhoamiArgs {
 
 impl WhoamiArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
-        let caller = fetch(&ServiceClient::new(&self.target.resolve()?)?).await?;
+        let caller = ServiceClient::new(&self.target.resolve()?)?
+            .whoami()
+            .await?;
         if self.json {
             outln!("{}", pretty_json(&caller)?);
         } else {
@@ -38,10 +40,6 @@ impl WhoamiArgs {
         }
         Ok(())
     }
-}
-
-pub(super) async fn fetch(client: &ServiceClient) -> Result<Received<WhoAmI>, ServiceError> {
-    client.get(&["admin", "whoami"], &[]).await?.json().await
 }
 
 pub(super) fn print(caller: &WhoAmI) {

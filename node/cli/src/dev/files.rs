@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 
-use roost::daemon::config::{HubConfig, LogConfig, MqttSection, NodeConfig};
+use roost::daemon::config::{HubConfig, LogConfig, NodeConfig};
 use roost::files::{self, Access};
 use roost::policies::Policies;
 use roost_actors::Timings;
@@ -14,6 +14,7 @@ use roost_edge::{Network, ProxyConfig, TlsSettings};
 use roost_http::HttpConfig;
 use roost_kafka::KafkaConfig;
 use roost_model::{ByteSize, HubName, Level, Limits, SymmetricKey};
+use roost_mqtt::MqttConfig;
 use roost_sinks::RoutingConfig;
 
 use super::nodes::{AMQP_PORT, CLUSTER_PORT, DevNode, HTTPS_PORT, METRICS_PORT, MQTT_PORT};
@@ -82,10 +83,10 @@ pub(super) fn prepare(
                 key: server.key.clone(),
                 additional: vec![rsa.files()],
             },
-            mqtt: MqttSection {
+            mqtt: MqttConfig {
                 listen: node.client_sockets(MQTT_PORT),
                 plaintext_listen: node.plaintext_sockets(),
-                ..MqttSection::default()
+                ..MqttConfig::default()
             },
             amqp: AmqpConfig {
                 listen: node.client_sockets(AMQP_PORT),

@@ -5,7 +5,7 @@ use std::ops::Range;
 use reqwest::Response;
 use roost::backup::page::{self, Fingerprint};
 use roost::backup::{Kind, PartialBackup};
-use roost_model::{Level, PartitionId, SequenceNumber};
+use roost_model::{PartitionId, SequenceNumber};
 use tokio::time::sleep;
 
 use super::{Chunks, Fetch, RETRY_DELAY};
@@ -31,7 +31,7 @@ impl Fetch<'_> {
                 if let Some(range) = ranges.take_candidate(id, &missing) {
                     let is_compared = shares_previous_base && ranges.is_in_previous_base(range);
                     if let Some(last) = ranges.fingerprint(range).await?
-                        && (is_compared || has_page(self.client, self.level, id, &last).await)
+                        && (is_compared || has_page(self.client, id, &last).await)
                     {
                         ranges.reuse(range);
                         let end = SequenceNumber(range.end);
@@ -62,7 +62,7 @@ impl Fetch<'_> {
             && let Some(range) = ranges.last_of_previous_base(id)
             && let Some(last) = ranges.fingerprint(range).await?
         {
-            return Ok(has_page(self.client, self.level, id, &last).await);
+            return Ok(has_page(self.client, id, &last).await);
         }
         Ok(false)
     }
@@ -76,7 +76,7 @@ impl Fetch<'_> {
         let Some(last) = partial.fingerprint(id) else {
             return Ok(());
         };
-        if last.end > missing.end.get() || !has_page(self.client, self.level, id, &last).await {
+        if last.end > missing.end.get() || !has_page(self.client, id, &last).await {
             self.bar.note(&format!(
                 "partition {id} starts over: its saved events do not match the hub's"
             ));
@@ -100,10 +100,9 @@ impl Fetch<'_> {
     }
 }
 
-/// Requests pages of events in the format of `level`.
+/// Requests pages of events as they are stored.
 pub(super) async fn request(
     client: &ServiceClient,
-    level: Level,
     id: PartitionId,
     events: Range<SequenceNumber>,
 ) -> Result<Response, ServiceError> {
@@ -112,8 +111,7 @@ pub(super) async fn request(
         events.start.to_string(),
         events.end.to_string(),
     );
-    let mut query = vec![("from", from.as_str()), ("to", &to)];
-    query.extend((level >= Level::V0_7).then_some(("packs", "true")));
+    let query = [("from", from.as_str()), ("to", &to), ("packs", "true")];
     client
         .download(
             &["admin", "backup", "partitions", &number, "events"],
@@ -123,14 +121,9 @@ pub(super) async fn request(
 }
 
 /// Returns whether the hub has exactly the events of a stored page.
-async fn has_page(
-    client: &ServiceClient,
-    level: Level,
-    id: PartitionId,
-    stored: &Fingerprint,
-) -> bool {
+async fn has_page(client: &ServiceClient, id: PartitionId, stored: &Fingerprint) -> bool {
     for _ in 0..COMPARISON_ATTEMPTS {
-        if let Ok(page) = Box::pin(fetch_page(client, level, id, stored)).await {
+        if let Ok(page) = Box::pin(fetch_page(client, id, stored)).await {
             return stored.matches(&page.into());
         }
         sleep(RETRY_DELAY).await;
@@ -140,12 +133,11 @@ async fn has_page(
 
 async fn fetch_page(
     client: &ServiceClient,
-    level: Level,
     id: PartitionId,
     stored: &Fingerprint,
 ) -> anyhow::Result<Vec<u8>> {
     let events = SequenceNumber(stored.start)..SequenceNumber(stored.end);
-    let mut chunks = Chunks::open(request(client, level, id, events)).await?;
+    let mut chunks = Chunks::open(request(client, id, events)).await?;
     let mut page = Vec::new();
     while page.len() <= 2 * stored.bytes
         && let Some(chunk) = chunks.next().await?

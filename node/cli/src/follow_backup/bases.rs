@@ -171,14 +171,9 @@ async fn take_base(
         log(format!("warning: {warning}"));
     }
     let writer = session.writer.sized_for(&hub).await?;
-    let (output, mut ranges) = if stored.is_incremental {
-        let (output, ranges) = writer.create_incremental_base(number, checked).await?;
-        (output, Some(ranges))
-    } else {
-        (writer.create_base(number), None)
-    };
+    let (output, mut ranges) = writer.create_base(number, checked).await?;
     let destination = Destination {
-        ranges: ranges.as_mut(),
+        ranges: Some(&mut ranges),
         ..Destination::default()
     };
     let fetched = Box::pin(fetch_to(session.client, &output, options, destination)).await;

@@ -52,8 +52,6 @@ pub(super) struct Progress {
     pub(super) base: Option<Timestamp>,
     /// The number of the last base that this session has stored.
     pub(super) base_number: Option<u64>,
-    /// Whether the last segment has the format of level 9, which the next base then gets too.
-    pub(super) is_incremental: bool,
 }
 
 /// Exponential backoff that logs each failure.

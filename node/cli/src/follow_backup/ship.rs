@@ -107,7 +107,7 @@ pub(super) async fn run(session: &Session<'_>, positions: &[u64]) -> anyhow::Res
 /// Returns the hub's canonical name. The client may have connected under an alias.
 pub(super) async fn hub_name(client: &ServiceClient) -> anyhow::Result<String> {
     let hub = hub_record(client).await?;
-    Ok(hub.unit.settings.configuration.name.to_string())
+    Ok(hub.definition.settings.configuration.name.to_string())
 }
 
 pub(crate) async fn hub_record(client: &ServiceClient) -> anyhow::Result<HubRecord> {
@@ -195,10 +195,7 @@ impl Shipper<'_> {
         for ids in ids.chunks(CONCURRENT_PAGES) {
             let pages = try_join_all(ids.iter().map(|&id| self.fetch_page(id))).await;
             let pages = pages.context("cannot read the log")?;
-            for (&id, (page, has_level_9)) in ids.iter().zip(pages) {
-                if has_level_9 {
-                    self.writer.set_incremental();
-                }
+            for (&id, page) in ids.iter().zip(pages) {
                 has_caught_up &= page.replicated_at.is_some();
                 self.add_page(id, &page).await?;
             }
@@ -259,8 +256,8 @@ impl Shipper<'_> {
         }
     }
 
-    /// Returns a partition's next page, and whether the hub has level 9.
-    async fn fetch_page(&self, id: PartitionId) -> anyhow::Result<(LogPage, bool)> {
+    /// Returns a partition's next page.
+    async fn fetch_page(&self, id: PartitionId) -> anyhow::Result<LogPage> {
         let number = id.to_string();
         let from = (self.writer.positions()[usize::from(id.get())] + 1).to_string();
         let path = ["admin", "backup", "partitions", &number, "log"];
@@ -280,14 +277,14 @@ impl Shipper<'_> {
             chunks.next().await?.is_none(),
             "the response has several pages"
         );
-        Ok((LogPage::decode(&page)?, chunks.is_compressed()))
+        Ok(LogPage::decode(&page)?)
     }
 
     async fn add_page(&mut self, id: PartitionId, page: &LogPage) -> anyhow::Result<()> {
         if self.revision < Some(page.revision) {
             let record = fetch_record(self.session.client).await?;
             if let Ok(hub) = decode_record(&record) {
-                let name = &hub.unit.settings.configuration.name;
+                let name = &hub.definition.settings.configuration.name;
                 self.writer.set_hub_name(name.to_string());
             }
             for piece in record {
@@ -371,7 +368,6 @@ impl Shipper<'_> {
         self.has_changes = false;
         self.session.progress.send_modify(|progress| {
             progress.segment = segment;
-            progress.is_incremental = self.writer.is_incremental();
             progress.positions = self.writer.positions().to_vec();
             progress.time = self.writer.time();
         });

@@ -16,8 +16,8 @@ pub(super) struct Source<'a> {
     options: &'a FollowOptions,
     subscriber: Subscriber,
     pub(super) admission: Admission,
-    /// The epoch in which the site is the hub's primary. `None` if the hub runs a release before 0.5.
-    pub(super) epoch: Option<u64>,
+    /// The epoch in which the site is the hub's primary.
+    pub(super) epoch: u64,
     /// The slot, if it exists already.
     slot: Option<Slot>,
 }
@@ -30,7 +30,7 @@ impl<'a> Source<'a> {
         options: &'a FollowOptions,
     ) -> anyhow::Result<Self> {
         let hub = ship::hub_name(client).await?;
-        let identity = client.identify_hub().await?.unwrap_or_default();
+        let identity = client.whoami().await?;
         let slots = client
             .slots()
             .await
@@ -44,7 +44,7 @@ impl<'a> Source<'a> {
         });
         let subscriber = Subscriber {
             hub,
-            lineage: identity.lineage,
+            lineage: identity.lineage.clone(),
             timeline: slots.first().map(|slot| slot.timeline.clone()),
             slot: options.slot.clone(),
             slots_at_location: at_location.map(|slot| slot.name.clone()).collect(),
@@ -54,7 +54,7 @@ impl<'a> Source<'a> {
             archive,
             options,
             admission: archive.check_owner(&subscriber).await?,
-            epoch: identity.site_epoch,
+            epoch: identity.site_epoch.unwrap_or_default(),
             subscriber,
             slot: slots.into_iter().find(|slot| slot.name == options.slot),
         })
@@ -112,7 +112,7 @@ impl<'a> Source<'a> {
             timeline: timeline.to_owned(),
             hub: self.subscriber.hub.clone(),
             lineage: self.subscriber.lineage.clone(),
-            site_epoch: self.epoch.unwrap_or(0),
+            site_epoch: self.epoch,
             recipients: self.options.recipients.clone(),
         }
     }

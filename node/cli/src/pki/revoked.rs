@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use anyhow::Context as _;
 use roost::files::{self, Access};
 use roost_model::CertificateFacts;
 use roost_model::x509::certificates_from;
@@ -59,19 +60,21 @@ impl Revoked {
     }
 
     /// Increments the list number, and returns it with the revoked serial numbers.
-    pub(crate) fn next(&mut self) -> (u64, Vec<Vec<u8>>) {
+    ///
+    /// # Errors
+    /// As [`Self::serials`].
+    pub(crate) fn next(&mut self) -> anyhow::Result<(u64, Vec<Vec<u8>>)> {
         self.number += 1;
-        (self.number, self.serials())
+        Ok((self.number, self.serials()?))
     }
 
     /// Returns the revoked serial numbers.
-    pub(crate) fn serials(&self) -> Vec<Vec<u8>> {
+    ///
+    /// # Errors
+    /// One is not hexadecimal.
+    pub(crate) fn serials(&self) -> anyhow::Result<Vec<Vec<u8>>> {
         let decode = |serial: &String| {
-            let digits = serial.as_bytes().chunks(2);
-            let pairs = digits.filter_map(|pair| std::str::from_utf8(pair).ok());
-            pairs
-                .filter_map(|pair| u8::from_str_radix(pair, 16).ok())
-                .collect()
+            hex::decode(serial).with_context(|| format!("{FILE} has the invalid serial {serial:?}"))
         };
         self.serials.iter().map(decode).collect()
     }

@@ -244,7 +244,7 @@ fn the_list_that_comes_with_a_server_certificate_covers_it_for_its_whole_life() 
             .as_str()
             .starts_with("http://hub:443/")
     );
-    let authority = authority.with_revocation_list(point, revoked.serials());
+    let authority = authority.with_revocation_list(point, revoked.serials().unwrap());
     let new = authority.issue_server(&hub, 10 * YEAR).unwrap();
 
     let list =

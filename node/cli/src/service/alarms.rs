@@ -47,7 +47,7 @@ impl ServiceClient {
         response.json().await
     }
 
-    /// Reads an alarm rule, with its ETag unless the node runs an earlier release.
+    /// Reads an alarm rule, with its ETag.
     pub(crate) async fn alarm_rule(
         &self,
         name: &str,

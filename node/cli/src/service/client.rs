@@ -11,13 +11,14 @@ use std::time::Duration;
 use percent_encoding::utf8_percent_encode;
 use reqwest::header::AUTHORIZATION;
 use reqwest::{Body, Method, RequestBuilder, Response};
+use roost_admin::WhoAmI;
 use roost_admin::slot::{ANY_EPOCH, PRIMARY_EPOCH_HEADER, ZSTD_CHUNKS_HEADER};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::nodes::{Node, Nodes, Trust};
 use super::transport::SEGMENT;
-use super::{Credential, ServiceError, Target, trust};
+use super::{Credential, Received, ServiceError, Target, trust};
 
 /// The API version, as sent by the Azure service SDKs.
 const API_VERSION: &str = "2021-04-12";
@@ -86,19 +87,17 @@ impl ServiceClient {
         self.credential.hub()
     }
 
-    /// Returns the number of the hub's known addresses.
-    pub(crate) fn address_count(&self) -> usize {
-        self.nodes.count()
-    }
-
     /// Looks the hub's addresses up again. Returns those that are no longer listed, which further requests avoid.
     pub(crate) async fn refresh_addresses(&self) -> Vec<std::net::IpAddr> {
         self.nodes.resolve().await
     }
 
-    /// Makes the address that was used last the last choice for further requests.
-    pub(crate) fn prefer_other_addresses(&self) {
-        self.nodes.leave(&self.nodes.preferred());
+    /// Returns the caller's rights, and the hub's name and lineage.
+    ///
+    /// # Errors
+    /// The hub is unreachable or rejects the request.
+    pub(crate) async fn whoami(&self) -> Result<Received<WhoAmI>, ServiceError> {
+        self.get(&["admin", "whoami"], &[]).await?.json().await
     }
 
     /// Sends a `GET` request. Path segments and query values are percent-encoded.
@@ -280,7 +279,6 @@ impl ServiceClient {
     }
 
     /// Starts an import that stops when its connection closes, so that it does not compete with a retry.
-    /// Nodes of releases before 0.5 refuse it unless `dry_run` is `None`.
     /// If `merge_tags` is `Some(false)`, the hub reports the tags that it removes.
     ///
     /// # Errors
@@ -289,22 +287,15 @@ impl ServiceClient {
         &self,
         first_line: u64,
         keep_generations: bool,
-        dry_run: Option<bool>,
+        is_dry_run: bool,
         merge_tags: Option<bool>,
         body: Body,
     ) -> Result<Response, ServiceError> {
         let first_line = first_line.to_string();
         let mut query = vec![("firstLine", first_line.as_str())];
-        // Releases before 0.5 refuse these parameters, whatever their values.
-        if keep_generations {
-            query.push(("keepGenerations", "true"));
-        }
-        if merge_tags == Some(true) {
-            query.push(("mergeTags", "true"));
-        }
-        if let Some(is_dry_run) = dry_run {
-            query.push(("dryRun", if is_dry_run { "true" } else { "false" }));
-        }
+        query.extend(keep_generations.then_some(("keepGenerations", "true")));
+        query.extend((merge_tags == Some(true)).then_some(("mergeTags", "true")));
+        query.extend(is_dry_run.then_some(("dryRun", "true")));
         let request = self
             .request(Method::POST, &["admin", "import"], &query)
             .header("roost-stop-on-disconnect", "true")

@@ -167,12 +167,12 @@ impl Refusal {
                     None => (None, message),
                 }
             }
-            Err(_) => (None, body.trim().chars().take(200).collect()),
+            Err(_) => (None, format!("{:.200}", body.trim())),
         };
         Self {
             status,
             code,
-            reason: reason_of_released_node(&text),
+            reason: None,
             text,
             used_key: true,
             clock_lag: None,
@@ -186,30 +186,6 @@ impl Refusal {
     /// Returns whether the node's site is not the hub's primary, and has not carried the request out.
     pub(crate) fn is_at_standby(&self) -> bool {
         self.reason == Some(ReasonCode::NotPrimary)
-    }
-
-    /// Adds upgrade advice to a 404 for an admin, alarm, fleet, Kafka or stream path, which means that the node is older
-    /// than this program.
-    pub(super) fn with_path(mut self, path: &str) -> Self {
-        if self.status == StatusCode::NOT_FOUND
-            && self.reason == Some(ReasonCode::UnknownPath)
-            && (path.starts_with("/admin/")
-                || path.starts_with("/alarms/")
-                || path.starts_with("/fleet/")
-                || path.starts_with("/messages/events/kafkaGroups")
-                || path.contains("/streams/"))
-        {
-            let release = match path {
-                "/admin/cluster/upgrade" => "release 0.1",
-                _ => "an earlier release",
-            };
-            self.text = format!(
-                "this node runs {release}, which does not have this command; install the new package and restart \
-                 the node. If that was done, /etc/systemd/system/roost.service may still start \
-                 /usr/local/bin/roost: see docs/operations/upgrades.md"
-            );
-        }
-        self
     }
 
     pub(super) fn with_key(self, used_key: bool) -> Self {
@@ -229,28 +205,6 @@ impl Refusal {
         self.clock_lag = lag.filter(|lag| *lag >= MAX_CLOCK_LAG);
         self
     }
-}
-
-/// Infers the reason code for nodes up to release 0.4, which send none, and of release 0.5, which send none for an
-/// issuer. The commands of those releases look for the same phrases, so nodes must go on sending them.
-fn reason_of_released_node(text: &str) -> Option<ReasonCode> {
-    let phrases = [
-        (" is not in access.", ReasonCode::AccessList),
-        ("cluster key", ReasonCode::ClusterKey),
-        ("there is nothing at this path", ReasonCode::UnknownPath),
-        (
-            "/.well-known/openid-configuration/.well-known/openid-configuration",
-            ReasonCode::IssuerUrlIsMetadata,
-        ),
-        (
-            "invalid peer certificate: UnknownIssuer",
-            ReasonCode::UntrustedProvider,
-        ),
-    ];
-    let found = phrases
-        .into_iter()
-        .find(|(phrase, _)| text.contains(phrase));
-    found.map(|(_, code)| code)
 }
 
 fn list_attempts(attempts: &[FailedAttempt]) -> String {
@@ -450,13 +404,6 @@ mod tests {
     }
 
     #[test]
-    fn an_excluded_address_is_not_blamed_on_the_key() {
-        let text = "the address 10.0.0.1 is not in access.service_networks";
-        let refusal = Refusal::new(StatusCode::UNAUTHORIZED, text);
-        assert!(refusal.to_string().ends_with(text), "{refusal}");
-    }
-
-    #[test]
     fn a_reason_code_decides_the_advice_whatever_the_text() {
         let refusal = Refusal::new(StatusCode::UNAUTHORIZED, "reworded");
         assert!(refusal.to_string().contains("check the"), "{refusal}");
@@ -475,16 +422,6 @@ mod tests {
         let refusal = Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "standby");
         let refusal = refusal.with_headers(&headers);
         assert!(refusal.to_string().ends_with("standby"), "{refusal}");
-    }
-
-    #[test]
-    fn the_reason_for_refusing_an_issuer_is_inferred_for_release_0_5() {
-        let reason = |text: &str| Refusal::new(StatusCode::BAD_REQUEST, text).reason;
-        let path = "/.well-known/openid-configuration";
-        let text = format!("the request to https://a{path}{path} failed: HTTP 404");
-        assert_eq!(reason(&text), Some(ReasonCode::IssuerUrlIsMetadata));
-        let text = format!("https://a{path} failed: invalid peer certificate: UnknownIssuer");
-        assert_eq!(reason(&text), Some(ReasonCode::UntrustedProvider));
     }
 
     #[test]

@@ -1,29 +1,25 @@
 //! Follows a merged stream of server-sent events, and resumes it after a break.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
-use reqwest::Response;
+use futures::StreamExt as _;
+use futures::stream;
 use tokio::time::sleep;
 
-use super::sse::{ServerSentEvent, SseParser};
-use super::{ServiceClient, ServiceError, next_chunk};
+use super::sse::{EventStream, ServerSentEvent, read_events};
+use super::{ServiceClient, ServiceError};
 
-/// The hub sends something every 15 seconds; a stream that is silent for longer than this is dead.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
 /// The delay between reconnection attempts.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Follows one stream indefinitely, reconnecting to any node that responds.
-#[derive(Debug)]
 pub(crate) struct Follower {
     client: ServiceClient,
     path: &'static [&'static str],
     query: Vec<(&'static str, String)>,
     /// The id of the last event that was returned.
     cursor: Option<String>,
-    stream: Option<(Response, SseParser)>,
-    parsed: VecDeque<ServerSentEvent>,
+    events: EventStream,
 }
 
 impl Follower {
@@ -38,8 +34,7 @@ impl Follower {
             path,
             query,
             cursor,
-            stream: None,
-            parsed: VecDeque::new(),
+            events: stream::empty().boxed(),
         }
     }
 
@@ -60,7 +55,7 @@ impl Follower {
         let cursor = self.cursor.as_deref().map(|cursor| ("cursor", cursor));
         let query: Vec<_> = pairs.chain(cursor).collect();
         let response = self.client.stream(self.path, &query).await?;
-        self.stream = Some((response, SseParser::default()));
+        self.events = read_events(response);
         Ok(())
     }
 
@@ -70,31 +65,23 @@ impl Follower {
     /// The hub returns a permanent error.
     pub(crate) async fn next(&mut self) -> Result<ServerSentEvent, ServiceError> {
         loop {
-            match self.parsed.pop_front() {
-                Some(event) if event.name == "error" => {
+            match self.events.next().await {
+                Some(Ok(event)) if event.name == "error" => {
                     let reason = ServiceError::from_event(&event.data);
                     if !reason.is_transient() && !has_expired(&reason) {
                         return Err(reason);
                     }
                 }
-                Some(event) => {
-                    self.cursor.clone_from(&event.id);
+                Some(Ok(event)) => {
+                    self.cursor = event.id.clone().or(self.cursor.take());
                     return Ok(event);
                 }
-                None => self.read().await?,
+                Some(Err(_)) | None => self.reopen().await?,
             }
         }
     }
 
-    /// Parses the next bytes, or opens the stream again.
-    async fn read(&mut self) -> Result<(), ServiceError> {
-        if let Some((response, parser)) = &mut self.stream {
-            if let Ok(Some(bytes)) = next_chunk(response, IDLE_TIMEOUT).await {
-                self.parsed.extend(parser.push(&bytes));
-                return Ok(());
-            }
-            self.stream = None;
-        }
+    async fn reopen(&mut self) -> Result<(), ServiceError> {
         sleep(RETRY_INTERVAL).await;
         match self.open().await {
             Err(error) if !error.is_transient() => Err(error),

@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
 /// Dereferences to a `T`, and serializes to the JSON from which it was read. So `--json` also prints the fields that
-/// this release does not know, and adds none that an older node has not sent.
+/// this release does not know, and adds none that the node has not sent.
 #[derive(Debug, Clone)]
 pub(crate) struct Received<T> {
     document: T,

@@ -29,7 +29,7 @@ impl ServiceClient {
         hub: &HubRecord,
         discard: bool,
     ) -> Result<StandbyCopy, ServiceError> {
-        let path = standby_path(&hub.unit.settings.configuration.name);
+        let path = standby_path(&hub.definition.settings.configuration.name);
         let discard = discard.to_string();
         let query = [("discard", discard.as_str()), ("dryRun", "true")];
         let request = self.request(Method::PUT, &path, &query);
@@ -81,8 +81,7 @@ impl ServiceClient {
         self.get(&standby_path(hub), &query).await?.json().await
     }
 
-    /// Returns the status of the client's own hub, which release 0.5 does not offer. The site calls the other one only
-    /// with `checks_peer`.
+    /// Returns the status of the client's own hub. The site calls the other one only with `checks_peer`.
     pub(crate) async fn own_site(&self, checks_peer: bool) -> Result<StandbyStatus, ServiceError> {
         let query = [("peer", if checks_peer { "true" } else { "false" })];
         let response = self.get(&["admin", "hub", "standby"], &query).await?;
@@ -102,8 +101,7 @@ impl ServiceClient {
         is_forced: bool,
     ) -> Result<StandbyStatus, ServiceError> {
         let path = ["admin", "hubs", hub.as_str(), "standby", "promote"];
-        let mut promotion = Promotion::default();
-        promotion.force = is_forced;
+        let promotion = Promotion { force: is_forced };
         let response = self.send_json(Method::POST, &path, &promotion).await?;
         response.json().await
     }

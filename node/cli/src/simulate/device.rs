@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost::clock;
-use roost_model::{DeviceId, Identity, SymmetricKey};
+use roost_model::{DeviceId, Identity, SymmetricKey, exponential_backoff};
 use roost_mqtt::azure;
 use roost_mqtt::client::{
     Ack, Client, ClientError, ConnectError, ConnectOptions, Message, QoS, Tls,
@@ -122,7 +122,7 @@ impl SimulatedDevice {
 
     /// Connects, retrying with backoff. Returns `None` if the simulation ends and no message is unacknowledged.
     async fn connect(&mut self) -> Result<Option<Client>, SimulationError> {
-        let mut backoff = MIN_BACKOFF;
+        let mut failures = 0;
         let is_done = self.pending.is_empty();
         loop {
             let attempt = async {
@@ -150,10 +150,10 @@ impl SimulatedDevice {
                 }
             }
             tokio::select! {
-                () = sleep(backoff) => {}
+                () = sleep(exponential_backoff(MIN_BACKOFF, MAX_BACKOFF, failures)) => {}
                 () = self.shared.stop.cancelled(), if is_done => return Ok(None),
             }
-            backoff = MAX_BACKOFF.min(backoff * 2);
+            failures = failures.saturating_add(1);
         }
     }
 

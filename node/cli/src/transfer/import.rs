@@ -9,7 +9,6 @@ use anyhow::{Context, anyhow, bail};
 use reqwest::Body;
 use roost::output::Bar;
 use roost::{files, output};
-use roost_model::ErrorCode;
 
 use super::feed::Feed;
 use super::imported::Imported;
@@ -24,8 +23,6 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The limit on consecutive attempts without progress.
 const MAX_ATTEMPTS: u32 = 30;
-/// The limit on the addresses that are tried in search of an upgraded node.
-const MAX_OLD_NODES: usize = 16;
 
 /// An import of one file.
 #[derive(Debug)]
@@ -40,21 +37,8 @@ pub(crate) struct Import {
     /// Whether the user can resume it with `--first-line`.
     is_resumable: bool,
     generations: Generations,
-    old_nodes: OldNodes,
     /// Whether tags are merged, if the user has the choice. `Some(false)` warns of removed tags.
     merge_tags: Option<bool>,
-}
-
-/// Whether an import uses nodes of releases before 0.5, which reset the fields that a line omits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum OldNodes {
-    Allowed,
-    /// Requests have a parameter that these nodes refuse.
-    Avoided {
-        refusals: usize,
-    },
-    /// No address leads to an upgraded node.
-    Unavoidable,
 }
 
 /// Where the outcome of each line goes.
@@ -72,7 +56,7 @@ pub(crate) enum Generations {
     New,
     /// They are taken from the lines. The import fails if the hub refuses that.
     Keep,
-    /// Like `Keep`, but falls back to `New` if the hub is too old or the caller lacks the right.
+    /// Like `Keep`, but falls back to `New` if the caller lacks the right.
     KeepIfAllowed,
 }
 
@@ -165,7 +149,6 @@ impl Import {
             output: Output::Errors(Journal::new(errors, earlier_lines + 1)?),
             imported: Imported::default(),
             is_resumable: false,
-            old_nodes: OldNodes::Allowed,
             generations: Generations::New,
             merge_tags: None,
         })
@@ -185,7 +168,6 @@ impl Import {
             feed: Arc::new(Feed::new(source, first_line)),
             is_resumable: matches!(output, Output::Errors(_)),
             output,
-            old_nodes: OldNodes::Allowed,
             imported: Imported::default(),
             generations: Generations::New,
             merge_tags: None,
@@ -214,35 +196,6 @@ impl Import {
     /// The hub refuses or remains unreachable, file I/O fails, or Ctrl-C is pressed. The error says where to resume.
     pub(crate) async fn run(mut self) -> anyhow::Result<Imported> {
         let end = self.send().await?;
-        self.finish(end)
-    }
-
-    /// Like [`Import::run`], but prefers a node that keeps the fields that a line omits. If there is none, awaits
-    /// `confirmation` before another node imports anything.
-    ///
-    /// # Errors
-    /// As [`Import::run`], or `confirmation` fails.
-    pub(crate) async fn run_avoiding_old_nodes(
-        mut self,
-        confirmation: impl Future<Output = anyhow::Result<()>>,
-    ) -> anyhow::Result<Imported> {
-        // Old nodes refuse the other kinds of import anyway.
-        if !self.is_dry_run()
-            && self.generations == Generations::New
-            && self.merge_tags != Some(true)
-        {
-            self.old_nodes = OldNodes::Avoided { refusals: 0 };
-        }
-        let end = match self.send().await {
-            Err(stopped) if self.old_nodes == OldNodes::Unavoidable => {
-                let has_begun = self.imported.total > 0;
-                let confirmed = confirmation.await;
-                confirmed.map_err(|declined| if has_begun { stopped } else { declined })?;
-                self.old_nodes = OldNodes::Allowed;
-                self.send().await?
-            }
-            sent => sent?,
-        };
         self.finish(end)
     }
 
@@ -315,12 +268,10 @@ impl Import {
     async fn attempt(&mut self, bar: Option<&Bar>) -> anyhow::Result<AttemptEnd> {
         let (first, body) = self.feed.body();
         let keep_generations = self.generations != Generations::New;
-        let is_dry_run = self.is_dry_run();
-        let needs_new_node = is_dry_run || self.old_nodes != OldNodes::Allowed;
         let request = self.client.start_import(
             first,
             keep_generations,
-            needs_new_node.then_some(is_dry_run),
+            self.is_dry_run(),
             self.merge_tags,
             Body::wrap_stream(body),
         );
@@ -356,38 +307,12 @@ impl Import {
         }
     }
 
-    /// Fails with the hub's refusal, unless the import may go on at another node or with new generations.
+    /// Fails with the hub's refusal, unless the import may go on with new generations.
     fn handle_refusal(&mut self, error: ServiceError) -> anyhow::Result<AttemptEnd> {
-        if let OldNodes::Avoided { refusals } = self.old_nodes
-            && error.is(ErrorCode::ArgumentInvalid)
-        {
-            let reason = "the node runs a release before 0.5";
-            let refusals = refusals + 1;
-            if refusals >= self.client.address_count().min(MAX_OLD_NODES) {
-                self.old_nodes = OldNodes::Unavoidable;
-                return Err(anyhow!(reason));
-            }
-            self.old_nodes = OldNodes::Avoided { refusals };
-            self.client.prefer_other_addresses();
-            return Ok(AttemptEnd::Interrupted(reason.to_owned()));
-        }
-        if self.merge_tags == Some(true) && error.is(ErrorCode::ArgumentInvalid) {
-            let cause = "--merge-tags needs a node of release 0.6 or later";
-            return Err(anyhow::Error::new(error).context(cause));
-        }
-        if self.is_dry_run() && error.is(ErrorCode::ArgumentInvalid) {
-            return Err(
-                anyhow::Error::new(error).context("--dry-run needs a node of release 0.5 or later")
-            );
-        }
-        let cause = if error.lacks_rights() {
-            "keeping generation ids needs the owner's permissions"
-        } else if error.is_conflict() || error.is(ErrorCode::ArgumentInvalid) {
-            // A node of an earlier release refuses the parameter as unknown.
-            "keeping generation ids needs release 0.5 on all nodes, and then `roost cluster upgrade`"
-        } else {
+        if !error.lacks_rights() {
             return Err(error.into());
-        };
+        }
+        let cause = "keeping generation ids needs the owner's permissions";
         match self.generations {
             Generations::New => Err(error.into()),
             Generations::Keep => Err(anyhow::Error::new(error).context(cause)),

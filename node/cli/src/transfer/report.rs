@@ -38,7 +38,7 @@ pub(super) enum Report {
     Result {
         line: u64,
         unlisted_errors: u64,
-        /// Identities that got generated keys because their lines had none. Release 0.1 does not report this.
+        /// Identities that got generated keys because their lines had none.
         #[serde(default)]
         new_keys: u64,
         /// Identities that this request has deleted so far.

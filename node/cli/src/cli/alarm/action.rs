@@ -50,7 +50,7 @@ impl ActionArgs {
         ) {
             ([device], Some(rule), None, None) => match self.select(&client).await {
                 Ok(alarms) if alarms.iter().any(|alarm| alarm.sensor.is_some()) => alarms,
-                // This route also exists in earlier releases, but returns only one alarm.
+                // This route handles only one alarm, but returns it.
                 _ => return self.print_acknowledged(client.acknowledge_alarm(device, rule).await?),
             },
             _ => self.select(&client).await?,

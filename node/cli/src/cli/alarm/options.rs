@@ -1,4 +1,4 @@
-//! The options of a rule that the hub keeps if a request omits them. Releases before 0.6 refuse them.
+//! The options of a rule that the hub keeps if a request omits them.
 
 use clap::Args;
 use roost_admin::alarm::{AlarmRule, AlarmRuleRequest};
@@ -28,14 +28,15 @@ pub(super) struct RuleOptions {
 impl RuleOptions {
     /// Returns a request that has only these options.
     pub(super) fn request(&self) -> AlarmRuleRequest {
-        let mut request = AlarmRuleRequest::default();
-        request.field.clone_from(&self.field);
-        request.per.clone_from(&self.per);
-        request.time_from.clone_from(&self.time_from);
-        request.every_item = self.every_item;
-        request.clear_after.clone_from(&self.clear_after);
-        request.keep_for.clone_from(&self.keep_for);
-        request
+        AlarmRuleRequest {
+            field: self.field.clone(),
+            per: self.per.clone(),
+            time_from: self.time_from.clone(),
+            every_item: self.every_item,
+            clear_after: self.clear_after.clone(),
+            keep_for: self.keep_for.clone(),
+            ..AlarmRuleRequest::default()
+        }
     }
 }
 

@@ -5,7 +5,6 @@ use clap::{ArgGroup, Args, Subcommand};
 use roost::output::{Paint, out, outln, pretty_json};
 use roost_admin::alarm::{AlarmRule, AlarmRuleRequest, AlarmSeverity};
 use roost_model::ErrorCode;
-use roost_model::query::{QueryText, Source};
 
 use super::options::{RuleOptions, remove_omitted};
 use super::{coverage, tables};
@@ -124,7 +123,7 @@ impl RuleCommand {
                     return Ok(());
                 }
                 let mut fields = serde_json::to_value(&rule)?;
-                // The hub sends the empty field because earlier clients require it.
+                // The API sends an empty `silentFor` with a rule on values.
                 if let Some(fields) = fields.as_object_mut()
                     && rule.silent_for.is_empty()
                     && !json
@@ -163,7 +162,7 @@ impl CreateArgs {
         if let Some(Ok((before, _))) = &before {
             remove_omitted(&mut request, before);
         }
-        // The hub keeps an omitted severity, and hubs of earlier releases refuse the field.
+        // The hub keeps an omitted severity.
         if let Some(Ok((before, _))) = &before
             && before.severity != AlarmSeverity::Warning
         {
@@ -225,13 +224,7 @@ impl RuleArgs {
     }
 
     fn report(&self, verb: &str, rule: &AlarmRule) -> anyhow::Result<()> {
-        // A hub of an earlier release sends no warnings.
-        let warnings = if rule.warnings.is_empty() {
-            QueryText::Condition(&rule.target_condition, Source::Devices).stored_warnings()
-        } else {
-            rule.warnings.clone()
-        };
-        for warning in &warnings {
+        for warning in &rule.warnings {
             input::warn(warning);
         }
         if self.json {

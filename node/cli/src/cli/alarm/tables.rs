@@ -263,8 +263,10 @@ mod tests {
 
     #[test]
     fn the_fields_of_a_rule_have_labels_in_words() {
-        let mut rule = AlarmRule::default();
-        rule.raise_when = Some("$body.t > 8".to_owned());
+        let rule = AlarmRule {
+            raise_when: Some("$body.t > 8".to_owned()),
+            ..AlarmRule::default()
+        };
         let fields = rule_fields(&rule);
         for (label, value) in [
             ("raised when", "$body.t > 8"),
@@ -277,10 +279,12 @@ mod tests {
 
     #[test]
     fn alarms_on_silence_alone_keep_their_four_columns() {
-        let mut silent = Alarm::default();
-        silent.device_id = "meter".to_owned();
-        silent.rule = "r".to_owned();
-        silent.since = "t".to_owned();
+        let silent = Alarm {
+            device_id: "meter".to_owned(),
+            rule: "r".to_owned(),
+            since: "t".to_owned(),
+            ..Alarm::default()
+        };
         let mut warm = silent.clone();
         warm.raise_when = Some("$body.t > 8".to_owned());
         warm.values.insert("$body.t".to_owned(), 9.5.into());

@@ -9,11 +9,7 @@ pub(super) fn body(document: &Value) -> String {
         let encoded = document.get("body").and_then(Value::as_str);
         return format!("({} bytes)", encoded.map_or(0, |text| text.len() / 4 * 3));
     };
-    let mut line: String = body
-        .chars()
-        .take(MAX_CHARS)
-        .map(|c| if c.is_control() { ' ' } else { c })
-        .collect();
+    let mut line = format!("{body:.MAX_CHARS$}").replace(char::is_control, " ");
     if body.chars().count() > MAX_CHARS {
         line.push('…');
     }

@@ -267,7 +267,7 @@ impl AuthorityArgs {
     }
 }
 
-/// Names the CAs that have no certificate yet. Ignores a failure, because earlier releases lack the route.
+/// Names the CAs that have no certificate yet. Prints nothing if the hub cannot be asked.
 pub(super) async fn warn_of_pending(client: &ServiceClient) {
     let Ok(response) = client.get(&["admin", "issuances"], &[]).await else {
         return;

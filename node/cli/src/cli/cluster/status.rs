@@ -14,7 +14,7 @@ use super::hub_query;
 use crate::cli::duration;
 use crate::cli::input::warn;
 use crate::service::{Received, ServiceClient, ServiceError, TargetArgs};
-use findings::{problems, restart_status, stop_blocker};
+use findings::{restart_status, stop_blocker};
 use report::{PartitionReport, Report};
 
 /// The polling interval of `--wait`.
@@ -105,11 +105,11 @@ impl StatusArgs {
             return stop_blocker(status, id).or_else(|| match restart_status(status, id) {
                 Some(restart) => restart.obstacle,
                 None => Some(format!(
-                    "node {id} has not reported whether it would start again; with nodes of a release before 0.6, use --may-stop"
+                    "node {id} has not reported whether it would start again"
                 )),
             });
         }
-        let problems = problems(status).join("; ");
+        let problems = status.problems.clone().unwrap_or_default().join("; ");
         (!problems.is_empty()).then(|| format!("the cluster is not healthy: {problems}"))
     }
 
@@ -171,17 +171,16 @@ mod tests {
     #[test]
     fn down_nodes_and_leaderless_partitions_are_reported() {
         let document = json!({
-            "name": "roost", "answeredBy": 1, "metaLeader": 1,
+            "name": "roost", "answeredBy": 1, "metaLeader": 1, "problems": ["no leader: partition 1"],
             "nodes": [
-                {"id": 1, "address": "a:7600", "incarnation": 2, "reachable": true, "leads": 1, "replicas": 2},
+                {"id": 1, "address": "a:7600", "incarnation": 2, "reachable": true, "leads": 1, "replicas": 2,
+                    "newestLevel": 10},
                 {"id": 2, "address": "b:7600", "incarnation": 1, "reachable": false, "leads": 0, "replicas": 2},
                 {"id": 3, "address": "c:7600", "incarnation": 0, "reachable": false, "leads": 0, "replicas": 0},
             ],
             "partitions": [
-                {"id": 0, "leader": 1, "replicas": [1, 2], "voters": [1, 2], "term": 1, "lastLogIndex": 9000, "appliedIndex": 9000,
-                    "replicated": {"1": 9000, "2": 4000, "3": 8999}},
+                {"id": 0, "leader": 1, "replicas": [1, 2], "voters": [1, 2], "term": 1, "lastLogIndex": 9000, "appliedIndex": 9000},
                 {"id": 1, "leader": null, "replicas": [1, 2], "voters": [1, 2], "term": 1, "lastLogIndex": 1, "appliedIndex": 1},
-                {"id": 2, "leader": null, "replicas": [2, 3], "voters": [], "term": null, "lastLogIndex": null, "appliedIndex": null},
             ],
         });
         let status: Received<ClusterStatus> = serde_json::from_value(document).unwrap();
@@ -191,23 +190,14 @@ mod tests {
         }
         .to_string();
         assert!(
-            text.contains("  1     a:7600   up             1 + meta  2         2       0.1.0    -          -\n"),
+            text.contains("  1     a:7600   up             1 + meta  2         2       0.7.0    -          -\n"),
             "{text}"
         );
         assert!(text.contains("b:7600   down"), "{text}");
-        assert_eq!(stop_blocker(&status, 1).as_deref(), Some("node 2 is down"));
         assert!(text.contains("c:7600   never started"), "{text}");
-        assert!(text.contains("1 partitions have no leader"), "{text}");
-        assert!(
-            text.contains("node 2 is 5000 entries behind in partition 0"),
-            "{text}"
-        );
+        assert!(text.contains("no leader: partition 1"), "{text}");
         assert!(
             text.contains("  1          -       1 2       1 2\n"),
-            "{text}"
-        );
-        assert!(
-            text.contains("  2          ?       2 3       ?\n"),
             "{text}"
         );
     }
@@ -307,7 +297,6 @@ mod tests {
             "problems": ["node 3 is down"], "notes": ["the clock of node 2 is 2days ahead"],
         });
         let status: Received<ClusterStatus> = serde_json::from_value(document).unwrap();
-        assert_eq!(problems(&status), ["node 3 is down"]);
         assert_eq!(stop_blocker(&status, 1).as_deref(), Some("it is"));
         assert_eq!(stop_blocker(&status, 2), None);
         assert_eq!(

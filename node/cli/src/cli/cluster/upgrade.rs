@@ -130,13 +130,13 @@ mod tests {
     #[test]
     fn an_upgrade_is_not_finished_while_nodes_run_different_releases() {
         assert_eq!(
-            check(7, [Some(7), Some(7), Some(8)]).unwrap_err(),
-            "the upgrade is not finished, and the cluster works at level 7; \
+            check(10, [Some(10), Some(10), Some(11)]).unwrap_err(),
+            "the upgrade is not finished, and the cluster works at level 10; \
              nodes 1, 2 run an older release: upgrade them first"
         );
-        let one = check(7, [Some(7), None, Some(8)]).unwrap_err();
+        let one = check(10, [Some(10), None, Some(11)]).unwrap_err();
         assert!(one.contains("node 1 runs an older release"), "{one}");
-        assert_eq!(check(7, [Some(7); 3]), Ok(()));
-        assert_eq!(check(8, [Some(8), None, Some(8)]), Ok(()));
+        assert_eq!(check(10, [Some(10); 3]), Ok(()));
+        assert_eq!(check(11, [Some(11), None, Some(11)]), Ok(()));
     }
 }

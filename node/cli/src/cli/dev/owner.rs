@@ -26,7 +26,7 @@ pub(super) async fn is_at_standby(manifest: &Manifest) -> bool {
     let Ok(client) = client(manifest) else {
         return false;
     };
-    let Err(error) = client.at_primary(None).get(&["admin", "whoami"], &[]).await else {
+    let Err(error) = client.at_primary(None).whoami().await else {
         return false;
     };
     matches!(error.refusal(), Some(refusal) if refusal.is_at_standby())

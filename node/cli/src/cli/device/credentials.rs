@@ -65,8 +65,7 @@ pub(in crate::cli) enum CredentialChange {
 }
 
 impl CredentialArgs {
-    /// Warns if the credential needs a CA, and the hub trusts none. Prints nothing if the hub cannot be asked, as
-    /// before release 0.5.
+    /// Warns if the credential needs a CA, and the hub trusts none. Prints nothing if the hub cannot be asked.
     pub(in crate::cli) async fn warn_without_ca(&self, client: &ServiceClient) {
         if !self.x509_ca {
             return;

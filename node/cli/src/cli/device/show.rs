@@ -129,7 +129,7 @@ impl ShowOptions {
     }
 }
 
-/// Reads the MQTT login. Returns `None` for a module, a device without one, or a node of an earlier release.
+/// Reads the MQTT login. Returns `None` for a module, or a device without one.
 async fn mqtt_login(
     client: &ServiceClient,
     identity: &Identity,
@@ -137,13 +137,8 @@ async fn mqtt_login(
     if identity.module.is_some() {
         return Ok(None);
     }
-    let login: Received<MqttLogin> = match client
-        .get(&["devices", identity.device.as_str(), "mqtt"], &[])
-        .await
-    {
-        Err(error) if error.is_not_found() => return Ok(None),
-        response => response?.json().await?,
-    };
+    let path = ["devices", identity.device.as_str(), "mqtt"];
+    let login: Received<MqttLogin> = client.get(&path, &[]).await?.json().await?;
     let is_set = login.profile.is_some() || login.primary_password || login.secondary_password;
     Ok(is_set.then_some(login))
 }

@@ -131,10 +131,6 @@ impl CreateArgs {
             bail!("{}", one_line(&error.error_status));
         }
         let mut created: EnrollmentDocument = client.get(&[path, id], &[]).await?.json().await?;
-        ensure!(
-            self.issuing_ca.is_none() || created.issuer.certificate_authority_name.is_some(),
-            "{id} was created without --issuing-ca, which needs release 0.6; delete it, and upgrade the cluster"
-        );
         let attestation = super::attestation(&client, path, id).await?;
         let key = attestation
             .symmetric_key

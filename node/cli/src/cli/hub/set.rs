@@ -166,7 +166,7 @@ fn changes(
                 "false" => false.into(),
                 _ => bail!("{name} must be true or false, not {text:?}"),
             },
-            // Validate here, because hubs of release 0.1 read `30M` as 30 months.
+            // Validate here, so that nothing is asked or sent for a mistyped duration.
             Value::String(current) if duration::parse(current).is_ok() => {
                 duration::parse(&text).with_context(|| name.clone())?;
                 Value::String(text)

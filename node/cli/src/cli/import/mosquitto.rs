@@ -18,16 +18,15 @@ use anyhow::Context as _;
 use roost::files;
 use roost::output::{Paint, one_line, outln};
 use roost_broker::{Rights, device_of_user};
-use roost_model::{DeviceId, ErrorCode};
+use roost_model::DeviceId;
 use serde_json::{Value, json};
 
 use self::acl::Acl;
 use self::passwords::User;
-use self::permissions::Sharing;
 use self::plan::Plan;
 use self::registry::Registry;
 use crate::cli::profile;
-use crate::service::{ServiceClient, ServiceError};
+use crate::service::ServiceClient;
 use crate::transfer::{Import, Preview};
 
 /// Imports the users of a password file, and gives them all one profile. For an existing device, only the profile and
@@ -94,32 +93,17 @@ pub(super) async fn import_with_acl(
     if password_file.is_some() {
         registry.warn_of_kept_passwords(&users);
     }
-    let mut sharing = Sharing::ByPartOfName;
-    loop {
-        let mut plan = Plan::with_permissions(&users, &permissions, sharing, &registry);
-        if let Some(common) = common.as_ref().filter(|_| password_file.is_none()) {
-            plan.common_profile = Some(plan.find_or_add(common, &registry));
-        }
-        plan.make_room(&registry, common.as_ref())?;
-        if is_dry_run {
-            return preview(client, &plan, &registry, password_file, Some(acl_file)).await;
-        }
-        let error = match apply::apply(client, &plan, &registry).await {
-            Ok(()) => {
-                report(&plan);
-                return Ok(());
-            }
-            Err(error) => error,
-        };
-        if !(plan.uses_parts_of_names() && is_refused_by_old_cluster(&error)) {
-            return Err(error);
-        }
-        eprintln!(
-            "warning: users share fewer profiles, because the hub refuses {{user:…}}, which needs release 0.5 on all \
-             nodes and then `roost cluster upgrade`"
-        );
-        sharing = Sharing::ByName;
+    let mut plan = Plan::with_permissions(&users, &permissions, &registry);
+    if let Some(common) = common.as_ref().filter(|_| password_file.is_none()) {
+        plan.common_profile = Some(plan.find_or_add(common, &registry));
     }
+    plan.make_room(&registry, common.as_ref())?;
+    if is_dry_run {
+        return preview(client, &plan, &registry, password_file, Some(acl_file)).await;
+    }
+    apply::apply(client, &plan, &registry).await?;
+    report(&plan);
+    Ok(())
 }
 
 fn read_passwords(
@@ -157,14 +141,6 @@ fn add_certificate_users(users: &mut Vec<User>, acl: &mut Acl, has_password_file
             hash: None,
         });
     }
-}
-
-/// Returns whether an import has failed at a profile, in the way that it does before a cluster is upgraded.
-fn is_refused_by_old_cluster(error: &anyhow::Error) -> bool {
-    error.is::<apply::ProfileRefused>()
-        && error
-            .downcast_ref::<ServiceError>()
-            .is_some_and(|error| error.is_conflict() || error.is(ErrorCode::ArgumentInvalid))
 }
 
 fn warn(file: &Path, warnings: &[String]) {

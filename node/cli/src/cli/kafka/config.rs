@@ -43,8 +43,7 @@ enum Format {
 /// The response of `GET /messages/events`.
 #[derive(Deserialize)]
 struct EventStream {
-    /// Absent before release 0.6.
-    kafka: Option<KafkaListener>,
+    kafka: KafkaListener,
 }
 
 impl ConfigArgs {
@@ -63,9 +62,7 @@ impl ConfigArgs {
             .await
             .with_context(|| format!("cannot read events with the policy {policy}"))?;
         let stream: EventStream = response.json().await?;
-        let listener = stream.kafka.context(
-            "this node runs an earlier release, which does not serve Kafka clients: upgrade it",
-        )?;
+        let listener = stream.kafka;
         let port = listener.port.context(
             "this node has no Kafka listener: set kafka.listen, for example to [\"0.0.0.0:9093\"], in each node's \
              configuration and restart the nodes",

@@ -11,8 +11,8 @@ use crate::service::{Follower, ServiceError};
 
 pub(super) const PATH: &[&str] = &["messages", "events", "merged"];
 
-/// Forwards events until the node cannot serve the merged stream: it runs an older release, or has too many readers.
-/// `starts` then holds each partition's resume position.
+/// Forwards events until the node has too many readers of the merged stream. `starts` then holds each partition's resume
+/// position.
 ///
 /// # Errors
 /// The hub returns a permanent error.
@@ -59,7 +59,7 @@ pub(super) async fn follow(
 }
 
 fn needs_fallback(error: &ServiceError) -> bool {
-    error.is_not_found() || error.is(ErrorCode::ThrottlingException)
+    error.is(ErrorCode::ThrottlingException)
 }
 
 /// Encodes the partitions' start positions as a cursor for the merged stream.

@@ -3,13 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
+use futures::StreamExt as _;
 use serde_json::Value;
 use tokio::sync::mpsc;
 
-use crate::service::{ServiceClient, ServiceError, SseParser, has_expired, next_chunk};
-
-/// The hub sends a comment every 15 seconds; a stream silent for longer than this is dead.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
+use crate::service::{ServiceClient, ServiceError, has_expired, read_events};
 
 /// The delay between reconnection attempts.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -79,28 +77,17 @@ impl PartitionReader {
                 &[("from", "offset"), ("value", &after)]
             }
         };
-        let mut response = match self.client.stream(&path, query).await {
-            Ok(response) => response,
+        let mut events = match self.client.stream(&path, query).await {
+            Ok(response) => read_events(response),
             Err(error) if error.is_transient() => return StreamEnd::Interrupted,
             Err(error) => return StreamEnd::Failed(error.into()),
         };
-        let mut parser = SseParser::default();
-        loop {
-            match next_chunk(&mut response, IDLE_TIMEOUT).await {
-                Ok(Some(chunk)) => {
-                    for event in parser.push(&chunk) {
-                        if let Err(end) = self.deliver(&event.name, &event.data).await {
-                            return end;
-                        }
-                    }
-                }
-                Err(error) => {
-                    tracing::debug!(partition = self.partition, %error, "stream broke");
-                    return StreamEnd::Interrupted;
-                }
-                Ok(None) => return StreamEnd::Interrupted,
+        while let Some(Ok(event)) = events.next().await {
+            if let Err(end) = self.deliver(&event.name, &event.data).await {
+                return end;
             }
         }
+        StreamEnd::Interrupted
     }
 
     async fn deliver(&mut self, name: &str, data: &str) -> Result<(), StreamEnd> {

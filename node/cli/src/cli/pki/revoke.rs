@@ -38,7 +38,7 @@ impl RevokeArgs {
             };
             outln!("{outcome}  {}", certificate.display());
         }
-        let (number, serials) = revoked.next();
+        let (number, serials) = revoked.next()?;
         let list = authority.revocation_list(number, &serials, self.lifetime)?;
         // Save the counter first, so that two lists are never signed with the same number.
         revoked.save(&self.pki)?;

@@ -55,7 +55,7 @@ impl ServerArgs {
             .clone()
             .or_else(|| authority.distribution_point(&names));
         let point = point.filter(|_| !self.no_crl);
-        let revoked = Revoked::load(&self.options.pki)?.serials();
+        let revoked = Revoked::load(&self.options.pki)?.serials()?;
         let authority = authority.with_revocation_list(point.clone(), revoked);
         let name = match kind {
             KeyKind::P256 => "server",

@@ -62,12 +62,12 @@ impl Rights {
             (false, true) => bail!("there is no policy named {}", self.name),
             _ => {}
         }
-        let mut request = PolicyRequest::default();
-        request.rights = Some(self.rights.join(", "));
-        // `roles` is sent only if needed, because earlier releases refuse the field.
-        if !self.role.is_empty() {
-            request.roles = Some(self.role.iter().map(Role::to_string).collect());
-        }
+        let roles = Vec::from_iter(self.role.iter().map(Role::to_string));
+        let request = PolicyRequest {
+            rights: Some(self.rights.join(", ")),
+            roles: (!roles.is_empty()).then_some(roles),
+            ..PolicyRequest::default()
+        };
         print(&client, &put(&client, &self.name, request).await?);
         Ok(())
     }

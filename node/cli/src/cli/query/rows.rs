@@ -55,14 +55,9 @@ fn cell(value: Option<&Value>) -> String {
         Some(Value::String(text)) => text.clone(),
         Some(other) => other.to_string(),
     };
-    let mut line: String = text
-        .chars()
-        .map(|char| if char.is_control() { ' ' } else { char })
-        .take(MAX_CELL_CHARS + 1)
-        .collect();
+    let line = text.replace(char::is_control, " ");
     if line.chars().count() > MAX_CELL_CHARS {
-        line = line.chars().take(MAX_CELL_CHARS - 3).collect();
-        line.push_str("...");
+        return format!("{line:.*}...", MAX_CELL_CHARS - 3);
     }
     line
 }

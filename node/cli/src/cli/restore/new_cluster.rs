@@ -58,12 +58,14 @@ impl DataFolder {
 
     /// Checks that the new cluster can have these hubs. The first becomes its first hub.
     pub(super) fn check(&self, hubs: &[HubRecord], has_several_hubs: bool) -> anyhow::Result<()> {
-        let partitions = hubs.iter().map(|hub| usize::from(hub.unit.partitions));
+        let partitions = hubs
+            .iter()
+            .map(|hub| usize::from(hub.definition.partitions));
         MetaState::check_capacity(hubs.len(), partitions.sum())?;
         let mut names = Vec::new();
         for hub in hubs {
             check_nodes(hub, &self.config, has_several_hubs)?;
-            let hosts = Vec::from_iter(hub.unit.settings.configuration.hosts());
+            let hosts = Vec::from_iter(hub.definition.settings.configuration.hosts());
             if let Some(name) = hosts.iter().find(|name| names.contains(*name)) {
                 bail!(MetaRejection::NameTaken(name.to_string()));
             }
@@ -200,7 +202,7 @@ fn warn_of_unreadable_certificates(config: &NodeConfig) {
 
 /// Rejects a home with fewer nodes than the hub has replicas.
 pub(super) fn check_home_size(hub: &HubRecord) -> anyhow::Result<()> {
-    let (copies, nodes) = (hub.unit.replication, hub.home.len());
+    let (copies, nodes) = (hub.definition.replication, hub.home.len());
     ensure!(
         nodes == 0 || nodes >= usize::from(copies),
         MetaRejection::TooFewNodes { copies, nodes }
@@ -211,7 +213,7 @@ pub(super) fn check_home_size(hub: &HubRecord) -> anyhow::Result<()> {
 /// Rejects a home that the new cluster cannot provide and, if there are other hubs, a hub name that is a node's address.
 fn check_nodes(hub: &HubRecord, config: &NodeConfig, has_other_hubs: bool) -> anyhow::Result<()> {
     let cluster = &config.cluster;
-    let name = &hub.unit.settings.configuration.name;
+    let name = &hub.definition.settings.configuration.name;
     let is_listed = |node: &&NodeId| {
         **node == cluster.me() || cluster.peers.iter().any(|peer| peer.id == node.get())
     };

@@ -3,10 +3,9 @@
 use anyhow::{bail, ensure};
 use roost::backup::check_name_is_no_address;
 use roost_admin::ClusterStatus;
-use roost_cluster::recovery::HubRestore;
-use roost_cluster::{CLUSTER_KEY_NAME, HubAdminError, HubRecord, MetaRejection, MetaState};
+use roost_cluster::{CLUSTER_KEY_NAME, HubRecord, MetaRejection, MetaState};
 use roost_http::RestoreOptions;
-use roost_model::{HubName, Level, NodeId};
+use roost_model::{HubName, NodeId};
 
 use super::new_cluster::check_home_size;
 use super::space::Space;
@@ -51,23 +50,15 @@ impl RunningCluster {
         Ok(cluster)
     }
 
-    pub(super) fn level(&self) -> Level {
-        Level(self.status.level)
-    }
-
     /// Checks a record to which the options have been applied.
     pub(super) fn check(&self, hub: &HubRecord, options: &RestoreOptions) -> anyhow::Result<()> {
         check_name_is_no_address(hub, options)?;
-        ensure!(
-            HubRestore::required_level(hub).0 <= self.status.level,
-            HubAdminError::UpgradeUnfinished
-        );
-        self.check_names(hub.unit.settings.configuration.hosts())?;
+        self.check_names(hub.definition.settings.configuration.hosts())?;
         let hubs = &self.status.hubs;
         let partitions = hubs
             .iter()
             .map(|hub| hub.partitions)
-            .chain([hub.unit.partitions]);
+            .chain([hub.definition.partitions]);
         MetaState::check_capacity(hubs.len() + 1, partitions.map(usize::from).sum())?;
         self.check_nodes(hub.home.iter())?;
         check_home_size(hub)

@@ -70,7 +70,7 @@ impl Trial {
         };
         adjust(hub, &options);
         Arc::make_mut(&mut hub.documents).remove_kind(DocumentKind::Issuance);
-        let settings = &mut hub.unit.settings;
+        let settings = &mut hub.definition.settings;
         settings
             .configuration
             .aliases

@@ -15,12 +15,12 @@ pub(super) async fn restore(
     input: InputArgs,
     options: RestoreOptions,
 ) -> anyhow::Result<()> {
-    let (client, level) = (&cluster.client, cluster.level());
+    let client = &cluster.client;
     // A streamed body cannot be sent again, so first find a node that is still reachable after the replay.
     client.get(&["admin", "addresses"], &[]).await?;
     let (mut copy, body) = body_pipe();
     let reader = tokio::task::spawn_blocking(move || {
-        let read = input.copy_to(&mut copy, level);
+        let read = input.copy_to(&mut copy);
         let read = read.and_then(|backup| Ok(copy.flush().map(|()| backup)?));
         // Prefer a local read error to the node's error, since the node only sees a truncated backup.
         let is_local_error = read.is_err() && !copy.get_ref().is_closed();

@@ -176,14 +176,16 @@ impl Args {
              and run `roost cluster upgrade` here"
         );
         let planned = client.check_standby(&primary.record, self.discard).await?;
-        let mut standby = NewStandby::default();
-        standby.cluster.clone_from(&planned.cluster);
-        standby.ca_certificate = primary.ca_of_standby(target.ca().map(peer::read_ca).transpose()?);
-        standby.addresses = if self.own_via.is_empty() {
-            let names = Vec::from_iter(primary.record.unit.settings.hosts());
+        let addresses = if self.own_via.is_empty() {
+            let names = Vec::from_iter(primary.record.definition.settings.hosts());
             addresses::of_cluster(&target.hosts, &status.nodes, &names)
         } else {
             self.own_via.clone()
+        };
+        let standby = NewStandby {
+            cluster: planned.cluster.clone(),
+            addresses,
+            ca_certificate: primary.ca_of_standby(target.ca().map(peer::read_ca).transpose()?),
         };
         // Any node may receive the copy.
         if let Some(free_bytes) = status.nodes.iter().filter_map(|node| node.free_bytes).max() {
@@ -251,7 +253,7 @@ fn describe_leftovers(name: &HubName, role: Option<SiteRole>) -> String {
 }
 
 fn print_copy(base: &Backup, has_replaced: bool) {
-    let settings = &base.hub.unit.settings;
+    let settings = &base.hub.definition.settings;
     let place = if has_replaced {
         "in place of this cluster's hub of that name"
     } else {

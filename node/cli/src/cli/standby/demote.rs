@@ -42,11 +42,7 @@ impl DemoteArgs {
             if let Some(address) = client.remote_address().await {
                 hosts = format!("{hosts} ({address})");
             }
-            match client.own_site(false).await {
-                Ok(status) => Some(status),
-                // Release 0.5 tells only the cluster's operator, who may be the owner.
-                Err(_) => client.standby_status(name, false).await.ok(),
-            }
+            client.own_site(false).await.ok()
         };
         let status = timeout(STATUS_TIMEOUT, Box::pin(read)).await.ok().flatten();
         let warning = format!(

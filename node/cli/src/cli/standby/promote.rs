@@ -279,7 +279,7 @@ fn waiting_advice(status: &StandbyStatus) -> String {
 /// Returns how the former primary stops after a forced promotion.
 fn demotion_advice(peer: &PeerStatus) -> String {
     let command = demote_command(peer);
-    // Release 0.5 does not tell a refusal from an outage.
+    // An error that was not examined counts as a refusal.
     if peer.is_refused.unwrap_or(peer.error.is_some()) {
         format!("The former primary may go on serving until you demote it by hand, with {command}.")
     } else {

@@ -81,10 +81,14 @@ mod tests {
             (Some(SiteRole::Standby), false),
             (Some(SiteRole::Demoted), false),
         ] {
-            let mut peer = PeerStatus::default();
-            peer.role = role;
-            let mut status = StandbyStatus::default();
-            status.peer = Some(peer);
+            let peer = PeerStatus {
+                role,
+                ..PeerStatus::default()
+            };
+            let status = StandbyStatus {
+                peer: Some(peer),
+                ..StandbyStatus::default()
+            };
             assert_eq!(may_leave_two_primaries(&status), expected, "{role:?}");
         }
     }

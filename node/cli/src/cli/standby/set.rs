@@ -48,9 +48,10 @@ impl SetArgs {
         let client = ServiceClient::new(&self.target.resolve_cluster()?)?;
         let name = &self.name;
         let ca = self.peer_ca.as_deref().map(peer::read_ca).transpose()?;
-        let mut change = PeerChange::default();
-        change.addresses = Some(self.peer_via).filter(|addresses| !addresses.is_empty());
-        change.ca_certificate = ca.or_else(|| self.no_peer_ca.then(String::new));
+        let change = PeerChange {
+            addresses: Some(self.peer_via).filter(|addresses| !addresses.is_empty()),
+            ca_certificate: ca.or_else(|| self.no_peer_ca.then(String::new)),
+        };
         client.change_peer(name, &change).await?;
         outln!(
             "{} the other site of {name}; `roost standby status {name}` shows whether it answers",

@@ -6,7 +6,6 @@ use anyhow::bail;
 use clap::Args;
 use roost::output::{Paint, Table, one_line, outln, pretty_json};
 use roost_admin::standby::{PeerStatus, SiteRole, StandbyStatus};
-use roost_cluster::MAX_STANDBY_LAG;
 use roost_model::{HubName, duration};
 
 use crate::service::{ServiceClient, TargetArgs};
@@ -113,8 +112,6 @@ fn check_readiness(status: &StandbyStatus, max_lag: Duration) -> anyhow::Result<
     let Some(lag) = status.lag_milliseconds else {
         bail!("{REFUSED}: neither site follows the other");
     };
-    // Below level 9, the primary does not list the standby's obstacles, so this limit has not been checked.
-    let max_lag = max_lag.min(MAX_STANDBY_LAG);
     if Duration::from_millis(lag) > max_lag {
         let (lag, max_lag) = (format_lag(lag), duration::to_text(max_lag));
         bail!("the lag of {lag} is above the maximum of {max_lag}");

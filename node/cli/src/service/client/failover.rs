@@ -130,12 +130,11 @@ impl ServiceClient {
             return Ok(response);
         }
         let headers = response.headers().clone();
-        let url = response.url().clone();
         let body = response.text().await.unwrap_or_default();
         let refusal = Refusal::new(status, &body).with_headers(&headers);
         let refusal = refusal.with_key(self.credential.is_key());
         let is_at_standby = refusal.is_at_standby();
-        let error = ServiceError::Refused(refusal.with_path(url.path()));
+        let error = ServiceError::Refused(refusal);
         Err(match status {
             _ if is_at_standby => Failure::NotSent(error),
             StatusCode::SERVICE_UNAVAILABLE => Failure::Unavailable(error),

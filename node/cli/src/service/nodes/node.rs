@@ -110,7 +110,6 @@ impl Node {
         }
         let health = match Box::pin(self.probe()).await {
             Ok(StatusCode::SERVICE_UNAVAILABLE) => Health::NotReady,
-            // Releases before 0.5 respond with 404.
             Ok(_) => Health::Ready,
             Err(error) => Health::Down(Arc::new(self.failure(&error))),
         };

@@ -10,7 +10,7 @@ use roost_admin::{ClusterStatus, HubReport, NodeStatus};
 use roost_model::duration::to_rough_text;
 use serde::Deserialize as _;
 
-use super::findings::{missing_links, problems};
+use super::findings::missing_links;
 use crate::cli::cluster::healing::healing_line;
 use crate::service::{Received, hub_table};
 
@@ -52,7 +52,7 @@ impl fmt::Display for Report<'_> {
         if let Some(healing) = status.healing {
             writeln!(f, "\n  {}", healing_line(healing))?;
         }
-        for problem in problems(status) {
+        for problem in status.problems.iter().flatten() {
             writeln!(f, "\n{}", paint.bad(problem))?;
         }
         for note in &status.notes {
@@ -142,7 +142,7 @@ fn nodes(status: &Received<ClusterStatus>) -> Table {
             format!("{}{}", node.leads, if leads_meta { " + meta" } else { "" }),
             node.replicas.to_string(),
             node.incarnation.to_string(),
-            release(status, node),
+            release(node),
             node.free_bytes
                 .map_or("-".to_owned(), |bytes| HumanBytes(bytes).to_string()),
             clock(node),
@@ -155,20 +155,14 @@ fn nodes(status: &Received<ClusterStatus>) -> Table {
     table
 }
 
-/// Returns a node's version. Earlier releases and nodes that wait to join report none, so theirs is inferred from the
-/// newest format level that they support.
-fn release(status: &ClusterStatus, node: &NodeStatus) -> String {
+/// Returns a node's version. A node that waits to join reports none, so its version is inferred from the newest level
+/// that it supports.
+fn release(node: &NodeStatus) -> String {
     let inferred = match node.newest_level {
-        Some(1) => "0.1.0",
-        Some(2..=5) => "0.2.0",
-        Some(6) => "0.3.0",
-        Some(7) => "0.4.0",
-        Some(8) => "0.5.0",
-        Some(9) => "0.6.0",
         Some(10) => "0.7.0",
-        Some(_) => "later",
-        None if status.problems.is_none() && node.id == status.answered_by => "0.1.0",
-        None => "-",
+        Some(11) => "0.8.0",
+        Some(12..) => "later",
+        _ => "-",
     };
     one_line(node.release.as_deref().unwrap_or(inferred)).to_string()
 }
@@ -186,22 +180,15 @@ fn partitions(status: &ClusterStatus) -> Table {
     let mut table = Table::new(["partition", "leader", "replicas", "voters"]);
     for partition in &status.partitions {
         let leader = partition.leader;
-        // A node of release 0.1 does not query its peers, so it reports only on its local replicas.
-        let is_unknown = status.problems.is_none() && partition.voters.is_empty();
-        let placeholder = if is_unknown { "?" } else { "-" };
         let voters = match partition.copies.as_slice() {
             [] => &partition.voters,
             _ => &partition.copies,
         };
         table.row([
             partition.id.to_string(),
-            leader.map_or(placeholder.to_owned(), |leader| leader.to_string()),
+            leader.map_or("-".to_owned(), |leader| leader.to_string()),
             list(&partition.replicas),
-            if is_unknown {
-                placeholder.to_owned()
-            } else {
-                list(voters)
-            },
+            list(voters),
         ]);
     }
     table

@@ -4,12 +4,10 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use reqwest::Method;
-use roost_model::ErrorCode;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::GATEWAY;
-use crate::cli::input;
 use crate::service::ServiceClient;
 
 pub(super) const FREEZER_RULE: &str = "freezer-too-warm";
@@ -67,15 +65,8 @@ async fn create(client: &ServiceClient, path: &[&str], body: &Value) -> anyhow::
         Err(error) if error.is_not_found() => {}
         Err(error) => return Err(error.into()),
     }
-    match client.send_json(Method::PUT, path, body).await {
-        Ok(_) => Ok(true),
-        // The folder of an earlier release refuses newer features until its upgrade is finished.
-        Err(error) if error.is(ErrorCode::GenericConflict) => {
-            input::warn(&format!("the demo has no {}: {error}", path.join("/")));
-            Ok(false)
-        }
-        Err(error) => Err(error.into()),
-    }
+    client.send_json(Method::PUT, path, body).await?;
+    Ok(true)
 }
 
 /// Mutes the second freezer, waits for the alarm of the first, and adds a note to it.

@@ -134,11 +134,10 @@ mod tests {
 
     #[test]
     fn a_connection_is_described_in_one_line() {
-        // A response of release 0.1, which lacks `trouble` and `history`.
         let mut connection: Connection = from_value(json!({
             "deviceId": "d", "connectionState": "Connected", "connectionStateUpdatedTime": AT, "lastActivityTime": AT,
             "session": {"node": 2, "protocol": "mqtt", "authentication": {"scope": "device", "type": "sas"}},
-            "lastDisconnect": {"reason": "lost", "node": 3},
+            "lastDisconnect": {"reason": "lost", "node": 3}, "trouble": [], "history": [],
         }))
         .unwrap();
         assert_eq!(

@@ -304,7 +304,6 @@ mod tests {
     use roost_broker::device_of_user;
     use serde_json::json;
 
-    use super::super::permissions::Sharing;
     use super::*;
 
     /// Returns a user's preferred profile.
@@ -316,7 +315,7 @@ mod tests {
             hash: None,
         };
         let permissions = acl.permissions_of(&user).unwrap();
-        permissions.profiles(Sharing::ByName).remove(0)
+        permissions.profiles().remove(0)
     }
 
     #[test]

@@ -23,11 +23,6 @@ const CONCURRENCY: usize = 16;
 const MAX_ATTEMPTS: u32 = 30;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// The context of an error in creating the named profile.
-#[derive(Debug, thiserror::Error)]
-#[error("cannot create the profile {0}")]
-pub(super) struct ProfileRefused(String);
-
 enum Step {
     CreateProfile {
         name: String,
@@ -187,7 +182,7 @@ impl Step {
         match self {
             Self::CreateProfile { name, content } => {
                 let outcome = send(client, &["admin", "profiles", &name], Some(&content)).await;
-                let context = ProfileRefused(name.clone());
+                let context = format!("cannot create the profile {name}");
                 let effect = outcome.effect(Self::DeleteProfile { name, content });
                 (effect, outcome.result.context(context))
             }

@@ -78,7 +78,7 @@ fn has_hash(line: &str) -> bool {
 
 fn parse_user(number: usize, name: &str, hash: &str, hint: &str) -> anyhow::Result<User> {
     let device = device_of_user(name).with_context(|| {
-        let name: String = name.chars().take(130).collect();
+        let name = format!("{name:.130}");
         format!("the user {name:?} is not a valid device id, even when percent-encoded")
     })?;
     let hash = hash

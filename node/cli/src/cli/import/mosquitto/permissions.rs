@@ -19,14 +19,6 @@ const MAX_PLACEHOLDERS: usize = 8;
 const MAX_PARTS: usize = 8;
 const USER: &str = "%u";
 
-/// What a placeholder may stand for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Sharing {
-    ByName,
-    /// Also a part of the name, which needs a cluster at level 8.
-    ByPartOfName,
-}
-
 /// One of a profile's lists of permissions.
 #[derive(Debug)]
 pub(super) struct List {
@@ -54,7 +46,7 @@ impl Permissions {
 
     /// Returns the distinct profiles that give the user these permissions, the preferred ones first. There is at least
     /// one.
-    pub(super) fn profiles(&self, sharing: Sharing) -> Vec<Value> {
+    pub(super) fn profiles(&self) -> Vec<Value> {
         let user = user_of_device(&self.device);
         let names = TopicNames::new(self.device.as_str(), &user, None);
         let generalize = |replace: &dyn Fn(&str) -> String| {
@@ -74,14 +66,12 @@ impl Permissions {
             generalize(&|topic| split_at_word(topic, &user).join(USER)),
             to_profile(&self.lists, str::to_owned),
         ];
-        if sharing == Sharing::ByPartOfName {
-            for (part, placeholder) in self.parts_of(&user) {
-                profiles.push(generalize(&|topic| {
-                    let pieces = split_at_word(topic, &user).into_iter();
-                    let pieces = pieces.map(|piece| split_at_word(piece, part).join(&placeholder));
-                    Vec::from_iter(pieces).join(USER)
-                }));
-            }
+        for (part, placeholder) in self.parts_of(&user) {
+            profiles.push(generalize(&|topic| {
+                let pieces = split_at_word(topic, &user).into_iter();
+                let pieces = pieces.map(|piece| split_at_word(piece, part).join(&placeholder));
+                Vec::from_iter(pieces).join(USER)
+            }));
         }
         let mut distinct = Vec::new();
         for profile in profiles {
@@ -141,14 +131,6 @@ pub(super) fn to_profile(lists: &[List], template: impl Fn(&str) -> String) -> V
     profile
 }
 
-/// Returns whether a profile has the placeholder `{user:…}`.
-pub(super) fn has_part_of_name(profile: &Value) -> bool {
-    let fields = profile.as_object().into_iter().flatten();
-    let entries = fields.filter_map(|(_, value)| value.as_array()).flatten();
-    let mut templates = entries.filter_map(Value::as_str);
-    templates.any(|template| UserPart::split(template).is_some())
-}
-
 /// Returns a topic with `%u` in each level that is the user's name.
 fn replace_levels(topic: &str, user: &str) -> String {
     let levels = topic.split('/');
@@ -186,14 +168,14 @@ mod tests {
 
     use super::*;
 
-    fn profiles(user: &str, topics: &[&str], sharing: Sharing) -> Vec<Value> {
+    fn profiles(user: &str, topics: &[&str]) -> Vec<Value> {
         let list = List {
             field: "publish",
             topics: topics.iter().map(|topic| (*topic).to_owned()).collect(),
             patterns: BTreeSet::new(),
         };
         let permissions = Permissions::new(device_of_user(user).unwrap(), vec![list]);
-        permissions.unwrap().profiles(sharing)
+        permissions.unwrap().profiles()
     }
 
     #[test]
@@ -207,17 +189,12 @@ mod tests {
             ("p_7", "p_7/7", "%u/{user:p_*}"),
             ("gerät_ä1", "x/ä1", "x/{user:gerät_*}"),
         ] {
-            let found = profiles(user, &[topic], Sharing::ByPartOfName);
+            let found = profiles(user, &[topic]);
             assert!(
                 found
                     .iter()
                     .any(|profile| profile["publish"][0] == template),
                 "{user}: {found:?}"
-            );
-            assert!(
-                !profiles(user, &[topic], Sharing::ByName)
-                    .iter()
-                    .any(has_part_of_name)
             );
         }
     }
@@ -246,7 +223,7 @@ mod tests {
         for user in words.into_iter().chain(["a+1", "p_#", "a%20b"]) {
             let device = device_of_user(user).unwrap();
             for granted in &topics {
-                for profile in profiles(user, &[granted], Sharing::ByPartOfName) {
+                for profile in profiles(user, &[granted]) {
                     let rights =
                         Rights::new(&Profile::from_json(profile).unwrap(), &device).unwrap();
                     let allowed = topics

@@ -6,7 +6,7 @@ use anyhow::bail;
 use serde_json::Value;
 
 use super::passwords::User;
-use super::permissions::{Permissions, Sharing, has_part_of_name};
+use super::permissions::Permissions;
 use super::registry::Registry;
 
 /// The largest value of `mqtt.max_profiles`.
@@ -38,10 +38,9 @@ impl Plan {
     pub(super) fn with_permissions(
         users: &[User],
         permissions: &[Permissions],
-        sharing: Sharing,
         registry: &Registry,
     ) -> Self {
-        let candidates = Vec::from_iter(permissions.iter().map(|own| own.profiles(sharing)));
+        let candidates = Vec::from_iter(permissions.iter().map(Permissions::profiles));
         let mut user_counts = HashMap::<&Value, usize>::new();
         for profile in candidates.iter().flatten() {
             *user_counts.entry(profile).or_default() += 1;
@@ -128,10 +127,5 @@ impl Plan {
     pub(super) fn assignments(&self) -> impl Iterator<Item = (&str, &User)> {
         let groups = self.users.iter();
         groups.flat_map(|(profile, users)| users.iter().map(move |user| (profile.as_str(), user)))
-    }
-
-    /// Returns whether a new profile has the placeholder `{user:…}`.
-    pub(super) fn uses_parts_of_names(&self) -> bool {
-        self.new_profiles.values().any(has_part_of_name)
     }
 }

@@ -5,7 +5,7 @@ use roost_model::Action;
 
 use super::condition::Condition;
 use super::{Listing, UndoArgs};
-use crate::cli::{input, whoami};
+use crate::cli::input;
 use crate::service::{ServiceClient, TargetArgs};
 
 impl UndoArgs {
@@ -29,11 +29,7 @@ impl UndoArgs {
     }
 
     async fn check_rights(&self, client: &ServiceClient) -> anyhow::Result<()> {
-        let caller = match whoami::fetch(client).await {
-            // An earlier release cannot list the rights, but it has accepted the connection.
-            Err(error) if error.is_not_found() => return Ok(()),
-            caller => caller?,
-        };
+        let caller = client.whoami().await?;
         let lacks = |action: &Action| !caller.actions.iter().any(|name| name == action.name());
         let needed = self.needed_actions();
         let missing = Vec::from_iter(needed.iter().copied().filter(lacks).map(Action::name));

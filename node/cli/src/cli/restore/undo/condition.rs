@@ -4,7 +4,6 @@ use std::borrow::Cow;
 
 use anyhow::{Context as _, ensure};
 use roost_actors::client::ExportedIdentity;
-use roost_model::Level;
 use roost_model::query::{Lookup, Program, QueryText, RootField, Source, Value};
 
 use crate::cli::input;
@@ -22,7 +21,7 @@ impl Condition {
     }
 
     pub(super) fn parse(text: &str) -> anyhow::Result<Self> {
-        let text = QueryText::Condition(text, Source::Devices).to_stored(Level::NEWEST);
+        let text = QueryText::Condition(text, Source::Devices).to_stored();
         let program = Program::of_condition(&text, Source::Devices).context("invalid --where")?;
         ensure!(
             program.source == Source::Devices,

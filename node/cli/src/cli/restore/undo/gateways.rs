@@ -76,7 +76,7 @@ pub(super) fn was_created_again(saved: &Value, current: &Value) -> bool {
     is_gateway(saved) && is_gateway(current) && saved["deviceScope"] != current["deviceScope"]
 }
 
-/// Returns whether two lines of a module have different generation ids. Releases before 0.5 export none.
+/// Returns whether two lines of a module have different generation ids.
 pub(super) fn has_other_generation(saved: &Value, current: &Value) -> bool {
     let [saved, current] = [saved, current].map(|line| line["generationId"].as_str());
     saved.is_some() && current.is_some() && saved != current

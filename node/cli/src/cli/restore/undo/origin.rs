@@ -34,13 +34,12 @@ impl UndoArgs {
         if let Some(has_warned) = self.has_warned_of_hub.get() {
             return Ok(*has_warned);
         }
-        let hub = client.identify_hub().await?;
-        let lineage = hub.as_ref().and_then(|hub| hub.lineage.as_ref());
-        let configuration = &backup.unit.settings.configuration;
+        let hub = client.whoami().await?;
+        let lineage = hub.lineage.as_ref();
+        let configuration = &backup.definition.settings.configuration;
         let (source, target) = (&configuration.name, client.host());
-        let has_same_name = source == target
-            || configuration.aliases.contains(target)
-            || hub.as_ref().is_some_and(|hub| source.matches(&hub.hub));
+        let has_same_name =
+            source == target || configuration.aliases.contains(target) || source.matches(&hub.hub);
         let relation = lineage.map_or(Relation::Unknown, |lineage| {
             relation_to_backup(lineage, backup.lineage().as_ref(), backup.cluster)
         });
@@ -98,7 +97,7 @@ mod tests {
     fn a_backup_without_a_lineage_is_compared_by_its_cluster_and_then_by_name() {
         let id = |cluster| GlobalHubId {
             cluster,
-            unit: HubId(0),
+            hub: HubId(0),
         };
         let restored = HubLineage::root(id(1)).child(id(2));
         let unrecorded = HubLineage::with_unknown_parent(id(2));

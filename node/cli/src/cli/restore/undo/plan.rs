@@ -296,7 +296,6 @@ impl Change {
     }
 
     fn restore_hierarchy(&mut self, saved: &Value, current: &Value) {
-        // Releases before 0.5 export modules without `capabilities`.
         let is_edge = |line: &Value| line["capabilities"]["iotEdge"] == true;
         if is_edge(saved) != is_edge(current) {
             // With a generation, the runtime modules that this creates can still take their saved ones.

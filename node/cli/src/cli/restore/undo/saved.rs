@@ -163,7 +163,7 @@ impl SavedDevice {
             entry.twin = Twin::new(fork_twin(&entry.twin, now).into())?;
         }
         let logins = BTreeMap::from_iter(self.login.clone().map(|login| (id.clone(), login)));
-        let text = roost_http::export_lines_with_logins(identities, logins)?;
+        let text = roost_http::export_lines(identities, logins)?;
         let lines = serde_json::Deserializer::from_slice(&text).into_iter::<Value>();
         Ok(lines.collect::<Result<_, _>>()?)
     }

@@ -1,4 +1,4 @@
-//! Copies a hub with many events, and holds the slot only for the base and the newest events. Both sites need level 9.
+//! Copies a hub with many events, and holds the slot only for the base and the newest events.
 //!
 //! ```text
 //!  delete the slot ─► prepare the standby ─► rounds of events ─► take the slot ─► the base, and the remaining events
@@ -11,8 +11,8 @@ use anyhow::{Context as _, ensure};
 use indicatif::HumanBytes;
 use roost::backup::{Backup, Output};
 use roost_admin::standby::{CopyStep, NewStandby, PrimarySite, SiteRole, StandbyCopy};
+use roost_model::PartitionId;
 use roost_model::document::SiteRecord;
-use roost_model::{Level, PartitionId};
 use roost_partition::CopySize;
 use tokio::time::{Instant, sleep};
 
@@ -53,9 +53,7 @@ struct Rounds {
 
 /// Returns whether the hub is copied by [`copy`].
 pub(super) fn applies(primary: &Primary, planned: &StandbyCopy) -> bool {
-    primary.level >= Level::V0_6
-        && planned.can_stage_events
-        && primary.event_bytes >= MIN_EVENT_BYTES
+    planned.can_stage_events && primary.event_bytes >= MIN_EVENT_BYTES
 }
 
 /// Copies the hub, and returns the summary of its base. The primary must have accepted `registration` once, so that its
@@ -154,7 +152,7 @@ impl Transfer<'_> {
     async fn held_events(&self) -> anyhow::Result<Vec<Vec<u8>>> {
         let (stored, _) = Box::pin(self.request(CopyStep::Events, &[], 0)).await?;
         ensure!(
-            stored.held_events.len() == usize::from(self.primary.record.unit.partitions),
+            stored.held_events.len() == usize::from(self.primary.record.definition.partitions),
             "the standby has not described the events of every partition"
         );
         Ok(stored.held_events)
@@ -253,7 +251,6 @@ impl Transfer<'_> {
             rate: None,
         };
         let output = Output::to_writer("the standby", Vec::new(), upload.clone());
-        output.set_level(self.primary.level);
         let fetched = fetch(&self.source, &output, options).await;
         output.close().await?;
         Ok(fetched?.0)

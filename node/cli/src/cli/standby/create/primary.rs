@@ -32,7 +32,7 @@ pub(super) struct Primary {
 
 impl Primary {
     /// # Errors
-    /// The hub is unreachable, is not a primary or is not upgraded, or `key` is not its owner's.
+    /// The hub is unreachable or is not a primary, or `key` is not its owner's.
     pub(super) async fn connect(
         key: &str,
         addresses: &[String],
@@ -58,18 +58,13 @@ impl Primary {
         let ca = ca.map(peer::read_ca).transpose()?;
         let mut client = ServiceClient::by_hub_name(&target).await?.at_primary(None);
         let record = hub_record(&client).await?;
-        // The record has its lineage from level 8 on.
-        ensure!(
-            record.lineage().is_some(),
-            "its cluster is too old for a standby: upgrade all its nodes, and run `roost cluster upgrade` there"
-        );
-        let name = &record.unit.settings.configuration.name;
+        let name = &record.definition.settings.configuration.name;
         if key.host != *name {
             // The standby's nodes will verify the certificate for this name, and not for an alias.
             key.host = name.clone();
             target.credential = Credential::Key(key);
             client = ServiceClient::by_hub_name(&target).await?.at_primary(None);
-            client.get(&["admin", "whoami"], &[]).await?;
+            client.whoami().await?;
         }
         let mut primary = Self {
             client,
@@ -78,9 +73,9 @@ impl Primary {
             addresses: listed.addresses,
             ca,
             event_bytes: 0,
-            level: Level::V0_5,
+            level: Level::FLOOR,
         };
-        for id in (0..primary.record.unit.partitions).map(PartitionId) {
+        for id in (0..primary.record.definition.partitions).map(PartitionId) {
             let measured = Box::pin(primary.measure(id)).await;
             measured.with_context(|| format!("cannot read partition {id}"))?;
         }
@@ -88,7 +83,7 @@ impl Primary {
     }
 
     pub(super) fn name(&self) -> &HubName {
-        &self.record.unit.settings.configuration.name
+        &self.record.definition.settings.configuration.name
     }
 
     /// Returns what the standby needs to follow this primary.
@@ -135,7 +130,7 @@ impl Primary {
             partition.read_rows(chunk)?;
         }
         self.event_bytes += partition.event_bytes();
-        self.level = self.level.max(chunks.level().unwrap_or_default());
+        self.level = chunks.level;
         Ok(())
     }
 }

@@ -139,8 +139,10 @@ mod tests {
         let later = copied_at.saturating_add(Duration::from_millis(1));
         for (replicated, expected) in [(None, false), (Some(copied_at), false), (Some(later), true)]
         {
-            let mut status = StandbyStatus::default();
-            status.replicated_time = replicated.map(Timestamp::to_iso);
+            let status = StandbyStatus {
+                replicated_time: replicated.map(Timestamp::to_iso),
+                ..StandbyStatus::default()
+            };
             assert_eq!(has_passed(&status, copied_at), expected);
         }
     }
