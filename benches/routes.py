@@ -107,8 +107,8 @@ class Bench:
             (health,) = json.loads(self.roost("endpoint", "list", "--json"))
             if health["healthStatus"] not in ("unknown", "healthy"):
                 raise SystemExit(health["lastKnownErrorReason"] or health)
-            if not any(lane["backlog"] for lane in health["partitions"]):
-                return sum(lane["nextSequenceNumber"] for lane in health["partitions"])
+            if not any(worker["backlog"] for worker in health["partitions"]):
+                return sum(worker["nextSequenceNumber"] for worker in health["partitions"])
             time.sleep(0.1)
 
     def routed_per_second(self, target) -> float:

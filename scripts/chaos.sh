@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Injects one fault after another into a cluster of this build, and writes nemesis-report/. Arguments go to
 # `roost-chaos nemesis`. Unless they select faults, the other timed scenarios follow, then the seeds and rounds that
-# `make test` leaves out, and the upgrades from older releases.
+# `make test` leaves out, and the upgrade tests.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -20,12 +20,12 @@ REMOVED_FILES=all scripts/it.sh recovery removed_files
 FLIPPED_BITS=0..75 scripts/it.sh recovery flipped_bits
 scripts/cargo.sh test --release --ignore-rust-version --workspace --lib -- --ignored stories::restores
 # The development build has the debug assertions that check the core's invariants.
-ALL_SEEDS=1 scripts/dev-cargo.sh test --lib -- sim::stories
-scripts/dev-cargo.sh test --test sim -- --ignored
-scripts/cargo.sh test --release --ignore-rust-version --workspace --test mixed -- --ignored
+ALL_SEEDS=1 scripts/dev-cargo.sh test --lib -- stories::
+scripts/dev-cargo.sh test --test simulation -- --ignored
+scripts/cargo.sh test --release --ignore-rust-version --workspace --test chaos -- --ignored mixed::
 if [ "$(id -u)" -eq 0 ]; then
   "$chaos" moves
 else
   echo "NOT RUN  moves: needs root"
 fi
-scripts/cargo.sh test --release --ignore-rust-version --workspace --test upgrade -- --ignored older_release
+scripts/cargo.sh test --release --ignore-rust-version --workspace --test chaos -- --ignored --test-threads=1 upgrade:: sites:: floor::

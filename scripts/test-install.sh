@@ -14,8 +14,8 @@
 #   recovery    install.yml after an interruption, after certificates have expired, and around a restore and a rescue
 #   sites       two small sites: install.yml, upgrade.yml, rehearse.yml, and the way back from a forced failover
 #
-# The cluster is formed with OLD_BINARY, an earlier release, and upgraded to BINARY. Without one, both packages hold
-# BINARY. Release 0.1 had no package, and is set up by hand as its manual said.
+# The cluster is formed with OLD_BINARY, the previous release, and upgraded to BINARY. Without one, both packages hold
+# BINARY.
 # The first run fetches Debian into the cache.
 # shellcheck disable=SC2016 # the machine's shell expands the quoted commands
 set -euo pipefail
@@ -80,30 +80,12 @@ copy_package() { # machine, old or new
   cp "$work/$2"/roost_*.deb "$work/$1/root/"
 }
 
-is_unpackaged() { # old or new
-  [ "$1" = old ] && [[ $("$old_binary" --version) == 'roost 0.1.'* ]]
-}
-
-# "The first start" in the manual of release 0.1.
-install_by_hand() { # machine
-  cp "$old_binary" "$work/$1/root/roost"
-  cp "$scripts/test-install/roost-0.1.service" "$work/$1/etc/systemd/system/roost.service"
-  on "$1" 'install roost /usr/local/bin/roost
-    useradd --system --shell /usr/sbin/nologin roost
-    install -d /etc/roost
-    systemctl daemon-reload'
-}
-
 # "The first start", without the start. A node's id is the number of its machine.
 prepare_node() { # machine, old or new
   create_machine "$1"
   cp "$work/$operator"/root/pki/{ca.pem,{"node-$1",server}{,-key}.pem,policies.toml} "$work/$1/root/"
-  if is_unpackaged "$2"; then
-    install_by_hand "$1"
-  else
-    copy_package "$1" "$2"
-    on "$1" 'apt install ./roost_*.deb'
-  fi
+  copy_package "$1" "$2"
+  on "$1" 'apt install ./roost_*.deb'
   on "$1" "install -m 644 ca.pem node-$1.pem server.pem /etc/roost/
     install -m 600 -o roost node-$1-key.pem server-key.pem policies.toml /etc/roost/
     roost config example > /etc/roost/node.toml
@@ -121,22 +103,8 @@ node_pid() { # machine
 replace_package() { # machine, old or new
   local before
   before=$(node_pid "$1")
-  if is_unpackaged "$2"; then # "From a manual installation to the package" in CHANGELOG.md, going back
-    on "$1" 'mv /var/backups/roost-0.1/roost /usr/local/bin/
-      mv /var/backups/roost-0.1/roost.service /etc/systemd/system/
-      systemctl daemon-reload
-      systemctl reenable roost'
-  elif is_unpackaged old; then # "From a manual installation to the package"
-    copy_package "$1" "$2"
-    prints 'roost.service hides' on "$1" 'apt install --yes --reinstall ./roost_*.deb'
-    on "$1" 'mkdir -p /var/backups/roost-0.1
-      mv /usr/local/bin/roost /etc/systemd/system/roost.service /var/backups/roost-0.1/
-      systemctl daemon-reload
-      systemctl reenable roost'
-  else
-    copy_package "$1" "$2"
-    prints 'systemctl restart roost' on "$1" 'apt install --yes --allow-downgrades ./roost_*.deb'
-  fi
+  copy_package "$1" "$2"
+  prints 'systemctl restart roost' on "$1" 'apt install --yes --allow-downgrades ./roost_*.deb'
   [ "$(node_pid "$1")" = "$before" ] || fail "the package has restarted node $1"
 }
 
@@ -218,7 +186,6 @@ upgrade_under_load() {
   for machine in 1 2 3; do
     replace_package "$machine" new
   done
-  ! is_unpackaged old || refuses 'runs release 0.1' operate 'roost cluster upgrade'
   restart_node 1
   await_ready 1
   cmp -s "$binary" "$old_binary" || refuses 'release' operate 'roost cluster upgrade --via 10.0.0.1'

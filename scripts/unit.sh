@@ -21,7 +21,7 @@ for manifest in */Cargo.toml */*/Cargo.toml; do
   # The other packages depend on all crates, so the dependencies get the same features as in a build of the workspace,
   # and are not compiled again. They have no library, so --lib compiles nothing for them.
   exec "${run[@]}" scripts/cargo.sh test --ignore-rust-version --no-default-features "$target" --package "$package" \
-    --package=roost-{node,benches,tests,released} -- "$@"
+    --package=roost-{node,benches,tests} -- "$@"
 done
 echo "error: there is no crate $crate with unit tests; choose from: ${known[*]}" >&2
 exit 2

@@ -3,23 +3,14 @@
 //! [`harness`] starts clusters of real `roost` processes on loopback and talks to them as a back end
 //! and an operator do; the integration tests and the load generator build on it. [`load`] runs publishing devices and
 //! checks that every acknowledged message is stored. [`kill`], [`membership`], [`mixed`], [`nemesis`] and [`upgrade`]
-//! inject the faults.
+//! inject the faults. The crate `roost-sim` does the same with simulated clusters.
 
-#![doc(hidden)]
-
-#[cfg(test)]
-mod entropy;
-mod issuance;
 pub mod kill;
 pub mod load;
 pub mod membership;
 pub mod mixed;
 pub mod nemesis;
-mod publish;
 pub mod routes;
-pub mod sim;
 pub mod upgrade;
-mod uploads;
 
-pub use publish::publish;
-pub use roost_harness as harness;
+pub use roost_harness::{self as harness, publish};

@@ -1,8 +1,5 @@
 //! Injects faults into real clusters from the command line: `roost-chaos kill --rounds 3`.
 
-mod entropy;
-mod simulate;
-
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -38,8 +35,6 @@ enum Scenario {
     /// Upgrade a cluster node by node from the release in ROOST_OLD_BINARY, roll back and upgrade again, under the
     /// workload of `mixed`.
     Upgrade(UpgradeArguments),
-    /// Simulate clusters from seeds, inject faults, and check the invariants.
-    Sim(simulate::Arguments),
     /// Inject network, disk, data and process faults under load, and check every outcome against what is stored.
     /// Per-node network namespaces and file systems need root; unsupported faults are skipped.
     Nemesis(NemesisArguments),
@@ -261,16 +256,9 @@ struct NemesisArguments {
     tag: u8,
 }
 
-fn main() -> anyhow::Result<ExitCode> {
-    match Arguments::parse().scenario {
-        Scenario::Sim(arguments) => simulate::run(&arguments),
-        scenario => tokio::runtime::Runtime::new()?.block_on(on_real_clusters(scenario)),
-    }
-}
-
-async fn on_real_clusters(scenario: Scenario) -> anyhow::Result<ExitCode> {
-    let broken = match scenario {
-        Scenario::Sim(_) => Vec::new(),
+#[tokio::main]
+async fn main() -> anyhow::Result<ExitCode> {
+    let broken = match Arguments::parse().scenario {
         Scenario::Kill(arguments) => {
             let report = kill::run(&arguments.plan()).await?;
             println!("{report}");

@@ -27,7 +27,7 @@ mod strike;
 pub use availability::{Availability, Glimpse};
 pub use fault::Fault;
 pub use goal::Goals;
-pub use hit::Hold;
+pub use hit::Effect;
 pub use plan::Plan;
 pub use report::Report;
 pub use strike::Strike;
@@ -136,7 +136,7 @@ async fn inject_faults(
         }
         for round in 0..fault.rounds() {
             let injection = Box::pin(fault.inject(testbed, round)).await?;
-            if !matches!(injection.effect, Hold::Skipped(_)) {
+            if !matches!(injection.effect, Effect::Skipped(_)) {
                 testbed
                     .wait_until_settled()
                     .await

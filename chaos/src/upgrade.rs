@@ -1,4 +1,4 @@
-//! Upgrades three nodes from an earlier release and rolls them back, under load.
+//! Upgrades three nodes from the previous release and rolls them back, under load.
 //!
 //! ```text
 //! 1 is upgraded ─► 2 and 1 are killed in turn, and need snapshots from the other release ─► 1 goes back
@@ -7,8 +7,8 @@
 //! ```
 //!
 //! After each step the cluster must recover with equal replicas. At the end the invariants are checked against the
-//! clients' records, as in [`mixed`](crate::mixed). If the earlier release supports it, the cluster has two hubs with
-//! routes, and every acknowledged message must arrive at their endpoints.
+//! clients' records, as in [`mixed`](crate::mixed). The cluster has two hubs with routes, and every acknowledged
+//! message must arrive at their endpoints.
 //!
 //! If both releases have the same level (format version), `roost cluster upgrade` must change nothing, and a rollback
 //! stays possible.

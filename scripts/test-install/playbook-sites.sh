@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2016,SC2034,SC2154 # quoted commands run on a machine; test-install.sh shares the variables
 # The part "sites" of test-install.sh, with both releases of ansible-core. Machine 1 is the first site, and machine 2
-# the second. OLD_BINARY must be of release 0.5 or later.
+# the second.
 
 site_steps=(create_two_sites wait_for_the_lock_of_dpkg resume_an_interrupted_pairing repeat_after_a_failover
   fail_back_after_a_failed_check resume_an_interrupted_rehearsal go_back_after_a_forced_failover

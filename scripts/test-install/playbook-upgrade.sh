@@ -6,7 +6,7 @@ upgrade_steps=(make_certificates start_three_nodes hand_over_to_ansible refuse_b
 
 assert_nodes_run() { # binary
   operate 'roost cluster status --json' | jq -e --arg release "$("$1" --version | cut -d ' ' -f 2)" \
-    '[.nodes[].release // "0.1.0"] == [$release, $release, $release]'
+    '[.nodes[].release] == [$release, $release, $release]'
 }
 
 is_new_level() {
@@ -19,12 +19,6 @@ hand_over_to_ansible() {
   cp "$work"/old/roost_*.deb "$work/$operator/root/old.deb"
   allow_ssh 1 2 3
   write_inventory 1 2 3
-  if is_unpackaged old; then
-    play_is_refused 'From a manual installation to the package' upgrade
-    for machine in 1 2 3; do
-      replace_package "$machine" new
-    done
-  fi
 }
 
 refuse_bad_upgrades() {
@@ -42,7 +36,6 @@ refuse_bad_upgrades() {
 roll_back_by_playbook() {
   start_load
   watch_quorum
-  ! is_unpackaged old || return 0
   play upgrade
   assert_nodes_run "$binary"
   play_is_refused 'roost_allow_downgrade' upgrade -e roost_package=old.deb
@@ -52,7 +45,7 @@ roll_back_by_playbook() {
 
 # Node 2 has the package already, as after an interrupted run.
 upgrade_by_playbook() {
-  is_unpackaged old || replace_package 2 new
+  replace_package 2 new
   play upgrade -e roost_finish_upgrade=true
   assert_quorum_was_kept
   assert_nodes_run "$binary"

@@ -16,8 +16,6 @@ from report import COMPILE_TIMES, summarize
 from schedule import Queue, run_all
 
 CARGO = "scripts/dev-cargo.sh"
-# The upgrade tests of chaos/tests/upgrade.rs start from this commit.
-NEWEST_RELEASE = "0.6.0"
 # Other steps need the results of these, so `--only` keeps them.
 PREREQUISITES = ["Python SDKs", "npm SDKs", "RocksDB", "build"]
 CORES = len(os.sched_getaffinity(0))
@@ -26,7 +24,8 @@ CORES = len(os.sched_getaffinity(0))
 class Run:
     def __init__(self, scope: str, added: list[str], only: list[str], skipped: list[str]) -> None:
         self.scope = scope
-        self.left_out = [] if "all" in added else [name for name in groups.GROUPS if name not in added]
+        self.added = [name for name in groups.GROUPS if name in added or "all" in added]
+        self.left_out = [name for name in groups.GROUPS if name not in self.added]
         self.only = only
         self.excluded = dict.fromkeys(skipped, "--skip")
         self.finished: list[Job] = []
@@ -73,8 +72,9 @@ class Run:
             build,
             Job("warnings", ["scripts/check-warnings.sh", str(build.log)]),
         ]
-        if self.scope == "all" and "upgrade" not in self.excluded:
-            builds.append(Job("release", ["scripts/release-binary.sh", NEWEST_RELEASE]))
+        if self.scope == "all" and "release" not in self.excluded:
+            versions = groups.releases([name for name in self.added if name not in self.excluded])
+            builds += [Job(f"release {version}", ["scripts/release-binary.sh", version]) for version in versions]
         # One of each at a time: the checks install into the same folders, and each build takes all cores.
         self.phase("checks and build", [Queue(self.selected(checks)), Queue(self.selected(builds))])
         self.environment |= {name: job.output.splitlines()[-1] for name, job in sdks.items() if job.passed}

@@ -1,12 +1,13 @@
 """The tests that `make test` leaves to `make test-all`. A test that is in no group always runs.
 
-As a program, this prints the groups that CI adds: those whose files have changed, and one more in rotation.
+As a program, this prints the groups that CI chooses: those whose files have changed, and one more in rotation.
 """
 
 import os
 import subprocess
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
+from pathlib import Path
 
 from job import ROOT
 
@@ -14,6 +15,11 @@ from job import ROOT
 PUSH_SPAN = 6 * 3600
 # CI runs at most this many changed groups, because a first build and all groups would exceed its 90 minutes.
 MAX_CHANGED = 3
+# .ci/run always adds this group.
+ALWAYS_IN_CI = "upgrade"
+# The releases that the tests of chaos/tests/chaos run.
+PREVIOUS_RELEASE = "0.7.0"
+RELEASE_BELOW_FLOOR = "0.6.0"
 
 
 @dataclass(frozen=True)
@@ -23,6 +29,8 @@ class Group:
     members: str
     # The beginnings of the paths whose changes make CI run the group, separated by spaces. `*` matches any text.
     paths: str
+    # The earlier releases that it runs. Such a group is one step.
+    releases: tuple[str, ...] = ()
 
 
 GROUPS = {
@@ -62,15 +70,28 @@ GROUPS = {
         "moves",
         "chaos/*moves cluster/src/control/moves cluster/src/*address node/core/src/daemon/address_daemon",
     ),
+    "upgrade": Group(
+        "the rolling upgrade from the previous release, and its rollback",
+        "upgrade",
+        "",
+        (PREVIOUS_RELEASE,),
+    ),
+    "floor": Group(
+        "clusters of a release that cannot run beside this one",
+        "floor",
+        "storage/model/src/level.rs cluster/src/control/bootstrap cluster/src/net/rpc/handshake chaos/*/floor",
+        (RELEASE_BELOW_FLOOR, PREVIOUS_RELEASE),
+    ),
     "sites": Group(
         "the upgrade of a primary and its standby, in either order",
-        "upgrade/two_sites_*",
+        "sites",
         "storage/model/src/level.rs cluster/src/site actors/src/*/site */src/*standby tests/tests/python/standby",
+        (PREVIOUS_RELEASE,),
     ),
     "seeded-bugs": Group(
         "whether the simulation finds planted bugs",
         "seeded_bugs",
-        "chaos/src/sim chaos/tests/seeded_bugs.rs storage/engine/src/seeded.rs",
+        "chaos/sim/ storage/engine/src/seeded.rs",
     ),
     "fuzz": Group(
         "the fuzzers of the AMQP and Kafka decoders",
@@ -90,15 +111,26 @@ def contains(names: list[str], member: str) -> bool:
     return any(fnmatchcase(member, pattern) for name in names for pattern in GROUPS[name].members.split())
 
 
-def select(changed: list[str], turn: int) -> list[str]:
-    """Returns the groups that the changed files affect, and the one of the others whose turn it is."""
+def releases(names: list[str]) -> list[str]:
+    """Returns the earlier releases that the named groups run."""
+    return sorted({version for name in names for version in GROUPS[name].releases})
+
+
+def optional_in_ci(*, has_binaries: bool) -> list[str]:
+    """Returns the groups that CI chooses from. Unless it can unpack releases, it has time to build only one."""
+    built = set(GROUPS[ALWAYS_IN_CI].releases)
+    return [name for name in GROUPS if name != ALWAYS_IN_CI and (has_binaries or built >= {*GROUPS[name].releases})]
+
+
+def select(names: list[str], changed: list[str], turn: int) -> list[str]:
+    """Returns the named groups that the changed files affect, and the one of the others whose turn it is."""
     affected = [
         name
-        for name, group in GROUPS.items()
-        if any(fnmatchcase(file, f"{path}*") for file in changed for path in group.paths.split())
+        for name in names
+        if any(fnmatchcase(file, f"{path}*") for file in changed for path in GROUPS[name].paths.split())
     ]
     chosen = take_in_turn(affected, turn, MAX_CHANGED)
-    return chosen + take_in_turn([name for name in GROUPS if name not in chosen], turn, 1)
+    return chosen + take_in_turn([name for name in names if name not in chosen], turn, 1)
 
 
 def take_in_turn(names: list[str], turn: int, count: int) -> list[str]:
@@ -117,7 +149,9 @@ def for_ci(base: str) -> list[str]:
         changed = git("diff", "--name-only", "--no-renames", base, "HEAD")
     except subprocess.CalledProcessError:
         changed = git("ls-files")
-    return select(changed.splitlines(), int(git("rev-list", "--count", "HEAD")))
+    binaries = Path(ROOT, os.environ.get("ROOST_RELEASED", "../shared/released"))
+    names = optional_in_ci(has_binaries=any(binaries.glob(f"*/roost-{os.uname().machine}.xz")))
+    return select(names, changed.splitlines(), int(git("rev-list", "--count", "HEAD")))
 
 
 if __name__ == "__main__":

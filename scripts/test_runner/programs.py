@@ -23,11 +23,11 @@ MAX_CORES_FOR_HUBS = 8
 # These start last: they need the most CPU time, and by then the unit tests have finished.
 START_LAST = ["it", "mixed", "nemesis"]
 # These only compute, and have no deadline in real time. Beside hubs, they get the CPU time that those leave.
-BACKGROUND = ["clippy", "sim", "seeded_bugs", "unit chaos lib", "rustdoc", "doc", "fuzz"]
+BACKGROUND = ["clippy", "sim", "seeded_bugs", "unit chaos/sim lib", "rustdoc", "doc", "fuzz"]
 # These run cargo, which takes all cores.
 RUN_CARGO = ["clippy", "rustdoc", "doc", "fuzz"]
 # Programs other than unit tests that bind no port and need no server.
-SELF_CONTAINED = ["sim", "seeded_bugs", "surface", *RUN_CARGO]
+SELF_CONTAINED = ["sim", "seeded_bugs", *RUN_CARGO]
 # These create network namespaces or mount file systems.
 NEED_ROOT = ["moves", "nemesis"]
 # The names that `--skip` takes for steps, and therefore not for parts of test names.
@@ -35,6 +35,14 @@ STEPS = [
     *["format", "runner", "scripts", "dashboard", "dependencies", "workflows"],
     *["clippy", "rustdoc", "build", "warnings", "release", "generated", "doc", "fuzz"],
 ]
+# Each top-level module of these programs is a step, which runs in a process of its own.
+SPLIT_BY_MODULE = {
+    "chaos": "chaos/tests/chaos",
+    "simulation": "chaos/sim/tests/simulation",
+    "benches": "benches/tests/benches",
+}
+# The tests of these steps are ignored by default, because they may have to build an earlier release.
+NEED_RELEASE = [group.members for group in groups.GROUPS.values() if group.releases]
 # The tests of `it` that check generated files. They are quick and fail often, so they run first.
 GENERATED = ("manual::", "released::offered::", "limits::coverage::")
 
@@ -46,6 +54,11 @@ def unavailable() -> dict[str, str]:
 
 def is_self_contained(job: Job) -> bool:
     return job.name.startswith("unit ") or job.name in SELF_CONTAINED
+
+
+def module_steps() -> list[str]:
+    files = [file for folder in SPLIT_BY_MODULE.values() for file in (ROOT / folder).glob("*.rs")]
+    return [file.stem for file in files if file.stem != "main"]
 
 
 def from_build(build: Job, environment: dict[str, str], skipped: list[str]) -> list[Job]:
@@ -64,10 +77,8 @@ def from_build(build: Job, environment: dict[str, str], skipped: list[str]) -> l
         name = artifact["target"]["name"] if kind == "test" else f"unit {folder.relative_to(ROOT)} {kind}"
         command = [artifact["executable"], "-Zunstable-options", "--report-time"]
         command.append(f"--test-threads={4 if name == 'it' else 2}")
-        if name == "upgrade":
-            command += ["--include-ignored", "--skip=older_release"]
         jobs.append(Job(name, command, folder, environment, PROGRAM_TIMEOUT))
-    filters = set(skipped) - {job.name for job in jobs} - set(STEPS)
+    filters = set(skipped) - {job.name for job in jobs} - set(STEPS) - set(module_steps())
     for job in jobs:
         job.command += [f"--skip={name}" for name in filters]
     return jobs
@@ -82,10 +93,15 @@ def split(job: Job, tests: list[str], left_out: list[str]) -> list[Job]:
     """Returns the jobs that run those of a program's `tests` that are in none of the groups `left_out`."""
     by_step: dict[str, list[str]] = {}
     for test in tests:
-        if not groups.contains(left_out, f"{job.name}/{test}"):
-            step = "generated" if job.name == "it" and test.startswith(GENERATED) else job.name
-            by_step.setdefault(step, []).append(test)
-    return [replace(job, name=step, command=[*job.command, "--exact", *names]) for step, names in by_step.items()]
+        step, name = test.split("::", 1) if job.name in SPLIT_BY_MODULE else (job.name, test)
+        if not groups.contains(left_out, f"{step}/{name}"):
+            is_generated = step == "it" and test.startswith(GENERATED)
+            by_step.setdefault("generated" if is_generated else step, []).append(test)
+    jobs = []
+    for step, names in by_step.items():
+        options = ["--include-ignored"] if step in NEED_RELEASE else []
+        jobs.append(replace(job, name=step, command=[*job.command, *options, "--exact", *names]))
+    return jobs
 
 
 def in_order(jobs: list[Job], first: list[str], last: list[str]) -> list[Job]:

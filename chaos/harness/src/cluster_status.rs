@@ -12,9 +12,8 @@ pub struct ClusterStatus {
     /// The leader of the meta group, according to the responding node.
     #[serde(default)]
     pub meta_leader: Option<u64>,
-    /// The format version that all nodes support; release 0.1 reports none.
-    #[serde(default)]
-    pub level: Option<u8>,
+    /// The level (format version) at which the cluster works.
+    pub level: u8,
     pub nodes: Vec<NodeStatus>,
     pub partitions: Vec<PartitionStatus>,
 }

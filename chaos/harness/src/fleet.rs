@@ -1,3 +1,4 @@
+mod exit;
 mod node_config;
 mod node_process;
 mod second_site;

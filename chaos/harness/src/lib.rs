@@ -1,7 +1,5 @@
 //! A harness for black-box tests of real clusters on loopback: node processes, a service API client and device
-//! credentials.
-
-#![doc(hidden)]
+//! credentials. [`issuance`] and [`uploads`] are workloads that the simulation shares.
 
 pub mod amqp;
 mod binary;
@@ -14,9 +12,11 @@ mod dev_file;
 mod event;
 mod fleet;
 mod http;
+pub mod issuance;
 mod loopback;
 mod operator;
 mod probes;
+mod publish;
 mod python;
 mod release;
 mod replicas;
@@ -24,6 +24,7 @@ mod scratch;
 mod service;
 mod target;
 mod trust;
+pub mod uploads;
 mod wall_clock;
 mod watch;
 
@@ -38,6 +39,7 @@ pub use fleet::{EVERYTHING, Fleet, FleetPlan, Logs, Place};
 pub use loopback::loopback_network;
 pub use operator::Operator;
 pub use probes::Probes;
+pub use publish::publish;
 pub use python::python;
 pub use release::Release;
 pub use replicas::Replicas;
@@ -47,4 +49,4 @@ pub use service::{ServiceClient, ServiceRefusal};
 pub use target::{Arrival, Target, TargetFacts, TargetFault};
 pub use trust::Trust;
 pub use wall_clock::{from_now, now};
-pub use watch::{Patience, Timeout, until};
+pub use watch::{Timeout, until};

@@ -6,6 +6,8 @@ use std::process::Stdio;
 use anyhow::{Context, bail};
 use tokio::process::Command;
 
+use super::Release;
+
 /// Runs `roost` commands against one node.
 #[derive(Debug, Clone)]
 pub struct Operator {
@@ -21,6 +23,14 @@ impl Operator {
     pub fn with_connection_string(self, connection_string: &str) -> Self {
         Self {
             connection_string: connection_string.to_owned(),
+            ..self
+        }
+    }
+
+    /// Returns this operator with the `roost` command of another release.
+    pub fn with_release(self, release: &Release) -> Self {
+        Self {
+            binary: release.binary.clone(),
             ..self
         }
     }

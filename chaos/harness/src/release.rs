@@ -49,17 +49,6 @@ impl Release {
         })
     }
 
-    /// Returns whether the binary's major and minor version equal `release`, such as `0.1`.
-    pub async fn is(&self, release: &str) -> anyhow::Result<bool> {
-        let version = tokio::process::Command::new(&self.binary)
-            .arg("--version")
-            .output();
-        Ok(version
-            .await?
-            .stdout
-            .starts_with(format!("roost {release}.").as_bytes()))
-    }
-
     /// Returns the release that `ROOST_OLD_BINARY` names, or `None` if it is not set.
     ///
     /// # Errors

@@ -10,12 +10,10 @@ const MAX_POLL_BACKOFF: Duration = Duration::from_millis(250);
 
 /// The timeout and polling interval of a wait.
 #[derive(Debug, Clone, Copy)]
-pub struct Patience {
+pub struct Timeout {
     pub limit: Duration,
     pub interval: Duration,
 }
-
-pub use Patience as Timeout;
 
 impl Timeout {
     /// Polls every 50 ms for at most `seconds`.

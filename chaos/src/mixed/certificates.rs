@@ -1,4 +1,4 @@
-//! Runs the workload of [issued certificates](crate::issuance) over HTTPS.
+//! Runs the workload of [issued certificates](crate::harness::issuance) over HTTPS.
 
 use std::time::Duration;
 
@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
+use crate::harness::issuance::{CA, Hub, Request, Workload, enrollment};
 use crate::harness::{Fleet, ServiceClient};
-use crate::issuance::{CA, Hub, Request, Workload, enrollment};
 
 const DEVICE_INTERVAL: Duration = Duration::from_secs(2);
 const MIN_DEVICES: u64 = 3;

@@ -18,8 +18,8 @@ use super::workload::feedback::{self, Feedback};
 use super::workload::{
     access, commit, desired, entry, job, message, method, read, swap, takeover, upload,
 };
+use crate::harness::uploads::Uploads;
 use crate::harness::{Fleet, ServiceClient, Timeout, Trust, until};
-use crate::uploads::Uploads;
 
 /// The number of unconditional writers of desired properties per device, and also the number of conditional writers.
 const WRITERS: usize = 2;

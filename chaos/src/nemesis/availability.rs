@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::Fault;
 use super::goal::{Goal, Goals};
-use super::hit::Hold;
+use super::hit::Effect;
 use super::strike::Strike;
 use crate::load::{Journal, Stalls};
 
@@ -34,7 +34,7 @@ impl Availability {
     pub(super) fn new(strikes: &[Strike], journals: &[Journal]) -> Self {
         let took_effect = strikes
             .iter()
-            .filter(|strike| !matches!(strike.hold, Hold::Skipped(_)));
+            .filter(|strike| !matches!(strike.effect, Effect::Skipped(_)));
         Self {
             glimpses: took_effect
                 .map(|strike| measure_fault(strike, journals))

@@ -8,7 +8,7 @@ use anyhow::Context;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::hit::Hold;
+use super::hit::Effect;
 use super::strike::Strike;
 use crate::load::Journal;
 use crate::mixed::Operation;
@@ -36,10 +36,10 @@ impl History {
     /// # Errors
     /// The file cannot be written.
     pub(super) fn strike(&mut self, strike: &Strike) -> anyhow::Result<()> {
-        let (outcome, why) = match &strike.hold {
-            Hold::Installed => ("installed", ""),
-            Hold::Skipped(why) => ("skipped", why.as_str()),
-            Hold::Indeterminate(why) => ("indeterminate", why.as_str()),
+        let (outcome, why) = match &strike.effect {
+            Effect::Installed => ("installed", ""),
+            Effect::Skipped(why) => ("skipped", why.as_str()),
+            Effect::Indeterminate(why) => ("indeterminate", why.as_str()),
         };
         let line = json!({
             "kind": "fault",

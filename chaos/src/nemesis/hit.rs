@@ -4,7 +4,7 @@ use tokio::time::Instant;
 
 /// Whether a fault took effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Hold {
+pub enum Effect {
     /// Its effect was observed.
     Installed,
     /// Unsupported on this host, for the given reason.
@@ -12,9 +12,6 @@ pub enum Hold {
     /// Injected, but no effect was observed.
     Indeterminate(String),
 }
-
-/// Whether a fault took effect. [`Hold`] is the released name of this type.
-pub(super) type Effect = Hold;
 
 /// The result of injecting one fault and reverting it.
 #[derive(Debug, Clone)]
@@ -43,7 +40,7 @@ impl Injection {
     }
 }
 
-impl Hold {
+impl Effect {
     /// Returns `Installed` if the fault's effect was observed, and otherwise `Indeterminate` with the given reason.
     pub(super) fn installed_if(was_observed: bool, otherwise: impl Into<String>) -> Self {
         if was_observed {
@@ -54,7 +51,7 @@ impl Hold {
     }
 }
 
-impl fmt::Display for Hold {
+impl fmt::Display for Effect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Installed => f.write_str("installed"),

@@ -9,7 +9,7 @@ use anyhow::Context;
 use tokio::time::Instant;
 
 use super::availability::Availability;
-use super::hit::Hold;
+use super::hit::Effect;
 use super::strike::Strike;
 use super::{Fault, Goals, Plan};
 use crate::mixed::{self, Done};
@@ -61,7 +61,7 @@ impl Report {
     pub fn missing(&self) -> Vec<Fault> {
         let mut faults = self.required.clone();
         let tried = self.strikes.iter();
-        let permitted = tried.filter(|strike| !matches!(strike.hold, Hold::Skipped(_)));
+        let permitted = tried.filter(|strike| !matches!(strike.effect, Effect::Skipped(_)));
         faults.extend(permitted.map(|strike| strike.fault));
         faults.sort_unstable();
         faults.dedup();
@@ -71,7 +71,7 @@ impl Report {
 
     fn took_effect(&self, which: impl Fn(&Strike) -> bool) -> bool {
         let mut strikes = self.strikes.iter();
-        strikes.any(|strike| which(strike) && strike.hold == Hold::Installed)
+        strikes.any(|strike| which(strike) && strike.effect == Effect::Installed)
     }
 
     /// Describes all violated guarantees, missed goals and faults that failed to take effect.
@@ -134,14 +134,14 @@ mod tests {
     use crate::load::Stalls;
     use crate::nemesis::Glimpse;
 
-    fn report(hold: Hold, required: &[Fault]) -> Report {
+    fn report(effect: Effect, required: &[Fault]) -> Report {
         let plan = Plan {
             faults: vec![Fault::Kill],
             required: required.to_vec(),
             ..Plan::default()
         };
         let injection = Injection {
-            effect: hold,
+            effect,
             ..Injection::skipped("")
         };
         let strikes = vec![Strike::new(Fault::Kill, injection)];
@@ -150,22 +150,22 @@ mod tests {
 
     #[test]
     fn a_supported_or_required_fault_without_effect_fails_the_run() {
-        let skipped = || Hold::Skipped("not here".to_owned());
-        let not_seen = || Hold::Indeterminate("not seen".to_owned());
+        let skipped = || Effect::Skipped("not here".to_owned());
+        let not_seen = || Effect::Indeterminate("not seen".to_owned());
         let missing = |hold, required: &[Fault]| report(hold, required).missing();
-        assert_eq!(missing(Hold::Installed, &[Fault::Kill]), []);
+        assert_eq!(missing(Effect::Installed, &[Fault::Kill]), []);
         assert_eq!(missing(not_seen(), &[]), [Fault::Kill]);
         assert_eq!(missing(skipped(), &[]), []);
         assert_eq!(missing(skipped(), &[Fault::Kill]), [Fault::Kill]);
-        assert_eq!(missing(Hold::Installed, &[Fault::Pause]), [Fault::Pause]);
-        assert!(report(Hold::Installed, &[]).broken_promises().is_empty());
+        assert_eq!(missing(Effect::Installed, &[Fault::Pause]), [Fault::Pause]);
+        assert!(report(Effect::Installed, &[]).broken_promises().is_empty());
         let nothing = report(skipped(), &[]).broken_promises();
         assert_eq!(nothing, ["no fault took effect"]);
     }
 
     #[test]
     fn a_missed_goal_fails_a_run_unless_it_is_report_only() {
-        let mut report = report(Hold::Installed, &[]);
+        let mut report = report(Effect::Installed, &[]);
         let longest = Duration::from_millis(700);
         report.availability.glimpses = vec![Glimpse {
             fault: Fault::Kill,
@@ -188,13 +188,13 @@ mod tests {
 
     #[test]
     fn an_aborted_run_reports_no_measurements() {
-        let report = report(Hold::Installed, &[]);
+        let report = report(Effect::Installed, &[]);
         assert_eq!(report.to_string(), "no waits were measured");
     }
 
     #[test]
     fn a_failed_run_still_renders_its_report_and_timeline() {
-        let report = report(Hold::Installed, &[]);
+        let report = report(Effect::Installed, &[]);
         assert!(markdown::render(&report).contains("| kill |"));
         assert!(report.timeline.svg().ends_with("</svg>\n"));
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Fault;
-use super::hit::{Hold, Injection};
+use super::hit::{Effect, Injection};
 use crate::mixed::Exemption;
 
 /// A disconnect may lag its cause by this much.
@@ -21,7 +21,7 @@ pub struct Strike {
     /// When the cluster had recovered.
     pub(super) healed: Instant,
     /// Whether the fault took effect.
-    pub hold: Hold,
+    pub effect: Effect,
     pub note: String,
 }
 
@@ -33,7 +33,7 @@ impl Strike {
             started_at: injection.started_at,
             ended: injection.ended,
             healed: Instant::now(),
-            hold: injection.effect,
+            effect: injection.effect,
             note: injection.note,
         }
     }
@@ -58,12 +58,12 @@ impl fmt::Display for Strike {
         if !self.places.is_empty() {
             write!(f, " at {:?}", self.places)?;
         }
-        write!(f, ": {}", self.hold)?;
+        write!(f, ": {}", self.effect)?;
         if !self.note.is_empty() {
             write!(f, "; {}", self.note)?;
         }
-        match self.hold {
-            Hold::Skipped(_) => Ok(()),
+        match self.effect {
+            Effect::Skipped(_) => Ok(()),
             _ => write!(
                 f,
                 "; lasted {:.1} s, the cluster recovered {:.1} s later",

@@ -8,7 +8,7 @@ use crate::routes::Delivery;
 #[derive(Debug)]
 pub struct Report {
     pub steps: Vec<Step>,
-    /// The deliveries to route endpoints; empty if the earlier release has no routes.
+    /// The deliveries to route endpoints.
     pub deliveries: Vec<Delivery>,
     /// The report of the mixed workload.
     pub work: mixed::Report,

@@ -1,4 +1,4 @@
-//! Adds a second hub and routes both hubs' telemetry to real endpoints, if the earlier release supports that.
+//! Adds a second hub and routes both hubs' telemetry to real endpoints.
 
 use anyhow::{Context, anyhow, ensure};
 use base64::Engine as _;

@@ -1,6 +1,4 @@
 use std::collections::BTreeMap;
-use std::future::ready;
-use std::process::ExitStatus;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
@@ -11,7 +9,7 @@ use super::old_events::OldEvents;
 use super::plan::{NODES, WAIT_TIMEOUT};
 use super::routed::Routed;
 use super::{Plan, Report, Step};
-use crate::harness::{ClusterStatus, Fleet, FleetPlan, Release, Signal, until};
+use crate::harness::{ClusterStatus, Fleet, FleetPlan, Release, until};
 use crate::load::Pace;
 use crate::mixed::{Evidence, Exemption, LIMITS, Work, WorkloadSize, settled};
 
@@ -30,6 +28,13 @@ const MIN_TWIN_CHANGES_PER_DEVICE: u64 = 70;
 const MIN_FEEDBACK_PER_DEVICE: u64 = 17;
 const MIN_ACKED_PER_PUBLISHER: u64 = 170;
 
+/// The second hub's NATS server is on loopback, which endpoints may not reach by default.
+const LAUNCHER: [&str; 3] = [
+    "env",
+    "ROOST_ROUTING__FOLDER=routed",
+    "ROOST_ROUTING__DENIED_NETWORKS=[\"169.254.0.0/16\"]",
+];
+
 /// How much is checked between the steps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Checks {
@@ -47,8 +52,7 @@ pub(super) struct Scenario {
     workload_size: WorkloadSize,
     work: Work,
     old_events: OldEvents,
-    /// The routing workload, or `None` if the earlier release has no routes.
-    routed: Option<Routed>,
+    routed: Routed,
     earlier: Release,
     current: Release,
     exemptions: Vec<Exemption>,
@@ -71,26 +75,13 @@ impl Scenario {
             ..FleetPlan::new(&plan.folder, NODES)
         };
         let mut fleet = fleet.prepare().await?;
-        let has_routes = !plan.earlier.is("0.1").await?;
-        let mut launcher = vec!["env".to_owned(), "ROOST_ROUTING__FOLDER=routed".to_owned()];
-        // The second hub's NATS server is on loopback. By default, only endpoints that were stored by release 0.2 may
-        // reach loopback addresses.
-        if !plan.earlier.is("0.2").await? {
-            launcher.push("ROOST_ROUTING__DENIED_NETWORKS=[\"169.254.0.0/16\"]".to_owned());
-        }
         for node in 1..=NODES {
-            if has_routes {
-                fleet.set_launcher(node, &launcher);
-            }
+            fleet.set_launcher(node, LAUNCHER);
             fleet.install(node, &plan.earlier);
         }
         fleet.start_all(1..=NODES).await?;
         let old_events = Box::pin(OldEvents::store(&fleet, partitions)).await?;
-        let routed = if has_routes {
-            Some(Routed::start(&mut fleet).await?)
-        } else {
-            None
-        };
+        let routed = Routed::start(&mut fleet).await?;
         let workload_size = WorkloadSize {
             nodes: NODES,
             devices: plan.devices,
@@ -135,7 +126,8 @@ impl Scenario {
     async fn switch_release(&mut self, node: u64, to: &Release, what: &str) -> anyhow::Result<()> {
         let what = format!("node {node} {what}");
         let begin = Instant::now();
-        self.stop_node(node).await.with_context(|| what.clone())?;
+        let stopped = self.fleet.stop(node..=node).await;
+        stopped.with_context(|| what.clone())?;
         self.fleet.install(node, to);
         self.fleet.start(node, 1..=NODES)?;
         self.finish_step(what, &[node], begin).await
@@ -162,12 +154,6 @@ impl Scenario {
     /// Forces snapshots to the last node, which still has the earlier release's files. They must reuse its events.
     pub(super) async fn catch_up_without_old_events(&mut self) -> anyhow::Result<()> {
         self.force_snapshots(NODES, 1).await?;
-        if self.earlier.is("0.5").await? {
-            let mut files = std::fs::read_dir(self.fleet.data(NODES).join("state"))?.flatten();
-            let has_blobs =
-                files.any(|file| file.path().extension().is_some_and(|it| it == "blob"));
-            ensure!(has_blobs, "node {NODES} has no events in blob files");
-        }
         OldEvents::check_not_resent(&self.fleet, NODES).await
     }
 
@@ -253,7 +239,7 @@ impl Scenario {
 
     async fn is_at_newest_level(&self, via: u64) -> anyhow::Result<bool> {
         let status = self.fleet.service(via)?.cluster().await?;
-        Ok(status.level == Some(Level::NEWEST.0))
+        Ok(status.level == Level::NEWEST.0)
     }
 
     async fn finishing_changes_nothing(&mut self, via: u64) -> anyhow::Result<()> {
@@ -303,17 +289,10 @@ impl Scenario {
     /// new release.
     async fn expect_rollback_refused(&mut self, node: u64) -> anyhow::Result<()> {
         let begin = Instant::now();
-        self.stop_node(node).await?;
+        self.fleet.stop(node..=node).await?;
         self.fleet.install(node, &self.earlier);
         self.fleet.start(node, 1..=NODES)?;
-        let status = self.ended(node).await?;
-        let log = self.fleet.log(node);
-        let reason = log.lines().rev().find(|line| line.starts_with("error: "));
-        let reason = reason.with_context(|| format!("node {node} logged no reason:\n{log}"))?;
-        ensure!(
-            !status.success(),
-            "node {node} exited successfully: {reason}"
-        );
+        let reason = self.fleet.until_failed(node).await?;
         let what = format!("node {node} cannot go back: {reason}");
         self.fleet.install(node, &self.current);
         self.fleet.start(node, 1..=NODES)?;
@@ -335,10 +314,7 @@ impl Scenario {
             .finish(&self.fleet, 1, Vec::new(), self.exemptions)
             .await?;
         self.old_events.read_back(&self.fleet, NODES).await?;
-        let deliveries = match self.routed {
-            Some(routed) => routed.finish(&work.journals).await?,
-            None => Vec::new(),
-        };
+        let deliveries = self.routed.finish(&work.journals).await?;
         let undelivered = deliveries.iter().flat_map(|one| one.broken.clone());
         work.report.add_violations(undelivered);
         Ok(Report {
@@ -346,27 +322,6 @@ impl Scenario {
             deliveries,
             work: work.report,
         })
-    }
-
-    /// Sends SIGTERM and waits for a successful exit.
-    async fn stop_node(&mut self, node: u64) -> anyhow::Result<()> {
-        self.fleet.signal(node, Signal::TERM)?;
-        let status = self.ended(node).await?;
-        let log = self.fleet.log(node);
-        ensure!(status.success(), "node {node} ended with {status}:\n{log}");
-        Ok(())
-    }
-
-    async fn ended(&mut self, node: u64) -> anyhow::Result<ExitStatus> {
-        let fleet = &mut self.fleet;
-        let poll = || {
-            ready(match fleet.ended(node) {
-                Ok(Some(status)) => Ok(Ok(status)),
-                Ok(None) => Err("still running"),
-                Err(error) => Ok(Err(error)),
-            })
-        };
-        until("the node to exit", WAIT_TIMEOUT, poll).await?
     }
 
     /// Runs `roost cluster verify`, which compares replicas at the same log entry. Retries, because on a busy machine
@@ -390,10 +345,7 @@ impl Scenario {
     async fn wait_until_settled(&self) -> anyhow::Result<()> {
         let nodes: Vec<u64> = (1..=NODES).collect();
         settled(&self.fleet, &nodes, &self.work, WAIT_TIMEOUT).await?;
-        match &self.routed {
-            Some(routed) => routed.wait_until_caught_up().await,
-            None => Ok(()),
-        }
+        self.routed.wait_until_caught_up().await
     }
 
     async fn wait_until_ready(&self) -> anyhow::Result<()> {
@@ -415,12 +367,8 @@ impl Scenario {
             Checks::Quick => self.wait_until_ready().await,
         };
         recovered.with_context(|| what.clone())?;
-        if let Some(routed) = &self.routed {
-            routed
-                .wait_for_progress()
-                .await
-                .with_context(|| what.clone())?;
-        }
+        let routed = self.routed.wait_for_progress().await;
+        routed.with_context(|| what.clone())?;
         let to = Instant::now() + GRACE;
         self.exemptions
             .extend(affected.iter().map(|node| Exemption {

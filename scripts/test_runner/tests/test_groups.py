@@ -22,9 +22,31 @@ class Groups(unittest.TestCase):
     def test_a_program_does_not_run_if_all_its_tests_are_left_out(self):
         self.assertEqual(steps("it", ["dashboard::the_a"], ["browser"]), {})
 
+    def test_each_module_of_a_merged_program_is_a_step(self):
+        tests = ["moves::a", "recovery::rescue::b", "recovery::routes::c"]
+        self.assertEqual(steps("chaos", tests, []), {"moves": tests[:1], "recovery": tests[1:]})
+
+    def test_the_schedule_names_only_steps_that_exist(self):
+        named = {*programs.LIGHT, *programs.NEED_ROOT, *programs.NEED_RELEASE, *programs.SELF_CONTAINED}
+        self.assertLessEqual(named - {*programs.RUN_CARGO}, {*programs.module_steps()})
+
+    def test_only_steps_that_need_a_release_run_ignored_tests(self):
+        jobs = programs.split(Job("chaos", ["chaos"]), ["mixed::a", "upgrade::b"], [])
+        self.assertEqual([job.name for job in jobs if "--include-ignored" in job.command], ["upgrade"])
+
+    def test_the_runner_prepares_the_releases_that_the_tests_run(self):
+        for file, version in [("upgrade", groups.PREVIOUS_RELEASE), ("floor", groups.RELEASE_BELOW_FLOOR)]:
+            self.assertIn(f'_RELEASE: &str = "{version}";', (ROOT / f"chaos/tests/chaos/{file}.rs").read_text())
+
+    def test_ci_builds_at_most_one_release(self):
+        names = [groups.ALWAYS_IN_CI, *groups.optional_in_ci(has_binaries=False)]
+        self.assertEqual(groups.releases(names), [groups.PREVIOUS_RELEASE])
+
     def test_ci_adds_the_changed_groups_and_each_other_one_in_turn(self):
-        runs = [groups.select(["api/http/ui/src/main.tsx"], turn) for turn in range(len(GROUPS) - 1)]
-        self.assertCountEqual(runs, [["browser", name] for name in GROUPS if name != "browser"])
+        names = groups.optional_in_ci(has_binaries=True)
+        self.assertCountEqual([groups.ALWAYS_IN_CI, *names], GROUPS)
+        runs = [groups.select(names, ["api/http/ui/src/main.tsx"], turn) for turn in range(len(names) - 1)]
+        self.assertCountEqual(runs, [["browser", name] for name in names if name != "browser"])
 
     def test_ci_runs_as_many_groups_as_it_may_if_it_cannot_tell_what_changed(self):
         self.assertEqual(len(set(groups.for_ci("0" * 40))), groups.MAX_CHANGED + 1)

@@ -10,7 +10,7 @@ from job import Job
 from schedule import Queue, run_all
 
 WITH_HUB = [*programs.START_LAST, "new", *programs.LIGHT]
-OTHERS = [*programs.BACKGROUND, "unit cluster lib", "surface"]
+OTHERS = [*programs.BACKGROUND, "unit cluster lib", "unit actors lib"]
 
 
 def queues(names, cores):
@@ -49,7 +49,7 @@ class Schedule(unittest.TestCase):
 
     def test_quick_tests_start_before_clippy_and_the_simulations(self):
         order = [job.name for job in queues(WITH_HUB + OTHERS, 2)[1].waiting]
-        self.assertEqual(order[:3], ["surface", "unit cluster lib", "clippy"])
+        self.assertEqual(order[:3], ["unit actors lib", "unit cluster lib", "clippy"])
 
     def test_only_programs_without_deadlines_yield_and_only_to_hubs(self):
         def yielding(names):

@@ -87,14 +87,6 @@ impl Wire {
         self.stream.sock.set_write_timeout(Some(timeout))
     }
 
-    /// The former name of [`set_timeout`](Self::set_timeout).
-    ///
-    /// # Errors
-    /// The socket is gone.
-    pub fn set_patience(&self, timeout: Duration) -> io::Result<()> {
-        self.set_timeout(timeout)
-    }
-
     /// Appends bytes to the send buffer.
     pub fn queue(&mut self, bytes: &[u8]) {
         self.output.put_slice(bytes);

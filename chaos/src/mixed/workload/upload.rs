@@ -5,11 +5,11 @@ use reqwest::{Method, RequestBuilder, StatusCode};
 use roost_model::DeviceId;
 use serde_json::json;
 
+use crate::harness::uploads::{Uploads, content};
 use crate::harness::{ServiceClient, Timeout, until};
 use crate::mixed::back_end::{BackEnd, Reply};
 use crate::mixed::journal::Outcome;
 use crate::mixed::stage::Ticker;
-use crate::uploads::{Uploads, content};
 
 /// The number of file names that a device cycles through.
 const NAMES: u64 = 41;

@@ -2,7 +2,7 @@ use std::fmt::Write;
 
 use super::Report;
 use crate::load::Stalls;
-use crate::nemesis::hit::Hold;
+use crate::nemesis::hit::Effect;
 
 /// Renders the report as Markdown.
 pub(super) fn render(report: &Report) -> String {
@@ -51,8 +51,8 @@ fn faults(report: &Report, page: &mut String) {
     for strike in &report.strikes {
         let lasted = (strike.ended - strike.started_at).as_secs_f64();
         let recovery = strike.recovery().as_secs_f64();
-        let times = match strike.hold {
-            Hold::Skipped(_) => " | ".to_owned(),
+        let times = match strike.effect {
+            Effect::Skipped(_) => " | ".to_owned(),
             _ => format!("{lasted:.1} s | {recovery:.1} s"),
         };
         let machines: Vec<String> = strike.places.iter().map(u64::to_string).collect();
@@ -61,7 +61,7 @@ fn faults(report: &Report, page: &mut String) {
             "| {} | {} | {} | {times} | {} |",
             strike.fault,
             machines.join(", "),
-            cell(&strike.hold.to_string()),
+            cell(&strike.effect.to_string()),
             cell(&strike.note)
         );
     }

@@ -5,7 +5,7 @@ use tokio::time::Instant;
 use crate::load::Journal;
 use crate::mixed::Operation;
 use crate::nemesis::Fault;
-use crate::nemesis::hit::Hold;
+use crate::nemesis::hit::Effect;
 use crate::nemesis::strike::Strike;
 
 const WIDTH: f64 = 1200.0;
@@ -69,7 +69,7 @@ impl Timeline {
         failed.resize(seconds, 0);
         let shown = strikes
             .iter()
-            .filter(|one| !matches!(one.hold, Hold::Skipped(_)));
+            .filter(|one| !matches!(one.effect, Effect::Skipped(_)));
         let bars = shown.map(|strike| Bar {
             fault: strike.fault,
             started_at: since(strike.started_at).as_secs_f64(),
