@@ -19,7 +19,6 @@ pub use self::handling::{
 /// An empty string removes one.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct AlarmRuleRequest {
     /// How long a device may send no telemetry. For example `15m`; at least `10s`.
     pub silent_for: Option<String>,
@@ -60,7 +59,6 @@ pub struct AlarmRuleRequest {
 /// How urgent an alarm is.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub enum AlarmSeverity {
     #[default]
     Warning,
@@ -70,7 +68,6 @@ pub enum AlarmSeverity {
 /// A rule that raises an alarm for each device whose messages meet a condition, or that sends none for some time.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct AlarmRule {
     pub name: String,
     /// Empty for a rule on values.
@@ -127,7 +124,6 @@ pub struct AlarmRule {
 /// The alarms that a rule would have raised for the stored events of the last day.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct AlarmDryRun {
     /// All events from this time on were examined.
     pub from: String,
@@ -143,7 +139,6 @@ pub struct AlarmDryRun {
 /// An open or a cleared alarm.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Alarm {
     pub device_id: String,
     pub rule: String,
@@ -210,7 +205,6 @@ pub struct Alarm {
 /// A page of alarms. It may be short or empty before the end.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct AlarmPage {
     pub alarms: Vec<Alarm>,
     /// Continues the list; `null` at its end.

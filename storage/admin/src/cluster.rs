@@ -54,13 +54,47 @@ pub struct ClusterLevel {
 }
 
 /// The setting for self-healing.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    Serialize,
+    Deserialize,
+    ToSchema,
+    bincode::Encode,
+    bincode::Decode,
+)]
 #[serde(rename_all = "camelCase")]
 pub struct Healing {
     /// Whether the replicas of a node that stays down are recreated on other nodes.
     pub enabled: bool,
     /// How long a node must be down before its replicas are recreated, and up before it gets replicas again.
     pub after_seconds: u64,
+}
+
+impl Healing {
+    /// The setting of a new cluster. Its delay is longer than most machines take to reboot.
+    pub const ON: Healing = Healing {
+        enabled: true,
+        after_seconds: 600,
+    };
+
+    /// Returns [`Healing::after_seconds`] as a duration.
+    pub fn delay(self) -> std::time::Duration {
+        std::time::Duration::from_secs(self.after_seconds)
+    }
+}
+
+impl Default for Healing {
+    /// The setting of a cluster that has never stored one.
+    fn default() -> Healing {
+        Healing {
+            enabled: false,
+            ..Healing::ON
+        }
+    }
 }
 
 /// A change of the setting for self-healing. An absent field keeps its value.
@@ -89,7 +123,6 @@ impl fmt::Debug for ClusterKey {
 
 /// The result of verifying all replicas of a partition.
 #[derive(Debug, Clone, Serialize, ToSchema)]
-#[non_exhaustive]
 pub struct Verification {
     #[serde(flatten)]
     pub checksums: ReplicaChecksums,

@@ -6,7 +6,6 @@ use utoipa::ToSchema;
 /// What a device needs to connect to the hub, apart from its own credential.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ConnectionInfo {
     /// The requested host if it is the hub's name or an alias, otherwise the hub's name.
     pub host: String,
@@ -22,7 +21,6 @@ pub struct ConnectionInfo {
 
 /// The TLS ports on which the responding node listens. A port is null if its listener is off.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct ClientPorts {
     pub mqtt: Option<u16>,
     pub amqp: Option<u16>,

@@ -5,7 +5,6 @@ use utoipa::ToSchema;
 
 /// What one node has found by connecting to an endpoint.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct EndpointTestResult {
     /// Whether no check has failed. Skipped checks may still hide a mistake.
     pub passed: bool,
@@ -17,7 +16,6 @@ pub struct EndpointTestResult {
 
 /// One check of an endpoint's test.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct EndpointCheck {
     /// `settings`, `address`, `tls`, `login`, `target`, `right` or `message`.
     pub step: String,
@@ -31,7 +29,6 @@ pub struct EndpointCheck {
 /// The outcome of a check. It is `skipped` if the check needs a test message.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum CheckOutcome {
     Passed,
     Warning,

@@ -31,7 +31,6 @@ pub struct File {
 impl File {
     /// Describes a file of `hub`.
     pub fn new(file: StoredFile, hub: &HubName) -> Self {
-        let hex = |digest: [u8; 32]| digest.map(|byte| format!("{byte:02x}")).concat();
         Self {
             name: file.name.to_string(),
             url: file.name.url(hub),
@@ -40,7 +39,7 @@ impl File {
             last_modified: file.modified_at.to_iso(),
             device_id: file.device.map(|device| device.to_string()),
             content_type: file.headers.content_type,
-            sha256: file.headers.sha256.map(hex),
+            sha256: file.headers.sha256.map(hex::encode),
             metadata: file.headers.metadata,
             object_url: file.object.map(|object| object.url),
         }
@@ -108,7 +107,6 @@ pub struct FileReplicaStatus {
 /// A [`FileStatus`] with the names of lost files.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct FileReport {
     #[serde(flatten)]
     pub status: FileStatus,

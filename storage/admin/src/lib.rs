@@ -6,11 +6,9 @@
 //!               └─► the command line reads them
 //! ```
 //!
-//! The command line also talks to nodes of earlier and later releases. So a field that a release has added has a
+//! The command line also talks to nodes of the previous and of later releases. So a new field has a
 //! default, and unknown fields of a response are ignored. The fields of requests are optional even where they are
 //! required, so that the server can name the one that is missing.
-
-#![doc(hidden)]
 
 mod address;
 pub mod alarm;
@@ -31,8 +29,6 @@ pub mod oidc;
 mod policy;
 pub mod provisioning;
 mod recovery;
-#[cfg(test)]
-mod released_tests;
 pub mod restart;
 mod routing;
 mod routing_health;

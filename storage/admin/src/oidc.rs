@@ -8,7 +8,6 @@ use utoipa::ToSchema;
 /// An OpenID Connect provider whose tokens the hub accepts.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Issuer {
     pub name: String,
     /// The `iss` claim of its tokens.
@@ -35,7 +34,6 @@ pub struct Issuer {
 /// A request to create or replace an issuer.
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct IssuerUpdate {
     /// Required. Exactly the `iss` claim of its tokens, beginning with `https://`.
     pub url: Option<String>,
@@ -59,7 +57,6 @@ pub struct IssuerUpdate {
 /// A role of a group or of one user. Exactly one of `group` and `subject` is present.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct RoleGrant {
     pub role: String,
     /// The issuer's name.
@@ -74,7 +71,6 @@ pub struct RoleGrant {
 /// A user who is refused regardless of grants.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct BlockedUser {
     /// The issuer's name.
     pub issuer: String,
@@ -85,7 +81,6 @@ pub struct BlockedUser {
 /// A person or back end that has presented a valid token.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct KnownUser {
     /// The issuer's name. A user is listed for each issuer with the provider's URL.
     pub issuer: String,
@@ -100,7 +95,6 @@ pub struct KnownUser {
 /// A token to test.
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct TokenTest {
     /// A JWT, with or without `Bearer `.
     pub token: String,
@@ -109,7 +103,6 @@ pub struct TokenTest {
 /// How the hub treats a token.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct TokenTestResult {
     /// Whether the token is valid and its user has a role.
     pub accepted: bool,
@@ -133,14 +126,12 @@ pub struct TokenTestResult {
 /// The settings that a client needs to sign in at an issuer.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct SignInIssuer {
     pub name: String,
     pub url: String,
     pub audience: String,
     pub client_id: String,
     pub scope: String,
-    /// Absent from nodes of release 0.4.
     pub groups_claim: Option<String>,
     pub device_authorization_endpoint: Option<String>,
     pub token_endpoint: Option<String>,

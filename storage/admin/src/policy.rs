@@ -10,7 +10,6 @@ use utoipa::ToSchema;
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 #[schema(as = Policy)]
-#[non_exhaustive]
 pub struct PolicyDocument {
     pub key_name: String,
     /// Base64. Absent in lists.
@@ -62,7 +61,6 @@ impl fmt::Debug for PolicyDocument {
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 #[schema(as = PolicyUpdate)]
-#[non_exhaustive]
 pub struct PolicyRequest {
     /// If present, must match the name in the path.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -20,5 +20,5 @@ pub use registration::{
 };
 pub use settings::{
     GroupAuthentication, LinkedHub, NewLink, ProvisioningChange, ProvisioningReport,
-    ProvisioningStatus, ProvisioningUpdate,
+    ProvisioningStatus,
 };

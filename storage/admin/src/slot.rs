@@ -14,7 +14,6 @@ pub const ANY_EPOCH: &str = "*";
 /// The position of a subscriber in a hub's logs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Slot {
     pub name: String,
     /// Identifies the hub's history, in 32 hexadecimal digits. A restore or rescue begins another.
@@ -35,7 +34,6 @@ pub struct Slot {
 /// Acquires a slot, or with `timeline` advances it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct SlotRequest {
     /// Identifies the subscriber, in 1 to 128 bytes.
     pub holder: String,

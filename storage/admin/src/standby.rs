@@ -7,7 +7,6 @@ use utoipa::ToSchema;
 /// What a site does with its copy of a hub.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub enum SiteRole {
     /// Serves clients.
     #[default]
@@ -54,7 +53,6 @@ impl From<document::SiteRole> for SiteRole {
 /// One site's view of a hub that has two.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct StandbyStatus {
     pub hub: String,
     pub role: SiteRole,
@@ -78,7 +76,6 @@ pub struct StandbyStatus {
 /// The other site of a hub.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct PeerStatus {
     /// The id of its cluster, in 32 hexadecimal digits.
     pub cluster: String,
@@ -99,7 +96,6 @@ pub struct PeerStatus {
 /// How to reach the other site.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct PeerChange {
     /// Its HTTPS listeners, each as `host:port`. Unchanged if absent.
     pub addresses: Option<Vec<String>>,
@@ -110,7 +106,6 @@ pub struct PeerChange {
 /// Announces a standby to its primary.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct NewStandby {
     /// The id of the standby's cluster, in 32 hexadecimal digits.
     pub cluster: String,
@@ -123,7 +118,6 @@ pub struct NewStandby {
 /// What a new standby needs to follow its primary.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct RegisteredStandby {
     /// The id of the primary's cluster, in 32 hexadecimal digits.
     pub cluster: String,
@@ -153,7 +147,6 @@ pub struct PrimarySite {
 /// A standby that a cluster has created, or would create.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct StandbyCopy {
     /// The id of the standby's cluster, in 32 hexadecimal digits.
     pub cluster: String,
@@ -210,7 +203,6 @@ impl CopyStep {
 /// Makes a site the primary.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
-#[non_exhaustive]
 pub struct Promotion {
     /// Proceeds without the other site, and loses the writes that this site has not received.
     pub force: bool,

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::cluster::Healing;
-use crate::hub::{HubReport, HubStatus};
+use crate::hub::HubReport;
+use crate::monitor::{Problem, ProblemSeverity};
 
 /// The cluster as one node sees it.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
@@ -21,41 +22,40 @@ pub struct ClusterStatus {
     /// All nodes.
     pub nodes: Vec<NodeStatus>,
     /// All hubs, the oldest first.
-    #[serde(default)]
-    #[schema(value_type = Vec<HubReport>, required)]
-    pub hubs: Vec<HubStatus>,
+    pub hubs: Vec<HubReport>,
     /// The hub whose partitions are listed.
-    #[serde(default)]
-    #[schema(required)]
     pub hub: String,
     /// All partitions of that hub.
     pub partitions: Vec<PartitionStatus>,
     /// The cluster's time.
-    #[serde(default)]
-    #[schema(required, format = DateTime)]
+    #[schema(format = DateTime)]
     pub time: String,
     /// The source of that time.
-    #[serde(default)]
-    #[schema(required)]
     pub clock: TimeSource,
     /// The cluster's current level.
-    #[serde(default)]
-    #[schema(required)]
     pub level: u8,
     /// The highest level that the responding node's release supports.
-    #[serde(default)]
-    #[schema(required)]
     pub newest_level: u8,
-    /// The setting for self-healing. Releases 0.1 and 0.2 have none.
-    #[schema(value_type = Healing, required)]
-    pub healing: Option<Healing>,
-    /// Empty when every node is up and every partition of every hub has all its replicas. Release 0.1 lists none.
-    #[schema(value_type = Vec<String>, required)]
-    pub problems: Option<Vec<String>>,
+    /// The setting for self-healing.
+    pub healing: Healing,
+    /// Empty when every node is up and every partition of every hub has all its replicas.
+    pub problems: Vec<String>,
     /// Warnings that are not yet failures.
-    #[serde(default)]
-    #[schema(required)]
     pub notes: Vec<String>,
+}
+
+impl ClusterStatus {
+    /// Appends the text of each finding to the problems or the notes.
+    #[must_use]
+    pub fn with_findings(mut self, findings: &[Problem]) -> Self {
+        for finding in findings {
+            match finding.severity {
+                ProblemSeverity::Error => self.problems.push(finding.title.clone()),
+                _ => self.notes.push(finding.title.clone()),
+            }
+        }
+        self
+    }
 }
 
 /// Fields beside those of [`ClusterStatus`] that explain why nodes are unreachable although they may be running.
@@ -146,14 +146,4 @@ pub struct PartitionStatus {
     pub replicated: Option<BTreeMap<u64, Option<u64>>>,
     /// How far the timestamp of its newest event is in the future; null when the responding node holds no replica.
     pub dated_ahead_seconds: Option<f64>,
-}
-
-impl PartitionStatus {
-    /// Returns the replica that is furthest behind and the number of entries it lacks. Only the leader has this data.
-    pub fn furthest_behind(&self) -> Option<(u64, u64)> {
-        let last = self.last_log_index?;
-        let replicas = self.replicated.as_ref()?.iter();
-        let lag = replicas.map(|(node, index)| (*node, last.saturating_sub(index.unwrap_or(0))));
-        lag.max_by_key(|(_, lag)| *lag)
-    }
 }

@@ -14,7 +14,6 @@ pub const AGGREGATES: &[&str] = &["avg", "min", "max", "sum", "count", "last"];
 /// Events of one device or module.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct TelemetryPage<E> {
     pub events: Vec<E>,
     #[serde(flatten)]
@@ -24,7 +23,6 @@ pub struct TelemetryPage<E> {
 /// Where a page of telemetry ends.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct TelemetryPosition {
     /// Pass it as `cursor`, with the same query, for the next page. Null after the last page; an earlier page may be
     /// short or empty.
@@ -35,7 +33,6 @@ pub struct TelemetryPosition {
 
 /// The newest value of each field among the last 100 messages.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct LatestTelemetry {
     pub fields: BTreeMap<String, LatestField>,
     /// The number of messages without fields, such as binary ones.
@@ -46,7 +43,6 @@ pub struct LatestTelemetry {
 
 /// The newest value of a field.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct LatestField {
     /// A number, boolean, string or null. A string is shortened to 1,024 bytes.
     pub value: Value,
@@ -57,7 +53,6 @@ pub struct LatestField {
 /// Downsampled values of some fields.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct TelemetrySeries {
     /// Oldest first. A step without values has no point.
     pub points: Vec<SeriesPoint>,
@@ -74,7 +69,6 @@ pub struct TelemetrySeries {
 /// The requested aggregates of one field in one step. `min`, `max` and `last` keep the digits of a 64-bit integer.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(from = "PointJson", into = "PointJson")]
-#[non_exhaustive]
 pub struct SeriesPoint {
     /// The start of the step.
     pub time: String,
@@ -117,7 +111,6 @@ struct PointJson {
 
 /// A requested field that no message in the range has.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct UnknownField {
     pub field: String,
     /// The most similar field that a message has.

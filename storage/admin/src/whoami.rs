@@ -7,7 +7,6 @@ use utoipa::ToSchema;
 /// The caller of a request, and its permissions.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct WhoAmI {
     /// The hub's host name.
     pub hub: String,

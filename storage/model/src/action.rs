@@ -8,7 +8,6 @@ macro_rules! actions {
     ($($(#[$doc:meta])* $action:ident $name:literal,)*) => {
         /// An action that an HTTP route or an AMQP address requires. Variants are encoded by position: append only.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
-        #[non_exhaustive]
         pub enum Action {
             $($(#[$doc])* $action,)*
         }

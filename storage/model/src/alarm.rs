@@ -33,12 +33,10 @@ use crate::document::AlarmRule;
 pub use crate::document::Severity;
 use crate::id::{DeviceId, Generation};
 use crate::kv::{Entry, Key, Keyspace};
-pub use crate::rule_semantics::RuleSemantics;
 use crate::time::Timestamp;
 
 /// An open alarm of one rule for one device.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct Alarm {
     pub device: DeviceId,
     pub generation: Generation,
@@ -54,7 +52,6 @@ pub struct Alarm {
 /// Why an alarm was cleared. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Encode, Decode)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub enum ClearReason {
     MessageReceived,
     DeviceDisabled,
@@ -63,17 +60,16 @@ pub enum ClearReason {
     RuleDeleted,
     /// The rule now allows a longer silence, or has another condition.
     RuleChanged,
-    /// A message has cleared an alarm on values. Since level 8.
+    /// A message has cleared an alarm on values.
     ConditionCleared,
-    /// A request has cleared the alarm. Since level 9.
+    /// A request has cleared the alarm.
     ClearedManually,
-    /// No message has met the condition for the rule's `clearAfter`. Since level 9.
+    /// No message has met the condition for the rule's `clearAfter`.
     Expired,
 }
 
 /// The numbers of devices that a rule applies to.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct AlarmCounts {
     /// The enabled devices that meet the condition.
     pub matched: u64,

@@ -1,7 +1,7 @@
 //! Versioned bincode encoding: `[version][bincode, standard configuration]`.
 //!
 //! A version identifies one layout of one type, pinned by golden tests. All encoding goes through this module so that
-//! bincode can be replaced. A released layout gets new fields through an [`Extension`].
+//! bincode can be replaced. An existing layout gets new fields through an [`Extension`].
 
 mod extension;
 mod transient;
@@ -72,7 +72,7 @@ pub fn version(bytes: &[u8]) -> Option<u8> {
 /// Fails on a version of 0 or above `newest`, on lengths that the input cannot hold (see
 /// [`DECODE_LIMIT`]), and on bytes left over.
 pub fn decode<T: bincode::Decode<()>>(newest: u8, bytes: &[u8]) -> Result<(u8, T), CodecError> {
-    decode_with(newest, bytes, MEMORY_PER_BYTE, |_| ())
+    decode_with(newest, bytes, |_| ())
 }
 
 /// Like [`decode`], but passes the [`Version`] as context to nested decoders whose layout depends on it.
@@ -80,7 +80,7 @@ pub fn decode_versioned<T: bincode::Decode<Version>>(
     newest: u8,
     bytes: &[u8],
 ) -> Result<T, CodecError> {
-    decode_with(newest, bytes, MEMORY_PER_BYTE, Version).map(|(_, value)| value)
+    decode_with(newest, bytes, Version).map(|(_, value)| value)
 }
 
 /// Decodes the first fields of a value, and returns them with the remaining bytes. Returns `None` where [`decode`] fails.
@@ -94,17 +94,9 @@ pub fn decode_prefix<T: bincode::Decode<()>>(newest: u8, bytes: &[u8]) -> Option
     Some((fields, payload.get(length..)?))
 }
 
-/// Returns whether releases older than cluster level 6 can decode these bytes. They reserve at most [`DECODE_LIMIT`]
-/// for any input.
-pub fn is_within_fixed_limit<T: bincode::Decode<Version>>(bytes: &[u8]) -> bool {
-    bytes.len() <= DECODE_LIMIT / MEMORY_PER_BYTE
-        || decode_with::<_, T>(u8::MAX, bytes, 0, Version).is_ok()
-}
-
 fn decode_with<Context, T: bincode::Decode<Context>>(
     newest: u8,
     bytes: &[u8],
-    memory_per_byte: usize,
     context: impl FnOnce(u8) -> Context,
 ) -> Result<(u8, T), CodecError> {
     let (&found, payload) = bytes.split_first().ok_or(CodecError::Empty)?;
@@ -114,7 +106,7 @@ fn decode_with<Context, T: bincode::Decode<Context>>(
     let config = bincode::config::standard().with_limit::<BINCODE_LIMIT>();
     let mut input = Input(payload);
     let mut decoder = DecoderImpl::new(&mut input, config, context(found));
-    let allowed = DECODE_LIMIT.saturating_add(payload.len().saturating_mul(memory_per_byte));
+    let allowed = DECODE_LIMIT.saturating_add(payload.len().saturating_mul(MEMORY_PER_BYTE));
     let value = decoder
         .claim_bytes_read(BINCODE_LIMIT.saturating_sub(allowed))
         .and_then(|()| T::decode(&mut decoder))

@@ -13,6 +13,7 @@ use thiserror::Error;
 
 use crate::byte_size::ByteSize;
 use crate::event::{EventSources, MessageSource};
+use crate::excerpt::shorten;
 use crate::id::HubName;
 use crate::limits::{
     InvalidLimits, Limits, MAX_ALIASES, MIN_RETENTION_BYTES, MIN_RETENTION_SECONDS,
@@ -194,8 +195,7 @@ fn reword_serde_error(key: &str, error: &str) -> String {
 }
 
 fn unknown_setting(key: &str) -> InvalidConfiguration {
-    let key: String = key.chars().take(64).collect();
-    invalid(&key, "is not a setting of a hub")
+    invalid(shorten(key, 64), "is not a setting of a hub")
 }
 
 fn invalid(key: &str, problem: impl Display) -> InvalidConfiguration {

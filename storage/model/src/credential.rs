@@ -9,7 +9,6 @@ use crate::{Generation, Grant, KeyFingerprint, Thumbprints, Timestamp, User};
 
 /// The credential with which a device or module accepted a stream, started an upload or received a link.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct DeviceCredential {
     pub generation: Generation,
     pub grant: Grant,
@@ -25,7 +24,6 @@ pub struct DeviceCredential {
 
 /// The credential of a back end or a person. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub enum ServiceCredential {
     Policy { name: String, key: KeyFingerprint },
     User(Box<User>),

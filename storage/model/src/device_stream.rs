@@ -9,6 +9,7 @@ use bincode::{Decode, Encode};
 use serde::{Serialize, Serializer};
 use thiserror::Error;
 
+use crate::excerpt::shorten;
 use crate::id::{HubId, Identity, NodeId};
 use crate::time::Timestamp;
 
@@ -99,7 +100,7 @@ impl FromStr for StreamId {
         let number = u64::from_str_radix(text, 16).ok().filter(|_| is_hex);
         number
             .map(StreamId)
-            .ok_or_else(|| InvalidStreamId(text.chars().take(64).collect()))
+            .ok_or_else(|| InvalidStreamId(shorten(text, 64).to_owned()))
     }
 }
 

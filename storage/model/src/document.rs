@@ -3,8 +3,9 @@
 //! Every node has all documents in memory. The meta group replicates them, backs them up, restores them and deletes
 //! them with their hub without interpreting them. Data that grows with the number of devices belongs in the partitions.
 //!
-//! A new kind is a type that implements [`Document`], and a line in the table at the end of this file. The type of
-//! an *opaque* kind lives in a crate above this one, which validates it whenever it reads it.
+//! A new kind is a type that implements [`Document`], and a line in the table at the end of this file. The line
+//! ends in `, since LEVEL` while that level is above the floor. The type of an *opaque* kind lives in a crate above this
+//! one, which validates it whenever it reads it.
 
 mod access;
 mod alarms;
@@ -76,17 +77,12 @@ pub trait Document: Encode + Decode<Version> {
     /// The newest layout that can be read.
     const VERSION: u8;
 
-    /// Returns the layout to write in a cluster of this level.
-    fn version_at(_level: Level) -> u8 {
-        Self::VERSION
+    /// Encodes the document. A type that has several layouts overrides it.
+    fn encode_stored(&self) -> Vec<u8> {
+        codec::encode(Self::VERSION, self)
     }
 
-    /// Encodes the document for a cluster of this level. A type whose layouts have different fields overrides it.
-    fn encode_at(&self, level: Level) -> Vec<u8> {
-        codec::encode(Self::version_at(level), self)
-    }
-
-    /// Decodes the result of [`Document::encode_at`].
+    /// Decodes the result of [`Document::encode_stored`].
     fn decode_stored(bytes: &[u8]) -> Result<Self, CodecError> {
         codec::decode_versioned(Self::VERSION, bytes)
     }
@@ -134,26 +130,6 @@ impl DocumentKey {
     }
 }
 
-impl DocumentKind {
-    /// Returns the lowest level of a cluster whose nodes can all read this document, given its layout.
-    pub fn level_of(self, stored: &StoredDocument) -> Level {
-        match (self, codec::version(&stored.bytes)) {
-            (Self::AlarmRules, Some(4..)) => Level::V0_7,
-            (Self::AlarmRules, Some(3)) => Level::V0_6,
-            (
-                Self::AlarmRules | Self::ProvisioningSettings | Self::Profile | Self::UserDirectory,
-                Some(2..),
-            ) => Level::V0_5,
-            (Self::EnrollmentGroup, Some(2..)) => Level::V0_6,
-            (Self::Ceilings, _) => match stored.read::<Ceilings>() {
-                Ok(ceilings) if ceilings.unknown_at(Level::V0_5).is_some() => Level::V0_6,
-                _ => self.level(),
-            },
-            _ => self.level(),
-        }
-    }
-}
-
 impl StoredDocument {
     /// Decodes the content.
     ///
@@ -177,21 +153,22 @@ impl std::fmt::Debug for StoredDocument {
 }
 
 macro_rules! kinds {
+    (@level) => { Level::FLOOR };
+    (@level $level:expr) => { $level };
     (@validate $kind:ident $stored:ident) => { Document::validate(&$stored.read::<$kind>()?) };
     (@validate $kind:ident $stored:ident opaque) => { Ok(()) };
-    ($($kind:ident $name:literal $(as $opaque:ident)?, since $level:expr;)*) => {
+    ($($kind:ident $name:literal $(as $opaque:ident)? $(, since $level:expr)?;)*) => {
         /// The kinds of documents, each named after its content type. Variants are encoded by position: append only.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-        #[non_exhaustive]
         pub enum DocumentKind {
             $($kind,)*
         }
 
         impl DocumentKind {
-            /// Returns the cluster level that introduced this kind.
+            /// Returns the level that a cluster needs to store this kind.
             pub fn level(self) -> Level {
                 match self {
-                    $(Self::$kind => $level,)*
+                    $(Self::$kind => kinds!(@level $($level)?),)*
                 }
             }
 
@@ -216,35 +193,35 @@ macro_rules! kinds {
 }
 
 kinds! {
-    Ceilings "ceilings", since Level::DOCUMENTS;
-    FileStoreSettings "settings of files", since Level::DOCUMENTS;
-    TunnelSettings "tunnel settings", since Level::DOCUMENTS;
-    JobSettings "settings of jobs", since Level::DOCUMENTS;
-    DeviceConfiguration "the configuration", since Level::DOCUMENTS;
-    ConfigurationRemovals "deleted configurations", since Level::DOCUMENTS;
-    MqttSettings "settings of plain MQTT", since Level::DOCUMENTS;
-    Profile "the profile" as opaque, since Level::DOCUMENTS;
-    ProvisioningSettings "settings of provisioning" as opaque, since Level::DOCUMENTS;
-    EnrollmentGroup "the enrollment group" as opaque, since Level::DOCUMENTS;
-    ThrottleSettings "settings of throttling", since Level::DOCUMENTS;
-    RestoreGrace "grace period", since Level::V0_4;
-    AccessSettings "settings of access", since Level::V0_4;
-    MqttLimits "limits of plain MQTT", since Level::V0_4;
-    OriginalName "original name", since Level::V0_4;
-    UserDirectory "issuers", since Level::V0_4;
-    HistorySettings "settings of history", since Level::V0_4;
-    AlarmSettings "settings of alarms", since Level::V0_4;
-    AlarmRules "alarm rules", since Level::V0_4;
-    BackupSettings "settings of backup", since Level::V0_4;
-    FormerPartitions "former partitions", since Level::V0_4;
-    HubLineage "lineage", since Level::V0_5;
-    ContinuousBackup "continuous backup", since Level::V0_5;
-    KnownUsers "known users", since Level::V0_5;
-    SiteRecord "role of the site", since Level::V0_5;
-    DiskSettings "settings of disks", since Level::V0_6;
-    DeletedHubs "deleted hubs", since Level::V0_6;
-    BackupOrigin "origin of the backup" as opaque, since Level::V0_6;
-    Issuance "the issuing CA", since Level::V0_6;
-    AlarmMutes "mutes of alarms" as opaque, since Level::V0_6;
-    KafkaSettings "settings of Kafka", since Level::V0_6;
+    Ceilings "ceilings";
+    FileStoreSettings "settings of files";
+    TunnelSettings "tunnel settings";
+    JobSettings "settings of jobs";
+    DeviceConfiguration "the configuration";
+    ConfigurationRemovals "deleted configurations";
+    MqttSettings "settings of plain MQTT";
+    Profile "the profile" as opaque;
+    ProvisioningSettings "settings of provisioning" as opaque;
+    EnrollmentGroup "the enrollment group" as opaque;
+    ThrottleSettings "settings of throttling";
+    RestoreGrace "grace period";
+    AccessSettings "settings of access";
+    MqttLimits "limits of plain MQTT";
+    OriginalName "original name";
+    UserDirectory "issuers";
+    HistorySettings "settings of history";
+    AlarmSettings "settings of alarms";
+    AlarmRules "alarm rules";
+    BackupSettings "settings of backup";
+    FormerPartitions "former partitions";
+    HubLineage "lineage";
+    ContinuousBackup "continuous backup";
+    KnownUsers "known users";
+    SiteRecord "role of the site";
+    DiskSettings "settings of disks";
+    DeletedHubs "deleted hubs";
+    BackupOrigin "origin of the backup" as opaque;
+    Issuance "the issuing CA";
+    AlarmMutes "mutes of alarms" as opaque;
+    KafkaSettings "settings of Kafka";
 }

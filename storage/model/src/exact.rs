@@ -5,12 +5,13 @@
 
 use thiserror::Error;
 
+use crate::excerpt::shorten;
 use crate::limits::{MAX_TWIN_INTEGER, MIN_TWIN_INTEGER};
 
 /// The number of decimal digits that a double always preserves.
 const EXACT_DIGITS: usize = 15;
 /// The maximum length of a number quoted in an error.
-const MAX_QUOTED_CHARS: usize = 48;
+const MAX_QUOTED_BYTES: usize = 48;
 
 /// An integer that would lose precision.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -52,7 +53,7 @@ pub fn check_integers(json: &[u8]) -> Result<(), InexactInteger> {
             if loses_digits(&number) {
                 return Err(InexactInteger {
                     path: path_to(json, at),
-                    number: number.chars().take(MAX_QUOTED_CHARS).collect(),
+                    number: shorten(&number, MAX_QUOTED_BYTES).to_owned(),
                 });
             }
         }

@@ -8,6 +8,7 @@ use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
 use crate::error_code::ErrorCode;
+use crate::excerpt::shorten;
 use crate::id::Identity;
 use crate::time::Timestamp;
 
@@ -18,7 +19,6 @@ const MAX_TEXT_BYTES: usize = 512;
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Encode, Decode,
 )]
-#[non_exhaustive]
 pub enum Category {
     Connections,
     DeviceTelemetry,
@@ -51,7 +51,6 @@ pub enum Severity {
 /// An operation that the hub performed or refused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Operation {
     /// Set, along with `node`, when the operation is recorded.
     #[serde(with = "iso")]
@@ -188,7 +187,7 @@ impl Operation {
 }
 
 fn truncate(text: &str) -> String {
-    text[..text.floor_char_boundary(MAX_TEXT_BYTES)].to_owned()
+    shorten(text, MAX_TEXT_BYTES).to_owned()
 }
 
 mod iso {

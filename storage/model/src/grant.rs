@@ -17,9 +17,9 @@ pub enum Grant {
     Policy { name: String, key: KeyFingerprint },
     /// A certificate authority of the hub.
     Authority(AuthorityGrant),
-    /// A password of the device's [login](crate::plain::Login). Since level 6.
+    /// A password of the device's [login](crate::plain::Login).
     Password,
-    /// A gateway that is an ancestor of the device. Since level 6.
+    /// A gateway that is an ancestor of the device.
     Gateway(Box<GatewayGrant>),
 }
 

@@ -34,7 +34,6 @@ pub struct Connection {
 
 /// The kind of credential that authenticated a connection. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub enum CredentialKind {
     Key,
     Thumbprint,

@@ -9,8 +9,7 @@ mod identity;
 
 pub(crate) use counter::number_type;
 pub use counter::{
-    ConnectionEpoch, Generation, Incarnation, InvalidNumber, NodeId, PartitionId, UnitId,
-    UnitId as HubId,
+    ConnectionEpoch, Generation, HubId, Incarnation, InvalidNumber, NodeId, PartitionId,
 };
 pub use device::{DeviceId, InvalidId, ModuleId};
 pub use hub::{HubName, InvalidHubName};

@@ -20,7 +20,6 @@ use bincode::{Decode, Encode};
 use crate::codec::{self, CodecError, Extension};
 use crate::id::{DeviceId, Generation};
 use crate::kv::{Key, Keyspace};
-use crate::level::Level;
 use crate::limits::{ISSUED_SERIAL_BYTES, MAX_AUTHORITIES};
 use crate::time::Timestamp;
 use crate::x509::IssuedCertificate;
@@ -132,15 +131,6 @@ impl DeviceCertificates {
         codec::decode(VERSION, bytes).map(|(_, record)| record)
     }
 
-    /// Returns the lowest cluster level that can read the record.
-    pub fn level(&self) -> Level {
-        if self.extension.0.is_empty() {
-            Level::V0_6
-        } else {
-            Level::V0_7
-        }
-    }
-
     /// Returns the time of issue for a new certificate. It never goes back, even if the clock does.
     pub fn next_time_of_issue(&self, now: Timestamp) -> Timestamp {
         let newest = self.recent.first().map_or(now, |newest| newest.issued_at);
@@ -170,12 +160,12 @@ impl DeviceCertificates {
     }
 
     /// Records the registration that is obtaining a certificate with the credential `presented`.
-    pub fn set_registrant(&mut self, registrant: Registrant, presented: Vec<u8>, level: Level) {
+    pub fn set_registrant(&mut self, registrant: Registrant, presented: Vec<u8>) {
         self.extension.0.retain(|field| {
             !matches!(field, Field::UsedCredential(used) if !registrant.fingerprints.contains(used))
         });
         let field = Field::UsedCredential(presented);
-        if level >= Level::V0_7 && !self.extension.0.contains(&field) {
+        if !self.extension.0.contains(&field) {
             self.extension.0.push(field);
         }
         self.registrant = Some(registrant);
@@ -188,7 +178,7 @@ impl DeviceCertificates {
         self.add_issuers(issuers);
     }
 
-    /// Ends the same certificates as [`Self::revoke`], until the identity is restored. Needs level 10.
+    /// Ends the same certificates as [`Self::revoke`], until the identity is restored.
     pub fn record_deletion(
         &mut self,
         generation: Generation,
@@ -213,7 +203,7 @@ impl DeviceCertificates {
         self.add_issuers(issuers);
     }
 
-    /// Records a deletion that was noticed only when a new identity took the id. Needs level 10.
+    /// Records a deletion that was noticed only when a new identity took the id.
     pub fn record_earlier_deletion(&mut self, now: Timestamp) {
         let former = self
             .registrant
@@ -361,15 +351,18 @@ mod tests {
             (2, [3, 2], [false, true]),
             (3, [3, 2], [true, true]),
         ] {
-            let found = [Level::V0_6, Level::V0_7].map(|level| {
+            let found = [false, true].map(|records_use| {
                 let registrant = Registrant {
                     id: "d".to_owned(),
                     generation: Generation(1),
                     fingerprints: vec![vec![1], vec![2]],
                 };
                 let mut record = DeviceCertificates::default();
-                record.set_registrant(registrant, vec![1], level);
-                assert_eq!(record.level(), level);
+                record.set_registrant(registrant, vec![1]);
+                if !records_use {
+                    // As in a record of level 9.
+                    record.extension = Extension::default();
+                }
                 record.is_credential_replaced(&[presented], &enrolled.map(|key| vec![key]))
             });
             assert_eq!(found, expected.map(Some), "{presented} of {enrolled:?}");
@@ -377,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn the_fields_of_level_10_precede_the_released_bytes() {
+    fn the_fields_of_level_10_precede_the_other_bytes() {
         let mut record = DeviceCertificates::default();
         assert_eq!(record.to_bytes(), [1, 0, 0, 0, 0, 0, 0, 0, 0]);
         record.record_deletion(Generation(5), Vec::new(), Timestamp(6));

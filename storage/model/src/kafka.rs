@@ -1,4 +1,4 @@
-//! Kafka's record batches, and the ids and commits of its consumer groups, which are stored from level 9.
+//! Kafka's record batches, and the ids and commits of its consumer groups.
 
 pub mod batch;
 

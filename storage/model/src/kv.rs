@@ -1,4 +1,4 @@
-//! Key-value entries in a partition, for data that grows with the number of devices and needs no dedicated command.
+//! Key-value entries in a partition, for data that grows with the number of devices and needs no dedicated operation.
 //!
 //! Entries are replicated, linearizable and backed up. A [`Transaction`] compares and swaps them in one log entry.
 
@@ -6,12 +6,12 @@ use bincode::{Decode, Encode};
 
 use crate::etag::ETag;
 use crate::id::DeviceId;
-use crate::{ConnectionEpoch, IdentityRecord, Level};
+use crate::{ConnectionEpoch, IdentityRecord};
 
 /// The first byte of a group's key in [`Keyspace::SharedSubscription`].
 pub const SHARED_GROUP_TAG: u8 = b'g';
 
-/// A partition's counters at the end of its latest forced failover. Stored from level 9.
+/// A partition's counters at the end of its latest forced failover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct ForkPoint {
     /// Only sessions that began after the failover have a higher epoch.
@@ -28,7 +28,6 @@ impl ForkPoint {
 
 /// The namespace of an entry. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
-#[non_exhaustive]
 pub enum Keyspace {
     /// The state machine's own settings and progress.
     Partition,
@@ -64,39 +63,36 @@ pub enum Keyspace {
     Audit,
     /// The [locks](MoveLock) of devices that move to another hub. Deleted with their device.
     MoveLock,
-    /// The intermediate certificates with which each device last registered. Deleted with their device. Written only
-    /// from level 7.
+    /// The intermediate certificates with which each device last registered. Deleted with their device.
     Intermediates,
-    /// The progress and the unreleased packet identifiers of persistent MQTT sessions. Written only from level 7.
+    /// The progress and the unreleased packet identifiers of persistent MQTT sessions.
     SessionProgress,
-    /// The [rules](crate::plain::PublishRules) against which wills are checked, by profile. Written only from level 7.
+    /// The [rules](crate::plain::PublishRules) against which wills are checked, by profile.
     PublishRules,
-    /// The credentials to which an identity's download links are bound. Deleted with the identity. Written only from
-    /// level 7.
+    /// The credentials to which an identity's download links are bound. Deleted with the identity.
     LinkCredentials,
-    /// Why the connections in an identity's history were closed. Deleted with the identity. Written only from level 7.
+    /// Why the connections in an identity's history were closed. Deleted with the identity.
     CloseCauses,
-    /// The time of each device's last telemetry, not counting its current sessions. Written only from level 7.
+    /// The time of each device's last telemetry, not counting its current sessions.
     LastMessage,
-    /// Open [alarms](crate::alarm::Alarm), by device and rule. Written only from level 7.
+    /// Open [alarms](crate::alarm::Alarm), by device and rule.
     Alarm,
     /// The IoT Edge devices that an import has restored, and those of their modules that may still take an imported
-    /// generation. Deleted with the identity. Written only from level 8.
+    /// generation. Deleted with the identity.
     PendingModule,
-    /// The alarms on values whose condition has not held long enough, by device and rule. Written only from level 8.
+    /// The alarms on values whose condition has not held long enough, by device and rule.
     PendingAlarm,
-    /// Cleared alarms, by the time of clearing. Written only from level 8.
+    /// Cleared alarms, by the time of clearing.
     PastAlarm,
-    /// The cleared alarms of each device and rule. Written only from level 8.
+    /// The cleared alarms of each device and rule.
     PastAlarmIndex,
-    /// The certificates that the hub has issued to each device. They outlive their device. Written only from level 9.
+    /// The certificates that the hub has issued to each device. They outlive their device.
     Certificate,
-    /// The members of each Kafka consumer group, by group id. Written only from level 9.
+    /// The members of each Kafka consumer group, by group id.
     KafkaMembers,
-    /// The committed offsets of each Kafka consumer group, by group id. Written only from level 9.
+    /// The committed offsets of each Kafka consumer group, by group id.
     KafkaCommits,
-    /// One empty entry, whose entity tag tells nodes when to read the partition's enrollments again. Written only from
-    /// level 10.
+    /// One empty entry, whose entity tag tells nodes when to read the partition's enrollments again.
     EnrollmentVersion,
 }
 
@@ -254,18 +250,6 @@ impl Transaction {
     pub fn delete(mut self, key: Key) -> Self {
         self.writes.push((key, None));
         self
-    }
-
-    /// Returns the lowest cluster level at which the transaction may be sent or proposed. For keyspaces before
-    /// Kafka's, the writer checks the level.
-    pub fn level(&self) -> Level {
-        let conditions = self.conditions.iter().map(|(key, _)| key);
-        let keys = conditions.chain(self.writes.iter().map(|(key, _)| key));
-        match keys.map(|key| key.keyspace).max() {
-            Some(newest) if newest >= Keyspace::EnrollmentVersion => Level::V0_7,
-            Some(newest) if newest >= Keyspace::KafkaMembers => Level::V0_6,
-            _ => Level::DOCUMENTS,
-        }
     }
 
     /// Returns the total size of the keys and values, in bytes.

@@ -41,8 +41,6 @@
 //! | [`nearest`] | suggestions for mistyped names |
 //! | [`codec`], [`level`] | versioned bincode encoding and cluster feature levels |
 
-#![doc(hidden)]
-
 mod action;
 pub mod alarm;
 mod backoff;
@@ -61,6 +59,7 @@ pub mod error_code;
 pub mod etag;
 pub mod event;
 pub mod exact;
+mod excerpt;
 pub mod feed;
 pub mod file;
 pub mod grant;
@@ -92,7 +91,6 @@ pub mod quota;
 mod rate;
 mod role;
 pub mod routing;
-mod rule_semantics;
 pub mod sas;
 pub mod sequence;
 pub mod telemetry;
@@ -119,10 +117,11 @@ pub use event::{
     MessageSource, Origin, Record, RecordError, StoredBatch, SystemProperty, encode_record,
     identity_key,
 };
+pub use excerpt::{abbreviate, shorten};
 pub use grant::{GatewayGrant, GatewayProof, Grant};
 pub use id::{
     ConnectionEpoch, DeviceId, Generation, HubId, HubName, Identity, Incarnation, InvalidHubName,
-    InvalidId, InvalidNumber, ModuleId, NoNewId, NodeId, PartitionId, UnitId,
+    InvalidId, InvalidNumber, ModuleId, NoNewId, NodeId, PartitionId,
 };
 pub use identity::{
     Authentication, DetachReason, EdgeScope, Ending, IdentityRecord, InvalidScope,

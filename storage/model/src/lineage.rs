@@ -45,7 +45,7 @@ pub enum Relation {
 #[serde(into = "String", try_from = "String")]
 pub struct GlobalHubId {
     pub cluster: u128,
-    pub unit: HubId,
+    pub hub: HubId,
 }
 
 /// The lineage of a hub. The meta group stores it only for restored hubs.
@@ -136,7 +136,7 @@ impl<Id: Copy + Eq> Lineage<Id> {
 
 impl fmt::Display for GlobalHubId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:032x}-{}", self.cluster, self.unit)
+        write!(f, "{:032x}-{}", self.cluster, self.hub)
     }
 }
 
@@ -147,7 +147,7 @@ impl FromStr for GlobalHubId {
         let (cluster, hub) = text.split_once('-').ok_or(InvalidHubId)?;
         Ok(Self {
             cluster: u128::from_str_radix(cluster, 16).map_err(|_| InvalidHubId)?,
-            unit: hub.parse().map_err(|_| InvalidHubId)?,
+            hub: hub.parse().map_err(|_| InvalidHubId)?,
         })
     }
 }
@@ -216,7 +216,7 @@ mod tests {
     fn a_hub_id_is_a_string_in_json() {
         let lineage = HubLineage::root(GlobalHubId {
             cluster: 0xab,
-            unit: HubId(3),
+            hub: HubId(3),
         });
         let json = r#"{"id":"000000000000000000000000000000ab-3","ancestors":[],"hasRoot":true}"#;
         assert_eq!(serde_json::to_string(&lineage).unwrap(), json);

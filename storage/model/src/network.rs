@@ -1,10 +1,11 @@
 //! IP networks in CIDR notation.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
 use bincode::{Decode, Encode};
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 /// An IP address or CIDR range: `10.0.0.5`, `10.0.0.0/8`, `fd00::/8`.
@@ -26,26 +27,14 @@ pub struct InvalidNetwork(String);
 impl Network {
     /// Returns whether the network contains `address`. IPv4-mapped addresses are treated as IPv4.
     pub fn contains(&self, address: IpAddr) -> bool {
-        let address = address.to_canonical();
-        address.is_ipv4() == self.address.is_ipv4()
-            && (bits(address) ^ bits(self.address)) & self.mask() == 0
+        IpNet::new(self.address, self.prefix).is_ok_and(|net| net.contains(&address.to_canonical()))
     }
 
     /// Returns the same network, with all bits after the prefix cleared.
     pub(crate) fn without_host_bits(self) -> Network {
-        let masked = bits(self.address) & self.mask();
-        let address = match self.address {
-            IpAddr::V4(_) => IpAddr::V4(Ipv4Addr::from(masked as u32)),
-            IpAddr::V6(_) => IpAddr::V6(Ipv6Addr::from(masked)),
-        };
+        let address =
+            IpNet::new(self.address, self.prefix).map_or(self.address, |net| net.network());
         Network { address, ..self }
-    }
-
-    fn mask(&self) -> u128 {
-        let width = width(self.address);
-        u128::MAX
-            .checked_shl(u32::from(width.saturating_sub(self.prefix)))
-            .unwrap_or(0)
     }
 }
 
@@ -57,13 +46,6 @@ pub fn peer_address(peer: &str) -> Option<IpAddr> {
 
 fn width(address: IpAddr) -> u8 {
     if address.is_ipv4() { 32 } else { 128 }
-}
-
-fn bits(address: IpAddr) -> u128 {
-    match address {
-        IpAddr::V4(address) => u128::from(u32::from(address)),
-        IpAddr::V6(address) => u128::from(address),
-    }
 }
 
 impl FromStr for Network {
@@ -123,6 +105,11 @@ impl fmt::Display for Network {
 
 #[cfg(test)]
 mod tests {
+    use std::net::{Ipv4Addr, Ipv6Addr};
+
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
     use super::*;
 
     #[test]
@@ -156,6 +143,23 @@ mod tests {
         ] {
             let error = text.parse::<Network>().unwrap_err().to_string();
             assert!(error.contains(&format!("`{text}`")), "{error}");
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn only_the_bits_of_the_prefix_matter(bits: u128, is_v4: bool, prefix in 0..=128_u32, flipped in 0..128_u32) {
+            let width = if is_v4 { 32 } else { 128 };
+            let (prefix, flipped) = (prefix % (width + 1), flipped % width);
+            let address = |bits: u128| -> IpAddr {
+                if is_v4 { Ipv4Addr::from((bits >> 96) as u32).into() } else { Ipv6Addr::from(bits).into() }
+            };
+            let network: Network = format!("{}/{prefix}", address(bits)).parse().unwrap();
+            prop_assert_eq!(network.contains(address(bits ^ (1 << (127 - flipped)))), flipped >= prefix);
+            let mask = u128::MAX.checked_shl(128 - prefix).unwrap_or(0);
+            prop_assert_eq!(network.without_host_bits().address, address(bits & mask));
         }
     }
 }

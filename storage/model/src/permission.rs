@@ -10,7 +10,6 @@ use bincode::error::{DecodeError, EncodeError};
 use thiserror::Error;
 
 use crate::action::{Action, Actions};
-use crate::level::Level;
 use crate::role::{Role, Roles};
 
 /// The error returned when a string is not a list of permissions.
@@ -102,15 +101,6 @@ impl Permissions {
         from_rights
             .map(Actions::from)
             .fold(self.roles.actions(), Actions::union)
-    }
-
-    /// Returns the cluster level that is needed to store the set.
-    pub const fn level(self) -> Level {
-        if self.roles.is_empty() {
-            Level::FIRST
-        } else {
-            Level::V0_4
-        }
     }
 
     /// Parses a comma-separated list. An empty string is the empty set.
@@ -299,14 +289,12 @@ mod tests {
     }
 
     #[test]
-    fn only_a_set_with_roles_uses_the_extended_encoding_and_needs_level_7() {
+    fn only_a_set_with_roles_uses_the_extended_encoding() {
         let rights = Permissions::SERVICE_CONNECT;
         assert_eq!(codec::encode(1, &rights), [1, 4]);
-        assert_eq!(rights.level(), Level::FIRST);
         let both = rights.union(Role::Consumer.into());
         assert_eq!(codec::encode(1, &both), [1, 0x84, 2]);
         assert_eq!(codec::decode(1, &[1, 0x84, 2]), Ok((1, both)));
-        assert_eq!(both.level(), Level::V0_4);
         assert!(codec::decode::<Permissions>(1, &[1, 0x84, 0x80]).is_err());
     }
 

@@ -26,7 +26,6 @@ const KAFKA_COMMITS_ROW: usize = SMALL_ROW + MAX_PARTITIONS as usize * MAX_COMMI
 
 /// The bounds of one kind of row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RowBounds {
     /// The maximum size of a value, under any settings.
     pub max_bytes: usize,
@@ -37,7 +36,6 @@ pub struct RowBounds {
 
 /// The limit on the number of rows of a kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Quota {
     /// The setting of this name, which can have a ceiling.
     Setting(&'static str),

@@ -7,7 +7,6 @@ const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
 /// A token bucket. Call [`refill`](Self::refill) before changing its rate or capacity.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct TokenBucket {
     pub per_second: f64,
     pub capacity: f64,
@@ -18,7 +17,6 @@ pub struct TokenBucket {
 
 /// A lock-free rate limiter (generic cell rate algorithm). Times are measured from an origin that the caller chooses.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct Gcra(AtomicU64);
 
 impl TokenBucket {

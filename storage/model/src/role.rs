@@ -9,6 +9,7 @@ use bincode::{Decode, Encode};
 use thiserror::Error;
 
 use crate::action::{Action, Actions};
+use crate::excerpt::shorten;
 
 const READER: Actions = Actions::of(&[
     Action::ReadDevices,
@@ -52,7 +53,6 @@ const CONTRIBUTOR: Actions = CONSUMER
 
 /// A named set of actions. No role allows connecting as a device. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
-#[non_exhaustive]
 pub enum Role {
     /// Reads devices without their keys, twins, events, jobs, configurations and health.
     Reader,
@@ -77,7 +77,6 @@ pub struct Roles(u8);
 /// The error returned when a string is not the name of a role.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{name:?} is not a role; the roles are {all}", all = Roles::ALL)]
-#[non_exhaustive]
 pub struct InvalidRole {
     name: String,
 }
@@ -137,7 +136,7 @@ impl FromStr for Role {
         let mut all = Role::ALL.iter().copied();
         all.find(|role| role.name().eq_ignore_ascii_case(text.trim()))
             .ok_or_else(|| InvalidRole {
-                name: text.chars().take(64).collect(),
+                name: shorten(text, 64).to_owned(),
             })
     }
 }

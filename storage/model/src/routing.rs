@@ -14,7 +14,6 @@ mod endpoint_lists;
 mod intent;
 mod lenient;
 mod message;
-mod released;
 mod revise;
 mod route;
 mod sample;
@@ -27,20 +26,19 @@ pub use body::{UnreadableBody, escaped_units, replace_lone_surrogates};
 pub(crate) use condition::{AlarmCondition, AlarmOperand, Input};
 pub use condition::{Condition, InvalidCondition, Place, Subject, Truth};
 pub use document::{InvalidRouting, Routing};
-pub use endpoint::EndpointType;
-pub use endpoint::{ConnectionParts, Encoding, Endpoint, FileSettings};
+pub use endpoint::{ConnectionParts, Encoding, Endpoint, EndpointType, FileSettings};
 pub use endpoint_lists::Endpoints;
 pub use intent::SYSTEM_NAMES;
 pub(crate) use intent::describe_mistake;
 pub use message::{Message, RoutedMessage, twin_for_conditions};
-pub use released::EndpointKind;
 pub use revise::HubRouting;
 pub use route::{BUILT_IN_ENDPOINT, Enrichment, FALLBACK_NAME, Route, RouteInput, RouteSource};
 pub use sample::Sample;
 pub use secret::{MASK, Secret};
 pub use selector::Selector;
 pub use worker::{
-    Failure, FailureKind, Health, LaneId, LaneRecord, LaneStart, RouteWorkerId, Seal, SetAside,
+    Failure, FailureKind, Health, RouteWorkerId, RouteWorkerRecord, RouteWorkerStart, Seal,
+    SetAside,
 };
 
 #[cfg(test)]

@@ -6,16 +6,24 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use ::time::{Date, Month, OffsetDateTime, PrimitiveDateTime, Time, UtcOffset};
+use ::time::OffsetDateTime;
+use jiff::civil::DateTime;
+use jiff::fmt::temporal::DateTimeParser;
+use jiff::tz::Offset;
 use thiserror::Error;
 
 pub use self::strict::InvalidTime;
+use crate::excerpt::shorten;
 
 /// How IoT Hub prints "never" in identity documents (.NET's `DateTime.MinValue`).
 const NEVER_TEXT: &str = "0001-01-01T00:00:00";
 
 /// 9999-12-31T23:59:59.999Z: the last millisecond with a four-digit year.
 const LAST_PRINTABLE: u64 = 253_402_300_799_999;
+
+const UNIX_EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
+const DATE_BYTES: usize = "YYYY-MM-DD".len();
+const LOCAL_TIME_BYTES: usize = "YYYY-MM-DDThh:mm:ss.fff".len();
 
 /// A timestamp parse error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -116,112 +124,59 @@ impl Timestamp {
     ///
     /// Fails on malformed input and on any other time before 1970.
     pub fn parse_iso(text: &str) -> Result<Self, InvalidTimestamp> {
-        let (datetime, millis) = parse_date_time(text)?;
-        if datetime.year() == 1 {
+        let (local, offset) = parse_date_time(text)?;
+        if local.year() == 1 {
             return Ok(Self::NEVER);
         }
-        let seconds = u64::try_from(datetime.unix_timestamp()).map_err(|_| InvalidTimestamp)?;
-        Ok(Self(seconds * 1000 + u64::from(millis)))
+        Self::from_local(local, offset.unwrap_or(Offset::UTC)).ok_or(InvalidTimestamp)
+    }
+
+    /// Returns `None` for a time before 1970. Avoids `jiff::Timestamp`, which ends before the year 9999 does.
+    fn from_local(local: DateTime, offset: Offset) -> Option<Self> {
+        let millis = local.duration_since(UNIX_EPOCH).as_millis();
+        u64::try_from(millis - i128::from(offset.seconds()) * 1000)
+            .ok()
+            .map(Self)
     }
 }
 
-/// Parses ISO 8601 into a whole second and the milliseconds after it.
-fn parse_date_time(text: &str) -> Result<(OffsetDateTime, u16), InvalidTimestamp> {
-    let (date, rest) = text.split_at_checked(10).ok_or(InvalidTimestamp)?;
-    let rest = rest.strip_prefix(['T', 't', ' ']).ok_or(InvalidTimestamp)?;
-    let has_seconds = rest.as_bytes().get(5) == Some(&b':');
-    let length = if has_seconds { 8 } else { 5 };
-    let (clock, rest) = rest.split_at_checked(length).ok_or(InvalidTimestamp)?;
-    let (millis, rest) = if has_seconds {
-        parse_fraction(rest)?
-    } else {
-        (0, rest)
-    };
-    let offset = parse_offset(rest)?;
-    let date = parse_date(date)?;
-    let datetime = PrimitiveDateTime::new(date, parse_clock(clock)?).assume_offset(offset);
-    Ok((datetime, millis))
-}
-
-fn parse_date(text: &str) -> Result<Date, InvalidTimestamp> {
-    let [year, month, day] = numbers(text, '-', [4, 2, 2])?;
-    let month = u8::try_from(month)
-        .ok()
-        .and_then(|month| Month::try_from(month).ok());
-    let day = u8::try_from(day).map_err(|_| InvalidTimestamp)?;
-    Date::from_calendar_date(i32::from(year), month.ok_or(InvalidTimestamp)?, day)
-        .map_err(|_| InvalidTimestamp)
-}
-
-fn parse_clock(text: &str) -> Result<Time, InvalidTimestamp> {
-    let parts = numbers(text, ':', [2, 2, 2])
-        .or_else(|_| numbers(text, ':', [2, 2]).map(|[hour, minute]| [hour, minute, 0]))?;
-    let [hour, minute, second] = parts.map(|part| u8::try_from(part).unwrap_or(u8::MAX));
-    Time::from_hms(hour, minute, second).map_err(|_| InvalidTimestamp)
-}
-
-/// Parses exactly `N` digit groups of the given widths.
-fn numbers<const N: usize>(
-    text: &str,
-    separator: char,
-    widths: [usize; N],
-) -> Result<[u16; N], InvalidTimestamp> {
-    let mut found = [0; N];
-    let mut parts = text.split(separator);
-    for (slot, width) in found.iter_mut().zip(widths) {
-        let part = parts.next().ok_or(InvalidTimestamp)?;
-        if part.len() != width || !part.bytes().all(|byte| byte.is_ascii_digit()) {
-            return Err(InvalidTimestamp);
-        }
-        *slot = part.parse().map_err(|_| InvalidTimestamp)?;
-    }
-    if parts.next().is_some() {
-        Err(InvalidTimestamp)
-    } else {
-        Ok(found)
-    }
-}
-
-/// Returns the milliseconds of an optional `.digits`, and the remaining text.
-fn parse_fraction(text: &str) -> Result<(u16, &str), InvalidTimestamp> {
-    let Some(rest) = text.strip_prefix(['.', ',']) else {
-        return Ok((0, text));
-    };
-    let end = rest
-        .bytes()
-        .position(|byte| !byte.is_ascii_digit())
-        .unwrap_or(rest.len());
-    let (digits, rest) = rest.split_at_checked(end).ok_or(InvalidTimestamp)?;
-    if digits.is_empty() {
+/// Parses ISO 8601 into the local time, truncated to milliseconds, and its offset if it has one.
+///
+/// Replicas parse the times in imported twins, so all nodes must accept exactly the same texts. Hence the forms that only
+/// `jiff` knows are refused: dates alone, hours alone, missing separators, leap seconds and annotations.
+fn parse_date_time(text: &str) -> Result<(DateTime, Option<Offset>), InvalidTimestamp> {
+    let time = text.get(DATE_BYTES..).ok_or(InvalidTimestamp)?;
+    let zone_start = time.find(['Z', 'z', '+', '-', '−']).unwrap_or(time.len());
+    let (local, zone) = text.split_at(DATE_BYTES + zone_start);
+    let kept = shorten(local, LOCAL_TIME_BYTES);
+    let is_supported = local.get(4..5) == Some("-")
+        && local.get(13..14) == Some(":")
+        && local.get(17..19) != Some("60")
+        && !local.contains('[')
+        && local
+            .bytes()
+            .skip(kept.len())
+            .all(|byte| byte.is_ascii_digit());
+    if !is_supported {
         return Err(InvalidTimestamp);
     }
-    let millis = digits
-        .bytes()
-        .chain(std::iter::repeat(b'0'))
-        .take(3)
-        .fold(0, |sum, digit| sum * 10 + u16::from(digit - b'0'));
-    Ok((millis, rest))
+    let offset = (!zone.is_empty()).then(|| parse_offset(zone)).transpose()?;
+    Ok((kept.parse().map_err(|_| InvalidTimestamp)?, offset))
 }
 
-/// Parses `Z`, `±hh`, `±hhmm` or `±hh:mm`. An empty string is UTC.
-pub(crate) fn parse_offset(text: &str) -> Result<UtcOffset, InvalidTimestamp> {
-    let (sign, rest) = match text.split_at_checked(1) {
-        None if text.is_empty() => return Ok(UtcOffset::UTC),
-        // ISO 8601 specifies the minus sign U+2212.
-        None => (-1, text.strip_prefix('−').ok_or(InvalidTimestamp)?),
-        Some(("Z" | "z", "")) => return Ok(UtcOffset::UTC),
-        Some(("+", rest)) => (1, rest),
-        Some(("-", rest)) => (-1, rest),
-        Some(_) => return Err(InvalidTimestamp),
-    };
-    let [hours, minutes] = match rest.len() {
-        2 => numbers(rest, ':', [2]).map(|[hours]| [hours, 0])?,
-        4 => numbers(rest, ':', [4]).map(|[digits]| [digits / 100, digits % 100])?,
-        _ => numbers(rest, ':', [2, 2])?,
-    };
-    let hours = i8::try_from(hours).map_err(|_| InvalidTimestamp)?;
-    let minutes = i8::try_from(minutes).map_err(|_| InvalidTimestamp)?;
-    UtcOffset::from_hms(sign * hours, sign * minutes, 0).map_err(|_| InvalidTimestamp)
+/// Parses `Z`, `±hh`, `±hhmm` or `±hh:mm`.
+pub(crate) fn parse_offset(text: &str) -> Result<Offset, InvalidTimestamp> {
+    if text.eq_ignore_ascii_case("Z") {
+        return Ok(Offset::UTC);
+    }
+    // ISO 8601 specifies the minus sign U+2212.
+    let text = text.replace('−', "-");
+    if !text.starts_with(['+', '-']) || text.len() > "+hh:mm".len() {
+        return Err(InvalidTimestamp);
+    }
+    let zone = DateTimeParser::new().parse_time_zone(text);
+    zone.and_then(|zone| zone.to_fixed_offset())
+        .map_err(|_| InvalidTimestamp)
 }
 
 impl fmt::Display for Timestamp {
@@ -240,13 +195,15 @@ impl FromStr for Timestamp {
 
 #[cfg(test)]
 mod tests {
+    use ::time::{Date, UtcOffset};
     use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
 
     use super::*;
 
     #[test]
     fn an_offset_that_is_not_ascii_is_not_read_as_utc() {
-        assert_eq!(parse_offset("−05:00").unwrap().whole_hours(), -5);
+        assert_eq!(parse_offset("−05:00").unwrap().seconds(), -5 * 3600);
         assert!(parse_offset("–05:00").is_err());
     }
 
@@ -319,6 +276,20 @@ mod tests {
         let bad = [
             "",
             "2026-11-21",
+            "2026-11-21T08",
+            "20261121T080000Z",
+            "2026-11-21T080000Z",
+            "20261121T08:00:00Z",
+            "+002026-11-21T08:00:00Z",
+            "2026-11-21T23:59:60Z",
+            "2026-11-21T08:00[UTC]",
+            "2026-11-21T08:00:00+01:00[Europe/Berlin]",
+            "2026-11-21T08:00:00+01:00:30",
+            "2026-11-21T08:00:00+010030",
+            "2026-11-21T08:00:00+26:00",
+            "2026-11-21T08:00:00+01:60",
+            "2026-11-21T08:00:00.1234x",
+            "1969-12-31T23:59:59.999Z",
             "2026-11-21T08:00.5",
             "2026-13-01T00:00:00Z",
             "2026-02-29T00:00:00Z",
@@ -350,6 +321,38 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::with_cases(4096) })]
+
+        #[test]
+        fn every_accepted_form_has_the_value_that_another_library_computes(
+            (year, day) in (prop_oneof![1969..=1970, 1969..=9999, Just(9999)], prop_oneof![1..=365_u16, Just(1), Just(365)]),
+            (hour, minute, second) in (0..24_u8, 0..60_u8, prop::option::of(0..60_u8)),
+            (separator, fraction) in ("[Tt ]", "([.,][0-9]{1,12})?"),
+            (sign, hours, minutes, form) in ("[-+−]", 0..=25_i8, 0..60_i8, 0..6),
+        ) {
+            let date = Date::from_ordinal_date(year, day).unwrap();
+            let mut text = format!("{date}{separator}{hour:02}:{minute:02}");
+            let mut millis = 0;
+            if let Some(second) = second {
+                text = format!("{text}:{second:02}{fraction}");
+                millis = format!("{:0<3.3}", fraction.get(1..).unwrap_or_default()).parse::<i64>().unwrap();
+            }
+            let (zone, hours, minutes) = match form {
+                0 => (String::new(), 0, 0),
+                1 => ("Z".to_owned(), 0, 0),
+                2 => ("z".to_owned(), 0, 0),
+                3 => (format!("{sign}{hours:02}"), hours, 0),
+                4 => (format!("{sign}{hours:02}{minutes:02}"), hours, minutes),
+                _ => (format!("{sign}{hours:02}:{minutes:02}"), hours, minutes),
+            };
+            text.push_str(&zone);
+            let sign = if sign == "+" { 1 } else { -1 };
+            let offset = UtcOffset::from_hms(sign * hours, sign * minutes, 0).unwrap();
+            let moment = date.with_hms(hour, minute, second.unwrap_or(0)).unwrap().assume_offset(offset);
+            let expected = u64::try_from(moment.unix_timestamp() * 1000 + millis).ok().map(Timestamp);
+            prop_assert_eq!(Timestamp::parse_iso(&text).ok(), expected, "{}", text);
+        }
+
         #[test]
         fn printed_timestamps_round_trip(millis in 0..=LAST_PRINTABLE) {
             prop_assert_eq!(Timestamp(millis).to_iso().parse(), Ok(Timestamp(millis)));

@@ -1,7 +1,7 @@
 //! Twins: state documents shared by a device and its back end.
 //!
 //! ```text
-//!  JSON ─► Object ─► Patch (checked, encoded) ─► command ─► TwinUpdate::apply ─► row
+//!  JSON ─► Object ─► Patch (checked, encoded) ─► operation ─► TwinUpdate::apply ─► row
 //!                                                                                 │
 //!                                     lookups, JSON ◄── TwinRef, ObjectRef ◄──────┘
 //! ```

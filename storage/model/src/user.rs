@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 #[derive(
     Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode, Serialize, Deserialize,
 )]
-#[non_exhaustive]
 pub struct User {
     /// The name of the issuer in the hub.
     pub issuer: String,

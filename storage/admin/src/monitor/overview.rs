@@ -36,9 +36,9 @@ pub struct Overview {
 #[serde(rename_all = "camelCase")]
 pub struct NodeOverview {
     pub id: u64,
-    /// Whether the node reported its statistics. False for a node of an older release.
+    /// Whether the node reported its statistics.
     pub answers: bool,
-    /// Whether it is up, but runs a release too old to report statistics.
+    /// Always false.
     pub is_older: bool,
     pub version: Option<String>,
     /// The hub's sessions whose sockets it holds.

@@ -8,7 +8,6 @@ use crate::standby::SiteRole;
 /// The current problems of a hub.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct HubProblems {
     pub nodes: Vec<NodeHealth>,
     /// Sorted by severity, errors first.
@@ -21,7 +20,6 @@ pub struct HubProblems {
 /// The state of one node.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct NodeHealth {
     pub id: u64,
     pub state: NodeState,
@@ -30,7 +28,6 @@ pub struct NodeHealth {
 /// A `slow` node is linked to the cluster, but has not reported in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub enum NodeState {
     Up,
     Slow,
@@ -40,7 +37,6 @@ pub enum NodeState {
 /// One condition that needs attention.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Problem {
     pub kind: ProblemKind,
     pub severity: ProblemSeverity,
@@ -53,7 +49,6 @@ pub struct Problem {
 /// The component that a problem affects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub enum ProblemKind {
     Partition,
     Node,
@@ -70,7 +65,6 @@ pub enum ProblemKind {
 /// How urgent a problem is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub enum ProblemSeverity {
     Error,
     Warning,

@@ -32,21 +32,9 @@ pub struct LinkedHub {
     pub is_valid: bool,
 }
 
-/// A change of the provisioning settings. Absent fields stay as they are.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct ProvisioningUpdate {
-    /// A digit, then letters and digits.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub id_scope: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub overwrite: Option<bool>,
-}
-
 /// How the identities of devices in X.509 enrollment groups authenticate.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub enum GroupAuthentication {
     /// By the CA, whose revocation list then applies to connections.
     #[default]
@@ -58,7 +46,6 @@ pub enum GroupAuthentication {
 /// A hub's provisioning service, with all its settings.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ProvisioningReport {
     #[serde(flatten)]
     pub status: ProvisioningStatus,
@@ -83,7 +70,6 @@ impl ProvisioningReport {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 #[schema(as = ProvisioningUpdate)]
-#[non_exhaustive]
 pub struct ProvisioningChange {
     /// A digit, then letters and digits.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -96,17 +82,6 @@ pub struct ProvisioningChange {
     /// Whether a `PUT` replaces an enrollment or group only with `If-Match`, and otherwise fails with 409000.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub require_if_match: Option<bool>,
-}
-
-impl From<ProvisioningUpdate> for ProvisioningChange {
-    fn from(update: ProvisioningUpdate) -> Self {
-        Self {
-            id_scope: update.id_scope,
-            overwrite: update.overwrite,
-            group_authentication: None,
-            require_if_match: None,
-        }
-    }
 }
 
 /// The credential for a link to another hub.

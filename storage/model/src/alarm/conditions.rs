@@ -6,15 +6,15 @@ use std::sync::Arc;
 
 use serde_json::Value as Json;
 
-use super::details::{MAX_TEXT_BYTES, truncated};
+use super::details::MAX_TEXT_BYTES;
 use super::dry_run::DryRun;
 use super::fault::{self, Fault, FaultKind};
 use super::item::{self, Item};
 use super::reading::{MessageReader, Reading};
 use super::record::{AlarmValues, ValueCause};
 use crate::document::{InvalidDocument, RuleOptions, ValueRule, find_measurement};
+use crate::excerpt::shorten;
 use crate::routing::{AlarmCondition, AlarmOperand, Input};
-use crate::rule_semantics::RuleSemantics;
 use crate::telemetry::{MAX_SENSOR_LEAD, Measurement, plausible_time};
 use crate::time::Timestamp;
 
@@ -26,7 +26,7 @@ const SAMPLED_MESSAGES: u64 = 256;
 pub struct ValueConditions {
     raise: AlarmCondition,
     clear: Option<AlarmCondition>,
-    /// Whether `clearWhen` only tests the fields of `raiseWhen` again, unlike a reset message. Since level 9.
+    /// Whether `clearWhen` only tests the fields of `raiseWhen` again, unlike a reset message.
     is_hysteresis: bool,
     per: Option<AlarmOperand>,
     time: Option<AlarmOperand>,
@@ -70,13 +70,9 @@ impl ValueConditions {
         rule: &ValueRule,
         options: &RuleOptions,
         measurements: &BTreeMap<String, Measurement>,
-        semantics: RuleSemantics,
     ) -> Result<Self, InvalidDocument> {
         let presence = options.presence_trigger()?;
-        let (raise, clear) = presence
-            .as_ref()
-            .unwrap_or(&rule.trigger)
-            .compile(semantics)?;
+        let (raise, clear) = presence.as_ref().unwrap_or(&rule.trigger).compile()?;
         let mut measurement = None;
         for input in &raise.inputs {
             if let Some(name) = input.measurement() {
@@ -93,8 +89,7 @@ impl ValueConditions {
             .flat_map(|it| &it.inputs)
             .filter(|it| it.is_in_body())
             .peekable();
-        let is_hysteresis =
-            semantics.has_hysteresis && fields.peek().is_some() && fields.all(is_shared);
+        let is_hysteresis = fields.peek().is_some() && fields.all(is_shared);
         // A silence counts from the arrival of a reading, whatever its own time.
         let has_times = time.is_some()
             || presence.is_none() && measurement.as_ref().is_some_and(|(_, it)| it.has_times());
@@ -107,26 +102,19 @@ impl ValueConditions {
             has_times,
             tests_every_item: options.tests_every_item,
             measurement,
-            raise_when: truncated(&rule.trigger.raise_when, MAX_TEXT_BYTES),
+            raise_when: shorten(&rule.trigger.raise_when, MAX_TEXT_BYTES).to_owned(),
             revision: rule.revision,
         })
     }
 
     /// Returns a reader of messages for these rules, and no others.
-    pub fn message_reader<'c>(
-        all: impl Iterator<Item = &'c Self>,
-        semantics: RuleSemantics,
-    ) -> MessageReader {
+    pub fn message_reader<'c>(all: impl Iterator<Item = &'c Self>) -> MessageReader {
         let all = Vec::from_iter(all);
         let measurements = Vec::from_iter(
             all.iter()
                 .filter_map(|it| Some(&it.measurement.as_ref()?.1)),
         );
-        MessageReader::of_inputs(
-            all.iter().flat_map(|it| it.inputs()),
-            &measurements,
-            semantics,
-        )
+        MessageReader::of_inputs(all.iter().flat_map(|it| it.inputs()), &measurements)
     }
 
     /// Returns the part of a [twin](crate::routing::twin_for_conditions) that these rules read.

@@ -2,6 +2,7 @@
 
 use bincode::{Decode, Encode};
 
+use crate::excerpt::shorten;
 use crate::id::DeviceId;
 use crate::kv::{Key, Keyspace};
 use crate::time::Timestamp;
@@ -18,7 +19,7 @@ pub struct AlarmId {
     pub sensor: String,
 }
 
-/// The fields of an [`AlarmRecord`](super::AlarmRecord) that need level 9.
+/// The fields of an [`AlarmRecord`](super::AlarmRecord) that its third layout adds.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct AlarmDetails {
     pub sensor: String,
@@ -95,11 +96,7 @@ impl AlarmNote {
 impl Acknowledgement {
     /// Keeps the first 256 bytes of `by`.
     pub fn new(by: &str, at: Timestamp) -> Self {
-        let by = truncated(by, MAX_TEXT_BYTES);
+        let by = shorten(by, MAX_TEXT_BYTES).to_owned();
         Self { by, at }
     }
-}
-
-pub(super) fn truncated(text: &str, max_bytes: usize) -> String {
-    text[..text.floor_char_boundary(max_bytes)].to_owned()
 }

@@ -46,7 +46,7 @@ pub struct DryRunAlarm {
     pub cleared_at: Option<Timestamp>,
 }
 
-/// What a dry run has found about single devices. Since level 9.
+/// What a dry run has found about single devices.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct DryRunFindings {
     /// Counts the devices that have sent a message. Those that `meeting` counts have an alarm or a timer at the end.

@@ -39,7 +39,7 @@ pub enum FaultKind {
     SeveralItems,
     /// The body is binary, or begins like JSON but is invalid or too large.
     Unreadable,
-    /// A reading is outside the range of its measurement. Since level 10.
+    /// A reading is outside the range of its measurement.
     OutOfRange,
 }
 

@@ -13,7 +13,6 @@ use crate::event::{Record, SystemProperty, raw};
 use crate::id::PartitionId;
 use crate::plain::is_notice_delivery;
 use crate::routing::{Input, Message, Subject};
-use crate::rule_semantics::RuleSemantics;
 use crate::sequence::SequenceNumber;
 use crate::telemetry::{Fields, Measurement, SensorReading};
 use crate::time::Timestamp;
@@ -33,7 +32,6 @@ pub struct MessageReader {
     parser: Option<MemberParser>,
     has_fields: bool,
     has_measurements: bool,
-    semantics: RuleSemantics,
 }
 
 /// One message. Its properties and its whole body are decoded on first use.
@@ -43,7 +41,6 @@ pub struct Reading<'a> {
     pub(super) enqueued_at: Timestamp,
     /// Whether it is a gateway's notice.
     pub(super) is_notice: bool,
-    semantics: RuleSemantics,
     /// The members of the body that the rules read, if they were parsed in advance.
     members: Option<&'a Json>,
     /// Whether measurements find the same in `members` as in the whole body: the message is a small object in UTF-8, and has
@@ -61,7 +58,6 @@ impl MessageReader {
     pub(super) fn of_inputs<'i>(
         inputs: impl Iterator<Item = &'i Input>,
         measurements: &[&'i Measurement],
-        semantics: RuleSemantics,
     ) -> Self {
         let mut fields = inputs
             .filter(|input| input.is_in_body() && input.measurement().is_none())
@@ -78,7 +74,6 @@ impl MessageReader {
             parser: names.map(|names| MemberParser::new(Vec::from_iter(names))),
             has_fields,
             has_measurements: !measurements.is_empty(),
-            semantics,
         }
     }
 
@@ -107,7 +102,6 @@ impl MessageReader {
         Reading {
             record,
             is_notice: delivery.is_some_and(is_notice_delivery),
-            semantics: self.semantics,
             enqueued_at,
             is_simple: is_simple && members.is_some_and(Json::is_object),
             members,
@@ -186,7 +180,7 @@ impl Reading<'_> {
 
     /// Returns the name that a field has for the sender.
     pub(super) fn own_name<'n>(&self, name: &'n str) -> Cow<'n, str> {
-        match self.message().filter(|_| self.semantics.selects_own_series) {
+        match self.message() {
             Some(message) => Fields::name_for(name, message.sender.device.as_str()),
             None => Cow::Borrowed(name),
         }
@@ -218,12 +212,7 @@ impl Reading<'_> {
     pub(super) fn fields(&self) -> Option<&Fields<'static>> {
         let parse = || {
             let event = &self.message()?.event;
-            let fields = if self.semantics.reads_non_finite {
-                Fields::with_non_finite(event)
-            } else {
-                Fields::of(event)
-            };
-            fields.map(Fields::into_owned)
+            Fields::with_non_finite(event).map(Fields::into_owned)
         };
         self.fields.get_or_init(parse).as_ref()
     }

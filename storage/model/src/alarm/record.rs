@@ -5,14 +5,14 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use serde_json::{Map, Value as Json, json};
 
-use super::details::{Acknowledgement, AlarmDetails, AlarmId, truncated};
+use super::details::{Acknowledgement, AlarmDetails, AlarmId};
 use super::{Alarm, ClearReason};
 use crate::codec::{self, CodecError};
 use crate::document::Severity;
 use crate::duration;
+use crate::excerpt::shorten;
 use crate::id::{DeviceId, Generation, ModuleId, PartitionId};
 use crate::kv::{Entry, Key, Keyspace};
-use crate::level::Level;
 use crate::time::Timestamp;
 
 /// The layout of a row that holds an [`Alarm`].
@@ -49,7 +49,7 @@ pub enum AlarmCause {
         last_message_at: Timestamp,
     },
     Value(ValueCause),
-    /// The time of the field's last value is in the alarm's details. Since level 9.
+    /// The time of the field's last value is in the alarm's details.
     SilentField {
         revision: Timestamp,
         field: String,
@@ -108,30 +108,12 @@ impl AlarmRecord {
         codec::decode(DETAILS_LAYOUT, &entry.value).map(|(_, record)| record)
     }
 
-    /// Returns the lowest level at which every node can decode an alarm's entry.
-    pub fn level_of(entry: &Entry) -> Level {
-        match codec::version(&entry.value) {
-            Some(SILENCE_LAYOUT) => Level::V0_4,
-            Some(RECORD_LAYOUT) => Level::V0_5,
-            _ => Level::V0_6,
-        }
-    }
-
-    /// Returns the lowest level at which every node can decode the record.
-    pub fn level(&self) -> Level {
-        if self.details == AlarmDetails::default() {
-            Level::V0_5
-        } else {
-            Level::V0_6
-        }
-    }
-
     /// Returns the value of the alarm's entry, in the oldest layout that can hold it.
     pub fn to_entry_value(&self) -> Vec<u8> {
         let alarm = self.to_alarm();
         if Self::from(alarm.clone()) == *self {
             codec::encode(SILENCE_LAYOUT, &alarm)
-        } else if self.level() < Level::V0_6 {
+        } else if self.details == AlarmDetails::default() {
             codec::encode(RECORD_LAYOUT, self)
         } else {
             codec::encode(DETAILS_LAYOUT, self)
@@ -282,12 +264,13 @@ impl AlarmValues {
         }
         let mut json = value.to_string();
         if json.len() > MAX_VALUE_BYTES {
-            let mut text = truncated(value.as_str().unwrap_or(&json), MAX_VALUE_BYTES);
+            let mut text = shorten(value.as_str().unwrap_or(&json), MAX_VALUE_BYTES).to_owned();
             // Escapes would make the JSON text up to six times as long.
             text.retain(|character| !character.is_control());
             json = Json::String(text).to_string();
         }
-        self.0.push((truncated(name, MAX_VALUE_BYTES), json));
+        self.0
+            .push((shorten(name, MAX_VALUE_BYTES).to_owned(), json));
     }
 
     pub fn to_json(&self) -> Map<String, Json> {

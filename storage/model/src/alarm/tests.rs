@@ -9,7 +9,6 @@ use crate::event::{
     encode_record,
 };
 use crate::id::{ConnectionEpoch, Identity};
-use crate::level::Level;
 use crate::plain::Publish;
 use crate::routing::Condition;
 
@@ -34,18 +33,8 @@ fn rule(raise_when: &str, clear_when: &str) -> AlarmRule {
 }
 
 fn conditions(raise_when: &str, clear_when: &str) -> ValueConditions {
-    conditions_at(Level::NEWEST, raise_when, clear_when)
-}
-
-fn conditions_at(level: Level, raise_when: &str, clear_when: &str) -> ValueConditions {
     let rule = rule(raise_when, clear_when);
-    ValueConditions::new(
-        &rule.value.unwrap(),
-        &rule.options,
-        &Default::default(),
-        RuleSemantics::at(level),
-    )
-    .unwrap()
+    ValueConditions::new(&rule.value.unwrap(), &rule.options, &Default::default()).unwrap()
 }
 
 fn record_of(event: &Event) -> Record {
@@ -73,14 +62,9 @@ fn record(body: &str) -> Record {
 
 /// Returns whether a message raises an alarm, clears one, or does neither.
 fn effect(conditions: &ValueConditions, record: &Record) -> &'static str {
-    effect_at(Level::NEWEST, conditions, record)
-}
-
-fn effect_at(level: Level, conditions: &ValueConditions, record: &Record) -> &'static str {
     let twin = json!({"tags": {"Max": 8, "text": "8", "other": 1}});
     let twin = ValueConditions::prune_twin([conditions].into_iter(), &twin);
-    let mut reader =
-        ValueConditions::message_reader([conditions].into_iter(), RuleSemantics::at(level));
+    let mut reader = ValueConditions::message_reader([conditions].into_iter());
     // The reader must not remember an earlier message.
     let earlier = self::record(r#"{"t": 100, "error": 1}"#);
     reader.read(&earlier, Timestamp(1));
@@ -98,49 +82,36 @@ fn effect_at(level: Level, conditions: &ValueConditions, record: &Record) -> &'s
 }
 
 #[test]
-fn from_level_9_null_is_missing_and_a_bare_nan_is_null() {
+fn null_is_missing_and_a_bare_nan_is_null() {
     const NULL: &str = r#"{"t":null}"#;
     for (raise_when, body, expected) in [
-        ("$body.t = true", NULL, "clears neither"),
-        ("$body.t", NULL, "clears neither"),
-        ("$body.t != 'ok'", NULL, "raises neither"),
-        ("is_number($body.t) AND $body.t > 8", NULL, "clears neither"),
-        ("is_null($body.t)", NULL, "raises raises"),
-        ("$body.t = null", NULL, "raises raises"),
-        ("null != $body.t", NULL, "clears clears"),
-        ("is_defined($body.t)", NULL, "raises raises"),
-        ("($body.t ?? 1) = 1", NULL, "clears clears"),
+        ("$body.t = true", NULL, "neither"),
+        ("$body.t", NULL, "neither"),
+        ("$body.t != 'ok'", NULL, "neither"),
+        ("is_number($body.t) AND $body.t > 8", NULL, "neither"),
+        ("is_null($body.t)", NULL, "raises"),
+        ("$body.t = null", NULL, "raises"),
+        ("null != $body.t", NULL, "clears"),
+        ("is_defined($body.t)", NULL, "raises"),
+        ("($body.t ?? 1) = 1", NULL, "clears"),
         (
             "$body.t > 8",
             r#"{"t":9,"h":[-nan,+INF,Infinity]}"#,
-            "neither raises",
+            "raises",
         ),
-        ("$body.t > 8", r#"{"t":inf}"#, "neither neither"),
-        (
-            "$body.t = '\"nan'",
-            r#"{"t":"\"nan","h":NaN}"#,
-            "neither raises",
-        ),
-        (
-            "$body.t > 8 OR is_defined($body.e)",
-            "{}",
-            "neither neither",
-        ),
-        (
-            "NOT ($body.t < 9 AND $body.u < 9)",
-            r#"{"t":1}"#,
-            "neither clears",
-        ),
-        ("$body = 'info'", "info", "raises raises"),
+        ("$body.t > 8", r#"{"t":inf}"#, "neither"),
+        ("$body.t = '\"nan'", r#"{"t":"\"nan","h":NaN}"#, "raises"),
+        ("$body.t > 8 OR is_defined($body.e)", "{}", "neither"),
+        ("NOT ($body.t < 9 AND $body.u < 9)", r#"{"t":1}"#, "clears"),
+        ("$body = 'info'", "info", "raises"),
         (
             "$dt-subject = 'a' AND $body > 1 OR $dt-subject = 'b' AND $body > 8",
             "0",
-            "clears neither",
+            "neither",
         ),
     ] {
-        let effects = [Level::V0_5, Level::V0_6]
-            .map(|level| effect_at(level, &conditions_at(level, raise_when, ""), &record(body)));
-        assert_eq!(effects.join(" "), expected, "{raise_when} for {body}");
+        let found = effect(&conditions(raise_when, ""), &record(body));
+        assert_eq!(found, expected, "{raise_when} for {body}");
     }
 }
 
@@ -171,8 +142,7 @@ fn a_topic_with_the_id_of_another_device_is_a_fault() {
         ("field('tele/{deviceId}/SENSOR.t') > 8", "judged"),
     ] {
         let conditions = conditions(raise_when, "");
-        let mut reader =
-            ValueConditions::message_reader([&conditions].into_iter(), RuleSemantics::default());
+        let mut reader = ValueConditions::message_reader([&conditions].into_iter());
         let mut found = "ignored";
         conditions.judge(
             &reader.read(&record, Timestamp(2)),
@@ -182,17 +152,6 @@ fn a_topic_with_the_id_of_another_device_is_a_fault() {
             },
         );
         assert_eq!(found, expected, "{raise_when}");
-    }
-}
-
-#[test]
-fn a_key_in_quotes_and_the_placeholder_need_level_9() {
-    for (raise_when, level) in [
-        ("$body['a:0'] > 8", 9),
-        ("field('{deviceId}.t') > 8", 9),
-        ("$body.a-b[2] > 8", 8),
-    ] {
-        assert_eq!(rule(raise_when, "").level(), Level(level));
     }
 }
 
@@ -316,8 +275,7 @@ fn recorded_values_are_bounded() {
     let conditions = conditions(&Vec::from_iter(terms).join(" AND "), "");
     let members = (0..20).map(|index| (format!("v{index}"), json!("é\"".repeat(1000))));
     let record = record(&Json::Object(members.collect()).to_string());
-    let mut reader =
-        ValueConditions::message_reader([&conditions].into_iter(), RuleSemantics::default());
+    let mut reader = ValueConditions::message_reader([&conditions].into_iter());
     let reading = reader.read(&record, Timestamp(2));
     let cause = conditions.cause(&Item::whole(&reading), &Json::Null);
     assert_eq!(cause.values.to_json().len(), 8);
@@ -374,8 +332,7 @@ fn a_dry_run_suggests_the_field_that_was_meant() {
     ] {
         let conditions = conditions(raise_when, "");
         let record = record(r#"{"temperature":9,"switch:0":{"power":1}}"#);
-        let mut reader =
-            ValueConditions::message_reader([&conditions].into_iter(), RuleSemantics::default());
+        let mut reader = ValueConditions::message_reader([&conditions].into_iter());
         let mut run = DryRun::default();
         conditions.count(&reader.read(&record, Timestamp(2)), &Json::Null, &mut run);
         let warnings = run.warnings().concat();
@@ -388,12 +345,12 @@ fn rules_keep_the_layout_of_level_7_until_one_needs_more() {
     let mut rules = AlarmRules::default();
     let silent_for = AlarmRule::MIN_SILENT_FOR;
     rules.put("s", silent_for, "", Timestamp(5)).unwrap();
-    let bytes = rules.encode_at(Level::NEWEST);
+    let bytes = rules.encode_stored();
     assert_eq!(bytes, [1, 1, 1, b's', 10, 0, 0, 5, 5]);
     assert_eq!(AlarmRules::decode_stored(&bytes), Ok(rules.clone()));
 
     rules.save("v", &spec("a = ''", ""), Timestamp(7)).unwrap();
-    let bytes = rules.encode_at(Level::NEWEST);
+    let bytes = rules.encode_stored();
     let expected =
         b"\x02\x02\x01s\x0a\0\0\x05\0\0\x01v\0\0\0\x07\0\x01\x06a = ''\0\0\0\x07\x07\x07";
     assert_eq!(bytes, expected);

@@ -1,4 +1,4 @@
-//! State that is left out of a type's encoding, which older releases must still decode.
+//! State that is left out of a type's encoding.
 
 use bincode::de::Decoder;
 use bincode::enc::Encoder;

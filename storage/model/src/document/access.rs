@@ -16,7 +16,6 @@ const MAX_CLOCK_SKEW_SECONDS: u32 = 3600;
 /// How a hub checks credentials.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
 pub struct AccessSettings {
     /// How long after its expiry a shared access signature is still accepted, for clients with slow clocks.
     pub token_clock_skew_seconds: u32,

@@ -18,7 +18,6 @@ use super::{DeviceConfiguration, Document, DocumentKind, InvalidDocument, Settin
 use crate::codec::{self, CodecError};
 use crate::configuration::InvalidConfiguration;
 use crate::etag::ETag;
-use crate::level::Level;
 use crate::query::{Program, Source};
 use crate::routing::AlarmCondition;
 use crate::telemetry::Measurement;
@@ -35,26 +34,22 @@ type SilenceRules = (BTreeMap<String, (Duration, String, Timestamp)>, Timestamp)
 /// The section `alarms` of the hub's settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
 pub struct AlarmSettings {
     pub max_rules: u32,
 }
 
 /// All alarm rules and measurements of a hub.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct AlarmRules {
     pub by_name: BTreeMap<String, AlarmRule>,
     /// The newest creation time or revision that any of the hub's rules has ever had.
     pub last_created_at: Timestamp,
-    /// Since level 10.
     pub measurements: BTreeMap<String, Measurement>,
 }
 
 /// Raises an alarm for each enabled device that meets a condition and sends no telemetry for some time, or
 /// certain values.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct AlarmRule {
     /// Zero for a rule on values.
     pub silent_for: Duration,
@@ -104,13 +99,14 @@ impl AlarmRule {
         ETag::of_content(self)
     }
 
-    /// Returns the lowest level of a cluster whose nodes all understand the rule.
-    pub fn level(&self) -> Level {
-        match &self.value {
-            _ if self.options != RuleOptions::default() => Level::V0_6,
-            Some(value) => value.trigger.level(),
-            None if self.severity == Severity::default() => Level::V0_4,
-            None => Level::V0_5,
+    /// Returns the oldest layout of [`AlarmRules`] that can hold the rule.
+    fn layout(&self) -> u8 {
+        if self.options != RuleOptions::default() {
+            3
+        } else if self.value.is_some() || self.severity != Severity::default() {
+            2
+        } else {
+            1
         }
     }
 
@@ -239,13 +235,13 @@ impl Document for AlarmRules {
     const KIND: DocumentKind = DocumentKind::AlarmRules;
     const VERSION: u8 = 4;
 
-    /// Uses the oldest layout that can hold the rules. A rule is refused below the level that it needs.
-    fn encode_at(&self, _level: Level) -> Vec<u8> {
-        match self.by_name.values().map(AlarmRule::level).max() {
-            _ if !self.measurements.is_empty() => return codec::encode(4, self),
-            Some(Level::V0_6) => return codec::encode(3, self),
-            Some(Level::V0_5) => return codec::encode(2, self),
-            _ => {}
+    /// Uses the oldest layout that can hold the rules.
+    fn encode_stored(&self) -> Vec<u8> {
+        if !self.measurements.is_empty() {
+            return codec::encode(4, self);
+        }
+        if let Some(layout @ 2..) = self.by_name.values().map(AlarmRule::layout).max() {
+            return codec::encode(layout, self);
         }
         let rules = self.by_name.iter().map(|(name, rule)| {
             let condition = rule.target_condition.clone();

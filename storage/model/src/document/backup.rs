@@ -14,7 +14,6 @@ const MAX_LOG_SIZE: ByteSize = ByteSize::gibibytes(1024);
 /// The section `backup` of the hub's settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
 pub struct BackupSettings {
     pub max_slots: u32,
     /// How much of the hub's log one node retains for a slot (the position of one continuous backup).

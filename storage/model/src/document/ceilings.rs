@@ -14,8 +14,8 @@ use super::{
 use crate::byte_size::ByteSize;
 use crate::configuration::{HubConfiguration, InvalidConfiguration};
 use crate::duration;
+use crate::excerpt::shorten;
 use crate::id::HubName;
-use crate::level::Level;
 
 const RETENTION_AGE: &str = "retention.age";
 const PARTITION_SIZE: &str = "retention.partition_size";
@@ -30,29 +30,26 @@ const SIZE_SETTINGS: [&str; 6] = [
     "mqtt.max_retained_bytes",
 ];
 /// Other settings that can have a ceiling, in addition to `SIZE_SETTINGS` and all `throttle` limits.
-const COUNT_SETTINGS: [&str; 8] = [
-    "jobs.max_configurations",
-    "mqtt.max_children",
-    "mqtt.max_retained_topics",
-    "mqtt.max_stream_sessions",
-    "mqtt.max_subscriptions",
-    "tunnels.max_new_per_second",
-    "tunnels.max_open",
-    "tunnels.max_per_device",
-];
-/// Settings that can have a ceiling from level 7.
-const COUNT_SETTINGS_SINCE_V0_4: [&str; 8] = [
+const COUNT_SETTINGS: [&str; 18] = [
     "alarms.max_rules",
     "backup.max_slots",
     "files.max_uploads_per_device",
     "history.max_events_per_query",
     "jobs.job_history_seconds",
     "jobs.max_active_jobs",
+    "jobs.max_configurations",
     "jobs.max_downloads",
+    "kafka.max_group_members",
+    "kafka.max_groups",
+    "mqtt.max_children",
+    "mqtt.max_retained_topics",
+    "mqtt.max_stream_sessions",
     "mqtt.max_subscription_bytes",
+    "mqtt.max_subscriptions",
+    "tunnels.max_new_per_second",
+    "tunnels.max_open",
+    "tunnels.max_per_device",
 ];
-/// Settings that can have a ceiling from level 9.
-const COUNT_SETTINGS_SINCE_V0_6: [&str; 2] = ["kafka.max_group_members", "kafka.max_groups"];
 /// Settings that are bounded by the ceiling of another setting.
 const SHARED_CEILINGS: [(&str, &str); 2] = [
     ("mqtt.max_message_bytes", "limits.max_message_bytes"),
@@ -92,13 +89,7 @@ impl Ceilings {
         let known = values(&sample);
         let mut changed = self.clone();
         let rates = section_values(&ThrottleSettings::default());
-        let others = [
-            &SIZE_SETTINGS[1..],
-            &COUNT_SETTINGS[..],
-            &COUNT_SETTINGS_SINCE_V0_4[..],
-            &COUNT_SETTINGS_SINCE_V0_6[..],
-        ]
-        .concat();
+        let others = [&SIZE_SETTINGS[1..], &COUNT_SETTINGS[..]].concat();
         for (setting, value) in changes {
             let is_rate = rates.contains_key(setting);
             let name = setting.as_str();
@@ -137,19 +128,6 @@ impl Ceilings {
         changed.lower(ThrottleSettings::default())?;
         changed.lower(TunnelSettings::default())?;
         Ok(changed)
-    }
-
-    /// Returns a setting whose ceiling the nodes of a cluster at `level` may not support.
-    pub fn unknown_at(&self, level: Level) -> Option<&'static str> {
-        let since_v0_4 = COUNT_SETTINGS_SINCE_V0_4
-            .into_iter()
-            .chain([HISTORY_BYTES, LOG_SIZE])
-            .filter(|_| level < Level::V0_4);
-        COUNT_SETTINGS_SINCE_V0_6
-            .into_iter()
-            .filter(|_| level < Level::V0_6)
-            .chain(since_v0_4)
-            .find(|setting| self.0.contains_key(*setting))
     }
 
     /// Returns the ceiling of a setting, such as `throttle.max_connections`.
@@ -300,7 +278,7 @@ fn format_value(setting: &str, number: u64) -> Value {
 
 fn invalid(setting: &str, problem: impl ToString) -> InvalidConfiguration {
     InvalidConfiguration::Setting {
-        key: setting.chars().take(64).collect(),
+        key: shorten(setting, 64).to_owned(),
         problem: problem.to_string(),
     }
 }
@@ -377,12 +355,10 @@ mod tests {
     }
 
     #[test]
-    fn the_job_history_ceiling_requires_level_7() {
+    fn the_job_history_has_a_ceiling() {
         let limit = ceilings(&json!({"jobs.job_history_seconds": 60})).unwrap();
         let lowered = limit.lower(JobSettings::default()).unwrap();
         assert_eq!(lowered.job_history_seconds, 60);
-        assert!(limit.unknown_at(Level::DOCUMENTS).is_some());
-        assert_eq!(limit.unknown_at(Level::V0_4), None);
     }
 
     #[test]

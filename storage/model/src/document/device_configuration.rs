@@ -18,7 +18,6 @@ pub use self::applied::{AppliedConfiguration, ConfigurationStatus};
 pub use self::deployment::{Deployment, ModulesContent};
 pub use self::layers::{Layer, Layering, PathOwner};
 use super::{Document, DocumentKind, InvalidDocument};
-use crate::level::Level;
 use crate::limits::{Limits, MAX_CONFIGURATION_METRICS, MAX_DOCUMENT_BYTES};
 use crate::query::{Lookup, Program, Query, QueryText, RootField, Source};
 use crate::time::Timestamp;
@@ -230,11 +229,11 @@ impl DeviceConfiguration {
     }
 
     /// Converts the condition and the metrics from a client's input to the text that is stored.
-    pub fn respell(&mut self, level: Level) {
+    pub fn respell(&mut self) {
         self.target_condition =
-            QueryText::Condition(&self.target_condition, self.source()).to_stored(level);
+            QueryText::Condition(&self.target_condition, self.source()).to_stored();
         for query in self.metrics.values_mut() {
-            *query = QueryText::Query(query).to_stored(level);
+            *query = QueryText::Query(query).to_stored();
         }
     }
 

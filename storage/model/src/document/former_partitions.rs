@@ -12,7 +12,6 @@ use crate::sequence::SequenceNumber;
 
 /// Locates a device's earlier events, which stay in their partition when the device moves.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct FormerPartitions {
     /// For each earlier number of partitions, oldest first: where each stream ended when the number changed.
     ends: Vec<Vec<SequenceNumber>>,

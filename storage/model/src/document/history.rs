@@ -14,7 +14,6 @@ const MAX_BYTES: ByteSize = ByteSize::gibibytes(1);
 /// The section `history` of the hub's settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
 pub struct HistorySettings {
     /// The maximum number of matching events that one query may read.
     pub max_events_per_query: u32,

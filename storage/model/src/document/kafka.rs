@@ -55,8 +55,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::document::{Ceilings, StoredDocument};
-    use crate::{ETag, Level};
+    use crate::document::Ceilings;
 
     fn ceiling(setting: &str, value: u32) -> Result<Ceilings, InvalidConfiguration> {
         Ceilings::default().changed(json!({setting: value}).as_object().unwrap())
@@ -77,21 +76,5 @@ mod tests {
         let lowered = ceilings.lower(KafkaSettings::default()).unwrap();
         assert_eq!((lowered.max_groups, lowered.max_group_members), (5, 256));
         assert!(ceiling("kafka.max_group_members", 0).is_err());
-    }
-
-    #[test]
-    fn only_kafka_ceilings_require_level_9() {
-        for (setting, level) in [
-            ("kafka.max_groups", Level::V0_6),
-            ("tunnels.max_open", Level::DOCUMENTS),
-        ] {
-            let ceilings = ceiling(setting, 5).unwrap();
-            assert_eq!(ceilings.unknown_at(level), None);
-            let stored = StoredDocument {
-                etag: ETag(1),
-                bytes: ceilings.encode_at(level).into(),
-            };
-            assert_eq!(DocumentKind::Ceilings.level_of(&stored), level);
-        }
     }
 }

@@ -8,7 +8,6 @@ use super::{Document, DocumentKind, InvalidDocument, SettingsSection, StoredDocu
 use crate::byte_size::ByteSize;
 use crate::codec::{self, CodecError};
 use crate::configuration::InvalidConfiguration;
-use crate::level::Level;
 use crate::limits::Limits;
 use crate::plain::RetainedLimits;
 
@@ -16,8 +15,6 @@ use crate::plain::RetainedLimits;
 const V1_SUBSCRIPTIONS: u32 = 256;
 /// The default of `max_stream_sessions` in version 1.
 const V1_STREAM_SESSIONS: u32 = 100;
-/// The maximum of `max_subscriptions` and `max_stream_sessions` in version 1.
-const V1_MAXIMUM: u32 = 10_000;
 
 /// The section `mqtt` of the hub's settings, apart from its [`MqttLimits`](super::MqttLimits).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
@@ -69,10 +66,6 @@ impl Document for MqttSettings {
     /// Both versions have the same layout, and differ in their defaults.
     const VERSION: u8 = 2;
 
-    fn version_at(level: Level) -> u8 {
-        if level < Level::V0_4 { 1 } else { 2 }
-    }
-
     fn validate(&self) -> Result<(), InvalidDocument> {
         self.check()
             .map_err(|error| InvalidDocument::Content(error.to_string()))
@@ -95,25 +88,14 @@ impl SettingsSection for MqttSettings {
         check_ranges(Self::NAME, &ranges)
     }
 
-    /// Replaces the defaults of version 1 with the current ones, if `level` allows. A document stores every field, so a
-    /// value that equals the old default is treated as unset.
-    fn resolve(
-        stored: Option<&StoredDocument>,
-        level: Level,
-        _limits: &Limits,
-    ) -> Result<Self, CodecError> {
+    /// Replaces the defaults of version 1 with the current ones. A document stores every field, so a value
+    /// that equals the old default is treated as unset.
+    fn resolve(stored: Option<&StoredDocument>, _limits: &Limits) -> Result<Self, CodecError> {
         let mut settings = match stored {
             Some(stored) if codec::version(&stored.bytes) != Some(1) => return stored.read(),
             Some(stored) => stored.read::<Self>()?,
-            None => Self {
-                max_subscriptions: V1_SUBSCRIPTIONS,
-                max_stream_sessions: V1_STREAM_SESSIONS,
-                ..Self::default()
-            },
+            None => return Ok(Self::default()),
         };
-        if level < Level::V0_4 {
-            return Ok(settings);
-        }
         if settings.max_subscriptions == V1_SUBSCRIPTIONS {
             settings.max_subscriptions = Self::default().max_subscriptions;
         }
@@ -121,14 +103,6 @@ impl SettingsSection for MqttSettings {
             settings.max_stream_sessions = Self::default().max_stream_sessions;
         }
         Ok(settings)
-    }
-
-    fn required_level(&self) -> Level {
-        if self.max_subscriptions.max(self.max_stream_sessions) > V1_MAXIMUM {
-            Level::V0_4
-        } else {
-            Self::KIND.level()
-        }
     }
 }
 
@@ -144,18 +118,16 @@ mod tests {
             max_stream_sessions: 7,
             ..MqttSettings::default()
         };
-        for (written_at, level, expected) in [
-            (None, Level::DOCUMENTS, (256, 100)),
-            (None, Level::V0_4, (10_000, 10_000)),
-            (Some(Level::DOCUMENTS), Level::DOCUMENTS, (256, 7)),
-            (Some(Level::DOCUMENTS), Level::V0_4, (10_000, 7)),
-            (Some(Level::V0_4), Level::V0_4, (256, 7)),
+        for (version, expected) in [
+            (None, (10_000, 10_000)),
+            (Some(1), (10_000, 7)),
+            (Some(2), (256, 7)),
         ] {
-            let stored = written_at.map(|level| StoredDocument {
+            let stored = version.map(|version| StoredDocument {
                 etag: ETag::default(),
-                bytes: codec::encode(MqttSettings::version_at(level), &settings).into(),
+                bytes: codec::encode(version, &settings).into(),
             });
-            let found = MqttSettings::resolve(stored.as_ref(), level, &Limits::default()).unwrap();
+            let found = MqttSettings::resolve(stored.as_ref(), &Limits::default()).unwrap();
             assert_eq!(
                 (found.max_subscriptions, found.max_stream_sessions),
                 expected

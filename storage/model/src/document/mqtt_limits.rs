@@ -7,13 +7,11 @@ use super::section::check_ranges;
 use super::{Document, DocumentKind, InvalidDocument, SettingsSection, StoredDocument};
 use crate::codec::CodecError;
 use crate::configuration::InvalidConfiguration;
-use crate::level::Level;
 use crate::limits::{Limits, MAX_CONFIGURABLE_MESSAGE_BYTES};
 
 /// The part of the section `mqtt` that is not in [`MqttSettings`](super::MqttSettings).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
 pub struct MqttLimits {
     /// Maximum total size of the topic, payload and properties of a message or will.
     pub max_message_bytes: u32,
@@ -69,18 +67,14 @@ impl SettingsSection for MqttLimits {
     }
 
     /// Without a stored document, each limit inherits the corresponding value in `limits` if that is below its own
-    /// default or above the MQTT default. Below [`Level::V0_4`] the value is always inherited.
-    fn resolve(
-        stored: Option<&StoredDocument>,
-        level: Level,
-        limits: &Limits,
-    ) -> Result<Self, CodecError> {
+    /// default or above the MQTT default.
+    fn resolve(stored: Option<&StoredDocument>, limits: &Limits) -> Result<Self, CodecError> {
         if let Some(stored) = stored {
             return stored.read();
         }
         let inherit = |default: u32, field: fn(&Limits) -> u32| {
             let general = field(limits);
-            if level < Level::V0_4 || general < field(&Limits::default()) {
+            if general < field(&Limits::default()) {
                 general
             } else {
                 general.max(default)
@@ -105,17 +99,16 @@ mod tests {
 
     #[test]
     fn a_general_limit_that_was_changed_still_applies_to_plain_clients() {
-        for (level, max_message_bytes, expected) in [
-            (Level::DOCUMENTS, 256 << 10, (256 << 10, 50)),
-            (Level::V0_4, 256 << 10, (2 << 20, 10_000)),
-            (Level::V0_4, 4096, (4096, 10_000)),
-            (Level::V0_4, 4 << 20, (4 << 20, 10_000)),
+        for (max_message_bytes, expected) in [
+            (256 << 10, (2 << 20, 10_000)),
+            (4096, (4096, 10_000)),
+            (4 << 20, (4 << 20, 10_000)),
         ] {
             let limits = Limits {
                 max_message_bytes,
                 ..Limits::default()
             };
-            let found = MqttLimits::resolve(None, level, &limits).unwrap();
+            let found = MqttLimits::resolve(None, &limits).unwrap();
             assert_eq!(
                 (found.max_message_bytes, found.max_connections_per_device),
                 expected

@@ -8,7 +8,6 @@ use crate::id::HubName;
 /// A hub's original host name, stored before its owner first renames it. Only this name is reserved for the hub's own
 /// clients, because other hubs' clients may already connect to a name that the owner chooses.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct OriginalName(String);
 
 impl OriginalName {

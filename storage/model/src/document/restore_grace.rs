@@ -12,7 +12,6 @@ const GRACE_PERIOD: Duration = Duration::from_secs(24 * 3600);
 /// Suspends age-based deletion after a restore, so that the operator can read old data or raise its retention. Backups
 /// omit this document.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct RestoreGrace {
     /// When deletion resumes.
     pub until: Timestamp,

@@ -9,7 +9,6 @@ use serde_json::Value;
 use super::{Document, StoredDocument};
 use crate::codec::CodecError;
 use crate::configuration::{InvalidConfiguration, merged};
-use crate::level::Level;
 use crate::limits::Limits;
 
 /// A section of the hub's settings that is stored as a document. A hub without the document has the defaults.
@@ -27,21 +26,12 @@ pub trait SettingsSection:
     /// Returns an error for the first setting that is out of range.
     fn check(&self) -> Result<(), InvalidConfiguration>;
 
-    /// Returns the values that apply to a hub with this document, cluster level and `limits` section.
+    /// Returns the values that apply to a hub with this document and `limits` section.
     ///
     /// # Errors
     /// As [`StoredDocument::read`].
-    fn resolve(
-        stored: Option<&StoredDocument>,
-        _level: Level,
-        _limits: &Limits,
-    ) -> Result<Self, CodecError> {
+    fn resolve(stored: Option<&StoredDocument>, _limits: &Limits) -> Result<Self, CodecError> {
         stored.map_or_else(|| Ok(Self::default()), StoredDocument::read)
-    }
-
-    /// Returns the lowest cluster level at which these values may be stored.
-    fn required_level(&self) -> Level {
-        Self::KIND.level()
     }
 
     /// Returns a copy with `changes` applied; `null` restores a default.

@@ -2,20 +2,18 @@
 
 use super::{Document, DocumentKind, InvalidDocument};
 use crate::codec::{self, CodecError};
-use crate::level::Level;
 use crate::oidc::{KnownUsers, UserDirectory};
 
-/// Version 2 appends the names of the issuers that allow ID tokens. It is written only if there are any, so that other
-/// hubs can still be restored by release 0.4.
+/// Version 2 appends the names of the issuers that allow ID tokens. It is written only if there are any.
 impl Document for UserDirectory {
     const KIND: DocumentKind = DocumentKind::UserDirectory;
     const VERSION: u8 = 2;
 
-    fn encode_at(&self, level: Level) -> Vec<u8> {
+    fn encode_stored(&self) -> Vec<u8> {
         let issuers = self.issuers.iter();
         let allowing = issuers.filter(|(_, issuer)| issuer.settings.allows_id_tokens);
         let names = Vec::from_iter(allowing.map(|(name, _)| name));
-        if names.is_empty() || level < Level::V0_5 {
+        if names.is_empty() {
             codec::encode(1, self)
         } else {
             codec::encode(2, &(self, names))

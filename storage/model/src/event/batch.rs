@@ -11,7 +11,7 @@
 use bytes::{BufMut as _, Bytes, BytesMut};
 use thiserror::Error;
 
-use super::record::{self, Record, RecordError};
+use super::record::{Record, RecordError};
 use crate::sequence::SequenceNumber;
 use crate::time::Timestamp;
 
@@ -133,13 +133,6 @@ impl StoredBatch {
             remaining: self.header.count,
         }
     }
-
-    /// Returns the events from a sequence number on; those before it are skipped without being read.
-    pub fn iter_from(&self, from: SequenceNumber) -> BatchRecords {
-        let mut records = self.iter();
-        while records.next < from && records.skip_record() {}
-        records
-    }
 }
 
 impl IntoIterator for &StoredBatch {
@@ -160,19 +153,6 @@ pub struct BatchRecords {
 }
 
 impl BatchRecords {
-    /// Skips one record without decoding it. Returns `false` if it is missing or truncated; the next read reports
-    /// which.
-    fn skip_record(&mut self) -> bool {
-        match record::frame_len(&self.rest) {
-            Ok(length) if self.remaining > 0 => {
-                let _ = self.rest.split_to(length);
-                self.advance();
-                true
-            }
-            _ => false,
-        }
-    }
-
     fn advance(&mut self) -> SequenceNumber {
         let sequence = self.next;
         self.next = sequence.next();

@@ -5,7 +5,6 @@ use super::source::MessageSource;
 
 coded_enum! {
     /// The annotation `iothub-message-source` of an event. Shared variants have the same codes as in [`MessageSource`].
-    #[non_exhaustive]
     pub enum EventKind;
 
     Telemetry = 0, "Telemetry";
@@ -15,7 +14,7 @@ coded_enum! {
     DigitalTwinChange = 4, "digitalTwinChangeEvents";
     DeviceJobLifecycle = 5, "deviceJobLifecycleEvents";
     DeviceStream = 6, "deviceStreamEvents";
-    /// An alarm was raised or cleared. A Roost extension, since level 7.
+    /// An alarm was raised or cleared. A Roost extension.
     DeviceAlarm = 7, "deviceAlarmEvents";
 }
 

@@ -3,7 +3,7 @@
 //! ```text
 //! offset  0  u32 LE  length of all that follows
 //!         4  u8      record version, 1
-//!         5  u8      message source; bit 7 flags a notice, only in the log and since level 8
+//!         5  u8      message source; bit 7 flags a notice, only in the log
 //!         6  u8      authentication scope
 //!         7  u8      authentication kind
 //!         8  u64 LE  connection epoch
@@ -221,7 +221,7 @@ impl Record {
     }
 
     /// Flags an encoded record as a gateway's notice about the sender, which is stored like a message of the sender but is
-    /// no sign of its life. Requires level 8.
+    /// no sign of its life.
     pub fn flag_as_notice(encoded: &mut [u8]) {
         if let Some(source) = encoded.get_mut(SOURCE_OFFSET) {
             *source |= NOTICE_FLAG;
@@ -304,7 +304,7 @@ impl Record {
 }
 
 /// Returns the length of the first record of `bytes`, its length field included, if the record is complete.
-pub(super) fn frame_len(bytes: &[u8]) -> Result<usize, RecordError> {
+fn frame_len(bytes: &[u8]) -> Result<usize, RecordError> {
     let mut rest = bytes;
     let length = u32::from_le_bytes(read_array(&mut rest)?) as usize;
     if rest.len() < length {

@@ -31,8 +31,8 @@ coded_enum! {
     DiagnosticId = 14, "Diagnostic-Id";
     /// Distributed tracing.
     CorrelationContext = 15, "Correlation-Context";
-    /// Marks a publish of the plain MQTT dialect, as `live` or `retained`. Set by the hub, since level 6. Since level
-    /// 8, a gateway's notice about a child has `live-notice` or `retained-notice`.
+    /// Marks a publish of the plain MQTT dialect, as `live` or `retained`. Set by the hub.
+    /// A gateway's notice about a child has `live-notice` or `retained-notice`.
     MqttDelivery = 16, "mqtt-delivery";
 }
 

@@ -4,7 +4,6 @@ use bincode::{Decode, Encode};
 
 /// The space that uploads use in addition to [`FileTotals::local_bytes`](super::FileTotals::local_bytes).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct FileOverhead {
     /// The size of the blocks that belong to no committed file.
     pub block_bytes: u64,

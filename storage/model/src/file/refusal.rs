@@ -9,7 +9,6 @@ use crate::limits::MAX_FILE_HEADER_BYTES;
 
 /// The reason why an operation was refused. The operation had no effect. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error, Encode, Decode)]
-#[non_exhaustive]
 pub enum FileRefusal {
     #[error("the device does not exist, or was deleted and recreated")]
     DeviceNotFound,
@@ -45,7 +44,6 @@ pub enum FileRefusal {
     LockLost,
     #[error("a back end has stored a file of this name, and no device may replace it")]
     OfBackEnd,
-    /// Returned only at cluster level 7 or higher.
     #[error("the credential that started the upload was revoked: ask the hub for a new upload")]
     Revoked,
 }

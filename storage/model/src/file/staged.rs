@@ -15,7 +15,6 @@ const MAX_RECORDS: usize = 100_000;
 
 /// Identifies one version of a block. Records with the same block id are ordered from oldest to newest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-#[non_exhaustive]
 pub struct BlockRecord {
     /// A hash of the block's id.
     pub id_hash: u64,

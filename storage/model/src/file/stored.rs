@@ -7,6 +7,7 @@ use bincode::{Decode, Encode};
 use super::{FileContent, FileName, UploadId};
 use crate::action::Action;
 use crate::etag::ETag;
+use crate::excerpt::shorten;
 use crate::id::DeviceId;
 use crate::time::Timestamp;
 
@@ -118,7 +119,7 @@ impl StoredFile {
         let [a, b, c, d, ..] = self.content.manifest;
         let unique = format!(
             "{}-{}{:08x}{extension}",
-            &stem[..stem.floor_char_boundary(MAX_KEY_BYTES)],
+            shorten(stem, MAX_KEY_BYTES),
             self.content.upload,
             u32::from_be_bytes([a, b, c, d]),
         );

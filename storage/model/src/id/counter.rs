@@ -50,8 +50,8 @@ number_type! {
     NodeId(u64)
 }
 number_type! {
-    /// The id of a hub. New code uses its alias [`HubId`](crate::HubId).
-    UnitId(u16)
+    /// The id of a hub.
+    HubId(u16)
 }
 number_type! {
     /// A partition of a hub, 0 to count − 1.

@@ -78,7 +78,7 @@ impl LinkToken {
         is_prefix(&self.mac, key.sign(&self.signed_bytes()))
     }
 
-    /// Returns a token bound to two credentials, which may be equal. Requires level 7.
+    /// Returns a token bound to two credentials, which may be equal.
     #[must_use]
     pub fn bind(mut self, key: &SymmetricKey, credentials: &[Vec<u8>; 2]) -> Self {
         let hashes = credentials
@@ -117,11 +117,7 @@ impl LinkToken {
         FileLink {
             url: format!("https://{hub}/{CONTAINER}/d/{self}"),
             size: file.content.size,
-            sha256: file
-                .sha256
-                .iter()
-                .map(|byte| format!("{byte:02x}"))
-                .collect(),
+            sha256: hex::encode(file.sha256),
             expires: self.expires_at.to_iso(),
         }
     }

@@ -13,9 +13,8 @@ use crate::credential::ServiceCredential;
 /// byte.
 const VERSION: u8 = 1;
 
-/// The credential and inputs with which a job was created. Stored in the job's checkpoint, from level 7.
+/// The credential and inputs with which a job was created. Stored in the job's checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct TransferOrigin {
     pub credential: ServiceCredential,
     /// The actions that the job needs. It fails if the credential no longer allows one of them.
@@ -45,7 +44,7 @@ impl TransferOrigin {
 }
 
 impl TransferJob {
-    /// Returns the job's origin, or `None` if the job was created below cluster level 7 or has ended.
+    /// Returns the job's origin, or `None` if the job was created by release 0.3 or earlier, or has ended.
     ///
     /// # Errors
     /// The checkpoint is corrupt.

@@ -12,7 +12,6 @@ const COMPONENT_MARKER: &str = "__t";
 
 /// The values that a job writes to twins. Empty for a job that invokes a direct method.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct TwinWrites {
     tags: Section,
     desired: Section,

@@ -1,7 +1,7 @@
 //! The hours in which a rollout may start a device, in the device's own time zone.
 
 use bincode::{Decode, Encode};
-use jiff::tz::{Offset, TimeZone};
+use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
 
 use super::error::InvalidJob;
@@ -56,11 +56,6 @@ impl Window {
     pub fn is_open(&self, at: Timestamp, device_zone: Option<&str>) -> Option<bool> {
         let (today, now) = local_time(&self.zone(device_zone)?, at)?;
         self.contains(today, now)
-    }
-
-    /// Returns whether `time_zone` is an offset, which nodes below [`Level::V0_4`](crate::Level::V0_4) cannot read.
-    pub fn has_fixed_offset(&self) -> bool {
-        self.time_zone.as_deref().and_then(fixed_offset).is_some()
     }
 
     /// Returns the first time from `start` on at which the window is open in `time_zone`.
@@ -153,10 +148,7 @@ fn fixed_offset(name: &str) -> Option<TimeZone> {
         .trim()
         .trim_start_matches("UTC")
         .trim_start_matches("GMT");
-    let offset = parse_offset(text).ok().filter(|_| !text.is_empty())?;
-    Offset::from_seconds(offset.whole_seconds())
-        .ok()
-        .map(TimeZone::fixed)
+    parse_offset(text).ok().map(TimeZone::fixed)
 }
 
 /// Returns the weekday, where Monday is 0, and the minutes since midnight.

@@ -21,7 +21,6 @@ const MAX_NAME_BYTES: usize = 64;
 ///
 /// Several issuers may share a URL, one for each audience. They have separate grants, but a block applies to all.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct UserDirectory {
     /// The issuers, by name.
     pub issuers: BTreeMap<String, Issuer>,
@@ -31,7 +30,6 @@ pub struct UserDirectory {
 
 /// Why a user who was authenticated is no longer accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[non_exhaustive]
 pub enum UserRefused {
     #[error("the user is blocked")]
     Blocked,

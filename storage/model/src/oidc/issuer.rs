@@ -30,7 +30,6 @@ pub struct Issuer {
 
 /// The part of an issuer that the hub's owner sets.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct IssuerSettings {
     /// The `iss` claim of its tokens.
     pub url: String,
@@ -51,7 +50,6 @@ pub struct IssuerSettings {
 
 /// The holder of a role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Grantee<'a> {
     Group(&'a str),
     Subject(&'a str),

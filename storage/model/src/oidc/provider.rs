@@ -6,11 +6,11 @@ use bincode::{Decode, Encode};
 use serde_json::Value;
 
 use super::{InvalidIssuer, check_url};
+use crate::excerpt::shorten;
 use crate::limits::{MAX_CLAIM_BYTES, MAX_SIGNING_KEYS};
 
 /// The endpoints and keys of a provider, as last fetched.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct Provider {
     pub jwks_uri: String,
     pub authorization_endpoint: Option<String>,
@@ -24,7 +24,6 @@ pub struct Provider {
 
 /// A key with which a provider signs tokens.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-#[non_exhaustive]
 pub struct SigningKey {
     /// The key id (`kid`), or an empty string if the key has none.
     pub id: String,
@@ -35,7 +34,6 @@ pub struct SigningKey {
 
 /// The public part of a signing key. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-#[non_exhaustive]
 pub enum PublicKey {
     /// Big-endian, without leading zeros.
     Rsa { modulus: Vec<u8>, exponent: Vec<u8> },
@@ -52,8 +50,7 @@ impl Provider {
         let metadata = parse_json("metadata", json)?;
         let reported_issuer = metadata["issuer"].as_str().unwrap_or_default();
         if reported_issuer != url {
-            let reported_issuer =
-                &reported_issuer[..reported_issuer.floor_char_boundary(MAX_CLAIM_BYTES)];
+            let reported_issuer = shorten(reported_issuer, MAX_CLAIM_BYTES);
             return Err(InvalidIssuer(format!(
                 "the provider's metadata names the issuer {reported_issuer:?}, not {url:?}: the two must match exactly"
             )));

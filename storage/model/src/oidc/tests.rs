@@ -6,7 +6,7 @@ use super::*;
 use crate::document::{Document as _, DocumentKind, StoredDocument};
 use crate::limits::*;
 use crate::routing::Secret;
-use crate::{ETag, HubName, Level, Role, Roles, codec};
+use crate::{ETag, HubName, Role, Roles, codec};
 
 const URL: &str = "https://id.example";
 
@@ -323,12 +323,12 @@ fn only_an_issuer_that_allows_id_tokens_needs_the_second_layout() {
     allowing.settings.allows_id_tokens = true;
     assert!(allowing.settings.warnings()[0].contains("ID tokens"));
     let both = directory().with_issuer("new", allowing).unwrap();
-    for (directory, level) in [(directory(), Level::V0_4), (both, Level::V0_5)] {
+    for (directory, layout) in [(directory(), 1), (both, 2)] {
         let stored = StoredDocument {
             etag: ETag::default(),
-            bytes: directory.encode_at(Level::V0_5).into(),
+            bytes: directory.encode_stored().into(),
         };
-        assert_eq!(DocumentKind::UserDirectory.level_of(&stored), level);
+        assert_eq!(codec::version(&stored.bytes), Some(layout));
         assert_eq!(stored.read(), Ok(directory));
     }
 }

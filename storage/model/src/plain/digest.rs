@@ -5,7 +5,7 @@ use ring::digest::{Context, SHA256};
 
 use super::publish::Publish;
 
-/// The start of the SHA-256 of a publish's topic and payload. From level 8 on, it is the value of a receipt.
+/// The start of the SHA-256 of a publish's topic and payload. It is the value of a receipt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct PublishDigest([u8; 16]);
 

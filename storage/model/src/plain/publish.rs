@@ -60,7 +60,7 @@ impl Publish {
         self.into_event_with(delivery)
     }
 
-    /// Returns the event of a gateway's notice about a child. Requires [`Level::V0_5`](crate::Level::V0_5).
+    /// Returns the event of a gateway's notice about a child.
     pub fn into_notice(self) -> Event {
         let delivery = if self.retain {
             RETAINED_NOTICE
@@ -126,7 +126,7 @@ impl Publish {
     }
 
     /// Returns the event of a will that its partition publishes `delay` after the connection is lost, and that expires
-    /// `lifetime` later (MQTT 5, 3.1.3.2.4). Requires [`Level::V0_4`](crate::Level::V0_4).
+    /// `lifetime` later (MQTT 5, 3.1.3.2.4).
     pub fn into_timed_will(mut self, delay: Duration, lifetime: Option<Duration>) -> Event {
         self.expires_at = None;
         let mut event = self.into_event();

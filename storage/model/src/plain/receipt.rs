@@ -6,7 +6,7 @@ use crate::kv::{Key, Keyspace};
 /// Begins an encoded request.
 const PREFIX: &str = "receipt:";
 
-/// Asks the partition to write a receipt if it stores an event. Requires level 7.
+/// Asks the partition to write a receipt if it stores an event.
 ///
 /// In the log, it is an extra leading [`SystemProperty::MqttDelivery`], which only the hub can set.
 #[derive(Debug, Clone, PartialEq, Eq)]

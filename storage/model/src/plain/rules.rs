@@ -14,16 +14,14 @@ const MAX_NAME_BYTES: usize = 256;
 
 /// The values of a template's placeholders.
 #[derive(Debug, Clone, Copy)]
-#[non_exhaustive]
 pub struct TopicNames<'a> {
     device: &'a str,
     user: &'a str,
     client: Option<&'a str>,
 }
 
-/// A partition's copy of a profile's `publish` and `denyPublish` topic templates. Since level 7.
+/// A partition's copy of a profile's `publish` and `denyPublish` topic templates.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct PublishRules {
     allowed: Vec<String>,
     denied: Vec<String>,
@@ -61,7 +59,7 @@ impl<'a> TopicNames<'a> {
         self.fill(template)
     }
 
-    /// Stores the user name and client id in a will, for [`PublishRules::allows_will`]. Requires level 7.
+    /// Stores the user name and client id in a will, for [`PublishRules::allows_will`].
     pub fn record_in(&self, will: &mut Event) {
         // All overlong or wildcard names are treated alike, so store a short substitute.
         let shorten = |name: &'a str| if is_unusable(name) { "#" } else { name };

@@ -1,4 +1,4 @@
-//! The placeholder `{user:PREFIX*SUFFIX}` of topic templates. Since level 8.
+//! The placeholder `{user:PREFIX*SUFFIX}` of topic templates.
 
 use std::fmt;
 

@@ -12,7 +12,7 @@ mod text;
 pub use self::text::QueryText;
 
 use self::hyphens::Difference;
-use self::spelling::{Reason, Spelling};
+use self::spelling::BareName;
 use super::ast::{Query, Source};
 use super::error::QueryError;
 use super::lexer::{self, Kind, Token};
@@ -38,8 +38,7 @@ pub(super) struct Parser<'t> {
     any_names: bool,
     /// Whether names may have hyphens or begin with a digit.
     extends_names: bool,
-    /// Names with a non-canonical spelling.
-    spellings: Vec<Spelling>,
+    bare_names: Vec<BareName>,
     /// Subtractions that are also valid paths.
     differences: Vec<Difference>,
 }
@@ -64,7 +63,7 @@ impl Query {
         Parser::new(text, Origin::Input)?.query()
     }
 
-    /// Parses a query that was stored, or that another node sent. Every release reads it in the same way.
+    /// Parses a query that was stored, or that another node sent.
     ///
     /// # Errors
     /// Same as [`Self::parse`].
@@ -72,14 +71,14 @@ impl Query {
         Parser::new(text, Origin::Stored)?.query()
     }
 
-    /// Parses a query and also returns its text with canonical names, the only spelling that earlier releases accept.
+    /// Parses a query and also returns its text for [`Self::parse_stored`].
     ///
     /// # Errors
     /// Same as [`Self::parse`].
     pub fn parse_and_spell(text: &str) -> Result<(Self, String), QueryError> {
         let mut parser = Parser::new(text, Origin::Input)?;
         let query = parser.query()?;
-        Ok((query, parser.into_respelled(Reason::Convention)))
+        Ok((query, parser.into_respelled()))
     }
 
     /// Parses the stored target condition of a job or configuration: a `WHERE` expression, or `*` for all. It selects
@@ -124,7 +123,7 @@ impl<'t> Parser<'t> {
             has_alias: false,
             any_names: false,
             extends_names: true,
-            spellings: Vec::new(),
+            bare_names: Vec::new(),
             differences: Vec::new(),
         };
         parser.peek_source();
@@ -142,7 +141,7 @@ impl<'t> Parser<'t> {
         self.has_alias = self.is_keyword(DEVICES_ALIAS);
         // An invalid source is reported when the parser reaches it.
         self.source = self.source().unwrap_or(Source::Devices);
-        self.spellings.clear();
+        self.bare_names.clear();
         self.seek(0);
     }
 

@@ -14,7 +14,6 @@ pub(super) enum TextEncoding {
 
 /// Why `$body` is undefined for a message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum UnreadableBody {
     #[error(
         "$body needs the content type application/json and the content encoding utf-8, utf-16 or utf-32, \

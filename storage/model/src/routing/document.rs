@@ -10,7 +10,6 @@ use super::endpoint::EndpointType;
 use super::endpoint_lists::Endpoints;
 use super::lenient::null_as_default;
 use super::route::{BUILT_IN_ENDPOINT, Enrichment, FALLBACK_NAME, Route, RouteInput, RouteSource};
-use crate::level::Level;
 use crate::limits::{MAX_ENDPOINTS, MAX_ENRICHMENTS, MAX_ROUTES, MAX_ROUTING_NAME_CHARS};
 use crate::nearest::{Reach, nearest};
 
@@ -77,15 +76,6 @@ impl Routing {
     /// Returns whether an enabled route leads to the endpoint.
     pub fn is_routed(&self, endpoint: &str) -> bool {
         self.all_routes().any(|route| route.leads_to(endpoint))
-    }
-
-    /// Returns the lowest level of a cluster whose nodes can all decode the document.
-    pub fn level(&self) -> Level {
-        if self.endpoints.has_alertmanager() {
-            Level::V0_5
-        } else {
-            Level::ROUTES
-        }
     }
 
     /// Pauses every endpoint: its messages wait, and none is sent until the owner resumes it.

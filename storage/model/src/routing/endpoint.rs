@@ -38,9 +38,9 @@ macro_rules! endpoint {
                 #[serde(rename = $name, skip_serializing_if = "Option::is_none")]
                 pub $field: Option<$type>,
             )*
-            /// Set by the list that holds the endpoint, so that its type survives the released interfaces.
+            /// Set by the list that holds the endpoint, because only that tells whether `url` is a list of `http` URLs.
             #[serde(skip)]
-            extended_type: Transient<Option<EndpointType>>,
+            is_alertmanager: Transient<bool>,
             // Azure resource metadata that templates include. Accepted and ignored.
             #[serde(skip_serializing, deserialize_with = "ignore_value")]
             id: (),
@@ -115,14 +115,9 @@ endpoint! {
 }
 
 impl Endpoint {
-    /// Returns the endpoint's type if the released `EndpointKind` has no variant for it.
-    pub(super) fn extended_type(&self) -> Option<EndpointType> {
-        self.extended_type.0
-    }
-
     pub(super) fn into_alertmanager(self) -> Self {
         Self {
-            extended_type: Transient(Some(EndpointType::Alertmanager)),
+            is_alertmanager: Transient(true),
             ..self
         }
     }
@@ -143,7 +138,7 @@ impl Endpoint {
     /// Splits `url` if it is a list.
     fn addresses(&self) -> impl Iterator<Item = &str> {
         let given = self.url.as_deref().unwrap_or_default();
-        let is_list = self.extended_type() == Some(EndpointType::Alertmanager)
+        let is_list = self.is_alertmanager.0
             || ["kafka", "nats", "tls:"]
                 .iter()
                 .any(|scheme| given.starts_with(scheme));

@@ -20,7 +20,6 @@ macro_rules! endpoint_lists {
         #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
         pub struct Endpoints {
             $(#[serde(deserialize_with = "null_as_default")] $list: Vec<Endpoint>,)*
-            /// Omitted when empty, so that a node of an earlier release accepts the document.
             #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "deserialize_alertmanagers")]
             alertmanager: Vec<Endpoint>,
             #[serde(rename = "cosmosDBSqlContainers", skip_serializing, deserialize_with = "reject_cosmos")]
@@ -44,7 +43,7 @@ macro_rules! endpoint_lists {
 
         impl Encode for Endpoints {
             fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
-                if self.has_alertmanager() {
+                if !self.alertmanager.is_empty() {
                     LEVEL_8_LAYOUT.encode(encoder)?;
                     self.alertmanager.encode(encoder)?;
                 }
@@ -92,10 +91,6 @@ impl Endpoints {
     pub fn get(&self, name: &str) -> Option<(EndpointType, &Endpoint)> {
         self.all()
             .find(|(_, item)| item.name.eq_ignore_ascii_case(name))
-    }
-
-    pub(super) fn has_alertmanager(&self) -> bool {
-        !self.alertmanager.is_empty()
     }
 }
 

@@ -5,14 +5,12 @@ use bincode::{Decode, Encode};
 use super::document::{InvalidRouting, Routing};
 use super::endpoint::{Endpoint, EndpointType, InvalidEndpoint};
 use super::intent;
-use super::released::EndpointKind;
 use super::route::{FALLBACK_NAME, RouteInput, RouteSource};
 use super::state::EndpointStates;
-use super::worker::{LaneStart, RouteWorkerId};
+use super::worker::{RouteWorkerId, RouteWorkerStart};
 use crate::codec;
 use crate::etag::ETag;
 use crate::event::EventSources;
-use crate::level::Level;
 use crate::limits::MAX_ROUTING_BYTES;
 use crate::time::Timestamp;
 
@@ -33,21 +31,7 @@ impl HubRouting {
     ///
     /// # Errors
     /// Returns the first validation error.
-    pub fn revise(&self, document: Routing, now: Timestamp) -> Result<Self, InvalidRouting> {
-        self.revise_at(document, now, Level::DOCUMENTS)
-    }
-
-    /// Like [`HubRouting::revise`], for a cluster at `level`, which determines the [format](Self::has_plain_format) of
-    /// new endpoints.
-    ///
-    /// # Errors
-    /// Returns the first validation error.
-    pub fn revise_at(
-        &self,
-        mut document: Routing,
-        now: Timestamp,
-        level: Level,
-    ) -> Result<Self, InvalidRouting> {
+    pub fn revise(&self, mut document: Routing, now: Timestamp) -> Result<Self, InvalidRouting> {
         if let Some(fallback) = &mut document.fallback_route {
             FALLBACK_NAME.clone_into(&mut fallback.name);
         }
@@ -66,7 +50,7 @@ impl HubRouting {
             let mut state = self.states.get(name);
             state.is_confined |= !stored.is_some_and(|old| endpoint.uses_only_servers_of(old));
             state.has_short_ids = kind == EndpointType::Nats && self.has_short_ids(name);
-            state.has_plain_format |= stored.is_none() && level >= Level::V0_4;
+            state.has_plain_format |= stored.is_none();
             if stored
                 .is_none_or(|old| endpoint.start_at.is_some() && old.start_at != endpoint.start_at)
             {
@@ -83,7 +67,7 @@ impl HubRouting {
                     return Err(InvalidRouting::of("endpoint", name, error));
                 }
                 last_worker.0 += 1;
-                state.start = Some(LaneStart {
+                state.start = Some(RouteWorkerStart {
                     id: last_worker,
                     from,
                 });
@@ -105,8 +89,10 @@ impl HubRouting {
     }
 
     /// Returns the endpoints to which an enabled route leads.
-    pub fn routed_endpoints(&self) -> impl Iterator<Item = (LaneStart, EndpointKind, &Endpoint)> {
-        let all = self.document.endpoints.iter();
+    pub fn routed_endpoints(
+        &self,
+    ) -> impl Iterator<Item = (RouteWorkerStart, EndpointType, &Endpoint)> {
+        let all = self.document.endpoints.all();
         all.filter(|(_, endpoint)| self.document.is_routed(&endpoint.name))
             .filter_map(|(kind, endpoint)| {
                 Some((self.states.get(&endpoint.name).start?, kind, endpoint))
@@ -149,7 +135,7 @@ impl HubRouting {
     }
 
     /// Returns whether an endpoint treats plain MQTT payloads as JSON even without a content type, and tags time series
-    /// points with their topic. Endpoints created below level 7 do not, so that their readers keep working.
+    /// points with their topic. Endpoints stored by release 0.3 or earlier do not, so that their readers keep working.
     pub fn has_plain_format(&self, endpoint: &str) -> bool {
         self.states.get(endpoint).has_plain_format
     }

@@ -62,10 +62,8 @@ struct RouteJson {
 /// The source of a route. Extends [`RouteSource`], which is exhaustive and so cannot gain variants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
-#[non_exhaustive]
 pub enum RouteInput {
     Base(RouteSource),
-    /// Since [`Level::V0_4`](crate::Level::V0_4).
     DeviceAlarmEvents,
 }
 
@@ -78,9 +76,7 @@ pub enum RouteSource {
     TwinChangeEvents,
     DeviceLifecycleEvents,
     DeviceConnectionStateEvents,
-    /// Since [`Level::DOCUMENTS`](crate::Level::DOCUMENTS).
     DeviceJobLifecycleEvents,
-    /// Since [`Level::DOCUMENTS`](crate::Level::DOCUMENTS).
     DigitalTwinChangeEvents,
 }
 

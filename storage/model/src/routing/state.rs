@@ -6,7 +6,7 @@ use bincode::de::{Decode, Decoder};
 use bincode::enc::{Encode, Encoder};
 use bincode::error::{DecodeError, EncodeError};
 
-use super::worker::{LaneStart, RouteWorkerId};
+use super::worker::{RouteWorkerId, RouteWorkerStart};
 use crate::time::Timestamp;
 
 /// The state of all endpoints.
@@ -25,7 +25,7 @@ pub(super) struct EndpointStates {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct EndpointState {
     /// The starting point of its route workers. It outlives the endpoint's routes, so `startAt` applies only once.
-    pub(super) start: Option<LaneStart>,
+    pub(super) start: Option<RouteWorkerStart>,
     pub(super) is_confined: bool,
     pub(super) has_short_ids: bool,
     pub(super) has_plain_format: bool,
@@ -47,8 +47,8 @@ impl EndpointStates {
 impl Encode for EndpointStates {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
         let id = RouteWorkerId(0);
-        let identity = self.identity.map(|from| LaneStart { id, from });
-        let flag = LaneStart {
+        let identity = self.identity.map(|from| RouteWorkerStart { id, from });
+        let flag = RouteWorkerStart {
             id,
             from: Timestamp(0),
         };
@@ -69,7 +69,7 @@ impl Encode for EndpointStates {
 
 impl<Context> Decode<Context> for EndpointStates {
     fn decode<D: Decoder<Context = Context>>(decoder: &mut D) -> Result<Self, DecodeError> {
-        let mut entries: BTreeMap<String, LaneStart> = Decode::decode(decoder)?;
+        let mut entries: BTreeMap<String, RouteWorkerStart> = Decode::decode(decoder)?;
         let identity = entries.remove("!").map(|value| value.from);
         let mut by_name = BTreeMap::<String, EndpointState>::new();
         for (key, value) in entries {
@@ -100,7 +100,7 @@ mod tests {
             ..EndpointStates::default()
         };
         let routed = EndpointState {
-            start: Some(LaneStart {
+            start: Some(RouteWorkerStart {
                 id: RouteWorkerId(3),
                 from: Timestamp(5),
             }),

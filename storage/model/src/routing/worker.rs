@@ -1,5 +1,4 @@
-//! The replicated offset and health of a route worker (`Lane` in type names), which serves one endpoint in one
-//! partition.
+//! The replicated offset and health of a route worker, which serves one endpoint in one partition.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -17,13 +16,11 @@ const HEALTH_WINDOW: Duration = Duration::from_secs(3600);
 
 /// Identifies an endpoint's route workers. The same in all partitions of a hub, and never reused.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
-pub struct LaneId(pub u64);
-
-pub use LaneId as RouteWorkerId;
+pub struct RouteWorkerId(pub u64);
 
 /// The starting point of an endpoint's route workers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
-pub struct LaneStart {
+pub struct RouteWorkerStart {
     pub id: RouteWorkerId,
     /// Delivery starts with the first event enqueued at or after this time.
     pub from: Timestamp,
@@ -31,7 +28,7 @@ pub struct LaneStart {
 
 /// The replicated state of a route worker.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
-pub struct LaneRecord {
+pub struct RouteWorkerRecord {
     /// The next event to process. Earlier ones were delivered, dead-lettered, lost or not selected.
     pub next: SequenceNumber,
     /// The range of events in the file that is being finalized, if there is one.
@@ -104,7 +101,7 @@ pub enum Health {
     Dead,
 }
 
-impl LaneRecord {
+impl RouteWorkerRecord {
     /// Returns a key that orders one worker's records by progress.
     pub fn progress(&self) -> (SequenceNumber, bool) {
         (self.next, self.seal.is_some())
@@ -117,7 +114,7 @@ impl LaneRecord {
     }
 
     pub fn note_failure(&mut self, mut failure: Failure, now: Timestamp) {
-        failure.reason = shorten(&failure.reason);
+        failure.reason = to_one_line(&failure.reason);
         self.last_attempt_at = now;
         self.failing_since.get_or_insert(now);
         self.last_failure = Some((now, failure));
@@ -134,7 +131,7 @@ impl LaneRecord {
         if self.set_aside.len() == MAX_SET_ASIDE {
             self.set_aside.pop_front();
         }
-        let reason = shorten(reason);
+        let reason = to_one_line(reason);
         self.set_aside.push_back(SetAside {
             sequence,
             at,
@@ -175,7 +172,7 @@ impl Failure {
 
 impl Health {
     /// Derives an endpoint's health from the records of its route workers.
-    pub fn of(workers: &[&LaneRecord], now: Timestamp) -> Self {
+    pub fn of(workers: &[&RouteWorkerRecord], now: Timestamp) -> Self {
         let tried = workers
             .iter()
             .filter(|worker| !worker.last_attempt_at.is_never());
@@ -185,7 +182,7 @@ impl Health {
             .min();
         let last_success = workers.iter().map(|worker| worker.last_success_at).max();
         let is_recent = |at: Timestamp| !at.is_never() && now.since(at) < HEALTH_WINDOW;
-        let has_skipped = |worker: &&LaneRecord| {
+        let has_skipped = |worker: &&RouteWorkerRecord| {
             is_recent(worker.last_lost_at)
                 || worker
                     .set_aside
@@ -204,7 +201,7 @@ impl Health {
 }
 
 /// Collapses whitespace and truncates `reason` to one short line.
-pub(super) fn shorten(reason: &str) -> String {
+pub(super) fn to_one_line(reason: &str) -> String {
     let words: Vec<_> = reason.split_whitespace().collect();
     words
         .join(" ")

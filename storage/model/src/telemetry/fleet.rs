@@ -43,7 +43,7 @@ pub enum FleetOrder {
 
 /// The result of a [`FleetQuery`].
 #[derive(Debug, Clone, Encode, Decode)]
-pub struct FleetPage<R = FleetRow> {
+pub struct FleetPage<R> {
     pub rows: SortedPage<R>,
     /// False while older messages remain to be read. Repeating the query continues with them.
     pub is_complete: bool,
@@ -69,7 +69,7 @@ pub struct FleetRow {
     pub values: Vec<Option<FleetValue>>,
 }
 
-/// One sensor of a device in the table. Since level 10.
+/// One sensor of a device in the table.
 #[derive(Debug, Clone, Encode, Decode)]
 pub struct SensorRow {
     /// Its values continue with one for each measurement, at the time of its reading.

@@ -10,6 +10,7 @@ use serde_json::Value;
 use super::fields::{Fields, ItemNames};
 use crate::codec::Transient;
 use crate::event::Record;
+use crate::excerpt::abbreviate;
 use crate::time::Timestamp;
 
 const MAX_MESSAGES: u32 = 100;
@@ -23,7 +24,6 @@ const MAX_STRING_BYTES: usize = 1024;
 
 /// The newest value of each field among a sender's last 100 messages.
 #[derive(Debug, Clone, Default, Encode, Decode)]
-#[non_exhaustive]
 pub struct LatestValues {
     /// The time and the JSON text of each field.
     fields: BTreeMap<String, (Timestamp, String)>,
@@ -132,10 +132,7 @@ impl LatestValues {
 
 fn to_json(value: &Value) -> String {
     match value {
-        Value::String(text) if text.len() > MAX_STRING_BYTES => {
-            let start = &text[..text.floor_char_boundary(MAX_STRING_BYTES)];
-            Value::String(format!("{start}…")).to_string()
-        }
+        Value::String(text) => Value::String(abbreviate(text, MAX_STRING_BYTES)).to_string(),
         _ => value.to_string(),
     }
 }

@@ -15,7 +15,6 @@ use crate::time::Timestamp;
 
 /// A selection of the events in one partition.
 #[derive(Debug, Clone, Encode, Decode)]
-#[non_exhaustive]
 pub struct EventQuery {
     pub partition: PartitionId,
     devices: Vec<DeviceId>,
@@ -32,7 +31,6 @@ pub struct EventQuery {
 
 /// The progress of a scan for an [`EventQuery`].
 #[derive(Debug, Clone, Default, Encode, Decode)]
-#[non_exhaustive]
 pub struct ScanSummary {
     /// The sequence numbers that remain to be scanned. Empty if the scan is complete.
     pub remaining: Range<SequenceNumber>,

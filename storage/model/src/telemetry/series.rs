@@ -25,7 +25,6 @@ const CHECKSUM_BYTES: usize = 8;
 
 /// The aggregates of some fields in each step that has a value. Steps are aligned to the Unix epoch.
 #[derive(Debug, Clone, Encode, Decode)]
-#[non_exhaustive]
 pub struct Series {
     fields: Vec<String>,
     step_ms: u64,
@@ -51,7 +50,7 @@ pub struct ExactIntegers {
     pub last: Option<i128>,
 }
 
-/// A [`Series`] whose encoding includes its [`ExactIntegers`]. Requires level 8.
+/// A [`Series`] whose encoding includes its [`ExactIntegers`].
 #[derive(Debug, Clone, Encode, Decode)]
 pub struct ExactSeries {
     series: Series,
@@ -60,7 +59,6 @@ pub struct ExactSeries {
 
 /// The aggregates of one field in one step.
 #[derive(Debug, Clone, Copy, Encode, Decode)]
-#[non_exhaustive]
 pub struct Aggregates {
     pub count: u64,
     pub min: f64,

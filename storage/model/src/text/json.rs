@@ -1,4 +1,4 @@
-//! Parses one JSON document as it was typed, pasted or saved, and explains why an invalid one is invalid.
+//! Parses one JSON document as it was typed, pasted or saved.
 
 use std::borrow::Cow;
 
@@ -6,6 +6,7 @@ use serde_json::value::RawValue;
 use thiserror::Error;
 
 use super::paste::{is_blank, tidy};
+use crate::excerpt::shorten;
 
 /// The reason why a text is not JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -14,22 +15,6 @@ pub enum NotJson {
     Empty,
     #[error("the input ends unexpectedly; it may be truncated")]
     CutOff,
-    #[error("JSON has double quotes (\"), not single ones")]
-    SingleQuote,
-    #[error("{0} is a typographic quote; JSON needs straight quotes (\")")]
-    TypographicQuote(char),
-    #[error(
-        "names and strings need double quotes (\"), which a shell removes unless the whole value is in single quotes"
-    )]
-    NoQuotes,
-    #[error("a list or object has a trailing comma")]
-    TrailingComma,
-    #[error("JSON has no comments; delete this one")]
-    Comment,
-    #[error("the backticks of a Markdown code block are not part of JSON; delete their lines")]
-    CodeFence,
-    #[error("a string does not end on its line")]
-    OpenText,
     #[error("unexpected text after the end of the document")]
     MoreBehind,
     #[error("a device must be a JSON object, such as {{\"id\":\"thermostat-1\"}}")]
@@ -110,42 +95,31 @@ pub(super) fn invalid(text: &str, first_line: u64, error: &serde_json::Error) ->
         .split('\n')
         .nth(error.line().saturating_sub(1))
         .unwrap_or_default();
-    // serde_json reports the last character read or, for a newline in a string, the one before it.
-    let is_line_end = error.to_string().starts_with("control character");
-    let at = error.column().saturating_sub(usize::from(!is_line_end));
-    let mut at = at.min(line.len());
-    while !line.is_char_boundary(at) {
-        at -= 1;
-    }
-    let (before, from) = line.split_at(at);
+    // serde_json counts bytes, up to and including the last one that it has read.
+    let before = shorten(line, error.column().saturating_sub(1));
     InvalidDocument {
         line: first_line + (error.line() as u64).saturating_sub(1),
         column: before.chars().count() + 1,
-        cause: cause(text, from, error),
+        cause: cause(text, error),
     }
 }
 
-/// Classifies a parse error. `from` starts at the offending character.
-fn cause(text: &str, from: &str, error: &serde_json::Error) -> NotJson {
-    let message = error.to_string();
-    let message = message.split(" at line ").next().unwrap_or_default();
-    let trailing = message.starts_with("trailing characters");
-    match from.chars().next() {
-        _ if text.trim_matches(is_blank).is_empty() => NotJson::Empty,
-        _ if error.is_eof() => NotJson::CutOff,
-        _ if message.starts_with("control character") => NotJson::OpenText,
-        _ if message.starts_with("trailing comma") => NotJson::TrailingComma,
-        _ if from.starts_with("//") || from.starts_with("/*") => NotJson::Comment,
-        _ if from.starts_with("```") => NotJson::CodeFence,
-        Some('\'') => NotJson::SingleQuote,
-        Some(quote @ ('“' | '”' | '„' | '‘' | '’' | '«' | '»')) => {
-            NotJson::TypographicQuote(quote)
-        }
-        Some('}' | ']') if !trailing => NotJson::TrailingComma,
-        Some(letter) if letter.is_alphabetic() && !trailing => NotJson::NoQuotes,
-        _ if trailing => NotJson::MoreBehind,
-        _ => NotJson::Other(message.to_owned()),
+/// Describes a parse error without its position.
+fn cause(text: &str, error: &serde_json::Error) -> NotJson {
+    if text.is_empty() {
+        return NotJson::Empty;
     }
+    if error.is_eof() {
+        return NotJson::CutOff;
+    }
+    let message = error.to_string();
+    NotJson::Other(
+        message
+            .split(" at line ")
+            .next()
+            .unwrap_or_default()
+            .to_owned(),
+    )
 }
 
 #[cfg(test)]
@@ -171,20 +145,14 @@ mod tests {
 
     #[test]
     fn an_error_reports_its_cause_and_position() {
+        let other = |message: &str| NotJson::Other(message.to_owned());
         for (text, position, cause) in [
             ("", (1, 1), NotJson::Empty),
             ("\u{feff} \n", (1, 1), NotJson::Empty),
             (r#"{"a":1"#, (1, 6), NotJson::CutOff),
-            ("{'a':1}", (1, 2), NotJson::SingleQuote),
-            ("{“a”:1}", (1, 2), NotJson::TypographicQuote('“')),
-            ("{interval:10}", (1, 2), NotJson::NoQuotes),
-            ("// lamp\n{}", (1, 1), NotJson::Comment),
-            ("```json\n{}\n```", (1, 1), NotJson::CodeFence),
-            ("hello", (1, 1), NotJson::NoQuotes),
-            ("{\"a\":1,\n}", (2, 1), NotJson::TrailingComma),
-            ("[1,]", (1, 4), NotJson::TrailingComma),
-            ("{\"a\":\"b\n\"}", (1, 8), NotJson::OpenText),
-            ("{} {}", (1, 4), NotJson::MoreBehind),
+            ("{“a”:1}", (1, 2), other("key must be a string")),
+            ("{\n\"ö\":x}", (2, 5), other("expected value")),
+            ("{} {}", (1, 4), other("trailing characters")),
         ] {
             let error = document(text).unwrap_err();
             assert_eq!(error.cause, cause, "{text:?}");

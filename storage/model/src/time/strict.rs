@@ -1,5 +1,6 @@
 //! Parses the bounds of time ranges, where a guessed zone or unit would silently select the wrong data.
 
+use jiff::tz::Offset;
 use thiserror::Error;
 
 use super::{LAST_PRINTABLE, Timestamp};
@@ -9,7 +10,6 @@ const MIN_MILLISECONDS: u64 = 100_000_000_000;
 
 /// The error returned by [`Timestamp::parse_strict`]. Its message is worded to follow a parameter's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[non_exhaustive]
 pub enum InvalidTime {
     #[error("must have a time zone: add Z for UTC, or an offset such as +02:00")]
     NoZone,
@@ -37,14 +37,10 @@ impl Timestamp {
                 _ => Err(InvalidTime::TooLate),
             };
         }
-        let (moment, millis) = super::parse_date_time(text).map_err(|_| InvalidTime::Malformed)?;
-        let seconds =
-            u64::try_from(moment.unix_timestamp()).map_err(|_| InvalidTime::BeforeEpoch)?;
-        let after_date = text.get(10..).unwrap_or_default();
-        if !after_date.contains(['Z', 'z', '+', '-', '−']) {
-            return Err(InvalidTime::NoZone);
-        }
-        Ok(Self(seconds * 1000 + u64::from(millis)))
+        let (local, offset) = super::parse_date_time(text).map_err(|_| InvalidTime::Malformed)?;
+        let time = Self::from_local(local, offset.unwrap_or(Offset::UTC))
+            .ok_or(InvalidTime::BeforeEpoch)?;
+        offset.map(|_| time).ok_or(InvalidTime::NoZone)
     }
 }
 

@@ -13,7 +13,6 @@ const ENCLOSING_OBJECTS: usize = 16;
 #[error(
     "the update has {objects} objects, which exceed the twin's size limit of {max_bytes} bytes"
 )]
-#[non_exhaustive]
 pub struct TooManyObjects {
     objects: usize,
     max_bytes: usize,

@@ -46,10 +46,6 @@ fn desired(change: Option<SectionChange>) -> TwinUpdate {
     }
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 #[test]
 fn a_twin_has_a_stable_encoding() {
     let update = TwinUpdate {
@@ -63,7 +59,7 @@ fn a_twin_has_a_stable_encoding() {
                   378098fae89f34022c0000000164348098fae89f3402000000000000f83f\
                   016f378098fae89f34020c0000000169338098fae89f3402d804\
                   178098fae89f34090000000172118098fae89f34";
-    assert_eq!(hex(&bytes), golden);
+    assert_eq!(hex::encode(&bytes), golden);
     let twin = TwinRef::parse(&bytes).unwrap();
     assert_eq!(twin.etag, ETag(2));
     assert_eq!(

@@ -62,7 +62,7 @@ pub struct TwinUpdate {
     pub reported: Option<SectionChange>,
 }
 
-/// Section size limits. Carried in the command, so that all replicas apply the same ones.
+/// Section size limits. Carried in the operation, so that all replicas apply the same ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct TwinLimits {
     pub tags: u32,

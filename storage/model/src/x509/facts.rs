@@ -39,7 +39,7 @@ impl CertificateFacts {
             subject: certificate.subject().to_string(),
             issuer: certificate.issuer().to_string(),
             common_name,
-            serial: hexadecimal(strip_zeros(certificate.raw_serial())),
+            serial: hex::encode_upper(strip_zeros(certificate.raw_serial())),
             not_before: timestamp(certificate.validity().not_before),
             not_after: timestamp(certificate.validity().not_after),
             is_authority: is_authority(&certificate),
@@ -83,7 +83,7 @@ pub fn attribute_text(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
 /// Returns the SHA-1 and SHA-256 of a DER certificate, in upper-case hexadecimal.
 pub fn thumbprints(der: &[u8]) -> [String; 2] {
     [&digest::SHA1_FOR_LEGACY_USE_ONLY, &digest::SHA256]
-        .map(|algorithm| hexadecimal(digest::digest(algorithm, der).as_ref()))
+        .map(|algorithm| hex::encode_upper(digest::digest(algorithm, der).as_ref()))
 }
 
 /// Returns the X.509 version of a DER certificate, counted from 1, or `None` if it is malformed.
@@ -106,14 +106,6 @@ pub(super) fn strip_zeros(serial: &[u8]) -> &[u8] {
 
 pub(super) fn timestamp(time: ASN1Time) -> Timestamp {
     Timestamp::from_secs(u64::try_from(time.timestamp()).unwrap_or(0))
-}
-
-pub(super) fn hexadecimal(bytes: &[u8]) -> String {
-    use std::fmt::Write as _;
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02X}");
-        text
-    })
 }
 
 fn is_authority(certificate: &X509Certificate<'_>) -> bool {

@@ -7,7 +7,7 @@ use rustls_pki_types::{CertificateDer, SignatureVerificationAlgorithm, TrustAnch
 use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
 use x509_parser::certificate::X509Certificate;
 
-use super::facts::{half_digest, hexadecimal, parse, strip_zeros};
+use super::facts::{half_digest, parse, strip_zeros};
 use super::older::OlderCertificate;
 use super::path_error::path_error;
 use super::{
@@ -237,7 +237,7 @@ impl TrustStore {
 
     fn check_revocation(&self, cert: &IssuedCertificate) -> Result<(), CertificateError> {
         if self.is_revoked(cert) {
-            return Err(CertificateError::Revoked(hexadecimal(&cert.serial)));
+            return Err(CertificateError::Revoked(hex::encode_upper(&cert.serial)));
         }
         Ok(())
     }
@@ -272,7 +272,7 @@ impl IssuedCertificate {
 
     /// Returns the serial number in hexadecimal.
     pub fn serial_text(&self) -> String {
-        hexadecimal(&self.serial)
+        hex::encode_upper(&self.serial)
     }
 
     /// Reads a certificate in DER.

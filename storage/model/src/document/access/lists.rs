@@ -14,13 +14,11 @@ const MAX_ITEM_BYTES: usize = 128;
 /// The networks from which clients may connect; `any` by default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(try_from = "Value", into = "String")]
-#[non_exhaustive]
 pub struct NetworkList(Option<Vec<Network>>);
 
 /// A set of shared access policies: `all` (the default), `none`, or their names.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode)]
 #[serde(try_from = "Value", into = "String")]
-#[non_exhaustive]
 pub struct PolicyList(Option<Vec<String>>);
 
 // === impl NetworkList ===

@@ -1,4 +1,4 @@
-//! The options of alarm rules that need level 9.
+//! The optional settings of alarm rules.
 
 use std::time::Duration;
 

@@ -8,9 +8,7 @@ use serde::Serialize;
 use super::invalid;
 use crate::document::InvalidDocument;
 use crate::duration;
-use crate::level::Level;
 use crate::routing::{AlarmCondition, describe_mistake};
-use crate::rule_semantics::RuleSemantics;
 use crate::time::Timestamp;
 
 const MAX_HOLD_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -73,20 +71,12 @@ impl ValueTrigger {
     /// Compiles `raise_when` and `clear_when`.
     pub(crate) fn compile(
         &self,
-        semantics: RuleSemantics,
     ) -> Result<(AlarmCondition, Option<AlarmCondition>), InvalidDocument> {
-        let raise = compile("raiseWhen", &self.raise_when, semantics)?;
+        let raise = compile("raiseWhen", &self.raise_when)?;
         if self.clear_when.trim().is_empty() {
             return Ok((raise, None));
         }
-        Ok((
-            raise,
-            Some(compile("clearWhen", &self.clear_when, semantics)?),
-        ))
-    }
-
-    pub(super) fn level(&self) -> Level {
-        AlarmCondition::level_of(&self.raise_when).max(AlarmCondition::level_of(&self.clear_when))
+        Ok((raise, Some(compile("clearWhen", &self.clear_when)?)))
     }
 
     pub(super) fn check(&self) -> Result<(), InvalidDocument> {
@@ -100,7 +90,7 @@ impl ValueTrigger {
                 duration::to_text(self.hold_for)
             ));
         }
-        self.compile(RuleSemantics::default()).map(drop)
+        self.compile().map(drop)
     }
 
     /// Refuses the mistakes for which a new route is refused. Stored rules are exempt, so that the list can grow.
@@ -122,7 +112,7 @@ impl ValueTrigger {
         if self.clear_when.trim() == self.raise_when.trim() {
             warnings
                 .push("clearWhen is the same as raiseWhen, so no message clears an alarm".into());
-        } else if let Ok((raise, Some(clear))) = self.compile(RuleSemantics::default())
+        } else if let Ok((raise, Some(clear))) = self.compile()
             && raise.overlaps(&clear)
         {
             warnings.push(
@@ -135,7 +125,7 @@ impl ValueTrigger {
 
     /// Returns nothing if a condition is invalid.
     pub(super) fn named_conditions(&self) -> Vec<(&'static str, AlarmCondition)> {
-        let Ok((raise, clear)) = self.compile(RuleSemantics::default()) else {
+        let Ok((raise, clear)) = self.compile() else {
             return Vec::new();
         };
         let mut conditions = vec![("raiseWhen", raise)];
@@ -144,11 +134,6 @@ impl ValueTrigger {
     }
 }
 
-fn compile(
-    field: &str,
-    text: &str,
-    semantics: RuleSemantics,
-) -> Result<AlarmCondition, InvalidDocument> {
-    AlarmCondition::parse(text, semantics)
-        .or_else(|error| invalid(format!("invalid {field}: {error}")))
+fn compile(field: &str, text: &str) -> Result<AlarmCondition, InvalidDocument> {
+    AlarmCondition::parse(text).or_else(|error| invalid(format!("invalid {field}: {error}")))
 }

@@ -64,25 +64,12 @@ fn events_are_numbered_from_the_base() {
 }
 
 #[test]
-fn reading_can_start_anywhere() {
-    let batch = batch(10, 3);
-    let from = |at| sequences(batch.iter_from(SequenceNumber(at)));
-    assert_eq!(from(0), [(10, 0), (11, 1), (12, 2)]);
-    assert_eq!(from(10), [(10, 0), (11, 1), (12, 2)]);
-    assert_eq!(from(12), [(12, 2)]);
-    assert_eq!(from(13), []);
-    assert_eq!(from(u64::MAX), []);
-}
-
-#[test]
-fn a_wrong_count_is_an_error_wherever_reading_starts() {
+fn a_wrong_count_is_an_error() {
     for wrong in [2, 4] {
         let mut batch = batch(10, 3);
         batch.header.count = wrong;
-        for from in [0, 11, 99] {
-            let last = batch.iter_from(SequenceNumber(from)).last();
-            assert_eq!(last, Some(Err(BatchError::CountMismatch)), "{wrong} {from}");
-        }
+        let last = batch.iter().last();
+        assert_eq!(last, Some(Err(BatchError::CountMismatch)), "{wrong}");
     }
 }
 
@@ -141,13 +128,12 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_bytes_never_panic_and_reading_ends(mut bytes: Vec<u8>, from: u64) {
+    fn arbitrary_bytes_never_panic_and_reading_ends(mut bytes: Vec<u8>) {
         if let Some(version) = bytes.first_mut() {
             *version = 1;
         }
         if let Ok(batch) = StoredBatch::decode(Bytes::from(bytes)) {
             prop_assert!(batch.iter().count() <= batch.records.len() + 1);
-            prop_assert!(batch.iter_from(SequenceNumber(from)).count() <= batch.records.len() + 1);
         }
     }
 

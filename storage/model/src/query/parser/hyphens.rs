@@ -11,7 +11,7 @@ use std::ops::Range;
 use super::super::ast::{Expr, Path};
 use super::super::lexer::{self, Kind};
 use super::expression::Nested;
-use super::spelling::{Reason, Spelling};
+use super::spelling::BareName;
 use super::{Origin, Parsed, Parser};
 
 /// The maximum number of warnings about one text.
@@ -22,8 +22,8 @@ pub(super) struct Difference {
     /// Byte offsets in the query.
     span: Range<usize>,
     path: Path,
-    /// The spellings that apply if it is read as a path.
-    spellings: Vec<Spelling>,
+    /// Its names, if it is read as a path.
+    bare_names: Vec<BareName>,
     is_read_as_path: bool,
 }
 
@@ -34,7 +34,10 @@ impl Parser<'_> {
             && let Some(token) = lexer::extended_name(self.text, self.position)
             && let Kind::Word(name) = token.kind
         {
-            self.respell(token.at, name, &format!("[[{name}]]"), Reason::Brackets);
+            self.bare_names.push(BareName {
+                span: token.at..token.at + name.len(),
+                is_ambiguous: false,
+            });
             self.token = token;
         }
     }
@@ -46,26 +49,25 @@ impl Parser<'_> {
         if self.differences.last().is_some_and(is_later_term) {
             return self.with_plain_names(Self::path);
         }
-        let earlier = self.spellings.len();
+        let earlier = self.bare_names.len();
         let extended = self.path();
-        let is_extended = |spelling: &Spelling| spelling.reason == Reason::Brackets;
-        if !self.spellings[earlier..].iter().any(is_extended) {
+        if self.bare_names.len() == earlier {
             return extended;
         }
         let span = start..self.position;
-        let spellings = self.spellings.split_off(earlier);
+        let bare_names = self.bare_names.split_off(earlier);
         if let Ok(path) = extended {
             let subtraction = self.with_plain_names(|parser| parser.skip_subtraction(&span));
-            self.spellings.truncate(earlier);
+            self.bare_names.truncate(earlier);
             if subtraction.is_err() {
-                self.spellings.extend(spellings);
+                self.bare_names.extend(bare_names);
                 self.seek(span.end);
                 return Ok(path);
             }
             self.differences.push(Difference {
                 span,
                 path,
-                spellings,
+                bare_names,
                 is_read_as_path: false,
             });
         }
@@ -97,13 +99,13 @@ impl Parser<'_> {
         let difference = &mut self.differences[index];
         difference.is_read_as_path = true;
         operand.expr = Expr::Path(difference.path.clone());
-        self.spellings
-            .retain(|spelling| !difference.span.contains(&spelling.span.start));
-        for mut spelling in difference.spellings.drain(..) {
-            if spelling.reason == Reason::Brackets {
-                spelling.reason = Reason::Ambiguity;
-            }
-            self.spellings.push(spelling);
+        self.bare_names
+            .retain(|name| !difference.span.contains(&name.span.start));
+        for name in difference.bare_names.drain(..) {
+            self.bare_names.push(BareName {
+                is_ambiguous: true,
+                ..name
+            });
         }
     }
 

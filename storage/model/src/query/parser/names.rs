@@ -6,7 +6,6 @@
 use super::super::ast::{Path, Source};
 use super::super::lexer::{self, Kind};
 use super::super::program::{Lookup, RootField};
-use super::spelling::Reason;
 use super::{DEVICES_ALIAS, Parsed, Parser};
 use crate::nearest::{Reach, nearest};
 
@@ -63,9 +62,8 @@ impl Parser<'_> {
     }
 
     /// Replaces the first name of a path if it is `alias`, ignoring case.
-    fn resolve_alias(&mut self, raw: &mut RawPath, alias: &str, canonical: &str) {
+    fn resolve_alias(raw: &mut RawPath, alias: &str, canonical: &str) {
         if raw.names[0].eq_ignore_ascii_case(alias) {
-            self.respell(raw.at[0], &raw.names[0], canonical, Reason::Alias);
             canonical.clone_into(&mut raw.names[0]);
         }
     }
@@ -96,7 +94,7 @@ impl Parser<'_> {
             self.advance();
         }
         if self.has_alias && raw.names.len() > 1 && plain[0] {
-            self.resolve_alias(&mut raw, DEVICES_ALIAS, "devices");
+            Self::resolve_alias(&mut raw, DEVICES_ALIAS, "devices");
         }
         // Microsoft's examples use `devices.deviceId` in module queries too.
         let collections: &[&[&'static str]] = match self.source {
@@ -113,14 +111,6 @@ impl Parser<'_> {
                     .all(|(name, segment)| name.eq_ignore_ascii_case(segment))
                 && plain[..collection.len()].iter().all(|plain| *plain)
         });
-        for (index, segment) in prefix.into_iter().copied().flatten().enumerate() {
-            self.respell(
-                raw.at[index],
-                &raw.names[index],
-                segment,
-                Reason::Convention,
-            );
-        }
         let prefix_len = prefix.map_or(0, |prefix| prefix.len());
         raw.names.drain(..prefix_len);
         raw.at.drain(..prefix_len);
@@ -149,12 +139,12 @@ impl Parser<'_> {
     }
 
     /// Validates the predefined names in a path and canonicalizes their spelling.
-    fn resolve_path(&mut self, mut raw: RawPath) -> Parsed<Path> {
+    fn resolve_path(&self, mut raw: RawPath) -> Parsed<Path> {
         if self.any_names {
             return self.checked_path(raw.names);
         }
         if self.source == Source::Jobs {
-            self.resolve_alias(&mut raw, CREATED_TIME_ALIAS, "createdDateTimeUtc");
+            Self::resolve_alias(&mut raw, CREATED_TIME_ALIAS, "createdDateTimeUtc");
             self.canonicalize_name(&mut raw, 0, RECORD_FIELDS, "a job's record")?;
             return self.checked_path(raw.names);
         }
@@ -180,7 +170,7 @@ impl Parser<'_> {
 
     /// Replaces the name at `index` with its case-insensitive match in `known`.
     fn canonicalize_name(
-        &mut self,
+        &self,
         raw: &mut RawPath,
         index: usize,
         known: &[&'static str],
@@ -197,7 +187,6 @@ impl Parser<'_> {
         } else {
             *found
         };
-        self.respell(at, name, canonical, Reason::Convention);
         raw.names[index] = canonical.to_owned();
         Ok(())
     }

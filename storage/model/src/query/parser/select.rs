@@ -5,7 +5,6 @@ use super::super::ast::{
 };
 use super::super::lexer::Kind;
 use super::check::{Offsets, column_names};
-use super::spelling::Reason;
 use super::{DEVICES_ALIAS, Parsed, Parser};
 use crate::query::number::Number;
 
@@ -141,7 +140,6 @@ impl Parser<'_> {
         if let Kind::Word(word) = *self.kind()
             && word.eq_ignore_ascii_case(DEVICES_ALIAS)
         {
-            self.respell(self.at(), word, "devices", Reason::Alias);
             self.advance();
         } else if !self.take_name("devices") {
             return self.expected("devices or devices.modules");
@@ -165,7 +163,6 @@ impl Parser<'_> {
         };
         let found = word.eq_ignore_ascii_case(name);
         if found {
-            self.respell(self.at(), word, name, Reason::Convention);
             self.advance();
         }
         found

@@ -1,49 +1,26 @@
-//! Rewrites a query so that every release reads it in the same way.
+//! Rewrites a query so that it means the same when it is parsed as stored text.
 
 use std::ops::Range;
 
 use super::Parser;
 
-/// A span of the query and its canonical spelling.
-pub(super) struct Spelling {
+/// A name with a hyphen or a leading digit that is written without `[[ ]]`.
+pub(super) struct BareName {
     /// Byte offsets in the query.
     pub(super) span: Range<usize>,
-    pub(super) canonical: String,
-    pub(super) reason: Reason,
-}
-
-/// Why a span has another spelling, from the least to the most important.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Reason {
-    /// It differs in case, or is `id`.
-    Convention,
-    /// It is an alias that releases before 0.5 refuse.
-    Alias,
-    /// It is a name that releases before 0.5 refuse without `[[ ]]`.
-    Brackets,
-    /// It is a name that is a subtraction in stored text, and for releases before 0.5.
-    Ambiguity,
+    /// Whether it is a subtraction in stored text.
+    pub(super) is_ambiguous: bool,
 }
 
 impl Parser<'_> {
-    /// Records the canonical spelling of `raw`, which begins at byte `at`, if it differs.
-    pub(super) fn respell(&mut self, at: usize, raw: &str, canonical: &str, reason: Reason) {
-        if raw != canonical {
-            self.spellings.push(Spelling {
-                span: at..at + raw.len(),
-                canonical: canonical.to_owned(),
-                reason,
-            });
-        }
-    }
-
-    /// Returns the parsed text with the spellings whose reason is at least as important as `least`.
-    pub(super) fn into_respelled(mut self, least: Reason) -> String {
-        self.spellings.retain(|spelling| spelling.reason >= least);
-        self.spellings.sort_by_key(|spelling| spelling.span.start);
+    /// Returns the parsed text with `[[ ]]` around its ambiguous names.
+    pub(super) fn into_respelled(mut self) -> String {
+        self.bare_names.retain(|name| name.is_ambiguous);
+        self.bare_names.sort_by_key(|name| name.span.start);
         let mut text = self.text.to_owned();
-        for spelling in self.spellings.into_iter().rev() {
-            text.replace_range(spelling.span, &spelling.canonical);
+        for name in self.bare_names.into_iter().rev() {
+            text.insert_str(name.span.end, "]]");
+            text.insert_str(name.span.start, "[[");
         }
         text
     }

@@ -4,13 +4,10 @@ use serde_json::Value as Json;
 
 use super::super::ast::{Query, Source};
 use super::super::versions;
-use super::spelling::Reason;
 use super::{Origin, Parser};
-use crate::level::Level;
 
 /// The text of a query or condition.
 #[derive(Debug, Clone, Copy)]
-#[non_exhaustive]
 pub enum QueryText<'t> {
     Query(&'t str),
     /// A condition, and its source unless it names another.
@@ -18,17 +15,12 @@ pub enum QueryText<'t> {
 }
 
 impl<'t> QueryText<'t> {
-    /// Returns the text to store for this input, which every node of a cluster at `level` reads as it was meant.
+    /// Returns the text to store for this input, which means the same when it is parsed as stored text.
     ///
     /// It differs from the input only where it must. Invalid input is returned unchanged.
-    pub fn to_stored(self, level: Level) -> String {
-        let least = if level >= Level::V0_5 {
-            Reason::Ambiguity
-        } else {
-            Reason::Alias
-        };
+    pub fn to_stored(self) -> String {
         match self.parse(Origin::Input) {
-            Some((parser, _)) => parser.into_respelled(least),
+            Some((parser, _)) => parser.into_respelled(),
             None => self.as_str().to_owned(),
         }
     }

@@ -58,12 +58,9 @@ fn known_names_are_case_insensitive_and_canonicalized() {
                    WHERE ID = '\u{e4}Id' AND Properties.REPORTED.Level > 1 ORDER BY S, LastActivityTime";
     let canonical = "SELECT deviceId, devices.tags.Site AS S FROM devices \
                WHERE deviceId = '\u{e4}Id' AND properties.reported.Level > 1 ORDER BY S, lastActivityTime";
-    let (query, output) = Query::parse_and_spell(input).unwrap();
-    assert_eq!(output, canonical);
+    let query = Query::parse(input).unwrap();
     assert_eq!(query, Query::parse(canonical).unwrap());
     assert_eq!(query.column_names(), ["deviceId", "S"]);
-    let (_, unchanged) = Query::parse_and_spell(canonical).unwrap();
-    assert_eq!(unchanged, canonical);
 }
 
 #[test]

@@ -2,7 +2,6 @@
 
 use proptest::prelude::*;
 
-use crate::level::Level;
 use crate::query::{Program, Query, QueryText, Source};
 
 fn select(condition: &str) -> String {
@@ -13,11 +12,12 @@ fn parse(text: &str) -> Query {
     Query::parse(text).unwrap_or_else(|error| panic!("{}", error.render(text)))
 }
 
-/// Checks that a query without its `[[ ]]` means the same, and is sent to leaders with them.
+/// Checks that a query without its `[[ ]]` means the same, also to a leader.
 fn assert_needs_no_brackets(bracketed: &str) {
     let written = bracketed.replace("[[", "").replace("]]", "");
     assert_eq!(parse(&written), parse(bracketed), "{written}");
-    assert_eq!(Query::parse_and_spell(&written).unwrap().1, bracketed);
+    let (query, sent) = Query::parse_and_spell(&written).unwrap();
+    assert_eq!(Query::parse_stored(&sent).unwrap(), query, "{sent}");
     assert_eq!(QueryText::Query(&written).warnings(), [""; 0]);
 }
 
@@ -102,21 +102,16 @@ fn a_stored_subtraction_keeps_its_meaning() {
 }
 
 #[test]
-fn stored_text_is_respelled_only_as_far_as_the_clusters_level_requires() {
+fn stored_text_is_respelled_only_where_it_is_ambiguous() {
     let written = "FROM c WHERE c.Tags.batch-3fa9 = 1 AND ID = 'a-1' AND tags.line-1='x'";
-    let stored = |level| QueryText::Condition(written, Source::Devices).to_stored(level);
-    assert_eq!(
-        stored(Level::V0_4),
-        "FROM devices WHERE devices.Tags.[[batch-3fa9]] = 1 AND ID = 'a-1' AND tags.[[line-1]]='x'"
-    );
-    assert_eq!(stored(Level::V0_5), written.replace("line-1", "[[line-1]]"));
+    let stored = |text| QueryText::Condition(text, Source::Devices).to_stored();
+    assert_eq!(stored(written), written.replace("line-1", "[[line-1]]"));
     let invalid = "tags.line-1 = 'x' AND";
-    let stored = QueryText::Condition(invalid, Source::Devices).to_stored(Level::V0_4);
-    assert_eq!(stored, invalid);
+    assert_eq!(stored(invalid), invalid);
 }
 
 #[test]
-fn aliases_are_sent_to_leaders_under_their_canonical_names() {
+fn aliases_mean_the_same_as_their_canonical_names() {
     for (written, canonical) in [
         ("SELECT * FROM c", "SELECT * FROM devices"),
         (
@@ -128,8 +123,8 @@ fn aliases_are_sent_to_leaders_under_their_canonical_names() {
             "SELECT * FROM devices.jobs WHERE devices.jobs.createdDateTimeUtc > '2016'",
         ),
     ] {
-        let expected = (parse(canonical), canonical.to_owned());
-        assert_eq!(Query::parse_and_spell(written).unwrap(), expected);
+        assert_eq!(parse(written), parse(canonical));
+        assert_eq!(Query::parse_stored(written).unwrap(), parse(canonical));
     }
     for refused in [
         "SELECT * FROM d",
@@ -148,10 +143,7 @@ proptest! {
         end in prop::sample::select(vec!["", "='x'", ">1", " IN ['x']"]),
     ) {
         let written = select(&format!("tags.{}{operator}tags.{}{end}", names[0], names[1]));
-        let (query, canonical) = Query::parse_and_spell(&written).unwrap();
-        let text = QueryText::Query(&written);
-        for stored in [canonical, text.to_stored(Level::V0_4), text.to_stored(Level::V0_5)] {
-            prop_assert_eq!(&Query::parse_stored(&stored).unwrap(), &query, "{}", stored);
-        }
+        let stored = QueryText::Query(&written).to_stored();
+        prop_assert_eq!(Query::parse_stored(&stored).unwrap(), parse(&written), "{}", stored);
     }
 }

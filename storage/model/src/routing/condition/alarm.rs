@@ -13,10 +13,8 @@ use super::types::Expectation;
 use super::value::{Type, Value};
 use super::{Condition, InvalidCondition, Subject, Truth};
 use crate::event::SystemProperty;
-use crate::level::Level;
 use crate::limits::MAX_CONDITION_WORK_BYTES;
 use crate::plain::TOPIC_PROPERTY;
-use crate::rule_semantics::RuleSemantics;
 use crate::telemetry::DEVICE_PLACEHOLDER;
 
 /// The system property that marks a gateway's notice.
@@ -88,7 +86,7 @@ impl AlarmOperand {
 }
 
 impl AlarmCondition {
-    pub(crate) fn parse(text: &str, semantics: RuleSemantics) -> Result<Self, InvalidCondition> {
+    pub(crate) fn parse(text: &str) -> Result<Self, InvalidCondition> {
         let condition = Condition::parse_for(text, true)?;
         let inputs = Input::all_of(&condition.expression);
         let reads_notices = inputs.iter().any(|input| {
@@ -99,27 +97,13 @@ impl AlarmCondition {
             _ => None,
         }));
         Ok(Self {
-            branches: Branch::all_of(&condition, &literals, semantics),
+            branches: Branch::all_of(&condition, &literals),
             expectations: Expectation::all_of(&condition.expression),
             topics: if reads_notices { literals } else { Vec::new() },
             condition,
             inputs,
             reads_notices,
         })
-    }
-
-    /// Returns the lowest level of a cluster whose nodes all understand the text of a condition.
-    pub(crate) fn level_of(text: &str) -> Level {
-        let is_new = |pair: &[Token<'_>]| match pair {
-            [Token::Punctuation('['), Token::Text(_)] => true,
-            [Token::Punctuation('('), Token::Text(name)] => name.contains(DEVICE_PLACEHOLDER),
-            _ => false,
-        };
-        if tokens(text).windows(2).any(is_new) {
-            Level::V0_6
-        } else {
-            Level::V0_5
-        }
     }
 
     /// Returns whether two valid conditions differ at most in their spacing and comments.

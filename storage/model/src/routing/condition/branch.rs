@@ -8,7 +8,6 @@ use super::types::{Expectation, is_threshold};
 use super::value::Value;
 use super::{Condition, Subject, Truth};
 use crate::plain::TOPIC_PROPERTY;
-use crate::rule_semantics::RuleSemantics;
 
 /// The properties that tell a device's series of values apart.
 pub(super) const SERIES_PROPERTIES: [&str; 3] =
@@ -37,35 +36,16 @@ pub(super) struct Branch {
 
 impl Branch {
     /// Returns the branches of a condition that has these string literals.
-    pub(super) fn all_of(
-        condition: &Condition,
-        literals: &[String],
-        semantics: RuleSemantics,
-    ) -> Vec<Self> {
-        let all = if semantics.splits_alternatives {
-            alternatives(&condition.expression)
-        } else {
-            vec![condition.expression.clone()]
-        };
-        Vec::from_iter(
-            all.into_iter()
-                .map(|it| Self::new(condition, it, literals, semantics)),
-        )
+    pub(super) fn all_of(condition: &Condition, literals: &[String]) -> Vec<Self> {
+        let all = alternatives(&condition.expression);
+        Vec::from_iter(all.into_iter().map(|it| Self::new(condition, it, literals)))
     }
 
-    fn new(
-        whole: &Condition,
-        mut expression: Expression,
-        literals: &[String],
-        semantics: RuleSemantics,
-    ) -> Self {
+    fn new(whole: &Condition, mut expression: Expression, literals: &[String]) -> Self {
         let mut expectations = Expectation::all_of(&expression);
-        expectations.retain(|it| semantics.ignores_unusable_values && it.input.is_in_body());
+        expectations.retain(|it| it.input.is_in_body());
         let mut ignored_texts = Vec::from(NO_VALUE);
-        ignored_texts.retain(|text| {
-            semantics.ignores_unusable_values
-                && !literals.iter().any(|it| it.eq_ignore_ascii_case(text))
-        });
+        ignored_texts.retain(|text| !literals.iter().any(|it| it.eq_ignore_ascii_case(text)));
         let part = |expression| Condition {
             expression,
             ..whole.clone()
@@ -76,7 +56,7 @@ impl Branch {
             .all(|it| it.is_optional || is_property(it, &SERIES_PROPERTIES));
         inputs.retain(Input::is_in_body);
         let mut selectors = operands(&expression, Operator::And);
-        selectors.retain(|term| !inputs.is_empty() && is_selector(term, semantics));
+        selectors.retain(|term| !inputs.is_empty() && is_selector(term));
         inputs.retain(|input| !input.is_optional);
         let mut related = Input::all_of(&whole.expression);
         related.retain(Input::is_in_body);
@@ -85,12 +65,9 @@ impl Branch {
         }
         let is_threshold = is_threshold(&expression);
         let mut tested = Vec::new();
-        if semantics.ignores_nulls {
-            exclude_nulls(&mut expression, &mut tested);
-        }
+        exclude_nulls(&mut expression, &mut tested);
         let fields = inputs.into_iter().map(|input| {
-            let may_be_null =
-                !semantics.ignores_nulls || tested.iter().any(|it| it.name == input.name);
+            let may_be_null = tested.iter().any(|it| it.name == input.name);
             (input, may_be_null)
         });
         Self {
@@ -223,12 +200,10 @@ fn alternatives(expression: &Expression) -> Vec<Expression> {
     (0..count).map(combination).collect()
 }
 
-fn is_selector(term: &Expression, semantics: RuleSemantics) -> bool {
+fn is_selector(term: &Expression) -> bool {
     let mut inputs = Input::all_of(term);
     // A topic often contains the device's id.
-    inputs.retain(|input| {
-        !semantics.selects_own_series || !is_property(input, &["connectionDeviceId"])
-    });
+    inputs.retain(|input| !is_property(input, &["connectionDeviceId"]));
     !inputs.is_empty()
         && inputs
             .iter()

@@ -10,7 +10,7 @@ use serde::Serializer;
 
 use super::{ConnectionParts, Endpoint, InvalidEndpoint, echo};
 use crate::routing::secret::{MASK, Secret};
-use crate::routing::worker::shorten;
+use crate::routing::worker::to_one_line;
 
 /// Query parameters known not to be secret. Any other may be a key, as with Azure Functions.
 const PUBLIC_PARAMETERS: [&str; 10] = [
@@ -51,7 +51,7 @@ impl Endpoint {
         let text = secrets
             .iter()
             .fold(text, |text, secret| echo::mask(&text, secret));
-        shorten(
+        to_one_line(
             &self
                 .key_lines()
                 .fold(text, |text, line| echo::mask(&text, line)),

@@ -1,5 +1,4 @@
 use super::*;
-use crate::Level;
 
 fn with_source(source: &str) -> Value {
     json!({
@@ -14,13 +13,9 @@ fn with_source(source: &str) -> Value {
 #[test]
 fn an_alertmanager_keeps_its_kind_and_servers_when_it_is_stored_or_written_back() {
     let stored = create(with_source("DeviceAlarmEvents")).unwrap();
-    assert_eq!(stored.document.level(), Level::V0_5);
     let (kind, endpoint) = stored.document.endpoints.get("on-call").unwrap();
     assert_eq!(kind, EndpointType::Alertmanager);
     assert_eq!(json!(kind), "alertmanager");
-    let (released, _) = stored.document.endpoints.named("on-call").unwrap();
-    assert_eq!(released, EndpointKind::Http);
-    assert_eq!(EndpointType::from_released(released, endpoint), kind);
     assert_eq!(endpoint.servers().len(), 2);
     let bytes = codec::encode(1, &stored);
     assert_eq!(codec::decode(1, &bytes), Ok((1, stored.clone())));
@@ -32,7 +27,6 @@ fn an_alertmanager_keeps_its_kind_and_servers_when_it_is_stored_or_written_back(
 #[test]
 fn a_document_without_an_alertmanager_keeps_the_form_of_release_0_4() {
     let stored = create(json!({"endpoints": {"alertmanager": null}})).unwrap();
-    assert_eq!(stored.document.level(), Level::ROUTES);
     let endpoints = &stored.document.endpoints;
     assert_eq!(codec::encode(1, endpoints)[1..], [0_u8; 12]);
     assert_eq!(json!(endpoints).get("alertmanager"), None);

@@ -28,7 +28,7 @@ fn secrets_are_never_shown_and_their_masks_mean_unchanged() {
         lists["eventHubs"][0]["connectionString"],
         "Endpoint=sb://eh.example.com/;SharedAccessKeyName=send;SharedAccessKey=****;EntityPath=t"
     );
-    let (_, database) = stored.document.endpoints.named("C").unwrap();
+    let (_, database) = stored.document.endpoints.get("C").unwrap();
     assert_eq!(database.password.as_ref().unwrap().expose(), "hush@6");
 
     assert_eq!(
@@ -230,9 +230,8 @@ fn routing_stored_by_release_0_2_round_trips_and_is_not_confined() {
         "00000000000000000001010000000000000001017200010474727565010165010001016b01760101",
         "650101016501fde81cfbe29d01000001020000000001030301780000000000"
     );
-    let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
-    let bytes: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();
-    let (_, stored): (_, (HubRouting, LaneRecord)) = codec::decode(1, &bytes).unwrap();
+    let bytes = hex::decode(hex).unwrap();
+    let (_, stored): (_, (HubRouting, RouteWorkerRecord)) = codec::decode(1, &bytes).unwrap();
     assert_eq!(codec::encode(1, &stored), bytes);
     let document = |url| {
         json!({
@@ -241,10 +240,10 @@ fn routing_stored_by_release_0_2_round_trips_and_is_not_confined() {
             "enrichments": [{"key": "k", "value": "v", "endpointNames": ["e"]}],
         })
     };
-    let worker = LaneRecord {
+    let worker = RouteWorkerRecord {
         next: SequenceNumber(2),
         last_failure: Some((Timestamp(3), Failure::new(FailureKind::NotFound, "x"))),
-        ..LaneRecord::default()
+        ..RouteWorkerRecord::default()
     };
     let fresh = create(document("http://a/")).unwrap();
     assert_eq!((&stored.0.document, stored.1), (&fresh.document, worker));

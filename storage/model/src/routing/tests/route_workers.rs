@@ -35,8 +35,8 @@ fn an_endpoint_gets_new_workers_with_its_first_route_or_a_new_start_time() {
 #[test]
 fn health_is_derived_from_all_workers() {
     let ago = |minutes: u64| NOW.saturating_sub(Duration::from_secs(60 * minutes));
-    let worker = |note: &dyn Fn(&mut LaneRecord)| {
-        let mut worker = LaneRecord::default();
+    let worker = |note: &dyn Fn(&mut RouteWorkerRecord)| {
+        let mut worker = RouteWorkerRecord::default();
         note(&mut worker);
         worker
     };
@@ -73,7 +73,7 @@ fn health_is_derived_from_all_workers() {
 
 #[test]
 fn a_route_worker_keeps_recent_dead_letters_without_duplicates() {
-    let mut worker = LaneRecord::default();
+    let mut worker = RouteWorkerRecord::default();
     let last = MAX_SET_ASIDE as u64;
     for number in (0..=last).chain([last]) {
         worker.note_set_aside(SequenceNumber(number), &"no\n".repeat(500), NOW);
@@ -110,12 +110,13 @@ fn only_the_first_nats_endpoint_of_release_0_2_keeps_its_short_ids() {
 }
 
 #[test]
-fn only_endpoints_created_after_the_upgrade_have_the_plain_format() {
-    let mut routing = create(json!({"endpoints": {"http": [webhook("old")]}})).unwrap();
+fn only_new_endpoints_get_the_plain_format() {
+    let mut routing = HubRouting::default();
+    routing.document =
+        serde_json::from_value(json!({"endpoints": {"http": [webhook("old")]}})).unwrap();
     for _ in 0..2 {
         let both = json!({"endpoints": {"http": [webhook("old"), webhook("New")]}});
-        let both = serde_json::from_value(both).unwrap();
-        routing = routing.revise_at(both, NOW, crate::Level::V0_4).unwrap();
+        routing = revise(&routing, both).unwrap();
         assert!(routing.has_plain_format("New") && !routing.has_plain_format("old"));
     }
 }

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::alarm::{FaultKind, RuleSemantics, ValueConditions};
+use crate::alarm::{FaultKind, ValueConditions};
 use crate::document::{
     AlarmRuleSpec, AlarmRules, AlarmTrigger, Document as _, RuleOptions, ValueTrigger,
 };
@@ -14,7 +14,6 @@ use crate::event::{
     encode_record,
 };
 use crate::id::{ConnectionEpoch, DeviceId, Generation, Identity};
-use crate::level::Level;
 use crate::plain::TOPIC_PROPERTY;
 use crate::telemetry::Fields;
 use crate::time::Timestamp;
@@ -342,14 +341,14 @@ fn only_a_change_of_the_readings_renews_a_rule_and_only_a_measurement_the_layout
         .unwrap();
     assert!(rules.by_name["r"].revision() > first);
 
-    let bytes = rules.encode_at(Level::NEWEST);
+    let bytes = rules.encode_stored();
     assert_eq!(
         (bytes[0], AlarmRules::decode_stored(&bytes)),
         (4, Ok(rules.clone()))
     );
     rules.measurements.clear();
     rules.save("r", &spec("$body.t > 8", ""), NOW).unwrap();
-    assert_eq!(rules.encode_at(Level::NEWEST)[0], 2);
+    assert_eq!(rules.encode_stored()[0], 2);
 }
 
 fn any_json() -> impl Strategy<Value = Value> {
@@ -380,8 +379,8 @@ proptest! {
 
         let rules = rules_with(&definition);
         let rule = &rules.by_name["r"];
-        let conditions = ValueConditions::new(rule.value.as_ref().unwrap(), &rule.options, &rules.measurements, RuleSemantics::default()).unwrap();
-        let mut reader = ValueConditions::message_reader([&conditions].into_iter(), RuleSemantics::default());
+        let conditions = ValueConditions::new(rule.value.as_ref().unwrap(), &rule.options, &rules.measurements).unwrap();
+        let mut reader = ValueConditions::message_reader([&conditions].into_iter());
         let mut judged = Vec::new();
         conditions.judge(&reader.read(&record, NOW), &Value::Null, &mut |_, verdict| {
             judged.extend(verdict.fault.as_ref().is_none_or(|it| it.kind == FaultKind::BadTime).then(|| (verdict.time.unwrap(), verdict.sensor, verdict.true_branches != 0)));

@@ -35,10 +35,6 @@ fn all_supported_encodings_decode_to_the_same_text() {
             "line ends of old Macs",
             SAMPLE.replace('\n', "\r").into_bytes(),
         ),
-        (
-            "filled up with zero bytes",
-            concat_bytes(SAMPLE.as_bytes(), &[0; 99]),
-        ),
     ] {
         assert_eq!(decode(&bytes).as_deref(), Ok(SAMPLE), "{case}");
     }
@@ -67,12 +63,6 @@ fn binary_input_is_reported_with_its_format() {
         let error = decode(bytes).unwrap_err().to_string();
         assert!(error.contains(expected), "{bytes:?}: {error}");
     }
-}
-
-#[test]
-fn only_trailing_nul_bytes_are_stripped() {
-    assert_eq!(decode(b"a\0\0b\0\0").as_deref(), Ok("a\0b"));
-    assert_eq!(decode(b"\0\0\0\0").as_deref(), Ok(""));
 }
 
 #[test]
