@@ -11,6 +11,7 @@ use roost_actors::HubClient;
 use roost_actors::sink::{Confinement, Connector, Destination, Sink, SinkError, Verdict};
 use roost_model::routing::{Endpoint, EndpointType, Failure, FailureKind, RoutedMessage};
 use roost_model::{Precondition, Timestamp};
+use roost_service::prelude::*;
 use serde_json::json;
 
 use super::event::EventPosition;

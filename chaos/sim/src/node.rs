@@ -471,15 +471,8 @@ async fn start(
     let launch = LaunchOptions::default()
         .zone(plan.zone)
         .placement_reserve_bytes(Some(0));
-    let cluster = Cluster::launch(
-        storage,
-        plan.config,
-        transport,
-        clock,
-        plan.definition,
-        launch,
-    )
-    .await?;
+    let (config, definition) = (plan.config, plan.definition);
+    let cluster = Cluster::launch(storage, config, transport, clock, definition, launch).await?;
     let options = roost_files::Options {
         min_free_bytes: 0,
         run_blocking: |operation| Box::pin(blocking::run(operation)),
@@ -487,7 +480,7 @@ async fn start(
         ..Default::default()
     };
     let files = Some(FileStorage { dir, options });
-    let hubs = Hubs::start_with_files(cluster, plan.timings, plan.connector, files);
+    let hubs = Hubs::start(cluster, plan.timings, plan.connector, files);
     let system = hubs.first();
     let edge = Edge::for_hubs(&hubs, plan.hub);
     let offered = Services {

@@ -10,8 +10,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use roost_actors::IdentityDraft;
 use roost_broker::{
-    Broker, ConnectRequest, Connection, Handshake, LoginChange, Outgoing, SubscriptionOptions,
-    change_login,
+    AckKind, Broker, ConnectRequest, Connection, Handshake, LoginChange, Outgoing,
+    SubscriptionOptions, change_login,
 };
 use roost_cluster::blocking::InPlace;
 use roost_edge::Edge;
@@ -60,7 +60,7 @@ async fn connect(broker: &Broker, user: &str, client_id: &str, is_kept: bool) ->
         session_expiry: Duration::from_secs(if is_kept { 3600 } else { 0 }),
         ..ConnectRequest::default()
     };
-    broker.connect(request).await.unwrap()
+    broker.connect(request, None, None).await.unwrap()
 }
 
 /// Publishes increasing numbers until `stops` is set, and records those that are acknowledged.
@@ -75,7 +75,12 @@ async fn publish(broker: Broker, name: &'static str, sent: Messages, stops: Arc<
             payload: number.to_string().into(),
             ..Publish::default()
         };
-        connection.publish(publish).await.unwrap().await.unwrap();
+        connection
+            .publish(publish, None, false)
+            .await
+            .unwrap()
+            .await
+            .unwrap();
         sent.lock().entry(topic.clone()).or_default().push(number);
         number += 1;
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -227,7 +232,7 @@ async fn echo(connection: &mut Connection, number: u16) {
         payload: number.to_string().into(),
         ..Publish::default()
     };
-    let receipt = Box::pin(connection.publish_packet(publish, Some(packet_id(number)))).await;
+    let receipt = Box::pin(connection.publish(publish, Some(packet_id(number)), false)).await;
     receipt.unwrap().await.unwrap();
     let outgoing = next_message(connection).await;
     assert_eq!(outgoing.publish().payload, number.to_string());
@@ -255,7 +260,9 @@ async fn begin_handshakes(broker: Broker) {
         next_handshake(&mut connection).await,
         Handshake::Complete(packet_id(1))
     );
-    connection.mark_received(packet_id(1));
+    connection
+        .handle_ack(AckKind::Received, packet_id(1))
+        .unwrap();
     assert_eq!(
         next_handshake(&mut connection).await,
         Handshake::Release(packet_id(1))

@@ -18,6 +18,7 @@ use roost_model::{
     SymmetricKey, Timestamp, partition_of, sign,
 };
 use roost_provisioning::{Administration, Applicant, DeviceAddress, EnrollmentKind, Webhook};
+use roost_service::prelude::*;
 use serde_json::{Value, json};
 
 use super::disk::Loss;

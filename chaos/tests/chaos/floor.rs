@@ -53,11 +53,7 @@ async fn two_of_three_nodes_raise_a_stopped_cluster_to_the_floor() -> anyhow::Re
     fleet.start(3, NODES)?;
     until("node 3 to be refused", WAIT_TIMEOUT, || {
         let log = fleet.log(3);
-        ready(
-            log.contains("supports level 9 at most")
-                .then_some(())
-                .ok_or(log),
-        )
+        ready(log.contains("older than 0.7").then_some(()).ok_or(log))
     })
     .await?;
     store(&fleet, 1, "refused").await?;

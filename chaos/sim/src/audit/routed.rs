@@ -8,6 +8,7 @@ use anyhow::{Context as _, ensure};
 use parking_lot::Mutex;
 use roost_actors::HubClient;
 use roost_model::{PartitionId, SequenceNumber};
+use roost_service::prelude::*;
 
 use super::EventPosition;
 use crate::endpoint::{Behaviour, ENDPOINT, Received, save_routing};

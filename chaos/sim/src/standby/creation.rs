@@ -8,6 +8,7 @@ use roost_cluster::{BackupPart, Cluster, Hub, HubRecord, new_cluster_key};
 use roost_model::document::{PeerSite, SiteRecord, SiteRole};
 use roost_model::{HubId, PartitionId};
 use roost_partition::{BackupRow, PartitionBackup};
+use roost_service::prelude::*;
 use tokio::sync::mpsc;
 
 use super::link;

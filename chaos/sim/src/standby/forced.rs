@@ -6,6 +6,7 @@ use anyhow::{Context as _, ensure};
 use roost_model::Timestamp;
 use roost_model::document::SiteRole;
 use roost_partition::SiteMode;
+use roost_service::prelude::*;
 
 use super::faults::Timing;
 use super::link::LinkFault;

@@ -15,6 +15,7 @@ use roost_actors::sink::{
 };
 use roost_model::routing::{Endpoint, EndpointType, Failure};
 use roost_model::{HubName, NodeId};
+use roost_service::prelude::*;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TryRecvError;
 

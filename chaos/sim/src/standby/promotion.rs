@@ -3,6 +3,7 @@
 use anyhow::ensure;
 use roost_actors::HubError;
 use roost_admin::standby::{SiteRole, StandbyStatus};
+use roost_service::prelude::*;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 

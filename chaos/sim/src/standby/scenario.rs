@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{bail, ensure};
 use roost_model::Precondition;
+use roost_service::prelude::*;
 use serde_json::{Map, Value, json};
 
 use super::creation::create_standby;

@@ -5,6 +5,7 @@ use roost_model::alarm::Severity;
 use roost_model::document::{AlarmRule, AlarmRuleSpec, AlarmTrigger, ValueTrigger};
 use roost_model::event::EventKind;
 use roost_model::{Event, Precondition};
+use roost_service::prelude::*;
 use tokio::time::sleep;
 
 use super::*;
@@ -47,8 +48,14 @@ fn alarms_alternate_across_crashes_and_none_is_raised_for_a_device_that_sends() 
     let hub = world.nodes[&edge].services().unwrap().system.hub();
     let client = hub.clone();
     command(&mut world, edge.0, |_| async move {
-        let created = client.put_alarm_rule("r", AlarmRule::MIN_SILENT_FOR, "", false);
-        created.await.unwrap();
+        let spec = AlarmRuleSpec {
+            options: Default::default(),
+            trigger: AlarmTrigger::Silence(AlarmRule::MIN_SILENT_FOR),
+            target_condition: String::new(),
+            severity: Severity::default(),
+        };
+        let saved = client.save_alarm_rule("r", &spec, false, Precondition::None);
+        Box::pin(saved).await.unwrap();
     });
     let mut expected = Vec::new();
     for _ in 0..2 {

@@ -7,6 +7,7 @@ use roost_groups::{Client, ConsumerHeartbeat, GroupRequest, GroupResponse, NewCo
 use roost_model::Event;
 use roost_model::feed::FeedPosition;
 use roost_model::kafka::GroupId;
+use roost_service::prelude::*;
 
 use super::*;
 use crate::nemesis::Nemesis;

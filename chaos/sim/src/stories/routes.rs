@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use roost_model::routing::Health;
 use roost_model::{Event, SequenceNumber};
+use roost_service::prelude::*;
 
 use super::*;
 use crate::endpoint::{Behaviour, ENDPOINT, is_invalid, save_routing};

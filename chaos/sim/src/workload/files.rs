@@ -12,6 +12,7 @@ use roost_model::file::{FileCondition, FileHeaders, FileName};
 
 use super::{Client, Device, Shared};
 use roost_harness::uploads::content;
+use roost_service::prelude::*;
 
 const NAMES_PER_CLIENT: u64 = 3;
 

@@ -12,6 +12,7 @@ use roost_actors::client::JobDraft;
 use roost_model::document::JobSettings;
 use roost_model::job::{JobAction, JobEnd, JobId, JobPhase, JobTargets, Rollout, Wave};
 use roost_model::{Precondition, Timestamp};
+use roost_service::prelude::*;
 use serde_json::Value;
 
 use super::{Client, Device, Shared};

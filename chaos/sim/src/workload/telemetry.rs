@@ -103,6 +103,8 @@ pub(super) fn connect_request(
         model_id: None,
         clean_session: client.services.node.get().is_multiple_of(2),
         will: None,
+        auth_chain: None,
+        is_multiplexed: false,
     }
 }
 

@@ -13,7 +13,9 @@ use roost_cluster::blocking::InPlace;
 use roost_cluster::{FIRST_HUB, Role};
 use roost_edge::Session;
 use roost_model::job::{Job, JobAction, JobTargets, RolloutState};
-use roost_model::{NodeId, PartitionId, Precondition};
+use roost_model::twin::Patch;
+use roost_model::{Limits, NodeId, PartitionId, Precondition};
+use roost_service::prelude::*;
 use serde_json::{Value, json};
 
 use super::{id, rows};
@@ -26,6 +28,10 @@ use crate::world::World;
 
 const POLL_MILLIS: u64 = 250;
 const MAX_POLLS: usize = 240;
+
+fn parse(patch: &str) -> Patch {
+    Patch::new(serde_json::from_str(patch).unwrap(), &Limits::default()).unwrap()
+}
 
 struct Fixture {
     /// The node that devices and the back end use. It initially leads no partition, and is never crashed.
@@ -154,7 +160,7 @@ impl Fixture {
         let session = self.sessions.remove(&number).unwrap();
         let patch = patch.to_string();
         let session = self.run(async move {
-            while session.report(patch.as_bytes(), None).await.is_err() {
+            while session.report_patch(parse(&patch), None).await.is_err() {
                 tokio::time::sleep(Duration::from_millis(POLL_MILLIS)).await;
             }
             session
@@ -277,7 +283,7 @@ fn a_failure_counts_although_the_next_report_overwrites_it() {
     for (_, session) in std::mem::take(&mut fixture.sessions) {
         let responses = fixture.run(async move {
             let patches = [r#"{"state":"failed"}"#, r#"{"fw":2,"state":"ok"}"#];
-            join_all(patches.map(|patch| session.report(patch.as_bytes(), None))).await
+            join_all(patches.map(|patch| session.report_patch(parse(patch), None))).await
         });
         assert!(responses.iter().all(Result::is_ok));
     }

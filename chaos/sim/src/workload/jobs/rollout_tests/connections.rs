@@ -6,6 +6,7 @@ use roost_cluster::blocking::InPlace;
 use roost_edge::Departure;
 use roost_model::job::RolloutState;
 use roost_model::{Event, NodeId};
+use roost_service::prelude::*;
 use serde_json::{Value, json};
 
 use super::{Fixture, POLL_MILLIS, device, id, leaders};
