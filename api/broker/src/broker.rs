@@ -60,32 +60,13 @@ impl Broker {
         }
     }
 
-    /// Authenticates a client, attaches it, and resumes its kept session.
+    /// Authenticates a client, attaches it, and resumes its kept session. `will_expiry` is the Message Expiry
+    /// Interval of the will, and `suite` is recorded in the feed.
     ///
     /// # Errors
     /// 401003 and 404001 for an unknown identity or a wrong credential; 401002 and 403012 for a client that may not
     /// connect in this way; 400004 for an invalid will or client id; 403002 past a limit; 503001 without a leader.
-    pub async fn connect(&self, request: ConnectRequest) -> Result<Box<Connection>, Refusal> {
-        self.connect_with_will_expiry(request, None).await
-    }
-
-    /// Like [`Self::connect`], with the Message Expiry Interval of the will.
-    ///
-    /// # Errors
-    /// As [`Self::connect`].
-    pub async fn connect_with_will_expiry(
-        &self,
-        request: ConnectRequest,
-        will_expiry: Option<Duration>,
-    ) -> Result<Box<Connection>, Refusal> {
-        self.connect_over_tls(request, will_expiry, None).await
-    }
-
-    /// Like [`Self::connect_with_will_expiry`], and records the connection's cipher suite in the feed.
-    ///
-    /// # Errors
-    /// As [`Self::connect`].
-    pub async fn connect_over_tls(
+    pub async fn connect(
         &self,
         request: ConnectRequest,
         will_expiry: Option<Duration>,
@@ -143,7 +124,7 @@ impl Broker {
     }
 
     fn hub(&self, edge: Edge) -> Arc<Hub> {
-        let id = edge.unit().id();
+        let id = edge.cluster_hub().id();
         let mut hubs = self.hubs.lock();
         let hub = hubs.entry(id).or_insert_with(|| {
             let hub = Arc::new(Hub::new(edge, self.budget.clone()));

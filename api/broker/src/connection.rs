@@ -65,13 +65,11 @@ pub struct Connection {
     rights: Arc<Rights>,
     /// Cancelled when the settings no longer allow the connection.
     revoked: CancellationToken,
-    /// How long this node delays the will message. Zero from cluster level 7 on, where the partition applies the delay.
-    will_delay: Duration,
     /// A copy of the will that the partition delays. It is due earlier if a DISCONNECT shortens the session's expiry.
     delayed_will: Option<Box<Event>>,
     is_resumed: bool,
     saver: Option<Box<Saver>>,
-    /// The id of the stored session. `None` below cluster level 7, or if the profile keeps no sessions.
+    /// The id of the stored session. `None` if the profile keeps no sessions.
     session_id: Option<u64>,
     /// The events that a resumed session has missed. `None` once it has caught up.
     backlog: Option<Box<Backlog>>,
@@ -213,11 +211,6 @@ impl Connection {
             .show_subscriptions(shared.chain(unshared).collect());
     }
 
-    /// Makes [`Self::close`] publish the will at once, if this node would otherwise have to wait for the will delay.
-    pub fn cancel_will_delay(&mut self) {
-        self.will_delay = Duration::ZERO;
-    }
-
     /// Ends the connection. [`Departure::Lost`] publishes the will, after its delay.
     pub async fn close(self: Box<Self>, departure: Departure) {
         let _ = self.spawn_close(departure).await;
@@ -231,17 +224,13 @@ impl Connection {
             let early_will = self
                 .delayed_will
                 .take_if(|will| departure == Departure::Lost && expiry < will_delay(will));
-            let delay = match early_will {
-                Some(_) => expiry,
-                None => self.will_delay.min(expiry),
-            };
             let hub = Arc::clone(&self.hub);
             let session = Arc::clone(&self.session);
             let revoked = self.revoked.clone();
-            let is_delayed = departure == Departure::Lost && !delay.is_zero();
+            let is_delayed = early_will.is_some() && !expiry.is_zero();
             let detached = tokio::spawn(async move {
                 if is_delayed {
-                    let _ = timeout(delay, session.closed()).await;
+                    let _ = timeout(expiry, session.closed()).await;
                 }
                 if let Some(will) = early_will
                     && !revoked.is_cancelled()

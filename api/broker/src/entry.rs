@@ -6,7 +6,7 @@ use bincode::{Decode, Encode};
 use roost_actors::HubClient;
 use roost_edge::Refusal;
 use roost_model::kv::{ForkPoint, Key, Keyspace, Transaction};
-use roost_model::{ETag, ErrorCode, Identity, Level, PartitionId, codec};
+use roost_model::{ETag, ErrorCode, Identity, PartitionId, codec};
 
 /// The format version of the values that this crate stores, unless a type defines its own version.
 const VERSION: u8 = 1;
@@ -125,11 +125,6 @@ impl StoredEntry {
             .next()
             .map(|entry| (entry.etag, entry.value)))
     }
-}
-
-/// Returns whether the cluster level is at least 7, the first at which sessions store their in-flight messages.
-pub(crate) fn has_session_extensions(client: &HubClient) -> bool {
-    client.level() >= Level::V0_4
 }
 
 /// Reads many entries, with one request for each page of a partition, and returns the result of `extract` for each that

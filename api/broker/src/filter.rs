@@ -44,10 +44,7 @@ pub fn check_topic(topic: &str) -> Result<(), InvalidTopic> {
 
 /// Truncates a topic or filter for error messages.
 pub(crate) fn excerpt(topic: &str) -> &str {
-    topic
-        .char_indices()
-        .nth(200)
-        .map_or(topic, |(end, _)| &topic[..end])
+    roost_model::shorten(topic, 200)
 }
 
 impl Filter {

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use roost_edge::{Edge, Refusal};
+use roost_model::ETag;
 use roost_model::document::{MqttLimits, MqttSettings};
-use roost_model::{ETag, Level};
 use tokio_util::sync::CancellationToken;
 
 use crate::profile::{Offline, Profile, get_profile, profile_versions};
@@ -25,7 +25,7 @@ pub(crate) struct Hub {
 /// The hub's settings and profiles at one revision.
 #[derive(Debug, Default)]
 pub(crate) struct Settings {
-    revision: Option<(u64, Level)>,
+    revision: Option<u64>,
     pub(crate) mqtt: MqttSettings,
     pub(crate) limits: MqttLimits,
     /// How long events are kept.
@@ -65,7 +65,7 @@ impl Hub {
     pub(crate) fn refresh(&self) -> Result<Arc<Settings>, Refusal> {
         let mut current = self.settings.lock();
         let client = self.edge.client();
-        let revision = Some((client.revision(), client.level()));
+        let revision = Some(client.revision());
         if revision == current.revision {
             return Ok(Arc::clone(&current));
         }
@@ -74,7 +74,7 @@ impl Hub {
         let mut profiles = BTreeMap::new();
         let mut stale = current.profiles.clone();
         // A new copy from the other site can reuse an entity tag for other content.
-        let are_etags_unique = client.unit().site().peer.is_none();
+        let are_etags_unique = client.cluster_hub().site().peer.is_none();
         for (name, etag) in profile_versions(client) {
             let mut active = match stale.get(&name) {
                 Some(old) if are_etags_unique && old.etag == etag => old.clone(),
@@ -125,7 +125,7 @@ impl Hub {
 
     /// Refreshes the settings at each change, until the hub is deleted.
     pub(crate) async fn watch_settings(&self) {
-        let mut meta = self.edge.unit().cluster().meta();
+        let mut meta = self.edge.cluster_hub().cluster().meta();
         loop {
             if let Err(error) = self.refresh() {
                 tracing::warn!(

@@ -20,7 +20,7 @@ use self::stored::{Extension, Fence};
 pub(crate) use self::stored::{
     KeptDelivery, KeptReplay, KeptSubscription, Location, Progress, StoredSession,
 };
-use crate::entry::{StoredEntry, has_session_extensions};
+use crate::entry::StoredEntry;
 use crate::{shared, task};
 
 /// Maximum interval between saves of a connected session. Each save extends the expiry, so the entry expires if the
@@ -37,8 +37,8 @@ pub(crate) struct KeptSession {
     identity: Identity,
     fence: Fence,
     connected_at: Timestamp,
-    /// The session's id, or `None` below cluster level 7.
-    pub(crate) id: Option<u64>,
+    /// The session's id, which is the epoch of its first connection.
+    pub(crate) id: u64,
     /// How long the session outlives the connection; zero if it does not.
     pub(crate) expiry: Duration,
     pub(crate) is_stream_mode: bool,
@@ -56,7 +56,7 @@ impl KeptSession {
             identity: session.identity().clone(),
             fence: (epoch, 0),
             connected_at: edge.now(),
-            id: has_session_extensions(edge.client()).then_some(epoch),
+            id: epoch,
             expiry,
             is_stream_mode,
             edge,
@@ -66,7 +66,7 @@ impl KeptSession {
     /// Returns whether the session has an entry while it is connected. A session in `queue` mode is stored even if it
     /// is not persistent, because command publishers need its filters.
     pub(crate) fn is_stored(&self) -> bool {
-        !self.expiry.is_zero() || (!self.is_stream_mode && self.id.is_some())
+        !self.expiry.is_zero() || !self.is_stream_mode
     }
 
     /// Returns the number of the latest save that was started.
@@ -128,7 +128,7 @@ impl KeptSession {
             return Ok(None);
         }
         if let Some(id) = before.id() {
-            self.id = Some(id);
+            self.id = id;
             let entry = rows::progress_entry(self.edge.client(), &self.identity, id);
             if let Some(progress) = entry.read::<Progress>().await?
                 && progress.fence > before.progress.fence
@@ -172,20 +172,20 @@ impl KeptSession {
                 extension.is_connected = true;
                 extension.is_persistent = !self.expiry.is_zero();
             }
-            None => stored.extension = self.extension(None, true),
+            None => stored.extension = Some(self.extension(None, true)),
         }
         stored
     }
 
-    fn extension(&self, rights: Option<KeptRights>, is_connected: bool) -> Option<Extension> {
-        Some(Extension {
-            id: self.id?,
+    fn extension(&self, rights: Option<KeptRights>, is_connected: bool) -> Extension {
+        Extension {
+            id: self.id,
             is_persistent: !self.expiry.is_zero(),
             is_connected,
             rights,
             rights_at: self.connected_at,
             saved_at: self.edge.now(),
-        })
+        }
     }
 
     /// Stores the whole session, unless a newer save has already been applied, and returns the entry's version. A
@@ -211,7 +211,7 @@ impl KeptSession {
             expires_at: self.expires_at(is_connected),
             subscriptions,
             progress: Progress { fence, ..progress },
-            extension: self.extension(Some(rights), is_connected),
+            extension: Some(self.extension(Some(rights), is_connected)),
         };
         async move {
             let entry = StoredEntry::of_session(edge.client(), &identity);
@@ -277,9 +277,6 @@ pub(crate) fn is_expired(value: &[u8], now: Timestamp) -> bool {
 
 /// Deletes the remaining entries of sessions that have ended.
 pub(crate) async fn sweep(edge: &Edge) -> Result<(), Refusal> {
-    if !has_session_extensions(edge.client()) {
-        return Ok(());
-    }
     for partition in edge.client().partitions() {
         rows::sweep(edge.client(), partition).await?;
     }

@@ -25,8 +25,6 @@
 //! | `command` | commands in the cloud-to-device queue |
 //! | `sweep` | removes expired and superseded rows |
 
-#![doc(hidden)]
-
 mod broker;
 mod command;
 mod connection;
@@ -63,7 +61,7 @@ pub use self::metrics::describe;
 pub use self::profile::is_reserved_topic;
 pub use self::profile::{
     InvalidProfile, NamedProfile, Profile, Rights, delete_profile, get_profile, iter_profiles,
-    list_profiles, put_profile,
+    put_profile,
 };
 pub use self::retained::{RetainedMessage, RetainedScan, delete_retained};
 pub use self::subscription::{RetainHandling, SubscriptionOptions};

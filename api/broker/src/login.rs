@@ -8,7 +8,7 @@ use roost_actors::{HubClient, IdentityDraft};
 use roost_edge::Refusal;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::plain::{self, Login, PasswordHash};
-use roost_model::{DeviceId, ErrorCode, Identity, Level, Precondition, codec};
+use roost_model::{DeviceId, ErrorCode, Identity, Precondition, codec, shorten};
 
 use crate::grant::record_for_device;
 use crate::profile::{Profile, Rights, copy_rules_for, get_profile};
@@ -29,29 +29,21 @@ impl LoginChange {
     /// Checks the new profile against the device's id. Returns that profile.
     ///
     /// # Errors
-    /// 400004 for an unknown profile, or an id that is not allowed in its topics. 409000 for a hash or profile that
-    /// requires the cluster's upgrade to be finished.
+    /// 400004 for an unknown profile, or an id that is not allowed in its topics.
     pub fn check(
         &self,
         client: &HubClient,
         device: &DeviceId,
     ) -> Result<Option<Arc<Profile>>, Refusal> {
-        let mut hashes = self.primary.iter().chain(&self.secondary).flatten();
-        if hashes.any(|hash| hash.argon2_memory_kib().is_some()) {
-            client.require_level(Level::V0_4, "an Argon2id hash")?;
-        }
         let Some(Some(name)) = &self.profile else {
             return Ok(None);
         };
         let Some(named) = get_profile(client, name)? else {
-            let name: String = name.chars().take(128).collect();
+            let name = shorten(name, 128);
             return Err(invalid(format!(
                 "unknown profile {name:?}: create it first"
             )));
         };
-        if named.profile.field_requiring_upgrade().is_some() {
-            client.require_level(Level::V0_4, &format!("the profile {name:?}"))?;
-        }
         Rights::new(&named.profile, device).map_err(|refusal| invalid(refusal.to_string()))?;
         Ok(Some(named.profile))
     }

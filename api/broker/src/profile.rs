@@ -18,9 +18,7 @@ pub use self::rights::is_reserved_topic;
 pub(crate) use self::rights::{HUB_EVENTS_LEVEL, TELEMETRY_LEVEL};
 pub(crate) use self::store::copy_rules_for;
 pub(crate) use self::store::profile_versions;
-pub use self::store::{
-    NamedProfile, delete_profile, get_profile, iter_profiles, list_profiles, put_profile,
-};
+pub use self::store::{NamedProfile, delete_profile, get_profile, iter_profiles, put_profile};
 use crate::template::{CHILD, Template};
 
 /// The default of `maxQos2InFlight`. It is what mosquitto accepts by default.

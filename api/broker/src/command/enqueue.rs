@@ -11,7 +11,6 @@ use roost_model::{Acknowledge, DeviceId, ErrorCode, Identity, Timestamp};
 
 use super::tag::Tag;
 use super::{command_targets, profile_of};
-use crate::entry::has_session_extensions;
 use crate::filter::{Filter, excerpt};
 use crate::hub::Settings;
 use crate::kept::StoredSession;
@@ -99,7 +98,7 @@ async fn enqueue_for<'a>(
             device: target.device.as_str(),
         });
     let Some(stored) = stored.filter(|stored| !stored.subscriptions.is_empty()) else {
-        if profile.queues_without_session() || !has_session_extensions(edge.client()) {
+        if profile.queues_without_session() {
             enqueue(edge, target, publish, None, true).await?;
             return Ok(None);
         }
@@ -149,7 +148,7 @@ async fn enqueue(
         Ok(enqueued) => return Ok(enqueued.sequence),
         Err(error) => Refusal::from(error),
     };
-    if is_offline && is_full(&refusal) && has_session_extensions(client) {
+    if is_offline && is_full(&refusal) {
         // An already expired message is dead-lettered even if the queue is full. If this fails too, the caller still
         // records the refusal.
         let _ = client

@@ -48,17 +48,6 @@ impl Connection {
         Ok(())
     }
 
-    /// Ends a delivery after PUBACK, PUBCOMP, or a PUBREC with an error. Ignores an unknown identifier.
-    pub fn acknowledge_packet(&mut self, id: NonZeroU16) {
-        self.acknowledge(Acknowledgement(AckTarget::Packet(id)));
-    }
-
-    /// Handles a PUBREC. [`Self::next_handshake`] returns the PUBREL once a kept session has recorded it. Ignores the
-    /// identifier of a message with QoS 1.
-    pub fn mark_received(&mut self, id: NonZeroU16) {
-        let _ = self.handle_ack(AckKind::Received, id);
-    }
-
     /// Returns the next PUBREL or PUBCOMP, if one is ready.
     pub fn next_handshake(&mut self) -> Option<Handshake> {
         let saved = self.last_durable_save();

@@ -25,7 +25,7 @@ const PAGE_MESSAGES: u32 = 100;
 impl Connection {
     /// Returns whether commands are delivered in order with the messages from the event log.
     pub(super) fn merges_commands(&self) -> bool {
-        self.profile.offline == Offline::Queue && self.session_id.is_some()
+        self.profile.offline == Offline::Queue
     }
 
     /// Reads the queue without waiting for locks, so that newer messages cannot overtake its commands. Returns the

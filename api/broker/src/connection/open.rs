@@ -17,7 +17,6 @@ use super::save::Saver;
 use super::window::Window;
 use super::{ConnectRequest, Connection, Transport, Will};
 use crate::command::{Commands, command_targets};
-use crate::entry::has_session_extensions;
 use crate::filter::excerpt;
 use crate::hub::{Hub, Settings};
 use crate::kept::KeptSession;
@@ -127,14 +126,10 @@ impl Connection {
         let device = login.device;
         let name = login.authenticated.profile().to_owned();
         let expiry = request.session_expiry.min(login.max_expiry);
-        let mut will_delay = will_delay.unwrap_or_default().min(expiry);
+        let will_delay = will_delay.unwrap_or_default().min(expiry);
         let will = login.will.map(|will| {
-            if has_session_extensions(edge.client()) {
-                let will = will.into_timed_will(std::mem::take(&mut will_delay), will_expiry);
-                with_topic_names(will, &device, &request.client_id)
-            } else {
-                will.into_will(!will_delay.is_zero())
-            }
+            let will = will.into_timed_will(will_delay, will_expiry);
+            with_topic_names(will, &device, &request.client_id)
         });
         let delayed_will = will.as_ref().and_then(copy_if_delayed);
         let options = PlainOptions {
@@ -150,7 +145,6 @@ impl Connection {
         }
         let session = edge.connect_plain(login.authenticated, options).await?;
         let mut connection = Self::new(&hub, session, &login.profile, login.rights, login.revoked);
-        connection.will_delay = will_delay;
         connection.delayed_will = delayed_will;
         let claimed = connection.claim_session(request.clean_start, expiry, &name);
         if let Err(refusal) = Box::pin(claimed).await {
@@ -176,7 +170,6 @@ impl Connection {
             profile: Arc::clone(profile),
             rights: Arc::new(rights),
             revoked,
-            will_delay: Duration::ZERO,
             delayed_will: None,
             is_resumed: false,
             saver: None,
@@ -214,7 +207,7 @@ impl Connection {
         let max_streams = self.hub.settings().mqtt.max_stream_sessions as usize;
         let mut kept = KeptSession::new(edge, &self.session, expiry, self.can_share());
         let stored = Box::pin(kept.claim(&self.session, clean_start, max_streams)).await?;
-        self.session_id = kept.id;
+        self.session_id = Some(kept.id);
         if kept.is_stored() {
             self.saver = Some(Saver::new(kept));
         }

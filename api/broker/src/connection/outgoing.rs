@@ -32,7 +32,6 @@ pub struct Outgoing {
 
 /// A packet of the QoS 2 handshake that is ready to be sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Handshake {
     /// PUBREL.
     Release(NonZeroU16),

@@ -8,8 +8,8 @@ use std::task::{Context, Poll, ready};
 use futures::FutureExt as _;
 use roost_actors::HubClient;
 use roost_edge::{Refusal, Session};
+use roost_model::ErrorCode;
 use roost_model::plain::{Publish, PublishDigest};
-use roost_model::{ErrorCode, Level};
 use tokio::task::JoinHandle;
 
 use super::Connection;
@@ -37,33 +37,15 @@ pub struct Receipt {
 impl Connection {
     /// Queues a publish after the earlier ones. Waits while the hub's queue is full.
     ///
-    /// # Errors
-    /// 400004 for an invalid topic, 401002 for a topic that the profile does not allow, 413001 for a message that is
-    /// too large, 403002 and 429001 past a limit; the close reason if the session has ended.
-    pub async fn publish(&mut self, publish: Publish) -> Result<Receipt, Refusal> {
-        self.publish_packet(publish, None).await
-    }
-
-    /// Like [`Self::publish`]. With QoS 2, the packet identifier [is unreleased](Self::is_unreleased) until
-    /// [`Self::release`] or, after a refusal, [`Self::forget_unreleased`].
-    ///
-    /// # Errors
-    /// As [`Self::publish`].
-    pub async fn publish_packet(
-        &mut self,
-        publish: Publish,
-        packet_id: Option<NonZeroU16>,
-    ) -> Result<Receipt, Refusal> {
-        self.handle_publish(publish, packet_id, false).await
-    }
-
-    /// Like [`Self::publish_packet`], with the packet's DUP flag. A QoS 2 publish with an unreleased identifier
+    /// With QoS 2, the packet identifier [is unreleased](Self::is_unreleased) until [`Self::release`] or, after a
+    /// refusal, [`Self::forget_unreleased`]. A publish with an unreleased identifier
     /// [is a duplicate](Receipt::is_duplicate), unless it has no DUP flag and its topic or payload differs. The
     /// receipt of an earlier publish with that identifier must have resolved.
     ///
     /// # Errors
-    /// As [`Self::publish`].
-    pub async fn handle_publish(
+    /// 400004 for an invalid topic, 401002 for a topic that the profile does not allow, 413001 for a message that is
+    /// too large, 403002 and 429001 past a limit; the close reason if the session has ended.
+    pub async fn publish(
         &mut self,
         mut publish: Publish,
         packet_id: Option<NonZeroU16>,
@@ -143,8 +125,7 @@ impl Connection {
                 .iter()
                 .any(|reported| reported.topic.capture(&publish.topic).is_some());
         let mapped = is_mapped.then(|| publish.clone());
-        // Nodes of earlier releases would not retain a marked notice.
-        let mut event = if is_notice && self.hub.edge.client().level() >= Level::V0_5 {
+        let mut event = if is_notice {
             publish.into_notice()
         } else {
             publish.into_event()

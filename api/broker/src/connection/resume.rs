@@ -122,8 +122,8 @@ impl Connection {
         }
         self.resume_deliveries(progress.deliveries);
         Box::pin(self.update_channels(&[])).await?;
-        if progress.cursors.is_empty() && self.keeps_cursors() && self.subscriber.is_some() {
-            // A session from before level 7 needs cursors now, because publishers rely on it to read the log.
+        if progress.cursors.is_empty() && self.is_kept() && self.subscriber.is_some() {
+            // A session that was stored in version 1 needs cursors now, because publishers rely on it to read the log.
             self.save(true).await?;
         }
         Ok(())

@@ -63,14 +63,9 @@ impl Connection {
         !self.session_expiry().is_zero()
     }
 
-    /// Returns whether the session stores log cursors from which it resumes.
-    pub(super) fn keeps_cursors(&self) -> bool {
-        self.is_kept() && (self.can_share() || self.session_id.is_some())
-    }
-
     /// Schedules a save.
     pub(super) fn mark_changed(&mut self) {
-        if self.keeps_cursors()
+        if self.is_kept()
             && let Some(saver) = &mut self.saver
             && !saver.has_changed
         {
@@ -176,7 +171,7 @@ impl Connection {
     }
 
     fn progress(&self) -> Progress {
-        if !self.keeps_cursors() {
+        if !self.is_kept() {
             return Progress::default();
         }
         let mut deliveries = self.window.to_kept();
@@ -201,12 +196,11 @@ impl Connection {
 
     fn kept_subscriptions(&self, cursors: &[u64]) -> Vec<KeptSubscription> {
         let unshared = self.subscriptions.iter().map(|subscription| {
-            // Below level 7 the stored cursors are rewound to the unacknowledged events.
             let starts_after_cursor = subscription
                 .from
                 .iter()
                 .zip(cursors)
-                .any(|(from, cursor)| from > cursor || self.session_id.is_none());
+                .any(|(from, cursor)| from > cursor);
             KeptSubscription {
                 filter: subscription.filter.to_string(),
                 options: subscription.options,

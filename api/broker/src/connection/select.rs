@@ -64,7 +64,7 @@ fn candidates(
     let mut is_final = false;
     for (user, host) in name.rsplit_once('@').into_iter().chain(by_sni) {
         if !is_final && let Ok(hub) = edge.named(host) {
-            let is_default = hub.unit().id() == edge.unit().id() && user == name;
+            let is_default = hub.cluster_hub().id() == edge.cluster_hub().id() && user == name;
             is_final =
                 is_default || !edge.has_several_hubs() || edge.named_exclusively(host).is_some();
             matches.push(Candidate::new(hub, user));

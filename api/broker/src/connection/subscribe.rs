@@ -247,8 +247,8 @@ impl Connection {
             let problem = "no template in the profile's \"subscribe\" overlaps it";
             return refuse(ErrorCode::IotHubUnauthorizedAccess, problem);
         }
-        // QoS 2 requires that a message stays with its session, and that a kept session can store it.
-        if share.is_some() || (self.is_kept() && self.session_id.is_none()) {
+        // QoS 2 requires that a message stays with its session.
+        if share.is_some() {
             options.qos = options.qos.min(1);
         }
         if let Some(&index) = grants.indexes.get(text) {
@@ -308,7 +308,7 @@ impl Connection {
                 "a connection's subscriptions may take {limit} bytes (mqtt.max_subscription_bytes)"
             ));
         }
-        if self.keeps_cursors() {
+        if self.is_kept() {
             let partitions = self.hub.edge.client().partitions().count();
             let count = self.subscriptions.len() + grants.added + 1;
             let charged = self.subscription_bytes + grants.added_bytes + bytes;
@@ -454,7 +454,7 @@ impl Connection {
             self.subscriber = None;
             return;
         }
-        let is_kept_session = self.keeps_cursors();
+        let is_kept_session = self.is_kept();
         let subscriber = self
             .subscriber
             .get_or_insert_with(|| Subscriber::new(&self.hub.tails, is_kept_session));

@@ -36,7 +36,7 @@ pub(super) struct Unreleased {
 
 #[derive(Debug)]
 struct Accepted {
-    /// `None` if the receipt was written below cluster level 8.
+    /// `None` if the stored receipt has none.
     digest: Option<PublishDigest>,
     receipt: Option<ReceiptRow>,
     is_released: bool,

@@ -16,7 +16,6 @@ const MAX_SESSIONS: usize = 100;
 
 /// A plain MQTT session.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct SessionSummary {
     /// The MQTT client id, or `None` if the profile allows only one connection per device.
     pub client_id: Option<String>,

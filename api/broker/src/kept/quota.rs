@@ -1,5 +1,5 @@
 //! The limit on a hub's kept `stream` sessions. Each session has a slot, which is an entry in one fixed partition.
-//! Simultaneous connects can exceed the limit. Below cluster level 7, a single entry lists all the sessions instead.
+//! Simultaneous connects can exceed the limit.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use roost_model::kv::{Key, Keyspace, Transaction};
 use roost_model::{ErrorCode, Identity, Timestamp};
 
 use super::stored::StoredSession;
-use crate::entry::{StoredEntry, decode, has_session_extensions, list_all, read_many};
+use crate::entry::{StoredEntry, decode, list_all, read_many};
 
 const NAME: &str = "stream-sessions";
 const SLOT_PREFIX: &str = "stream-session/";
@@ -23,9 +23,6 @@ const CLAIM_TIMEOUT: Duration = Duration::from_secs(30);
 type SessionList = BTreeMap<String, Timestamp>;
 
 pub(super) async fn acquire(edge: &Edge, identity: &Identity, limit: usize) -> Result<(), Refusal> {
-    if !has_session_extensions(edge.client()) {
-        return acquire_in_list(edge, identity, limit).await;
-    }
     let slot = slot(edge, &identity.to_string());
     if slot.read_bytes().await?.is_none() {
         let mut count = count_slots(edge).await?;
@@ -33,7 +30,7 @@ pub(super) async fn acquire(edge: &Edge, identity: &Identity, limit: usize) -> R
             sweep(edge).await?;
             count = count_slots(edge).await?;
         }
-        // A session from before level 7 has no slot yet.
+        // A session that was stored in version 1 has no slot yet.
         if count >= limit
             && StoredSession::read(edge.client(), identity)
                 .await?
@@ -106,40 +103,9 @@ async fn count_slots(edge: &Edge) -> Result<usize, Refusal> {
     Ok(count as usize)
 }
 
-async fn acquire_in_list(edge: &Edge, identity: &Identity, limit: usize) -> Result<(), Refusal> {
-    let entry = entry(edge);
-    let name = identity.to_string();
-    let sessions: SessionList = entry.read().await?.unwrap_or_default();
-    let ended = if sessions.len() >= limit && !sessions.contains_key(&name) {
-        ended_sessions(edge, sessions).await?
-    } else {
-        SessionList::new()
-    };
-    let acquired = entry.update(|sessions: Option<SessionList>| {
-        let mut sessions = sessions.unwrap_or_default();
-        sessions.retain(|name, at| ended.get(name) != Some(&*at));
-        if sessions.len() >= limit && !sessions.contains_key(&name) {
-            return Err(quota_exceeded(limit));
-        }
-        sessions.insert(name.clone(), edge.now());
-        Ok((Some(sessions), ()))
-    });
-    acquired.await
-}
-
 pub(super) async fn release(edge: &Edge, identity: &Identity) -> Result<(), Refusal> {
-    if has_session_extensions(edge.client()) {
-        let slot = slot(edge, &identity.to_string());
-        return slot.update(|_: Option<Timestamp>| Ok((None, ()))).await;
-    }
-    let entry = entry(edge);
-    let name = identity.to_string();
-    let released = entry.update(|sessions: Option<SessionList>| {
-        let mut sessions = sessions.unwrap_or_default();
-        sessions.remove(&name);
-        Ok(((!sessions.is_empty()).then_some(sessions), ()))
-    });
-    released.await
+    let slot = slot(edge, &identity.to_string());
+    slot.update(|_: Option<Timestamp>| Ok((None, ()))).await
 }
 
 /// Returns the listed sessions that have expired, or were deleted with their device.
@@ -167,11 +133,6 @@ async fn ended_sessions(edge: &Edge, sessions: SessionList) -> Result<SessionLis
         }
     }
     Ok(ended)
-}
-
-fn entry(edge: &Edge) -> StoredEntry {
-    let key = Key::new(Keyspace::SharedSubscription, NAME.as_bytes().to_vec());
-    StoredEntry::partitioned_by(edge.client(), NAME, key)
 }
 
 fn slot(edge: &Edge, session: &str) -> StoredEntry {

@@ -40,7 +40,7 @@ impl ReceiptRow {
         (self.epoch, self.number) < (other.epoch, other.number)
     }
 
-    /// Returns a session's receipts in one partition. Those from below cluster level 8 have no digest.
+    /// Returns a session's receipts in one partition. Those that were stored before release 0.5 have no digest.
     pub(crate) async fn list(
         client: &HubClient,
         partition: PartitionId,

@@ -11,7 +11,7 @@ use super::rights::KeptRights;
 use crate::entry::{self, StoredEntry};
 use crate::subscription::SubscriptionOptions;
 
-/// The format version that includes an [`Extension`], used from cluster level 7 on.
+/// The format version that includes an [`Extension`].
 const EXTENDED_VERSION: u8 = 2;
 
 /// The epoch of the connection that wrote a value, and the number of that write.
@@ -23,12 +23,12 @@ pub(crate) struct StoredSession {
     pub(crate) expires_at: Timestamp,
     pub(crate) subscriptions: Vec<KeptSubscription>,
     pub(crate) progress: Progress,
-    /// The fields added in cluster level 7. `None` below that level, where only the cursors of `progress` are stored.
+    /// `None` if the session was stored in version 1, which has only the cursors of `progress`.
     pub(crate) extension: Option<Extension>,
 }
 
-/// The layout of [`StoredSession`] below level 7.
-#[derive(Encode, Decode)]
+/// Version 1 of [`StoredSession`], which was written before release 0.4.
+#[derive(Decode)]
 struct StoredSessionV1 {
     fence: Fence,
     expires_at: Timestamp,
@@ -161,23 +161,7 @@ impl StoredSession {
     }
 
     pub(super) fn to_bytes(&self) -> Vec<u8> {
-        if self.extension.is_some() {
-            return codec::encode(EXTENDED_VERSION, self);
-        }
-        let mut cursors = self.progress.cursors.clone();
-        for delivery in &self.progress.deliveries {
-            if let Location::Event(partition, sequence) = delivery.location
-                && let Some(cursor) = cursors.get_mut(usize::from(partition.get()))
-            {
-                *cursor = sequence.min(*cursor);
-            }
-        }
-        entry::encode(&StoredSessionV1 {
-            fence: self.fence,
-            expires_at: self.expires_at,
-            subscriptions: self.subscriptions.clone(),
-            cursors,
-        })
+        codec::encode(EXTENDED_VERSION, self)
     }
 }
 
@@ -194,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn the_v1_format_is_decoded_with_cursors_rewound_to_unacknowledged_events() {
+    fn a_session_of_version_1_is_decoded_and_can_be_stored_again() {
         let mut stored = StoredSession::from_bytes(&[1, 3, 4, 99, 0, 2, 10, 20]).unwrap();
         assert_eq!(stored.progress.cursors, [10, 20]);
         stored.progress.deliveries.push(KeptDelivery {
@@ -206,8 +190,6 @@ mod tests {
             command: None,
             is_received: false,
         });
-        assert_eq!(stored.to_bytes(), [1, 3, 4, 99, 0, 2, 10, 15]);
-
         stored.extension = Some(Extension::default());
         assert_eq!(StoredSession::from_bytes(&stored.to_bytes()), Ok(stored));
     }

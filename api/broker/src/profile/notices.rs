@@ -5,7 +5,7 @@ use roost_model::DeviceId;
 use super::Profile;
 
 /// What follows the child's name in the topic of a notice, unless the profile has `notices`. The built-in profiles and
-/// their copies rely on this default, because the commands of release 0.4 cannot read a profile with that field.
+/// their copies rely on this default.
 const DEFAULT_SUFFIXES: [&str; 7] = [
     // Zigbee2MQTT publishes this when it starts, and when a device has timed out.
     "availability",
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn listed_notices_replace_the_default_and_require_release_0_5() {
+    fn listed_notices_replace_the_default() {
         let with = |notices: &str| {
             Profile::from_json(
                 json!({"publish": "#", "children": "g/{child}/+", "notices": notices}),
@@ -73,7 +73,6 @@ mod tests {
         };
         let profile = with("g/{child}/lost").unwrap();
         assert!(is_notice(&profile, "g/a/lost") && !is_notice(&profile, "g/a/availability"));
-        assert!(profile.feature_of_release_0_5().is_some());
         let error = with("h/{child}/lost").unwrap_err().to_string();
         assert!(
             error.contains("within one template of \"children\""),

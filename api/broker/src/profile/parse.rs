@@ -11,7 +11,7 @@ use crate::filter::Filter;
 use crate::template::{CHILD, DEVICE, METHOD, RID, Template, USER_PART, is_pattern};
 
 /// Maximum number of entries per list of mappings. Each publish is compared with all of them.
-pub(super) const MAX_ENTRIES: usize = 100;
+const MAX_ENTRIES: usize = 100;
 const MAX_TEMPLATE_BYTES: usize = 1024;
 /// Maximum number of templates per list of permissions. Each message is compared with all of them.
 const MAX_PERMISSIONS: usize = 2000;
@@ -39,8 +39,6 @@ const FIELDS: [&str; 19] = [
     "maxQos2InFlight",
     "notices",
 ];
-/// The number of leading [`FIELDS`] that nodes of level 6 can parse.
-const LEVEL_6_FIELDS: usize = 12;
 
 /// A validation error in a profile.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -95,12 +93,6 @@ impl Profile {
         profile.check_mappings()?;
         profile.source = source;
         Ok(profile)
-    }
-
-    /// Returns a field of this profile that nodes of level 6 cannot parse.
-    pub(crate) fn field_requiring_upgrade(&self) -> Option<&'static str> {
-        let mut fields = FIELDS.into_iter().skip(LEVEL_6_FIELDS);
-        fields.find(|field| self.source.get(*field).is_some())
     }
 
     /// Fails if a permission has too many `%u` and `%c` placeholders, or if a mapping has one that would not be
@@ -477,7 +469,7 @@ mod tests {
     }
 
     #[test]
-    fn the_options_for_mosquittos_behaviour_are_off_by_default_and_require_an_upgrade() {
+    fn the_options_for_mosquittos_behaviour_are_off_by_default() {
         let options = |profile: &Profile| {
             [
                 profile.drops_denied(),
@@ -487,20 +479,17 @@ mod tests {
         };
         let default = parse(json!({"createChildren": false}));
         assert_eq!(options(&default), [false, true, true]);
-        assert_eq!(default.field_requiring_upgrade(), None);
         let selected =
             parse(json!({"onDenied": "drop", "queueQos0": false, "queueWithoutSession": false}));
         assert_eq!(options(&selected), [true, false, false]);
-        assert_eq!(selected.field_requiring_upgrade(), Some("onDenied"));
     }
 
     #[test]
-    fn the_limit_on_qos_2_is_20_unless_it_is_set_and_requires_release_0_5() {
+    fn the_limit_on_qos_2_is_20_unless_it_is_set() {
         let default = parse(json!({}));
         assert_eq!(default.max_qos_2_in_flight(), 20);
         let explicit = parse(json!({"maxQos2InFlight": 20}));
         assert!(explicit.has_same_rules(&default));
-        assert!(explicit.feature_of_release_0_5().is_some());
         let raised = parse(json!({"maxQos2InFlight": 1024}));
         assert_eq!(raised.max_qos_2_in_flight(), 1024);
         assert!(!raised.has_same_rules(&default));

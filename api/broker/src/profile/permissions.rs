@@ -3,7 +3,7 @@
 use roost_model::plain::UserPart;
 
 use super::Profile;
-use super::parse::{InvalidProfile, MAX_ENTRIES, invalid};
+use super::parse::{InvalidProfile, invalid};
 use crate::template::{CLIENT, Template, USER};
 
 /// Maximum number of pairs of a `subscribe` and a `denySubscribe` template. A new filter is compared with each pair.
@@ -20,22 +20,6 @@ impl Profile {
             ("denyPublish", &self.deny_publish),
             ("denySubscribe", &self.deny_subscribe),
         ]
-    }
-
-    /// Names something in this profile that nodes of release 0.4 cannot parse.
-    pub(super) fn feature_of_release_0_5(&self) -> Option<&'static str> {
-        let lists = self.permission_lists().map(|(_, templates)| templates);
-        if lists.iter().any(|templates| templates.len() > MAX_ENTRIES) {
-            Some("a list of more than 100 topics")
-        } else if lists.into_iter().flatten().any(Template::has_user_part) {
-            Some("the placeholder {user:…}")
-        } else if self.qos_2_in_flight.is_some() {
-            Some("the profile field \"maxQos2InFlight\"")
-        } else if self.notices.is_some() {
-            Some("the profile field \"notices\"")
-        } else {
-            None
-        }
     }
 
     pub(super) fn check_pairs(&self) -> Result<(), InvalidProfile> {
@@ -80,14 +64,10 @@ mod tests {
     }
 
     #[test]
-    fn long_lists_need_release_0_5_and_have_limits() {
+    fn lists_have_limits() {
         let parse = |json| Profile::from_json(json).map_err(|error| error.to_string());
-        let is_new = |json| parse(json).unwrap().feature_of_release_0_5().is_some();
-        assert!(!is_new(json!({"publish": topics(100)})));
-        assert!(is_new(json!({"denyPublish": topics(101)})));
-        assert!(is_new(
-            json!({"subscribe": topics(2000), "denySubscribe": topics(50)})
-        ));
+        parse(json!({"denyPublish": topics(101)})).unwrap();
+        parse(json!({"subscribe": topics(2000), "denySubscribe": topics(50)})).unwrap();
         for (json, expected) in [
             (json!({"publish": topics(2001)}), "at most 2000"),
             (
@@ -109,7 +89,6 @@ mod tests {
     fn a_part_of_the_user_name_confines_a_matching_device_and_refuses_others() {
         let json = json!({"publish": "#", "denyPublish": "x-{user:p_*}/#"});
         let profile = Profile::from_json(json).unwrap();
-        assert!(profile.feature_of_release_0_5().is_some());
         let rights = |id: &str| Rights::new(&profile, &id.parse().unwrap());
         let printer = rights("p_1").unwrap();
         assert!(printer.check_publish("x-1/a").is_err() && printer.check_publish("x-2/a").is_ok());

@@ -7,7 +7,7 @@ use bincode::{Decode, Encode};
 use roost_actors::HubClient;
 use roost_edge::Refusal;
 use roost_model::document::{Document, DocumentKind, InvalidDocument};
-use roost_model::{DeviceId, ETag, ErrorCode, Level, Precondition, codec};
+use roost_model::{DeviceId, ETag, ErrorCode, Precondition, shorten};
 
 use super::Profile;
 use super::built_in::BUILT_IN;
@@ -36,14 +36,8 @@ struct StoredProfile(String);
 
 impl Document for StoredProfile {
     const KIND: DocumentKind = DocumentKind::Profile;
-    /// Version 2 has the same layout. It marks a profile that nodes of release 0.4 cannot parse.
+    /// Version 1 has the same layout.
     const VERSION: u8 = 2;
-
-    fn encode_at(&self, _level: Level) -> Vec<u8> {
-        let profile = self.parse().unwrap_or_default();
-        let is_new = profile.feature_of_release_0_5().is_some();
-        codec::encode(if is_new { 2 } else { 1 }, self)
-    }
 
     fn validate(&self) -> Result<(), InvalidDocument> {
         self.parse().map(drop).map_err(InvalidDocument::Content)
@@ -83,15 +77,8 @@ fn invalid(reason: String) -> Refusal {
     Refusal::new(ErrorCode::ArgumentInvalid, reason)
 }
 
-/// Returns all profiles, including the built-in ones, sorted by name. Reads this node's copy.
-///
-/// # Errors
-/// 500001 when a stored profile cannot be read.
-pub fn list_profiles(client: &HubClient) -> Result<Vec<NamedProfile>, Refusal> {
-    iter_profiles(client).collect()
-}
-
-/// Like [`list_profiles`], but reads each profile on demand. Skips profiles that are deleted during the iteration.
+/// Returns this node's copy of all profiles, including the built-in ones, sorted by name. Reads each on demand, and
+/// skips those that are deleted during the iteration.
 pub fn iter_profiles(
     client: &HubClient,
 ) -> impl Iterator<Item = Result<NamedProfile, Refusal>> + Send + use<> {
@@ -111,7 +98,7 @@ pub(crate) fn profile_versions(client: &HubClient) -> BTreeMap<String, Option<ET
 /// Returns this node's copy of a profile.
 ///
 /// # Errors
-/// As [`list_profiles`].
+/// 500001 when a stored profile cannot be read.
 pub fn get_profile(client: &HubClient, name: &str) -> Result<Option<NamedProfile>, Refusal> {
     match client.document::<StoredProfile>(name)? {
         Some((stored, etag)) => stored.to_named_profile(name, etag).map(Some),
@@ -122,8 +109,7 @@ pub fn get_profile(client: &HubClient, name: &str) -> Result<Option<NamedProfile
 /// Creates or replaces a profile. All nodes have it when this returns.
 ///
 /// # Errors
-/// 400004 for an invalid or built-in name and past `mqtt.max_profiles`, 412001 when the precondition fails,
-/// 409000 for a field that requires the cluster's upgrade to be finished.
+/// 400004 for an invalid or built-in name and past `mqtt.max_profiles`, 412001 when the precondition fails.
 pub async fn put_profile(
     client: &HubClient,
     name: &str,
@@ -136,7 +122,7 @@ pub async fn put_profile(
         || !name.chars().all(is_allowed)
         || name == RESERVED_NAME
     {
-        let name: String = name.chars().take(2 * MAX_NAME_CHARS).collect();
+        let name = shorten(name, 2 * MAX_NAME_CHARS);
         return Err(invalid(format!(
             "invalid profile name {name:?}: must be 1 to {MAX_NAME_CHARS} characters of A-Z, a-z, 0-9, `-._`, and not {RESERVED_NAME:?}"
         )));
@@ -148,12 +134,6 @@ pub async fn put_profile(
         .check_patterns()
         .and_then(|()| profile.check_paths(&client.limits()))
         .map_err(|error| invalid(error.to_string()))?;
-    if let Some(field) = profile.field_requiring_upgrade() {
-        client.require_level(Level::V0_4, &format!("the profile field {field:?}"))?;
-    }
-    if let Some(feature) = profile.feature_of_release_0_5() {
-        client.require_level(Level::V0_5, feature)?;
-    }
     let limit = client.mqtt_settings().max_profiles as usize;
     let stored = client.document_versions::<StoredProfile>();
     if stored.len() >= limit && stored.iter().all(|(other, ..)| other != name) {

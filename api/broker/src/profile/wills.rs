@@ -10,7 +10,6 @@ use roost_model::plain::{self, PublishRules};
 use roost_model::{ErrorCode, PartitionId, codec};
 
 use super::Profile;
-use crate::entry::has_session_extensions;
 use crate::template::Template;
 
 const MAX_ATTEMPTS: usize = 10;
@@ -46,7 +45,6 @@ pub(super) async fn write_rules(
 }
 
 /// Writes a profile's rules to one partition, if they differ from the stored ones or `is_forced` is set.
-/// Does nothing below cluster level 7.
 pub(super) async fn copy_rules(
     client: &HubClient,
     partition: PartitionId,
@@ -54,9 +52,6 @@ pub(super) async fn copy_rules(
     load_rules: LoadRules<'_>,
     is_forced: bool,
 ) -> Result<(), Refusal> {
-    if !has_session_extensions(client) {
-        return Ok(());
-    }
     let key = PublishRules::key(name);
     for _ in 0..MAX_ATTEMPTS {
         let stored = client

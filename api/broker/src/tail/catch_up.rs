@@ -26,7 +26,7 @@ pub(super) fn start(tails: &Arc<Tails>, feed: &Arc<Feed>) {
         match tails
             .budget
             .subscribers
-            .try_acquire(tails.client.unit().id(), 1)
+            .try_acquire(tails.client.cluster_hub().id(), 1)
         {
             Some(permit) => Some(permit),
             None => {
@@ -86,13 +86,17 @@ async fn read_page(
         }
     }
     loop {
-        let permit = tails.budget.reads.acquire(tails.client.unit().id()).await;
+        let permit = tails
+            .budget
+            .reads
+            .acquire(tails.client.cluster_hub().id())
+            .await;
         if feed.state.lock().failure.is_some() {
             return None;
         }
         match follower.next_page(Duration::ZERO).await {
             Ok(page) => {
-                metrics::read_to_catch_up(tails.client.unit().label(), page.events.len());
+                metrics::read_to_catch_up(tails.client.cluster_hub().label(), page.events.len());
                 return Some((page, permit));
             }
             Err(error) => {
