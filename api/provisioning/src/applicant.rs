@@ -285,7 +285,9 @@ impl Applicant {
                     result => return result,
                 };
                 // A promotion is worth the wait, but a standby stays one.
-                if Instant::now() >= deadline || !claim.edge.unit().site_role().claims_primary() {
+                if Instant::now() >= deadline
+                    || !claim.edge.cluster_hub().site_role().claims_primary()
+                {
                     return Err(Error::unavailable(&error.to_string()));
                 }
                 tokio::time::sleep(RETRY_BACKOFF).await;

@@ -38,10 +38,10 @@ pub(crate) struct Cache(Mutex<BTreeMap<HubId, Arc<Catalog>>>);
 impl Catalog {
     /// Returns this node's copy of the catalog. Fails with 401001 once the hub is deleted.
     pub(crate) fn of(edge: &Edge) -> Result<Arc<Catalog>, Error> {
-        let id = edge.unit().id();
-        let meta = edge.unit().cluster().meta_state();
+        let id = edge.cluster_hub().id();
+        let meta = edge.cluster_hub().cluster().meta_state();
         let deleted = || Error::new(ErrorCode::IotHubNotFound, "the hub was deleted");
-        let hub = &meta.units.get(&id).ok_or_else(deleted)?.settings;
+        let hub = &meta.hubs.get(&id).ok_or_else(deleted)?.settings;
         let cache: Arc<Cache> = edge.extension().unwrap_or_default();
         if let Some(cached) = cache
             .0
@@ -83,7 +83,7 @@ impl Catalog {
             keys: KeyCache::default(),
         });
         let mut cached = cache.0.lock();
-        cached.retain(|hub, _| meta.units.contains_key(hub));
+        cached.retain(|hub, _| meta.hubs.contains_key(hub));
         cached.insert(id, Arc::clone(&catalog));
         Ok(catalog)
     }
@@ -122,7 +122,7 @@ pub(crate) fn select_hub(node: &Edge, scope: &str) -> Result<Edge, Error> {
     }
     // A standby may not have copied the scope yet.
     let is_following = |edge: &&Edge| {
-        let role = edge.unit().site_role();
+        let role = edge.cluster_hub().site_role();
         matches!(role, SiteRole::Standby | SiteRole::Promoting { .. })
     };
     hubs.iter()

@@ -8,9 +8,7 @@ mod show;
 use bincode::{Decode, Encode};
 use roost_model::document::{Document, DocumentKind, InvalidDocument};
 use roost_model::twin::{Object, SectionChange, TwinLimits};
-use roost_model::{
-    DeviceId, ETag, Level, Limits, Patch, SymmetricKeys, Timestamp, TwinUpdate, codec,
-};
+use roost_model::{DeviceId, ETag, Limits, Patch, SymmetricKeys, Timestamp, TwinUpdate, codec};
 use serde_json::{Map, Value};
 
 pub(crate) use self::certificate::Certificate;
@@ -54,7 +52,7 @@ pub(crate) struct Enrollment {
     pub(crate) created_at: Timestamp,
     /// Increases with every change, and serves as the entity tag.
     pub(crate) updated_at: Timestamp,
-    /// Stored only from level 9.
+    /// Since version 2.
     issuer: Trailing<IssuerNames>,
 }
 
@@ -66,7 +64,7 @@ pub(crate) enum Attestation {
     SigningCertificates(Vec<Certificate>),
     /// Names of the hub's CAs.
     Authorities(Vec<String>),
-    /// Client certificates of which at least one is known only by its `info`. Stored only at cluster level 7 or higher.
+    /// Client certificates of which at least one is known only by its `info`.
     ClientThumbprints(Vec<CertificateRecord>),
 }
 
@@ -95,7 +93,7 @@ impl Document for Enrollment {
     const KIND: DocumentKind = DocumentKind::EnrollmentGroup;
     const VERSION: u8 = 2;
 
-    fn encode_at(&self, _level: Level) -> Vec<u8> {
+    fn encode_stored(&self) -> Vec<u8> {
         self.to_bytes()
     }
 

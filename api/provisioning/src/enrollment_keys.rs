@@ -15,8 +15,9 @@ use futures::future::try_join_all;
 use roost_edge::Edge;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::{
-    Authentication, DeviceId, IdentityRecord, KeyFingerprint, Level, PartitionId, SymmetricKeys,
+    Authentication, DeviceId, IdentityRecord, KeyFingerprint, PartitionId, SymmetricKeys,
 };
+use roost_service::prelude::*;
 
 use crate::attest::derive_key;
 use crate::catalog::{Catalog, KeyCache};
@@ -122,13 +123,10 @@ async fn keys_in_cache(
     source: &Edge,
     devices: &[(&DeviceId, &SymmetricKeys)],
 ) -> Result<Fingerprints, Error> {
-    // Below level 10, the version is neither written nor readable, so nothing is cached.
-    let has_versions = source.client().level() >= Level::V0_7;
     let partitions = Vec::from_iter(source.client().partitions());
-    let wanted = Vec::from_iter(has_versions.then(version_key));
     let reads = partitions
         .iter()
-        .map(|id| Store(source).read(*id, wanted.clone()));
+        .map(|id| Store(source).read(*id, vec![version_key()]));
     let versions = try_join_all(reads).await?;
     let held = Fingerprints::from_iter(devices.iter().flat_map(|(_, keys)| fingerprints(keys)));
     let mut cache = cache.lock().await;
@@ -140,9 +138,7 @@ async fn keys_in_cache(
             _ => scan(source, partition).await?,
         };
         found.extend(keys.intersection(&held));
-        if has_versions {
-            cache.insert(partition, (version, keys));
-        }
+        cache.insert(partition, (version, keys));
     }
     Ok(found)
 }

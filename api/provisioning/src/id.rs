@@ -98,7 +98,7 @@ pub(crate) fn check_scope(text: &str) -> Result<(), Error> {
 
 /// Truncates client input for error messages.
 pub(crate) fn excerpt(text: &str) -> String {
-    text.chars().take(MAX_ID_CHARS + 1).collect()
+    format!("{text:.*}", MAX_ID_CHARS + 1)
 }
 
 #[cfg(test)]

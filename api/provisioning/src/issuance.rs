@@ -27,8 +27,9 @@ use roost_model::kv::Transaction;
 use roost_model::x509::IssuedCertificate;
 use roost_model::{
     CertificateChain, CertificateError, CertificateFacts, DeviceId, ETag, ErrorCode, Identity,
-    IdentityRecord, Level, Timestamp, feed,
+    IdentityRecord, Timestamp, feed,
 };
+use roost_service::prelude::*;
 
 pub(crate) use self::chain::{chain_warnings, check_chain_order};
 pub use self::error::IssueError;
@@ -68,9 +69,6 @@ pub(crate) struct StoredCertificates {
 
 impl StoredCertificates {
     pub(crate) async fn read(hub: &Edge, device: &DeviceId) -> Result<Self, Error> {
-        if hub.client().level() < Level::V0_6 {
-            return Ok(Self::default());
-        }
         let partition = hub.client().partition_of_name(device.as_str());
         let keys = vec![DeviceCertificates::key(device)];
         let mut entries = hub.client().read_entries(partition, keys).await?;

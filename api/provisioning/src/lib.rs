@@ -21,8 +21,6 @@
 //! | `enrollment`, `registration`, `settings` | the stored types |
 //! | `store`, `catalog` | their rows in partitions, and their documents in the meta group |
 
-#![doc(hidden)]
-
 mod admin;
 mod allocation;
 mod applicant;

@@ -34,7 +34,7 @@ pub(crate) struct Registration {
     pub(crate) progress: Progress,
     pub(crate) created_at: Timestamp,
     pub(crate) updated_at: Timestamp,
-    /// Stored only from level 9.
+    /// Since version 2.
     pub(crate) certificate: Trailing<CertificateState>,
 }
 

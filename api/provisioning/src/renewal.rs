@@ -7,7 +7,7 @@ use roost_actors::Requester;
 use roost_edge::Edge;
 use roost_model::issued::{IssuanceProtocol, MAX_CSR_BYTES};
 use roost_model::{
-    Authentication, AuthorityGrant, ConnectionEpoch, ErrorCode, Grant, Identity, Level, Timestamp,
+    Authentication, AuthorityGrant, ConnectionEpoch, ErrorCode, Grant, Identity, Timestamp,
 };
 use serde::Deserialize;
 use serde_json::json;
@@ -112,11 +112,6 @@ pub fn interrupted(now: Timestamp) -> Response {
 impl Renewal<'_> {
     /// Returns the new certificate with its chain. Retries after conflicts and while there is no leader.
     pub(crate) async fn run(&self) -> Result<Vec<Vec<u8>>, IssueError> {
-        if self.hub.client().level() < Level::V0_6 {
-            return Err(IssueError::forbidden(
-                "the cluster's upgrade is not finished",
-            ));
-        }
         let deadline = Instant::now() + LEADER_TIMEOUT;
         let mut was_admitted = false;
         loop {

@@ -60,7 +60,7 @@ impl Service {
 
     /// Marks an operation as running. Returns `None` if it already is, or the limit is reached.
     pub(crate) fn claim(self: Arc<Self>, edge: &Edge, id: &Id) -> Option<Running> {
-        let hub = edge.unit().id();
+        let hub = edge.cluster_hub().id();
         let key = id.key();
         let mut running = self.running.lock();
         let ids = running.entry(hub).or_default();

@@ -6,9 +6,9 @@ use bincode::de::Decoder;
 use bincode::error::DecodeError;
 use bincode::{Decode, Encode};
 use roost_edge::Edge;
-use roost_model::codec::{self, Version};
+use roost_model::codec::Version;
 use roost_model::document::{Document, DocumentKind, InvalidDocument};
-use roost_model::{Action, Actions, ErrorCode, HubName, KeyFingerprint, Level, Timestamp};
+use roost_model::{Action, Actions, ErrorCode, HubName, KeyFingerprint, Timestamp};
 
 use crate::error::Error;
 use crate::id::check_scope;
@@ -34,7 +34,7 @@ pub(crate) struct Settings {
     pub(crate) requires_if_match: bool,
 }
 
-/// The document that holds [`Settings::uses_thumbprints`] below level 8.
+/// The document in which releases before 0.5 stored [`Settings::uses_thumbprints`]. It is only read.
 #[derive(Debug, Clone, Copy, Encode, Decode)]
 pub(crate) struct GroupOptions {
     pub(crate) uses_thumbprints: bool,
@@ -96,20 +96,6 @@ impl Decode<Version> for Settings {
 impl Document for Settings {
     const KIND: DocumentKind = DocumentKind::ProvisioningSettings;
     const VERSION: u8 = 2;
-
-    fn version_at(level: Level) -> u8 {
-        if level < Level::V0_5 { 1 } else { 2 }
-    }
-
-    fn encode_at(&self, level: Level) -> Vec<u8> {
-        match Self::version_at(level) {
-            1 => codec::encode(
-                1,
-                &(&self.scope, self.scope_since, self.overwrite, &self.links),
-            ),
-            version => codec::encode(version, self),
-        }
-    }
 
     fn validate(&self) -> Result<(), InvalidDocument> {
         check_scope(&self.scope).map_err(|error| InvalidDocument::Content(error.to_string()))
@@ -244,8 +230,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_have_the_bytes_of_earlier_releases_below_level_8() {
-        let released = Settings {
+    fn settings_of_both_versions_are_read() {
+        let first = Settings {
             scope: "0a".into(),
             scope_since: Timestamp(7),
             overwrite: true,
@@ -256,33 +242,19 @@ mod tests {
         let newest = Settings {
             uses_thumbprints: Some(false),
             requires_if_match: true,
-            ..released.clone()
+            ..first.clone()
         };
-        for (settings, level, bytes, required_level) in [
-            (
-                released,
-                Level::V0_4,
-                &b"\x01\x020a\x07\x01\x00"[..],
-                Level::DOCUMENTS,
-            ),
-            (
-                newest,
-                Level::V0_5,
-                &b"\x02\x020a\x07\x01\x00\x01\x00\x01"[..],
-                Level::V0_5,
-            ),
-        ] {
-            assert_eq!(settings.encode_at(level), bytes);
+        let newest_bytes = &b"\x02\x020a\x07\x01\x00\x01\x00\x01"[..];
+        assert_eq!(newest.encode_stored(), newest_bytes);
+        let first_bytes = &b"\x01\x020a\x07\x01\x00"[..];
+        for (settings, bytes) in [(first, first_bytes), (newest, newest_bytes)] {
             let stored = StoredDocument {
                 etag: ETag::default(),
                 bytes: bytes.into(),
             };
             assert_eq!(stored.read(), Ok(settings));
-            assert_eq!(Settings::KIND.level_of(&stored), required_level);
         }
-        let groups = GroupOptions {
-            uses_thumbprints: true,
-        };
-        assert_eq!(groups.encode_at(Level::V0_4), [1, 1]);
+        let groups = GroupOptions::decode_stored(&[1, 1]).unwrap();
+        assert!(groups.uses_thumbprints);
     }
 }

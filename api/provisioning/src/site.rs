@@ -60,8 +60,8 @@ impl Link {
             Ok(named) if self.may_be_unrelated(own_hub, &named) => Presence::Present,
             _ => return Presence::Present,
         };
-        // Until the first failover, every link was made in the primary's cluster. This covers deletions below level 9.
-        let site = own_hub.unit().site();
+        // Until the first failover, every link was made in the primary's cluster. This covers unrecorded deletions.
+        let site = own_hub.cluster_hub().site();
         if site.epoch == 0 && site.role.is_primary() {
             return if_local;
         }
@@ -74,11 +74,11 @@ impl Link {
     /// Returns whether `named` may only share the linked hub's name: it has no other site, and refuses the link. At a
     /// primary in the cluster that created it, such a refusal is taken for a revoked key instead.
     fn may_be_unrelated(&self, own_hub: &Edge, named: &Edge) -> bool {
-        if self.open(own_hub).is_ok() || named.unit().site().peer.is_some() {
+        if self.open(own_hub).is_ok() || named.cluster_hub().site().peer.is_some() {
             return false;
         }
-        let meta = own_hub.unit().cluster().meta_state();
-        let lineage = meta.hub_lineage(own_hub.unit().id());
+        let meta = own_hub.cluster_hub().cluster().meta_state();
+        let lineage = meta.hub_lineage(own_hub.cluster_hub().id());
         let origin = lineage.and_then(|lineage| lineage.ids().last());
         !own_hub.is_primary() || origin.map(|id| id.cluster) != meta.cluster
     }

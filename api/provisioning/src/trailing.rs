@@ -1,4 +1,4 @@
-//! The optional last field of the layouts of level 9. Later fields belong in an
+//! The optional last field of the layouts of version 2. Later fields belong in an
 //! [`Extension`](roost_model::codec::Extension).
 
 use bincode::de::read::Reader as _;
@@ -7,8 +7,8 @@ use bincode::enc::Encoder;
 use bincode::error::{DecodeError, EncodeError};
 use bincode::{BorrowDecode, Decode, Encode};
 
-/// The field that layout 2 appends to layout 1. `None` takes no bytes, so a value without it keeps the layout that
-/// earlier releases read. Nothing may be encoded after it.
+/// The field that layout 2 appends to layout 1. `None` takes no bytes, so a value without it keeps layout 1.
+/// Nothing may be encoded after it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Trailing<T>(pub(crate) Option<T>);
 

@@ -199,10 +199,10 @@ impl Debug for WebhookCall {
 
 /// Returns the network restrictions for a hub's webhooks, which match those of its routing endpoints.
 fn confinement(own_hub: &Edge) -> Option<Confinement> {
-    if own_hub.unit().id() == roost_cluster::FIRST_HUB {
+    if own_hub.cluster_hub().id() == roost_cluster::FIRST_HUB {
         return None;
     }
-    let meta = own_hub.unit().cluster().meta_state();
+    let meta = own_hub.cluster_hub().cluster().meta_state();
     let nodes = meta.nodes.values().map(|node| node.address.clone());
     let floating = meta
         .addresses

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures::future::join_all;
 use roost_admin::provisioning as api;
 use roost_model::kv::{Keyspace, Transaction};
-use roost_model::{Action, ErrorCode, Level, PartitionId, Precondition};
+use roost_model::{Action, ErrorCode, PartitionId, Precondition};
 
 use super::Administration;
 use crate::catalog::Catalog;
@@ -223,7 +223,7 @@ impl Administration {
             }
             outcomes.push(outcome);
         }
-        if changes_cached_keys && self.edge.client().level() >= Level::V0_7 {
+        if changes_cached_keys {
             transaction = transaction.put(version_key(), Vec::new());
         }
         if !transaction.writes.is_empty() {

@@ -9,7 +9,8 @@ use roost_admin::issuance as api;
 use roost_model::document::{Document as _, Issuance};
 use roost_model::limits::{MAX_AUTHORITIES, MAX_CHAIN_BYTES, MAX_CHAIN_CERTIFICATES};
 use roost_model::x509::{certificate_to_pem, certificates_from, check_authority_name};
-use roost_model::{CertificateAuthority, ETag, ErrorCode, Level, Precondition, duration};
+use roost_model::{CertificateAuthority, ETag, ErrorCode, Precondition, duration};
+use roost_service::prelude::*;
 
 use super::Administration;
 use crate::error::Error;
@@ -52,17 +53,14 @@ impl Administration {
     /// Creates an issuing CA, or changes its settings. It never replaces a key.
     ///
     /// # Errors
-    /// 400004 for an invalid field or too many CAs, 409000 for the name of another CA or below level 9, 412001 when
-    /// the precondition fails.
+    /// 400004 for an invalid field or too many CAs, 409000 for the name of another CA, 412001 when the precondition
+    /// fails.
     pub async fn put_issuance(
         &self,
         name: &str,
         change: &api::IssuanceChange,
         precondition: Precondition,
     ) -> Result<api::Issuance, Error> {
-        self.edge
-            .client()
-            .require_level(Level::V0_6, "an issuing CA")?;
         loop {
             let (before, etag) = self.edge.client().document::<Issuance>(name)?.unzip();
             if !precondition.allows(etag) {

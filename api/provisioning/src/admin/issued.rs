@@ -4,7 +4,7 @@ use roost_admin::issuance as api;
 use roost_model::issued::{CertificateSummary, DeviceCertificates};
 use roost_model::kv::Keyspace;
 use roost_model::x509::IssuedCertificate;
-use roost_model::{DeviceId, Identity, Level, Timestamp};
+use roost_model::{DeviceId, Identity, Timestamp};
 
 use super::Administration;
 use crate::error::Error;
@@ -73,11 +73,8 @@ impl Administration {
     /// Revokes all certificates that the hub has issued to a device so far. The device can still register again.
     ///
     /// # Errors
-    /// 404001 if there is neither a device nor a certificate, 409000 below level 9.
+    /// 404001 if there is neither a device nor a certificate.
     pub async fn revoke_certificates(&self, device: &DeviceId) -> Result<(), Error> {
-        self.edge
-            .client()
-            .require_level(Level::V0_6, "revoking a device's certificates")?;
         self.edge.client().revoke_certificates(device).await?;
         report_revocation(&self.edge, &Identity::device(device.clone()), "requested");
         Ok(())

@@ -2,17 +2,17 @@
 
 use roost_admin::provisioning::{
     GroupAuthentication, LinkedHub, NewLink, ProvisioningChange, ProvisioningReport,
-    ProvisioningStatus, ProvisioningUpdate,
+    ProvisioningStatus,
 };
 use roost_model::kv::Keyspace;
-use roost_model::{ConnectionString, ConnectionSubject, ErrorCode, Level, Precondition};
+use roost_model::{ConnectionString, ConnectionSubject, ErrorCode};
 
 use super::Administration;
 use crate::catalog::{Catalog, hub_of_scope};
 use crate::error::Error;
 use crate::id::{check_scope, excerpt};
 use crate::random;
-use crate::settings::{GroupOptions, HubRef, Link, Settings};
+use crate::settings::{HubRef, Link, Settings};
 use crate::store::Store;
 
 const MAX_LINKS: usize = 50;
@@ -22,12 +22,12 @@ impl Administration {
     /// scope.
     ///
     /// # Errors
-    /// 409000 before the cluster's upgrade is finished, 503001 without a leader.
+    /// 503001 without a leader.
     pub async fn status(&self) -> Result<ProvisioningStatus, Error> {
         let edge = &self.edge;
         let settings = self.settings().await?;
         let holder = hub_of_scope(edge, &settings.scope);
-        let other = holder.filter(|holder| holder.unit().id() != edge.unit().id());
+        let other = holder.filter(|holder| holder.cluster_hub().id() != edge.cluster_hub().id());
         let links = settings.links.iter().map(|link| LinkedHub {
             name: link.hub.clone(),
             policy: link.policy.clone(),
@@ -72,29 +72,16 @@ impl Administration {
     /// Changes the settings, including the group options.
     ///
     /// # Errors
-    /// As [`Administration::update`]; 409000 for `selfSigned` or `requireIfMatch` before the cluster's upgrade is finished.
+    /// 400004 for a malformed scope, 409000 for the scope or name of another hub.
     pub async fn configure(&self, change: ProvisioningChange) -> Result<(), Error> {
         let current = Catalog::of(&self.edge)?.uses_thumbprints;
-        let mut uses_thumbprints = change
+        let uses_thumbprints = change
             .group_authentication
             .map(|authentication| authentication == GroupAuthentication::SelfSigned)
             .filter(|uses_thumbprints| *uses_thumbprints != current);
-        if uses_thumbprints.is_some() {
-            self.edge
-                .client()
-                .require_level(Level::V0_4, "groupAuthentication")?;
-        }
-        if change.require_if_match == Some(true) {
-            self.edge
-                .client()
-                .require_level(Level::V0_5, "requireIfMatch")?;
-        }
         if let Some(scope) = &change.id_scope {
             self.check_scope_is_free(scope)?;
         }
-        let group_options = uses_thumbprints
-            .take_if(|_| self.edge.client().level() < Level::V0_5)
-            .map(|uses_thumbprints| GroupOptions { uses_thumbprints });
         self.change_settings(|settings| {
             if let Some(scope) = &change.id_scope {
                 if !settings.scope.eq_ignore_ascii_case(scope) {
@@ -110,21 +97,7 @@ impl Administration {
             Ok(())
         })
         .await?;
-        if group_options.is_some() {
-            let client = self.edge.client();
-            client
-                .update_document(GroupOptions::ID, Precondition::None, |_| Ok(group_options))
-                .await?;
-        }
         Ok(())
-    }
-
-    /// Changes the id scope or `overwrite`.
-    ///
-    /// # Errors
-    /// 400004 for a malformed scope, 409000 for the scope or name of another hub.
-    pub async fn update(&self, update: ProvisioningUpdate) -> Result<(), Error> {
-        self.configure(update.into()).await
     }
 
     fn check_scope_is_free(&self, scope: &str) -> Result<(), Error> {
@@ -139,7 +112,7 @@ impl Administration {
         if holders
             .iter()
             .flatten()
-            .any(|other| other.unit().id() != self.edge.unit().id())
+            .any(|other| other.cluster_hub().id() != self.edge.cluster_hub().id())
         {
             let cause = format!("the id scope {scope} is already the scope or name of another hub");
             return Err(Error::new(ErrorCode::GenericConflict, cause));

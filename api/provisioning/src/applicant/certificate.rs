@@ -5,6 +5,7 @@ use std::sync::Arc;
 use roost_edge::{Credential, Edge};
 use roost_model::issued::{IssuanceProtocol, time_of_issue};
 use roost_model::x509::IssuedCertificate;
+use roost_service::prelude::*;
 
 use super::{AuthenticatedDevice, Claim, Submission};
 use crate::allocation;

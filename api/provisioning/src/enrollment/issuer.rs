@@ -3,7 +3,6 @@
 use bincode::{Decode, Encode};
 use roost_admin::issuance::EnrollmentIssuer;
 use roost_edge::Edge;
-use roost_model::Level;
 use roost_model::document::Issuance;
 
 use crate::error::Error;
@@ -47,16 +46,13 @@ impl IssuerNames {
             .filter_map(|hub| settings.open(own_hub, &hub).ok());
         let known =
             Vec::from_iter(hubs.flat_map(|hub| hub.client().document_versions::<Issuance>()));
-        // Release 0.5 accepted and ignored the preview's field.
+        // The preview's field is ignored while no hub has an issuing CA.
         if known.is_empty() && stored.is_none() && fields.certificate_authority_name.is_none() {
             tracing::warn!(
                 "`credentialPolicyName` is not supported until the hub has an issuing CA: run `roost ca create`"
             );
             return Ok(None);
         }
-        own_hub
-            .client()
-            .require_level(Level::V0_6, "an enrollment with an issuing CA")?;
         let Some(ca) = names.ca.as_deref().filter(|ca| Some(*ca) != stored_ca) else {
             return Ok(Some(names));
         };

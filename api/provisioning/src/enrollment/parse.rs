@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use roost_admin::issuance::EnrollmentIssuer;
 use roost_admin::provisioning as api;
 use roost_edge::Edge;
-use roost_model::{DeviceId, Identity, Level, SymmetricKey, SymmetricKeys};
+use roost_model::{DeviceId, Identity, SymmetricKey, SymmetricKeys};
+use roost_service::prelude::*;
 
 use super::issuer::IssuerNames;
 use super::show::DEFAULT_API_VERSION;
@@ -278,9 +279,6 @@ impl Parser<'_> {
         if full.len() == list.len() {
             return Ok(Attestation::ClientCertificates(full));
         }
-        self.edge
-            .client()
-            .require_level(Level::V0_4, "a certificate with `info` alone")?;
         Ok(Attestation::ClientThumbprints(list))
     }
 

@@ -14,6 +14,7 @@ use roost_model::x509::is_within_authority;
 use roost_model::{
     CertificateAuthority, CertificateChain, CertificateFacts, Timestamp, TrustStore,
 };
+use roost_service::prelude::*;
 use time::OffsetDateTime;
 
 use super::chain::repeated_attribute;

@@ -8,6 +8,7 @@ use roost_edge::Edge;
 use roost_model::issued::DeviceCertificates;
 use roost_model::kv::{Entry, Keyspace, Transaction};
 use roost_model::{Authentication, DeviceId, ErrorCode, Identity, PartitionId, Timestamp};
+use roost_service::prelude::*;
 use tokio::time::sleep;
 
 use crate::error::Error;
@@ -26,9 +27,9 @@ pub async fn sweep_certificates(node: Edge) {
         sleep(SWEEP_INTERVAL).await;
         let mut hubs = node.all_hubs();
         hubs.retain(|hub| {
-            issuing.contains(&hub.unit().id()) || hub.client().has_issuing_authority()
+            issuing.contains(&hub.cluster_hub().id()) || hub.client().has_issuing_authority()
         });
-        issuing = hubs.iter().map(|hub| hub.unit().id()).collect();
+        issuing = hubs.iter().map(|hub| hub.cluster_hub().id()).collect();
         join_all(hubs.iter().map(sweep_hub)).await;
     }
 }
@@ -94,7 +95,7 @@ async fn sweep_entry(hub: &Edge, partition: PartitionId, entry: Entry) -> Result
         Err(error) if error.code() == ErrorCode::DeviceNotFound => {}
         Err(error) => return Err(error.into()),
     }
-    if has_expired && hub.unit().cluster().may_drop_by_age() {
+    if has_expired && hub.cluster_hub().cluster().may_drop_by_age() {
         let transaction = Transaction::default()
             .expect(entry.key.clone(), Some(entry.etag))
             .delete(entry.key);

@@ -6,7 +6,8 @@
 use roost_edge::Edge;
 use roost_model::issued::{DeviceCertificates, Registrant, time_of_issue};
 use roost_model::x509::IssuedCertificate;
-use roost_model::{Authentication, ErrorCode, IdentityRecord, Level};
+use roost_model::{Authentication, ErrorCode, IdentityRecord};
+use roost_service::prelude::*;
 
 use super::identity::{Placement, draft_of, put};
 use crate::attest::Proof;
@@ -56,7 +57,7 @@ impl Placement<'_> {
                 generation: record.generation,
                 fingerprints: proof.all_fingerprints(),
             };
-            registered.set_registrant(registrant, proof.fingerprint(), hub.client().level());
+            registered.set_registrant(registrant, proof.fingerprint());
         }
         let leaf = Box::pin(issue(&hub, &record, stored, order, Some(registered))).await?;
         if record.authentication != Authentication::CertificateAuthority {
@@ -77,7 +78,7 @@ impl Placement<'_> {
         hub: &Edge,
         created: &IdentityRecord,
     ) -> Result<(), Error> {
-        if hub.client().level() < Level::V0_7 || !hub.client().has_issuing_authority() {
+        if !hub.client().has_issuing_authority() {
             return Ok(());
         }
         let stored = StoredCertificates::read(hub, &created.identity.device).await?;

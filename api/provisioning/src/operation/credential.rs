@@ -3,7 +3,7 @@
 use roost_edge::Edge;
 use roost_model::issued::Registrant;
 use roost_model::kv::{Key, Transaction};
-use roost_model::{Authentication, CertificateChain, DeviceId, IdentityRecord, Level};
+use roost_model::{Authentication, CertificateChain, DeviceId, IdentityRecord};
 
 use crate::attest::Proof;
 use crate::catalog::Catalog;
@@ -56,9 +56,6 @@ pub(super) async fn prepare_authentication(
         uses_thumbprints,
         hub.now(),
     );
-    if hub.client().level() < Level::V0_4 {
-        return Ok(authentication);
-    }
     match (&mut authentication, proof) {
         // IoT Edge's hub fails on an identity with only one thumbprint.
         (Authentication::SelfSigned(thumbprints), _) if thumbprints.secondary.is_none() => {
