@@ -75,10 +75,6 @@ export const retryThrottled = <T>(request: () => Promise<T>, retries = MOST_THRO
     return retryThrottled(request, retries - 1);
   });
 
-/** Runs `fallback` if `request` is refused as it would be by an earlier release, or at an earlier format level. */
-export const orEarlier = <T>(request: Promise<T>, fallback: () => Promise<T>): Promise<T> =>
-  request.catch((error: Failure) => ([400, 404, 409].includes(error.status) ? fallback() : Promise.reject(error)));
-
 export interface Page<T> {
   rows: T[];
   next?: string | null;

@@ -2,7 +2,7 @@
 import type { Measurement as Definition, MeasurementSource } from "../schemas";
 import { DEVICE_ID, measurementIn } from "./field-name";
 import { cell, count } from "./format";
-import { api, orEarlier } from "./http";
+import { api } from "./http";
 import { ExactNumber } from "./json";
 import { type Loaded, useLoad } from "./load";
 import { may } from "./session";
@@ -16,7 +16,7 @@ export type Measurement = Definition & { name: string };
 let definitions: Measurement[] = [];
 
 async function readDefinitions(): Promise<Measurement[]> {
-  definitions = may("read-twins") ? await orEarlier(api<Measurement[]>("/measurements"), async () => []) : [];
+  definitions = may("read-twins") ? await api<Measurement[]>("/measurements") : [];
   return definitions;
 }
 

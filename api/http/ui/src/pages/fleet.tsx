@@ -114,7 +114,7 @@ export function Fleet({ params }: Place): VNode {
   const where = !q || isCondition(q) ? q : `STARTSWITH(deviceId, ${quote(q)})`;
   const filter = { where, alarms: params.alarms && "true" };
   const { fields, isReady, known, measured, definitions } = useColumns(params.fields, where);
-  const alarms = useAlarms("/alarms", { max: MOST_ALARMS }, { order: "urgency" }).data ?? [];
+  const alarms = useAlarms("/alarms", { max: MOST_ALARMS, order: "urgency" }).data ?? [];
   const sort = fleetColumns(fields).some((column) => column && column[3] === params.sort) ? params.sort : undefined;
   const order = orderOf(sort ?? "deviceId", Boolean(sort && params.desc), fields);
   const query = { ...filter, field: fields, sort, descending: order.isDescending ? "true" : "", max: PAGE_SIZE };

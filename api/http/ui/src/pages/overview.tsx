@@ -109,7 +109,7 @@ function Numbers({ data, samples }: { data: Document; samples: Sample[] }): VNod
 const handling = (alarm: Alarm): Content => [alarm.acknowledgedTime && badge("acknowledged"), " ", muteBadge(alarm)];
 
 function OpenAlarms(): Content {
-  const { data } = useAlarms(may("read-twins") && "/alarms", { max: SHOWN_ALARMS }, { order: "urgency" });
+  const { data } = useAlarms(may("read-twins") && "/alarms", { max: SHOWN_ALARMS, order: "urgency" });
   const sourceColumn = useSourceColumn(true, data);
   return (
     data?.[0] && (

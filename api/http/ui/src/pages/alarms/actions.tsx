@@ -1,8 +1,7 @@
 // Acknowledging, clearing, annotating and muting open alarms.
 import { plural } from "../../core/format";
-import { api, Failure, orEarlier } from "../../core/http";
+import { api, Failure } from "../../core/http";
 import { changes } from "../../core/load";
-import { encode, withParams } from "../../core/location";
 import { roost } from "../../core/shell";
 import { Button } from "../../parts/controls";
 import { type EditorProps, editorButton } from "../../parts/editor";
@@ -26,17 +25,9 @@ const post = (route: string, alarms: Alarm[], note?: string): Promise<AlarmActio
     },
   });
 
-async function acknowledgeEach(alarms: Alarm[]): Promise<AlarmActionResult> {
-  for (const { deviceId, rule, since } of alarms) {
-    const route = `/alarms/rules/${encode(rule)}/devices/${encode(deviceId)}/acknowledge`;
-    await api(withParams(route, { since }), { method: "POST" });
-  }
-  return { done: alarms.length, skipped: [] };
-}
-
 export function acknowledgeButton(alarms: Alarm[], onDone?: () => void): Content {
   const run = async (): Promise<void> => {
-    report("Acknowledged", await orEarlier(post("acknowledge", alarms), () => acknowledgeEach(alarms)));
+    report("Acknowledged", await post("acknowledge", alarms));
     onDone?.();
     changes.set(changes.value + 1);
   };

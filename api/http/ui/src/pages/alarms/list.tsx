@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { measurementIn, splitName } from "../../core/field-name";
 import { clock, count, duration, plural } from "../../core/format";
-import { apiExact, orEarlier, PAGE_SIZE } from "../../core/http";
+import { apiExact, PAGE_SIZE } from "../../core/http";
 import { type Paged, usePages } from "../../core/load";
 import { type Params, withParams } from "../../core/location";
 import { displayValue, useMeasurements } from "../../core/measurements";
@@ -94,13 +94,10 @@ const handling = (alarm: Alarm): Content => (
   </>
 );
 
-/** Lists alarms. The parameters in `optional` are left out for a hub that does not have them yet. */
-export function useAlarms(route: string | false, filter: Params, optional?: Params): Paged<Alarm> {
+export function useAlarms(route: string | false, filter: Params): Paged<Alarm> {
   useMeasurements();
   return usePages(route && withParams(route, filter), async (cursor) => {
-    const read = (more?: Params): Promise<AlarmPage> =>
-      apiExact(withParams(route as string, { max: PAGE_SIZE, ...filter, ...more, cursor }));
-    const page = await (optional ? orEarlier(read(optional), read) : read());
+    const page = await apiExact<AlarmPage>(withParams(route as string, { max: PAGE_SIZE, ...filter, cursor }));
     return { rows: page.alarms, next: page.cursor, total: page.total };
   });
 }
@@ -123,7 +120,7 @@ export function useSourceColumn(hasDevice: boolean, alarms: Alarm[] = []): Colum
 }
 
 export function OpenAlarms({ filter, hasDevice = false, empty }: Props): VNode {
-  const rows = useAlarms("/alarms", filter, { order: "urgency", latest: "true" });
+  const rows = useAlarms("/alarms", { ...filter, order: "urgency", latest: "true" });
   const alarms = rows.data ?? [];
   const sourceColumn = useSourceColumn(hasDevice, alarms);
   const [keys, onChange] = useState<string[]>([]);

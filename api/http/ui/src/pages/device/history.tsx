@@ -16,7 +16,8 @@ import { Table } from "../../parts/table";
 import { eventColumns } from "../../parts/telemetry";
 import type { TelemetryPage } from "../../schemas";
 import { exportMessages } from "./export";
-import { Charts, iso, LatestValues, type Period, rangeOf, useLatest } from "./readings";
+import { iso, type Period, rangeOf } from "./period";
+import { Charts, LatestValues, useLatest } from "./readings";
 import type { Subject } from "./subject";
 
 const SPANS = new Map(Object.entries({ "15m": 15 * MINUTE, "1h": HOUR, "24h": DAY, "7d": 7 * DAY, "30d": 30 * DAY }));

@@ -13,7 +13,7 @@ import { ErrorNotice } from "../../parts/layout";
 import type { FleetDevice, Reading, ReadingPage, TelemetryPage } from "../../schemas";
 import { type ChartRule, ruleLegend, thresholdButton } from "../alarms/chart-rules";
 import { MOST_COLUMNS, readFleet } from "../fleet/query";
-import { iso, longestGap, type Period, rangeAround, rangeOf, seriesRefresh, seriesStep } from "./readings";
+import { iso, longestGap, type Period, rangeAround, rangeOf, seriesRefresh, seriesStep } from "./period";
 import type { Subject } from "./subject";
 
 const MOST_LINES = 12;

@@ -2,12 +2,11 @@
 import type { VNode } from "preact";
 import { measurementOperand, readsField, shortName, splitName } from "../../core/field-name";
 import { cell, clock, NONE, sum } from "../../core/format";
-import { api, apiExact, type Failure, retryThrottled } from "../../core/http";
+import { api, apiExact, retryThrottled } from "../../core/http";
 import { type Loaded, type Preview, part, useApi, useLoad } from "../../core/load";
 import { deviceLink, linkWith, withParams } from "../../core/location";
 import { displayValue, selects } from "../../core/measurements";
-import { MINUTE, type Range, SECOND, timeStep } from "../../core/scale";
-import { now } from "../../core/session";
+import { type Range, SECOND } from "../../core/scale";
 import { Chart, type Point } from "../../parts/chart";
 import { Card, Empty, ErrorNotice } from "../../parts/layout";
 import { Table } from "../../parts/table";
@@ -16,28 +15,18 @@ import type { AlarmRule, Event, LatestTelemetry, TelemetryPage, TelemetrySeries 
 import { ruleLegend, thresholdButton, useChartRules, useDeviceRules } from "../alarms/chart-rules";
 import { fieldsOf, isMetadata, numberIn, withoutPositions } from "./fields";
 import { MeasurementChart, useMeasured } from "./measurements";
+import { iso, longestGap, type Period, rangeAround, rangeOf, seriesRefresh, seriesStep } from "./period";
 import type { Subject } from "./subject";
 
 const MOST_CHARTS = 12;
-const MOST_POINTS = 360;
-/** A pause of this many usual intervals interrupts a line. */
-const GAP_FACTOR = 5;
 /** In a chart's subtitle, a UUID would push out the levels that tell topics apart. */
 const UUID = /[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}/g;
-
-/** A fixed range, the milliseconds before now, or undefined for the time of the last 100 messages. */
-export type Period = Range | number | undefined;
 
 export interface Reading {
   name: string;
   value: unknown;
   time: string;
 }
-
-export const iso = (time: number): string => new Date(time).toISOString();
-
-export const rangeOf = (period: Period): Range | undefined =>
-  typeof period === "number" ? { from: now() - period, to: now() + SECOND } : period;
 
 const isNumeric = ({ value }: Reading): boolean => numberIn(value) !== undefined;
 
@@ -49,14 +38,6 @@ export function useLatest(path: string): Loaded<Reading[]> & { ignored?: number 
   const loaded = useLoad(path, () => apiExact<LatestTelemetry>(`/devices/${path}/telemetry/latest`));
   return { ...part(loaded, readingsIn), ignored: loaded.data?.ignored };
 }
-
-export function rangeAround({ events }: TelemetryPage): Range {
-  const times = events.map((event) => Date.parse(event.enqueuedTimeUtc));
-  const to = (times[0] ?? now()) + 1;
-  return { from: times.length > 1 ? Math.min(...times) : to - 10 * SECOND, to };
-}
-
-export const seriesStep = (range: Range): number => Math.max(SECOND, timeStep(range, MOST_POINTS));
 
 interface Series extends Pick<TelemetrySeries, "points" | "cursor"> {
   range: Range;
@@ -95,11 +76,7 @@ export async function loadSeries(
     aggregate: "avg,min,max,count",
     field: names,
   });
-  const newest = await readPage<TelemetrySeries>(`${query}&paged=true`).catch((error: Failure) => {
-    // Behind a load balancer, the request may reach a node before release 0.6, which has no pages.
-    if (error.status !== 400) throw error;
-    return api<TelemetrySeries>(query);
-  });
+  const newest = await readPage<TelemetrySeries>(`${query}&paged=true`);
   let series: Series = { ...newest, range, events: page.events, messages: messagesOf(page.events) };
   while (series.cursor && preview(series)) {
     const { points, cursor } = await readPage<TelemetrySeries>(`${query}&paged=true&cursor=${series.cursor}`);
@@ -121,20 +98,6 @@ export function pointsOf({ points, messages }: Series, name: string): Point[] {
       { time: Date.parse(time), ...(min === max ? { value: min } : { value: avg, spread: { count, min, max } }) },
     ];
   });
-}
-
-function medianInterval(points: Point[]): number {
-  const intervals = points.slice(1).map((point, index) => point.time - (points[index]?.time ?? 0));
-  return intervals.sort((a, b) => a - b)[intervals.length >> 1] ?? 0;
-}
-
-export const longestGap = (range: Range, points: Point[]): number =>
-  GAP_FACTOR * Math.max(seriesStep(range), medianInterval(points));
-
-/** A series costs in proportion to its range, so it is read again only when it can have another point. */
-export function seriesRefresh(period: Period): number | undefined {
-  const range = rangeOf(period);
-  return range && (range.to < now() ? 0 : Math.min(5 * MINUTE, seriesStep(range) + SECOND));
 }
 
 interface ChartsProps extends Subject {

@@ -13,7 +13,8 @@ import { ErrorNotice, Notice, Tabs } from "../../parts/layout";
 import type { FleetDevice } from "../../schemas";
 import { periodIn, RangeSteps, SPAN_LABELS, showRange } from "../device/history";
 import { latestPoints, loadReadings, withLatest } from "../device/measurements";
-import { loadSeries, longestGap, pointsOf, rangeOf, seriesRefresh } from "../device/readings";
+import { longestGap, rangeOf, seriesRefresh } from "../device/period";
+import { loadSeries, pointsOf } from "../device/readings";
 import { devicesOf, readFleet, rowKey } from "./query";
 
 const MOST_LINES = 12;
