@@ -7,86 +7,61 @@ use std::sync::Arc;
 
 use actix_web::web::Bytes;
 use futures::future::BoxFuture;
-use roost_admin::ClientPorts;
 use roost_admin::standby::{CopyStep, StandbyCopy};
+use roost_admin::{ClientPorts, ClusterLevel, Verification};
 use roost_cluster::{BackupPart, Hub};
 use roost_model::{HubName, NodeId, PartitionId};
-use serde_json::Value;
 use tokio::sync::mpsc;
 
 pub use roost_admin::RestoredHub;
-pub use status::{hub_reports, status_document};
+pub use status::{ClusterReport, hub_reports};
 
 /// The node's side of the admin routes: status, membership, upgrade and backup.
-///
-/// This crate forwards the documents unchanged. Each method names the type of `roost_admin` that describes its
-/// document.
 pub trait Admin: Send + Sync {
     /// Returns an `Admin` whose `status`, `compare` and `backup` apply to the given hub instead of the first.
-    fn for_hub(&self, _hub: Hub) -> Option<Arc<dyn Admin>> {
-        None
-    }
+    fn for_hub(&self, hub: Hub) -> Arc<dyn Admin>;
 
     /// Returns the ports on which this node serves devices.
-    fn client_ports(&self) -> ClientPorts {
-        ClientPorts::default()
-    }
+    fn client_ports(&self) -> ClientPorts;
 
     /// Returns the certificates of the cluster's CAs, in DER.
-    fn cluster_cas(&self) -> &[Vec<u8>] {
-        &[]
-    }
+    fn cluster_cas(&self) -> &[Vec<u8>];
 
-    /// Returns this node's view of the cluster as a [`roost_admin::ClusterStatus`].
-    fn status(&self) -> BoxFuture<'_, Result<Value, AdminError>>;
+    /// Returns this node's view of the cluster.
+    fn status(&self) -> BoxFuture<'_, Result<ClusterReport, AdminError>>;
 
     /// Computes the checksums of all replicas of a partition at the same log entry. This is slow, because each replica
-    /// reads all its rows. Returns a [`roost_admin::ReplicaChecksums`].
-    fn compare(&self, partition: PartitionId) -> BoxFuture<'_, Result<Value, AdminError>>;
+    /// reads all its rows.
+    fn compare(&self, partition: PartitionId) -> BoxFuture<'_, Result<Verification, AdminError>>;
 
     /// Adds the node at `address` to the cluster. Completes when the new membership is durable on a majority, and
-    /// returns the document of [`Admin::status`].
-    fn join(&self, id: NodeId, address: String) -> BoxFuture<'_, Result<Value, AdminError>>;
+    /// returns the new status.
+    fn join(&self, id: NodeId, address: String)
+    -> BoxFuture<'_, Result<ClusterReport, AdminError>>;
 
     /// Removes a node from the cluster. Completes when the new membership is durable on a majority.
     fn remove(&self, id: NodeId) -> BoxFuture<'_, Result<(), AdminError>>;
 
-    /// Finishes an upgrade once every node runs the new release; after that, no node can roll back. Returns a
-    /// [`roost_admin::ClusterLevel`].
-    fn upgrade(&self) -> BoxFuture<'_, Result<Value, AdminError>> {
-        Box::pin(async {
-            Err(AdminError::Conflict(
-                "this node does not support upgrades".to_owned(),
-            ))
-        })
-    }
+    /// Finishes an upgrade once every node runs the new release; after that, no node can roll back.
+    fn upgrade(&self) -> BoxFuture<'_, Result<ClusterLevel, AdminError>>;
 
     /// Streams one part of a backup in chunks. A final empty chunk marks the part as complete.
-    fn backup(
-        &self,
-        _part: BackupPart,
-    ) -> BoxFuture<'_, Result<mpsc::Receiver<Bytes>, AdminError>> {
-        Box::pin(async { Err(AdminError::Conflict("this node has no backups".to_owned())) })
-    }
+    fn backup(&self, part: BackupPart) -> BoxFuture<'_, Result<mpsc::Receiver<Bytes>, AdminError>>;
 
     /// Restores a hub into the running cluster from the bytes of a backup that is not encrypted.
     fn restore(
         &self,
-        _backup: mpsc::Receiver<Bytes>,
-        _options: RestoreOptions,
-    ) -> BoxFuture<'_, Result<RestoredHub, AdminError>> {
-        Box::pin(async { Err(AdminError::Conflict("this node has no backups".to_owned())) })
-    }
+        backup: mpsc::Receiver<Bytes>,
+        options: RestoreOptions,
+    ) -> BoxFuture<'_, Result<RestoredHub, AdminError>>;
 
     /// Creates a standby from a [`roost_admin::standby::PrimarySite`] in one line of JSON, followed by an exact base of
     /// that primary. The body of a dry run is the hub's record alone.
     fn create_standby(
         &self,
-        _body: mpsc::Receiver<Bytes>,
-        _options: StandbyOptions,
-    ) -> BoxFuture<'_, Result<StandbyCopy, AdminError>> {
-        Box::pin(async { Err(AdminError::Conflict("this node has no backups".to_owned())) })
-    }
+        body: mpsc::Receiver<Bytes>,
+        options: StandbyOptions,
+    ) -> BoxFuture<'_, Result<StandbyCopy, AdminError>>;
 }
 
 /// Options for creating a standby.

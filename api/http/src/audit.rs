@@ -68,11 +68,11 @@ struct Feed {
 }
 
 /// Creates the audit records of import jobs, which have no request.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub(crate) struct JobAudit {
     monitor: Monitor,
-    /// The node's edge. Without it, records go only to the log.
-    edge: Option<Edge>,
+    /// The node's edge.
+    edge: Edge,
 }
 
 /// The policy or device whose credential was accepted. It is stored in the request's extensions.
@@ -117,13 +117,13 @@ impl JobAudit {
     pub(crate) fn new(edge: Edge) -> Self {
         Self {
             monitor: Monitor::default(),
-            edge: Some(edge),
+            edge,
         }
     }
 
     pub(crate) fn edge_of(&self, hub: &HubClient) -> Option<Edge> {
-        let mut edges = self.edge.iter().flat_map(Edge::all_hubs);
-        edges.find(|edge| edge.unit().id() == hub.unit().id())
+        let mut edges = self.edge.all_hubs().into_iter();
+        edges.find(|edge| edge.cluster_hub().id() == hub.cluster_hub().id())
     }
 
     /// Logs the items that a job has changed.
@@ -133,7 +133,7 @@ impl JobAudit {
             action: "import job",
             name: String::new(),
             details: None,
-            hub: Some(hub.unit().label()),
+            hub: Some(hub.cluster_hub().label()),
             by: Some(format!("job {job}")),
             peer: String::new(),
             counts: None,
@@ -202,7 +202,7 @@ impl Record {
 
     /// Records the new values. They must contain no secret.
     pub(crate) fn set_details(request: &HttpRequest, details: &str) {
-        let details = details.chars().take(MAX_DETAILS_CHARS).collect();
+        let details = format!("{details:.MAX_DETAILS_CHARS$}");
         update_record(request, |record| record.details = Some(details));
     }
 
@@ -418,7 +418,7 @@ fn update_record(request: &HttpRequest, update: impl FnOnce(&mut Record)) {
 }
 
 fn shortened(name: &str) -> String {
-    name.chars().take(MAX_NAME_CHARS).collect()
+    format!("{name:.MAX_NAME_CHARS$}")
 }
 
 #[cfg(test)]

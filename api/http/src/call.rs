@@ -112,7 +112,6 @@ impl Call {
             edge: self.edge().clone(),
             principal,
             is_served_while_demoted,
-            ends_silently_on_expiry: self.back_end().needs_silent_expiry(),
         }
     }
 
@@ -201,16 +200,8 @@ impl Call {
     }
 
     /// Returns the admin interface, scoped to the request's hub.
-    pub(crate) fn admin(&self) -> Result<Arc<dyn Admin>, ApiError> {
-        let state = self.state();
-        let hub = self.edge.unit();
-        if hub.id() == state.hub.unit().id() {
-            return Ok(Arc::clone(&state.admin));
-        }
-        let admin = state.admin.for_hub(hub.clone());
-        admin.ok_or_else(|| {
-            ApiError::new(Code::CONFLICT, "this node does not support multiple hubs")
-        })
+    pub(crate) fn admin(&self) -> Arc<dyn Admin> {
+        self.state().admin.for_hub(self.edge.cluster_hub().clone())
     }
 
     /// Selects the named hub as the target of an operator's request. Fails with 404 if there is no such hub.
@@ -239,7 +230,7 @@ impl Call {
     where
         F: Future<Output: Send + 'static> + Send + 'static,
     {
-        let work = work(self.edge.unit().cluster().clone());
+        let work = work(self.edge.cluster_hub().cluster().clone());
         let output = self.edge.runtime().spawn(work).await;
         output.map_err(|_| ApiError::new(ErrorCode::ServiceUnavailable, "the node is stopping"))
     }

@@ -136,9 +136,8 @@ impl ApiError {
 
     /// Reports a value that is not one of `known`.
     pub(crate) fn unknown_value(field: &str, value: &str, known: &[&str]) -> Self {
-        let value: String = value.chars().take(64).collect();
         let known = known.join(", ");
-        ApiError::invalid(format!("{field} `{value}` is not one of {known}"))
+        ApiError::invalid(format!("{field} `{value:.64}` is not one of {known}"))
     }
 
     /// Reports a missing required value.

@@ -99,19 +99,11 @@ pub(crate) async fn next(
     offload::run(size, lines).await.map(Some)
 }
 
-/// Returns the lines of `devices.txt` for these identities, with keys and twins.
+/// Returns the lines of `devices.txt` for these identities, with keys, twins and the logins for plain MQTT.
 ///
 /// # Errors
 /// A twin cannot be written as JSON.
-pub fn export_lines(identities: Vec<ExportedIdentity>) -> Result<Vec<u8>, serde_json::Error> {
-    export_lines_with_logins(identities, BTreeMap::new())
-}
-
-/// Like [`export_lines`], with the devices' logins for plain MQTT.
-///
-/// # Errors
-/// A twin cannot be written as JSON.
-pub fn export_lines_with_logins(
+pub fn export_lines(
     identities: Vec<ExportedIdentity>,
     logins: BTreeMap<DeviceId, Login>,
 ) -> Result<Vec<u8>, serde_json::Error> {

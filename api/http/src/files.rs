@@ -14,6 +14,7 @@ pub(crate) use link::{download_link, link_token};
 pub(crate) use properties::{content_md5, properties};
 
 use roost_model::file::{FileName, FileRefusal, StoredFile};
+use roost_service::prelude::*;
 
 use crate::call::Call;
 use crate::error::FileFailure;

@@ -25,6 +25,7 @@ use std::convert::Infallible;
 
 use actix_web::web::{self, Bytes};
 use futures::{Stream, stream};
+use roost_service::prelude::*;
 use tokio::sync::mpsc;
 
 use crate::audit::Record;
@@ -60,7 +61,10 @@ pub(crate) fn start(
     let (send, chunks) = mpsc::channel(BUFFERED_CHUNKS);
     let shutdown = call.shutdown().clone();
     if options.is_buffered {
-        let slots = (call.buffered_imports().clone(), call.edge().unit().id());
+        let slots = (
+            call.buffered_imports().clone(),
+            call.edge().cluster_hub().id(),
+        );
         actix_web::rt::spawn(feed::run_buffered(payload, slots, send, shutdown));
     } else {
         actix_web::rt::spawn(feed::run(payload, send, shutdown));

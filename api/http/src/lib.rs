@@ -9,8 +9,6 @@
 //!
 //! Every refusal is an `ApiError`, and only the `error` module formats it.
 
-#![doc(hidden)]
-
 mod admin;
 mod audit;
 mod body;
@@ -59,18 +57,18 @@ mod transfer_jobs;
 mod transport;
 mod tunnel;
 
-pub use admin::StandbyOptions;
-pub use admin::{Admin, AdminError, RestoreOptions, RestoredHub, hub_reports, status_document};
+pub use admin::{
+    Admin, AdminError, ClusterReport, RestoreOptions, RestoredHub, StandbyOptions, hub_reports,
+};
 pub use audit::set_audit_log_full;
 pub use config::HttpConfig;
 pub use dashboard::{DashboardConfig, serve_dashboard};
 pub use enrollment_file::read_enrollment;
-pub use export::{export_lines, export_lines_with_logins};
+pub use export::export_lines;
 pub use openapi::openapi;
-pub use probes::serve_node_probes;
-pub use probes::{Probes, serve_probes, serve_probes_within};
+pub use probes::{Probes, serve_probes};
 pub use route::backup::LEVEL_HEADER;
 pub use server::{ServerHandle, StartError, serve};
 pub use state::HttpState;
-pub use transfer_jobs::{run_audited_transfer_jobs, run_transfer_jobs};
+pub use transfer_jobs::run_transfer_jobs;
 pub use tunnel::WebSocketTunnels;

@@ -142,7 +142,7 @@ fn log(request: &HttpRequest, status: StatusCode, error: &ApiError) {
     let method = request.method();
     let reason = mask_tokens(&error.to_string());
     let path = mask_tokens(request.path());
-    let path: String = path.chars().take(MAX_LOGGED_PATH_CHARS).collect();
+    let path = format!("{path:.MAX_LOGGED_PATH_CHARS$}");
     let code = error.code().number;
     let tracking = error.tracking().id();
     let extensions = request.extensions();

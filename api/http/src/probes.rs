@@ -47,33 +47,11 @@ struct Readiness {
 }
 
 /// Starts the plain listener with `/metrics`, `/healthz` (200 while the process lives) and
-/// `/readyz` (200, or 503 with the reasons). It can start before the hub does.
+/// `/readyz` (200, or 503 with the reasons). It can start before the hub does: `/primaryz` fails until `cluster` is
+/// set. At most `max_connections` are open at a time; additional ones wait to be accepted.
 ///
 /// Errors: [`StartError`], before anything is served.
 pub fn serve_probes(
-    address: SocketAddr,
-    probes: Probes,
-    shutdown: CancellationToken,
-) -> Result<ServerHandle, StartError> {
-    serve_probes_within(address, probes, MAX_CONNECTIONS, shutdown)
-}
-
-/// Like [`serve_probes`], with at most `max_connections` open at a time; additional ones wait to be accepted.
-///
-/// Errors: [`StartError`], before anything is served.
-pub fn serve_probes_within(
-    address: SocketAddr,
-    probes: Probes,
-    max_connections: usize,
-    shutdown: CancellationToken,
-) -> Result<ServerHandle, StartError> {
-    serve_node_probes(address, probes, Arc::default(), max_connections, shutdown)
-}
-
-/// Like [`serve_probes_within`], with the cluster whose roles `/primaryz` reports. That probe fails until it is set.
-///
-/// Errors: [`StartError`], before anything is served.
-pub fn serve_node_probes(
     address: SocketAddr,
     probes: Probes,
     cluster: Arc<OnceLock<Cluster>>,

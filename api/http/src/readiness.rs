@@ -25,7 +25,7 @@ pub(crate) async fn respond_primary(
     shared: web::Data<Shared>,
 ) -> HandlerResult {
     RouteLabel::set(&request, PRIMARY_PATH);
-    let meta = shared.state.edge.unit().cluster().meta_state();
+    let meta = shared.state.edge.cluster_hub().cluster().meta_state();
     let is_primary = not_primary_reasons(&request, &meta)?.is_empty();
     Ok(empty_response(is_primary && is_ready(&shared)))
 }
@@ -42,7 +42,7 @@ pub(crate) fn not_primary_reasons(
     query.only(&["hub"])?;
     let hubs = match query.get("hub")? {
         Some(name) => Vec::from_iter(meta.hub_named(name)),
-        None => Vec::from_iter(meta.units.keys().copied()),
+        None => Vec::from_iter(meta.hubs.keys().copied()),
     };
     if hubs.is_empty() {
         return Ok(vec!["this node does not know the hub".to_owned()]);
@@ -56,7 +56,7 @@ pub(crate) fn not_primary_reasons(
 }
 
 fn is_ready(shared: &Shared) -> bool {
-    let cluster = shared.state.edge.unit().cluster();
+    let cluster = shared.state.edge.cluster_hub().cluster();
     !shared.shutdown.is_cancelled() && cluster.readiness().is_ready()
 }
 

@@ -103,10 +103,6 @@ impl EventSource {
                 self.state = State::Ended;
                 comment(&refusal.to_string())
             }
-            Err(_) if self.caller.ends_silently_on_expiry => {
-                self.state = State::Ended;
-                comment("the token has expired")
-            }
             // The caller was authenticated earlier, so the error may reveal why its credential is no longer valid.
             Err(refusal) => self.end(&ApiError::new(refusal.code(), refusal.to_string())),
         }

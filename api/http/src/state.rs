@@ -3,7 +3,6 @@
 use std::fmt;
 use std::sync::Arc;
 
-use roost_actors::client::HubClient;
 use roost_edge::Edge;
 use roost_model::pool::SharedPool;
 use roost_monitor::Monitor;
@@ -20,8 +19,6 @@ const MAX_BUFFERED_IMPORTS: usize = 2;
 pub struct HttpState {
     /// Manages device sessions and checks credentials.
     pub edge: Edge,
-    /// The hub that `admin` manages. Requests get the client of their own hub from `edge`.
-    pub hub: HubClient,
     /// Cluster administration.
     pub admin: Arc<dyn Admin>,
     /// The local sockets to which WebSockets are forwarded.

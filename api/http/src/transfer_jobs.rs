@@ -16,6 +16,7 @@ use roost_actors::client::{HubClient, HubError};
 use roost_edge::Edge;
 use roost_model::job::{TransferJob, TransferKind, TransferSpec, TransferStatus};
 use roost_model::routing::Secret;
+use roost_service::prelude::*;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::audit::JobAudit;
@@ -44,23 +45,15 @@ enum JobError {
     Revoked(HubError),
 }
 
-/// Runs the import and export jobs of all hubs that this node coordinates. Never returns.
-pub async fn run_transfer_jobs(hubs: Hubs) {
-    coordinate_all(hubs, JobAudit::default()).await;
-}
-
-/// Like [`run_transfer_jobs`], and also records each import's changes in its hub's audit log. `edge` is the node's
-/// edge.
-pub async fn run_audited_transfer_jobs(hubs: Hubs, edge: Edge) {
-    coordinate_all(hubs, JobAudit::new(edge)).await;
-}
-
-async fn coordinate_all(hubs: Hubs, audit: JobAudit) {
+/// Runs the import and export jobs of all hubs that this node coordinates, and records each import's changes in its
+/// hub's audit log. `edge` is the node's edge. Never returns.
+pub async fn run_transfer_jobs(hubs: Hubs, edge: Edge) {
+    let audit = JobAudit::new(edge);
     let mut runners = BTreeMap::new();
     loop {
         let coordinated = hubs.all().into_iter().filter_map(|system| {
             let hub = system.hub();
-            Some(((hub.unit().id(), hub.coordinator_term()?), hub))
+            Some(((hub.cluster_hub().id(), hub.coordinator_term()?), hub))
         });
         let coordinated = BTreeMap::from_iter(coordinated);
         runners.retain(|term, _| coordinated.contains_key(term));
@@ -110,8 +103,8 @@ async fn coordinate(hub: HubClient, audit: JobAudit) {
             }
         };
         failures = 0;
-        job.end(status, hub.unit().cluster().clock().now());
-        let label = hub.unit().label();
+        job.end(status, hub.cluster_hub().cluster().clock().now());
+        let label = hub.cluster_hub().label();
         let reason = job.failure_reason.clone();
         // If this fails, the job runs again from its last checkpoint.
         if save(&hub, &mut job).await.is_ok() {
@@ -134,7 +127,7 @@ async fn cancelled(hub: &HubClient, id: &str) {
 async fn run(hub: &HubClient, job: &mut TransferJob, audit: &JobAudit) -> Result<(), JobError> {
     job.status = TransferStatus::Running;
     job.started_at
-        .get_or_insert(hub.unit().cluster().clock().now());
+        .get_or_insert(hub.cluster_hub().cluster().clock().now());
     save(hub, job).await?;
     match job.spec.kind {
         TransferKind::Import => import::run(hub, job, audit).await,

@@ -19,7 +19,7 @@ use actix_web::http::StatusCode;
 use actix_web::{FromRequest, HttpRequest, dev, web};
 use futures::StreamExt as _;
 use roost_edge::FileBudget;
-use roost_edge::tunnel::preface_with_suite;
+use roost_edge::tunnel::preface;
 use roost_model::ErrorCode;
 use tokio::io::AsyncWriteExt;
 use tokio::net::UnixStream;
@@ -81,7 +81,7 @@ pub(crate) async fn open(
     let mut local = UnixStream::connect(socket).await.map_err(unavailable)?;
     let suite = request.conn_data().copied();
     let peer = peer(request);
-    let preface = preface_with_suite(&peer, certificate::client_chain(request), suite);
+    let preface = preface(&peer, certificate::client_chain(request), suite);
     local.write_all(&preface).await.map_err(unavailable)?;
     let messages = messages.max_frame_size(MAX_FRAME.max(max_message_bytes + MAX_PACKET_OVERHEAD));
     let open = metrics::tunnel_opened();

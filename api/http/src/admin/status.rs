@@ -1,8 +1,40 @@
-//! Turns the cluster layer's status into the documents of the admin routes.
+//! The status of the cluster, as the admin routes report it.
 
-use roost_admin::{ClusterStatus, Healing, HubReport, HubStatus, TimeSource};
+use roost_admin::monitor::Problem;
+use roost_admin::restart::RestartStatus;
+use roost_admin::storage::StorageStatus;
+use roost_admin::{ClusterStatus, HubReport, HubStatus, MissingLinks};
 use roost_cluster::Cluster;
 use roost_model::HubId;
+use serde::{Serialize, Serializer};
+
+/// The response of `GET /admin/cluster`.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClusterReport {
+    #[serde(flatten, serialize_with = "without_hubs")]
+    pub status: ClusterStatus,
+    /// Takes the place of the hubs of `status`.
+    pub hubs: Vec<HubReport>,
+    #[serde(flatten)]
+    pub links: MissingLinks,
+    #[serde(flatten)]
+    pub storage: StorageStatus,
+    /// The problems and notes, each with its kind.
+    pub findings: Vec<Problem>,
+    /// The ids of former members, which no node can use again.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub removed_nodes: Vec<u64>,
+    pub restarts: Vec<RestartStatus>,
+}
+
+fn without_hubs<S: Serializer>(status: &ClusterStatus, serializer: S) -> Result<S::Ok, S::Error> {
+    let mut fields = serde_json::to_value(status).map_err(serde::ser::Error::custom)?;
+    if let Some(fields) = fields.as_object_mut() {
+        fields.remove("hubs");
+    }
+    fields.serialize(serializer)
+}
 
 /// Adds this site's role to each hub.
 pub fn hub_reports(cluster: &Cluster, hubs: Vec<HubStatus>) -> Vec<HubReport> {
@@ -16,32 +48,4 @@ pub fn hub_reports(cluster: &Cluster, hubs: Vec<HubStatus>) -> Vec<HubReport> {
         }
     };
     hubs.into_iter().map(report).collect()
-}
-
-/// Builds the document that [`Admin::status`](super::Admin::status) returns.
-pub fn status_document(status: roost_cluster::ClusterStatus) -> ClusterStatus {
-    ClusterStatus {
-        name: status.name,
-        answered_by: status.answered_by,
-        meta_leader: status.meta_leader,
-        nodes: status.nodes,
-        hubs: status.hubs,
-        hub: status.hub,
-        partitions: status.partitions,
-        time: status.time,
-        clock: match status.clock {
-            roost_cluster::TimeSource::None => TimeSource::None,
-            roost_cluster::TimeSource::Own => TimeSource::Own,
-            roost_cluster::TimeSource::Agreed => TimeSource::Agreed,
-            roost_cluster::TimeSource::Held => TimeSource::Held,
-        },
-        level: status.level,
-        newest_level: status.newest_level,
-        healing: Some(Healing {
-            enabled: status.healing.enabled,
-            after_seconds: status.healing.after_seconds,
-        }),
-        problems: Some(status.problems),
-        notes: status.notes,
-    }
 }

@@ -15,8 +15,6 @@ pub(crate) struct Caller {
     pub(super) edge: Edge,
     pub(super) principal: Option<Principal>,
     pub(super) is_served_while_demoted: bool,
-    /// Whether to end a stream without an error when the token expires.
-    pub(crate) ends_silently_on_expiry: bool,
 }
 
 impl Caller {
@@ -68,9 +66,11 @@ impl Caller {
             return Ok(work.await);
         };
         let mut work = std::pin::pin!(work);
-        let mut meta = self.edge.unit().cluster().meta();
+        let mut meta = self.edge.cluster_hub().cluster().meta();
         loop {
-            if !self.is_served_while_demoted || self.edge.unit().site_role() != SiteRole::Demoted {
+            if !self.is_served_while_demoted
+                || self.edge.cluster_hub().site_role() != SiteRole::Demoted
+            {
                 self.edge.check_primary()?;
             }
             // Wait in short steps, because the clock may be adjusted in the meantime.

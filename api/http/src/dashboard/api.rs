@@ -125,7 +125,11 @@ fn admit(dashboard: &Dashboard, request: &HttpRequest) -> Result<AdmittedCall, A
         _ => None,
     };
     let permit = match session.scope {
-        Scope::Hub => Some(dashboard.limits.admit_request(session.edge.unit().id())?),
+        Scope::Hub => Some(
+            dashboard
+                .limits
+                .admit_request(session.edge.cluster_hub().id())?,
+        ),
         Scope::Cluster => None,
     };
     Ok(AdmittedCall {

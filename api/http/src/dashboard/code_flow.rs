@@ -315,7 +315,9 @@ async fn finish(
 ) -> HandlerResult {
     let code = callback.code()?;
     let Callback { client, flow, .. } = &callback;
-    let _permit = dashboard.limits.admit_code_exchange(edge.unit().id())?;
+    let _permit = dashboard
+        .limits
+        .admit_code_exchange(edge.cluster_hub().id())?;
     let sign_in = edge.finish_sign_in(
         &client.issuer,
         code,

@@ -14,7 +14,6 @@ const SESSION_LIMITS: RangeInclusive<Duration> =
 /// Where a node serves the dashboard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "UncheckedConfig")]
-#[non_exhaustive]
 pub struct DashboardConfig {
     /// Addresses of the listener; none by default, which turns the dashboard off.
     pub listen: Vec<SocketAddr>,

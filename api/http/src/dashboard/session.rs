@@ -153,7 +153,9 @@ impl Session {
     ) -> Result<Session, ApiError> {
         let edge = check_address(request, &node.named(&content.hub)?)?;
         let addressed = node.named_exclusively(&headers::host(request));
-        if addressed.is_some_and(|addressed| addressed.unit().id() != edge.unit().id()) {
+        if addressed
+            .is_some_and(|addressed| addressed.cluster_hub().id() != edge.cluster_hub().id())
+        {
             return Err(refusal("the cookie is for another hub"));
         }
         let directory = edge.client().user_directory();
@@ -211,7 +213,7 @@ impl Session {
                 "the link has expired: make a new one with `roost dashboard`",
             ));
         }
-        let meta = node.unit().cluster().meta_state();
+        let meta = node.cluster_hub().cluster().meta_state();
         let (scope, edge, principal, policy) = match &meta.cluster_key {
             Some(key) if token.policy() == Some(CLUSTER_KEY_NAME) => {
                 let principal = node.authorize_operator(Some(text), &resource, Permissions::ALL)?;
@@ -221,7 +223,7 @@ impl Session {
                 let edge = node.for_request(&headers::host(request), Some(text))?;
                 let edge = check_address(request, &edge)?;
                 let principal = edge.authorize_actions(Some(text), &resource, Actions::NONE)?;
-                let hub = meta.units.get(&edge.unit().id());
+                let hub = meta.hubs.get(&edge.cluster_hub().id());
                 let policy = hub.and_then(|hub| hub.settings.policies.get(&principal.policy));
                 (Scope::Hub, edge, principal, policy)
             }
@@ -257,7 +259,7 @@ impl Session {
         let caller = self.principal.to_string();
         dashboard
             .limits
-            .admit_sign_in(self.edge.unit().id(), caller, Instant::now())?;
+            .admit_sign_in(self.edge.cluster_hub().id(), caller, Instant::now())?;
         let Some(user) = self.principal.user() else {
             let token = self.token(&COOKIE_RESOURCE);
             let value = token.trim_start_matches(TOKEN_PREFIX);

@@ -69,7 +69,7 @@ impl HubSession {
         let name = session.edge.hub().to_string();
         let subject = session.principal.user();
         let subject = subject.map(|user| [&user.issuer_url, &user.subject]);
-        let hub = session.edge.unit().id().get();
+        let hub = session.edge.cluster_hub().id().get();
         let principal = json!([name, hub, session.principal.policy, subject]).to_string();
         HubSession {
             name,

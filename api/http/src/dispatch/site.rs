@@ -1,11 +1,11 @@
-//! Refuses requests at a site that is not its hub's primary.
+//! Refuses requests at a site that is not its hub's primary, and at a node that cannot serve hubs yet.
 
 use actix_web::http::header::HeaderValue;
 use actix_web::{HttpMessage as _, HttpRequest};
 use roost_admin::slot::{ANY_EPOCH, PRIMARY_EPOCH_HEADER};
 use roost_edge::Edge;
-use roost_model::ErrorCode;
 use roost_model::document::SiteRole;
+use roost_model::{ErrorCode, Level};
 
 use crate::call::ServedWhileDemoted;
 use crate::error::ApiError;
@@ -16,10 +16,11 @@ use crate::route::Route;
 /// Fails with 503001 if only the primary may serve the request and this site is not it. Fails with 412001 if the request
 /// is for the primary of another epoch, and with 409000 if it is for a backup of data that is being replaced.
 pub(super) fn check(request: &HttpRequest, route: &Route, edge: &Edge) -> Result<(), ApiError> {
+    check_floor(edge)?;
     let epoch = request.headers().get(PRIMARY_EPOCH_HEADER);
     if epoch.is_none()
         && reads_audit_log(request, route)
-        && edge.unit().site_role() == SiteRole::Demoted
+        && edge.cluster_hub().site_role() == SiteRole::Demoted
     {
         request.extensions_mut().insert(ServedWhileDemoted);
         return Ok(());
@@ -28,18 +29,31 @@ pub(super) fn check(request: &HttpRequest, route: &Route, edge: &Edge) -> Result
         edge.check_primary()?;
     }
     if route.template.starts_with("/admin/backup/")
-        && edge.unit().site_role() == SiteRole::Replacing
+        && edge.cluster_hub().site_role() == SiteRole::Replacing
     {
         let text = "this site's data is being replaced by a new copy: back up the primary site";
         return Err(ApiError::new(ErrorCode::GenericConflict, text));
     }
-    if !route.is_served_at_standby() && edge.unit().site().peer.is_some() {
+    if !route.is_served_at_standby() && edge.cluster_hub().site().peer.is_some() {
         request.extensions_mut().insert(PrimaryOnly(edge.clone()));
     }
     match epoch {
-        Some(asked) => check_epoch(asked, edge.unit().site().epoch),
+        Some(asked) => check_epoch(asked, edge.cluster_hub().site().epoch),
         None => Ok(()),
     }
+}
+
+/// Fails with 503001 until the cluster has been raised to the floor. Routes that read only the meta state would
+/// otherwise answer, because they need no partition.
+fn check_floor(edge: &Edge) -> Result<(), ApiError> {
+    let meta = edge.cluster_hub().cluster().meta_state();
+    if meta.is_formed() && meta.level < Level::FLOOR {
+        return Err(ApiError::new(
+            ErrorCode::ServiceUnavailable,
+            "the hub is starting",
+        ));
+    }
+    Ok(())
 }
 
 /// Returns whether the request reads only the audit log, which at a demoted site lists the changes that the new primary
@@ -73,7 +87,7 @@ fn check_epoch(asked: &HeaderValue, own: u64) -> Result<(), ApiError> {
 /// Turns an error into 503 if the site has stopped being the primary since [`check`]. The failover may have caused the
 /// error, for example by disconnecting a device. There is no reason code, because the request may have had an effect.
 pub(super) fn excuse_failover(error: ApiError, route: &Route, edge: &Edge) -> ApiError {
-    match edge.unit().site_role().refusal() {
+    match edge.cluster_hub().site_role().refusal() {
         Some(text) if !route.is_served_at_standby() => {
             let reason = format!("{text} ({error})");
             ApiError::new(ErrorCode::ServiceUnavailable, text).because(reason)

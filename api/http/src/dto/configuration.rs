@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use roost_actors::client::{ConfigurationDraft, ConfigurationView};
 use roost_model::document::{ConfigurationCounts, ContentKind, DeviceConfiguration};
+use roost_service::{ConfigurationDraft, ConfigurationView};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 

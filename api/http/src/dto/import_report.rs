@@ -1,7 +1,7 @@
 //! The lines in the response of `POST /admin/import`.
 
 use actix_web::web::Bytes;
-use roost_actors::client::ImportProgress;
+use roost_service::ImportProgress;
 use serde::Serialize;
 
 use super::{FieldChange, ImportAction, ImportTotals, UncheckedIds};

@@ -1,7 +1,7 @@
 //! Checks the body of `POST /admin/hubs`.
 
 use roost_admin::NewHub;
-use roost_cluster::{HubSettings, NewUnit};
+use roost_cluster::{HubDefinition, HubSettings};
 use roost_model::limits::{DEFAULT_PARTITIONS, MAX_PARTITIONS, MAX_REPLICATION};
 use roost_model::{HubConfiguration, HubName, SharedAccessPolicy};
 
@@ -12,7 +12,7 @@ pub(crate) fn check_new_hub(
     request: NewHub,
     default_replication: u8,
     policies: Vec<SharedAccessPolicy>,
-) -> Result<NewUnit, ApiError> {
+) -> Result<HubDefinition, ApiError> {
     let name = request
         .name
         .ok_or_else(|| ApiError::missing("a hub needs a name"))?;
@@ -26,7 +26,7 @@ pub(crate) fn check_new_hub(
     let policies = policies
         .into_iter()
         .map(|policy| (policy.name.clone(), policy));
-    Ok(NewUnit {
+    Ok(HubDefinition {
         partitions: count(
             "partitions",
             request.partitions,
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
     use crate::json;
 
-    fn parse(text: &str) -> Result<NewUnit, ApiError> {
+    fn parse(text: &str) -> Result<HubDefinition, ApiError> {
         check_new_hub(json::read("the body", text)?, 3, Vec::new())
     }
 

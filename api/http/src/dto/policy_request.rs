@@ -1,8 +1,8 @@
 //! Checks the body of `PUT /admin/policies/{name}`.
 
-use roost_actors::client::PolicyDraft;
 use roost_admin::PolicyRequest;
 use roost_model::{Permissions, Role, SymmetricKey};
+use roost_service::PolicyDraft;
 
 use crate::error::ApiError;
 

@@ -2,10 +2,11 @@
 
 use std::io;
 
-use roost_actors::client::{FileError, HubError};
+use roost_actors::client::HubError;
 use roost_files::{ListError, ReadError, WriteError};
 use roost_model::ErrorCode;
 use roost_model::file::{FileRefusal, InvalidFileName};
+use roost_service::FileError;
 
 use super::{ApiError, BlobCode, Code};
 

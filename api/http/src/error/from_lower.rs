@@ -78,9 +78,7 @@ impl From<SlotError> for ApiError {
         let code = match &error {
             SlotError::Refused(SlotRefusal::NotFound) => Code::NOT_FOUND,
             SlotError::Refused(SlotRefusal::TooMany(_)) => ErrorCode::IotHubQuotaExceeded.into(),
-            SlotError::Refused(SlotRefusal::InUse(_)) | SlotError::UpgradeUnfinished => {
-                Code::CONFLICT
-            }
+            SlotError::Refused(SlotRefusal::InUse(_)) => Code::CONFLICT,
             SlotError::Refused(SlotRefusal::PastEnd(_)) | SlotError::Invalid(_) => {
                 ErrorCode::ArgumentInvalid.into()
             }
@@ -95,7 +93,7 @@ impl From<HubAdminError> for ApiError {
     fn from(error: HubAdminError) -> Self {
         let code = match &error {
             HubAdminError::Rejected(
-                MetaRejection::UnknownUnit
+                MetaRejection::UnknownHub
                 | MetaRejection::UnknownAddress(_)
                 | MetaRejection::NotMoving,
             ) => Code::NOT_FOUND,

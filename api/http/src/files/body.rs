@@ -6,9 +6,9 @@ use std::time::Duration;
 use actix_web::http::header;
 use actix_web::web::{Bytes, Payload};
 use futures::{Stream, StreamExt, TryStreamExt};
-use roost_actors::client::FileBody;
 use roost_files::WriteError;
 use roost_model::ByteSize;
+use roost_service::FileBody;
 use tokio::time::timeout;
 
 use crate::call::{Call, Caller};

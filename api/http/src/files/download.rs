@@ -9,6 +9,7 @@ use actix_web::{HttpResponse, HttpResponseBuilder};
 use futures::{StreamExt, stream};
 use roost_model::Action;
 use roost_model::file::{FileRefusal, StoredFile};
+use roost_service::prelude::*;
 
 use super::{conditions, properties, range};
 use crate::call::Call;

@@ -11,6 +11,7 @@ use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use roost_actors::HubClient;
 use roost_model::ErrorCode;
 use roost_model::job::LinkToken;
+use roost_service::prelude::*;
 use tokio::time::{Instant, timeout};
 
 use super::range;
@@ -36,12 +37,8 @@ pub(crate) async fn download_link(
     token: LinkToken,
 ) -> Result<HttpResponse, FileFailure> {
     let file = call.hub().open_link(token).await?;
-    let digest = file
-        .headers
-        .sha256
-        .unwrap_or_default()
-        .map(|byte| format!("{byte:02x}"));
-    let etag = format!("\"{}\"", digest.concat());
+    let digest = hex::encode(file.headers.sha256.unwrap_or_default());
+    let etag = format!("\"{digest}\"");
     let size = file.content.size;
     let is_head = call.request.method() == Method::HEAD;
     let if_range = call.headers().get(header::IF_RANGE);

@@ -43,25 +43,18 @@ pub(super) fn apply(
 /// Parses a `Range` header for a file of `size` bytes. Returns `None` for the whole file: a server may ignore forms
 /// that it does not support, such as multiple ranges.
 fn parse(header: &str, size: u64) -> Result<Option<Range<u64>>, FileFailure> {
-    let bounds = header
-        .trim()
-        .strip_prefix("bytes=")
-        .and_then(|range| range.split_once('-'));
-    let Some((first, last)) = bounds else {
+    let Ok(header::Range::Bytes(ranges)) = header.trim().parse() else {
         return Ok(None);
     };
-    let range = match (first.parse::<u64>(), last.parse::<u64>()) {
-        (Ok(first), Ok(last)) if first <= last => first..last.saturating_add(1).min(size),
-        (Ok(first), _) if last.is_empty() => first..size,
-        (_, Ok(suffix)) if first.is_empty() => size.saturating_sub(suffix)..size,
-        _ => return Ok(None),
+    let [range] = &ranges[..] else {
+        return Ok(None);
     };
-    if range.is_empty() {
+    let (first, last) = range.to_satisfiable_range(size).ok_or_else(|| {
         let text =
             format!("invalid range {header:.64}: it must begin within the file's {size} bytes");
-        return Err(FileFailure::new(BlobCode::InvalidRange, text));
-    }
-    Ok(Some(range))
+        FileFailure::new(BlobCode::InvalidRange, text)
+    })?;
+    Ok(Some(first..last + 1))
 }
 
 #[cfg(test)]

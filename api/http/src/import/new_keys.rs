@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use roost_actors::PutMode;
-use roost_actors::client::{BulkOperation, ImportProgress};
+use roost_actors::client::BulkOperation;
 use roost_model::{ErrorCode, Identity, Precondition};
+use roost_service::ImportProgress;
 
 /// The state of the identities whose lines have no keys. Shared with the importer's failure hook.
 #[derive(Debug, Clone, Default)]

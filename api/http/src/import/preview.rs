@@ -13,9 +13,10 @@ mod stored;
 use std::time::Duration;
 
 use actix_web::web::Bytes;
-use roost_actors::client::{HubClient, ImportProgress};
+use roost_actors::client::HubClient;
 use roost_model::Action;
 use roost_model::text::IdWarnings;
+use roost_service::ImportProgress;
 use tokio::sync::mpsc;
 
 use super::feed::BodyError;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use actix_web::web::Bytes;
-use roost_actors::client::{FailureHook, ImportProgress};
+use roost_service::{FailureHook, ImportProgress};
 use tokio::sync::mpsc;
 
 use super::logins::PendingLogins;

@@ -5,13 +5,14 @@ use std::time::{Duration, Instant};
 use actix_web::web::Bytes;
 use futures::future::join_all;
 use roost_actors::PutMode;
-use roost_actors::client::{BulkOperation, HubClient, ImportProgress, Importer, OmittedFields};
+use roost_actors::client::{BulkOperation, HubClient, OmittedFields};
 use roost_broker::LoginChange;
 use roost_edge::TimeSlice;
 use roost_model::text::IdWarnings;
 use roost_model::throttle::OperationClass;
 use roost_model::twin::{SectionChange, check_object_count};
 use roost_model::{Action, Generation, Identity, Limits, Status};
+use roost_service::{ImportProgress, Importer};
 use tokio::sync::mpsc;
 
 use super::authentication::{change_thumbprints, check_has_keys};

@@ -60,7 +60,7 @@ impl fmt::Display for ValuePath<'_> {
         match self {
             ValuePath::Root => Ok(()),
             ValuePath::Field(ValuePath::Root, name) => f.write_str(name),
-            ValuePath::Field(object, name) => write!(f, "{object}.{name}"),
+            ValuePath::Field(object, name) => write!(f, "{object}.{name:.64}"),
             ValuePath::Element(array, index) => write!(f, "{array}[{index}]"),
         }
     }
@@ -82,9 +82,8 @@ impl<'a, T> Checked<'a, T> {
 
     /// Returns the path of a field of this object.
     fn path(&self, name: &str) -> String {
-        let name: String = name.chars().take(64).collect();
         match self.at {
-            ValuePath::Root => name,
+            ValuePath::Root => format!("{name:.64}"),
             object => format!("{object}.{name}"),
         }
     }

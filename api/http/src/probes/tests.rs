@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio_util::sync::CancellationToken;
 
-use super::{Probes, serve_probes};
+use super::{MAX_CONNECTIONS, Probes, serve_probes};
 use crate::testing::Client;
 
 #[tokio::test]
@@ -23,7 +23,14 @@ async fn the_probes_report_metrics_liveness_and_readiness() {
     };
     let shutdown = CancellationToken::new();
     let address = SocketAddr::from(([127, 0, 0, 1], 0));
-    let handle = serve_probes(address, probes, shutdown.clone()).unwrap();
+    let handle = serve_probes(
+        address,
+        probes,
+        Arc::default(),
+        MAX_CONNECTIONS,
+        shutdown.clone(),
+    )
+    .unwrap();
     let mut client = Client::connect(handle.addresses()[0]).await;
 
     let metrics = client.get("/metrics").await;

@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use roost_actors::client::HubClient;
 use roost_admin::{CertificateAuthority as AuthorityDocument, RevocationList};
 use roost_model::{CertificateAuthority, Precondition};
+use roost_service::prelude::*;
 
 use crate::audit::Record;
 use crate::call::Call;

@@ -12,9 +12,9 @@ use futures::{Stream, StreamExt as _, stream};
 use roost_actors::HubClient;
 use roost_admin::slot::ZSTD_CHUNKS_HEADER;
 use roost_cluster::{BackupPart, Hub};
-use roost_model::feed::{Category, Operation, Severity};
 use roost_model::file::{FileContent, FilePiece};
-use roost_model::{ErrorCode, Level, PartitionId, SequenceNumber};
+use roost_model::{ErrorCode, PartitionId, SequenceNumber};
+use roost_service::prelude::*;
 
 use crate::call::Call;
 use crate::error::ApiError;
@@ -28,38 +28,29 @@ const MAX_HOLD_SECONDS: u64 = 600;
 /// Reads settings, policies, CAs and consumer groups for `roost backup`. Roost extension.
 ///
 /// The body is a sequence of chunks, each prefixed with its length (32 bits, little-endian). An empty chunk marks it as
-/// complete. From level 9, if the request has `roost-chunk-encoding: zstd`, so has the response, and each chunk but
+/// complete. If the request has `roost-chunk-encoding: zstd`, so has the response, and each chunk but
 /// the empty one is a zstd frame. The response header `roost-level` has the cluster's level.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/hub", operation_id = "backUpHub",
     responses((status = 200, content_type = OCTET_STREAM), (status = 409), (status = 503))))]
 pub(crate) async fn hub(call: Call) -> HandlerResult {
-    let reason = "`roost backup` of release 0.2 omits files, configurations, ceilings and all newer settings: \
-                  upgrade the command";
-    let caller = call.caller();
-    tracing::warn!(hub = caller.hub_label(), reason, "a backup is partial");
-    let operation = Operation::new(Category::Administrative, "partialBackup");
-    call.hub()
-        .record(operation.because(Severity::Warning, reason));
     stream_part(&call, BackupPart::Hub).await
 }
 
-/// Like `/admin/backup/hub`, plus the hub's documents, home and addresses, which release 0.2 cannot read.
+/// Reads the same record as `/admin/backup/hub`, with the hub's documents, home and addresses.
 /// Roost extension.
 ///
 /// The body is framed like that of `/admin/backup/hub`.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/record", operation_id = "backUpRecord",
     params(
         ("origin" = Option<bool>, Query,
-            description = "With `lineage`: use a standby's replicated time, and from level 9 include the site's role"),
+            description = "With `lineage`: use a standby's replicated time, and include the site's role"),
         ("lineage" = Option<bool>, Query,
-            description = "Include the hub's id and ancestry, which release 0.4 cannot read. Ignored below level 8")),
+            description = "Enables `origin`. The hub's id and ancestry are always included")),
     responses((status = 200, content_type = OCTET_STREAM), (status = 409), (status = 503))))]
 pub(crate) async fn record(call: Call) -> HandlerResult {
-    if !call.query.flag("lineage")? || call.hub().level() < Level::V0_5 {
-        return stream_part(&call, BackupPart::HubWithDocuments).await;
-    }
-    let hub = call.edge().unit().clone();
-    if call.query.flag("origin")? && (hub.site().peer.is_some() || !hub.site_role().is_primary()) {
+    let hub = call.edge().cluster_hub().clone();
+    let has_origin = call.query.flag("lineage")? && call.query.flag("origin")?;
+    if has_origin && (hub.site().peer.is_some() || !hub.site_role().is_primary()) {
         let read = Box::pin(async move { hub.record_with_origin().await });
         let read = call.on_cluster(|_| read).await?;
         let mut pieces = read
@@ -68,12 +59,7 @@ pub(crate) async fn record(call: Call) -> HandlerResult {
         pieces.push(Bytes::new());
         return Ok(respond(&call, stream::iter(pieces)));
     }
-    let read = Box::pin(async move { hub.record_with_lineage().await });
-    let mut pieces = call.on_cluster(|_| read).await??;
-    Ok(respond(
-        &call,
-        stream::poll_fn(move |context| pieces.poll_recv(context)),
-    ))
+    stream_part(&call, BackupPart::HubWithDocuments).await
 }
 
 /// Reads a consistent snapshot of a partition without its events, for `roost backup`. Roost extension.
@@ -82,7 +68,7 @@ pub(crate) async fn record(call: Call) -> HandlerResult {
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/partitions/{p}/rows", operation_id = "backUpRows",
     params(
         ("noEventIndex" = Option<bool>, Query,
-            description = "Omit the index of events. Ignored below level 9"),
+            description = "Omit the index of events"),
         ("exact" = Option<bool>, Query, description = "Include the indexes, so that the log can be replayed")),
     responses((status = 200, content_type = OCTET_STREAM), (status = 404), (status = 409), (status = 503))))]
 pub(crate) async fn rows(call: Call) -> HandlerResult {
@@ -92,7 +78,7 @@ pub(crate) async fn rows(call: Call) -> HandlerResult {
     if has_event_index && !is_exact {
         return stream_part(&call, BackupPart::Rows(partition)).await;
     }
-    let hub = call.edge().unit().clone();
+    let hub = call.edge().cluster_hub().clone();
     let read = Box::pin(async move {
         if has_event_index {
             hub.base_rows(partition).await
@@ -112,7 +98,7 @@ pub(crate) async fn rows(call: Call) -> HandlerResult {
 /// The body is framed like that of `/admin/backup/hub`.
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/partitions/{p}/events", operation_id = "backUpEvents",
     params(
-        ("packs" = Option<bool>, Query, description = "Send packs as they are, which releases before 0.7 cannot read"),
+        ("packs" = Option<bool>, Query, description = "Send packs of events as they are stored"),
         ("from" = Option<u64>, Query, description = "The first event of a stored batch; the oldest when absent"),
         ("to" = Option<u64>, Query,
             description = "The end of the stream, as recorded in the snapshot; no events when absent")),
@@ -125,7 +111,7 @@ pub(crate) async fn events(call: Call) -> HandlerResult {
         return stream_part(&call, part).await;
     }
     let pages = stream::unfold(
-        call.admin()?.backup(part).await?,
+        call.admin().backup(part).await?,
         move |mut pages| async move { Some((Hub::unpack_page(pages.recv().await?, end).await?, pages)) },
     );
     Ok(respond_in_background(&call, pages))
@@ -191,7 +177,7 @@ fn file_pieces(
 }
 
 async fn stream_part(call: &Call, part: BackupPart) -> HandlerResult {
-    let mut pieces = call.admin()?.backup(part).await?;
+    let mut pieces = call.admin().backup(part).await?;
     Ok(respond_in_background(
         call,
         stream::poll_fn(move |context| pieces.poll_recv(context)),
@@ -216,9 +202,7 @@ fn stream_chunks(
     let mut response = HttpResponse::Ok();
     response.insert_header((LEVEL_HEADER, call.hub().level().to_string()));
     let (name, zstd) = ZSTD_CHUNKS_HEADER;
-    if call.headers().get(name).is_some_and(|value| value == zstd)
-        && call.hub().level() >= Level::V0_6
-    {
+    if call.headers().get(name).is_some_and(|value| value == zstd) {
         response.insert_header(ZSTD_CHUNKS_HEADER);
         // A failure ends the body before its end marker.
         pieces = pieces

@@ -8,9 +8,9 @@ use actix_web::http::header::{HeaderMap, HeaderName, HeaderValue};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use md5::{Digest, Md5};
-use roost_actors::client::OpenUpload;
 use roost_files::WriteError;
 use roost_model::file::{FileRefusal, StoredFile};
+use roost_service::OpenUpload;
 use uuid::Uuid;
 
 pub(super) use self::token::sas_token;

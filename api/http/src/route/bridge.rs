@@ -31,7 +31,7 @@ pub(crate) async fn open(mut call: Call) -> HandlerResult {
     let segments = ["hub", "node", "stream", "side"].map(|name| call.params.get(name));
     let path = BridgePath::from_segments(segments).ok_or_else(unknown)?;
     let mut hubs = call.edge().all_hubs().into_iter();
-    let edge = hubs.find(|edge| edge.unit().id() == path.hub);
+    let edge = hubs.find(|edge| edge.cluster_hub().id() == path.hub);
     let edge = edge.ok_or_else(unknown)?;
     call.set_edge(edge.clone());
     edge.check_primary()?;

@@ -6,6 +6,7 @@ use actix_web::http::StatusCode;
 use roost_model::document::{ContentKind, DeviceConfiguration, ModulesContent, PathOwner};
 use roost_model::query::{Query, Source};
 use roost_model::{Identity, Precondition};
+use roost_service::prelude::*;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -42,7 +43,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
         .query
         .number("top", 0..=u32::MAX.into(), u32::MAX.into())?;
     let counts = call.hub().configuration_counts().await?;
-    let views = call.hub().iter_device_configurations().take(top as usize);
+    let views = call.hub().device_configurations().take(top as usize);
     respond::array(
         views.map(move |view| Ok(ConfigurationDocument::new(view, &counts, BTreeMap::new()))),
     )
@@ -96,8 +97,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     if call.query.flag("dryRun")? {
         Record::set_details(&call.request, "dry run");
         let preview = Box::pin(async move {
-            let (preview, mut warnings) =
-                hub.preview_configuration_with_warnings(&id, &draft).await?;
+            let (preview, mut warnings) = hub.preview_device_configuration(&id, &draft).await?;
             let mut preview = preview_document(&preview);
             if let Some((ContentKind::Modules, content)) = &draft.content {
                 warnings.extend(
@@ -148,7 +148,7 @@ pub(crate) async fn delete(call: Call) -> HandlerResult {
     request_body = ConfigurationContent,
     responses(
         (status = 204), (status = 404),
-        (status = 409, description = "The cluster's upgrade is not finished"),
+        (status = 409),
         (status = 413), (status = 503))))]
 pub(crate) async fn apply(mut call: Call) -> HandlerResult {
     let device = call.device_id()?;

@@ -9,6 +9,7 @@ use roost_edge::Protocol;
 use roost_model::history::{self, CloseCauses, ConnectionEnd};
 use roost_model::plain::is_plain;
 use roost_model::{AuthKind, AuthScope, DetachReason, Ending, Identity, Timestamp};
+use roost_monitor::DiagnosticsExt as _;
 use serde::Serialize;
 
 use crate::call::Call;
@@ -35,7 +36,7 @@ pub(crate) struct Connection {
     last_disconnect: Option<LastDisconnect>,
     /// The failures of the last day, the latest first. Each node reports what it has seen since it started.
     trouble: Vec<ConnectionTrouble>,
-    /// The last 20 connections, the latest first. Connections from before an upgrade was finished are missing.
+    /// The last 20 connections, the latest first.
     history: Vec<ConnectionHistoryEntry>,
 }
 

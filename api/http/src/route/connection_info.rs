@@ -3,6 +3,7 @@
 use roost_admin::ConnectionInfo;
 use roost_model::CertificateFacts;
 use roost_model::x509::{certificate_to_pem, is_within_authority};
+use roost_service::prelude::*;
 
 use crate::call::Call;
 use crate::respond::{self, HandlerResult};

@@ -3,7 +3,8 @@
 use actix_web::http::StatusCode;
 use actix_web::http::header::HeaderValue;
 use roost_actors::client::{IdentityDraft, IdentityView};
-use roost_model::{Action, Identity, Level, Precondition, Timestamp};
+use roost_model::{Action, Identity, Precondition, Timestamp};
+use roost_service::prelude::*;
 
 use crate::audit::Record;
 use crate::call::Call;
@@ -112,7 +113,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
         &format!("status={}", view.record.status.name()),
     );
     let last_message_at = match precondition {
-        None => (call.hub().level() >= Level::V0_4).then_some(Timestamp::NEVER),
+        None => Some(Timestamp::NEVER),
         Some(_) => last_message_time(&call, &view).await,
     };
     device_response(&call, &view, last_message_at).await

@@ -5,6 +5,7 @@ use std::time::Duration;
 use roost_actors::client::HubClient;
 use roost_actors::sink::{Finding, Outcome, Step};
 use roost_admin::{CheckOutcome, EndpointCheck, EndpointTestResult};
+use roost_service::prelude::*;
 use tokio::time::timeout;
 
 use crate::audit::Record;
@@ -51,14 +52,14 @@ async fn delivery_failure(hub: &HubClient, name: &str) -> Option<String> {
         .ok()?;
     let endpoint =
         (all.iter()).find(|one| one.name.eq_ignore_ascii_case(name) && !one.is_paused)?;
-    let records = endpoint.lanes.iter().map(|worker| &worker.record);
+    let records = endpoint.workers.iter().map(|worker| &worker.record);
     let failing = records.filter(|record| record.failing_since.is_some());
     let failures = Vec::from_iter(failing.filter_map(|record| record.last_failure.as_ref()));
     let (_, latest) = failures.iter().max_by_key(|(at, _)| *at)?;
     Some(format!(
         "the last delivery failed in {} of {} partitions of the hub: {}",
         failures.len(),
-        endpoint.lanes.len(),
+        endpoint.workers.len(),
         latest.reason
     ))
 }

@@ -3,6 +3,7 @@
 use actix_web::http::StatusCode;
 use roost_admin::{File, FilePage};
 use roost_model::file::{FileName, StoredFile};
+use roost_service::prelude::*;
 
 use crate::audit::Record;
 use crate::call::Call;

@@ -4,6 +4,7 @@ use actix_web::HttpResponse;
 use actix_web::http::header;
 use roost_model::Settlement;
 use roost_model::file::FileNotification;
+use roost_service::prelude::*;
 
 use super::devicebound::lock;
 use crate::call::Call;

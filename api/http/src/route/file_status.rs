@@ -1,6 +1,7 @@
 //! `/admin/files-status`: the size and replication state of the hub's files.
 
 use roost_admin::{FileObjectStoreStatus, FileReplicaStatus, FileReport, FileStatus};
+use roost_service::prelude::*;
 
 use crate::call::Call;
 use crate::respond::{self, HandlerResult};
@@ -22,7 +23,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
         failing_since: since.map(|since| since.to_iso()),
         failure,
     };
-    let replica = |replica: &roost_actors::client::FileReplicaStatus| FileReplicaStatus {
+    let replica = |replica: &roost_service::FileReplicaStatus| FileReplicaStatus {
         partition: replica.partition.get(),
         node: replica.node.get(),
         repairable_files: replica.missing.map(|missing| missing.repairable),

@@ -2,8 +2,9 @@
 //!
 //! Source: IoT Hub developer guide, "Upload files with IoT Hub".
 
-use roost_actors::client::FileError;
 use roost_model::file::{CONTAINER, FileRefusal};
+use roost_service::FileError;
+use roost_service::prelude::*;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -127,7 +128,11 @@ pub(crate) async fn finish_named(call: Call) -> HandlerResult {
 fn upload_host(call: &Call) -> String {
     let host = headers::host(&call.request);
     match call.state().edge.for_request(&host, None) {
-        Ok(edge) if !host.is_empty() && edge.unit().id() == call.edge().unit().id() => host,
+        Ok(edge)
+            if !host.is_empty() && edge.cluster_hub().id() == call.edge().cluster_hub().id() =>
+        {
+            host
+        }
         _ => call.edge().hub().to_string(),
     }
 }

@@ -3,7 +3,8 @@
 use actix_web::http::StatusCode;
 use roost_model::document::{AccessSettings, OriginalName, SettingsSection as _};
 use roost_model::nearest::{Reach, nearest};
-use roost_model::{ETag, HubName, Level, Permissions, Precondition};
+use roost_model::{ETag, HubName, Permissions, Precondition};
+use roost_service::prelude::*;
 use serde_json::{Map, Value};
 
 use crate::audit::Record;
@@ -99,7 +100,7 @@ fn check_lock_out(call: &Call, changes: &Value) -> Result<(), ApiError> {
 
 /// Returns whether any credential is authorized for the cluster routes under `access`.
 fn is_cluster_manageable(call: &Call, access: &AccessSettings) -> bool {
-    let meta = call.edge().unit().cluster().meta_state();
+    let meta = call.edge().cluster_hub().cluster().meta_state();
     let has_cluster_key = meta.cluster_key.is_some();
     has_cluster_key
         || call.hub().policies().iter().any(|policy| {
@@ -113,8 +114,7 @@ fn is_cluster_manageable(call: &Call, access: &AccessSettings) -> bool {
 async fn store_original_name(call: &Call) -> Result<(), ApiError> {
     let edge = call.edge();
     let name = edge.hub();
-    let level = edge.unit().cluster().meta_state().level;
-    if level >= Level::V0_4 && edge.has_several_hubs() {
+    if edge.has_several_hubs() {
         let keep =
             |stored: Option<OriginalName>| Ok(stored.or_else(|| Some(OriginalName::new(&name))));
         call.hub()
@@ -163,8 +163,7 @@ fn normalize_names(
             let suggestion = suggestion.map_or_else(String::new, |suggestion| {
                 format!(", did you mean {section}{suggestion}?")
             });
-            let given: String = given.chars().take(64).collect();
-            let text = format!("{section}{given} is not a setting of a hub{suggestion}");
+            let text = format!("{section}{given:.64} is not a setting of a hub{suggestion}");
             return Err(ApiError::invalid(text));
         };
         let value =

@@ -68,7 +68,7 @@ async fn store_certificate(
     call: &Call,
     certificate: Option<roost_cluster::HubCertificate>,
 ) -> Result<(), ApiError> {
-    let hub = call.edge().unit().id();
+    let hub = call.edge().cluster_hub().id();
     let stored = call
         .on_cluster(|cluster| async move { cluster.set_hub_certificate(hub, certificate).await });
     Ok(stored.await??)

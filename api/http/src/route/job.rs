@@ -5,8 +5,9 @@ mod ignored;
 
 use actix_web::http::header::{HeaderName, HeaderValue};
 use roost_actors::client::JobView;
-use roost_model::job::{JobId, JobSpec};
-use roost_model::{ErrorCode, Level, Timestamp};
+use roost_model::job::JobId;
+use roost_model::{ErrorCode, Timestamp};
+use roost_service::prelude::*;
 use serde_json::json;
 
 use self::document::{JobDocument, JobRequest, parse_kind, preview_document, status_of};
@@ -37,7 +38,7 @@ const STATUSES: [&str; 8] = [
     request_body = JobRequest,
     responses(
         (status = 200, body = JobDocument),
-        (status = 409, description = "The id is taken (409104), or the upgrade is unfinished"),
+        (status = 409, description = "The id is taken (409104)"),
         (status = 429, description = "Too many jobs are queued or running"),
         (status = 503))))]
 pub(crate) async fn put(mut call: Call) -> HandlerResult {
@@ -57,21 +58,19 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let (draft, mut warnings) = parsed.await?;
     if is_dry_run {
         crate::audit::Record::set_details(&call.request, "dry run");
-        let (preview, spec) = call.hub().preview_job_with_spec(draft).await?;
+        let (preview, spec) = call.hub().preview_job(draft).await?;
         if call.hub().job(&id).await?.is_some() {
             let text = format!("a job with the id {id} exists already");
             return Err(ApiError::new(ErrorCode::JobAlreadyExists, text));
         }
         let now = now(&call);
         warnings.extend(spec.warnings(now));
-        warnings.extend(upgrade_warning(&call, &spec));
         let mut document = preview_document(&preview);
         document["warnings"] = warnings.into();
         document["nextWindowTime"] = spec.next_window(now).map(Timestamp::to_iso).into();
         return respond::document(&document);
     }
     let view = call.hub().create_job(id.clone(), draft).await?;
-    warnings.extend(upgrade_warning(&call, &view.spec));
     let mut document = JobDocument::of_new_job(view, now(&call));
     document.warnings.append(&mut warnings);
     if !document.warnings.is_empty() {
@@ -193,26 +192,12 @@ pub(crate) async fn resume(call: Call) -> HandlerResult {
     respond_with(&call, call.hub().resume_job(&id(&call)?).await?)
 }
 
-/// Warns of a condition that nodes of an older release do not check.
-fn upgrade_warning(call: &Call, spec: &JobSpec) -> Option<String> {
-    let is_affected = call.hub().level() < Level::V0_5
-        && spec.rollout.as_ref()?.needs_soak_end_check(spec.source);
-    is_affected.then(|| {
-        "the cluster's upgrade is not finished: while a node runs an older release, conditions on connection fields \
-         and lastMessageTime may not be checked when a soak ends"
-            .to_owned()
-    })
-}
-
 fn respond_with(call: &Call, view: JobView) -> HandlerResult {
-    let warning = upgrade_warning(call, &view.spec).filter(|_| !view.job.has_ended());
-    let mut document = JobDocument::new(view, now(call));
-    document.warnings.extend(warning);
-    respond::document(&document)
+    respond::document(&JobDocument::new(view, now(call)))
 }
 
 fn now(call: &Call) -> Timestamp {
-    call.edge().unit().cluster().clock().now()
+    call.edge().cluster_hub().cluster().clock().now()
 }
 
 fn id(call: &Call) -> Result<JobId, ApiError> {

@@ -2,6 +2,7 @@
 
 use roost_model::Identity;
 use roost_model::job::JobId;
+use roost_service::prelude::*;
 
 use crate::call::Call;
 use crate::error::ApiError;
@@ -32,7 +33,7 @@ async fn renew(call: &Call, identity: Identity) -> HandlerResult {
     respond::document(
         &call
             .hub()
-            .renew_bound_link(job, identity, files::name(call)?, credential)
+            .renew_link(job, identity, files::name(call)?, credential)
             .await?,
     )
 }

@@ -9,6 +9,7 @@ use roost_admin::kafka::{
 use roost_admin::monitor::PartitionLag;
 use roost_groups::{GroupDescription, GroupSummary, MemberDescription};
 use roost_model::{PartitionId, Timestamp};
+use roost_service::prelude::*;
 
 use crate::audit::Record;
 use crate::call::Call;
@@ -67,7 +68,7 @@ pub(crate) async fn delete(call: Call) -> HandlerResult {
     responses(
         (status = 204),
         (status = 403, description = "The hub has `kafka.max_groups` groups"),
-        (status = 409, description = "The group has members, or the cluster's upgrade is not finished"),
+        (status = 409, description = "The group has members"),
         (status = 503))))]
 pub(crate) async fn reset(mut call: Call) -> HandlerResult {
     let id = kafka_id(call.params.get("group"))?;

@@ -1,9 +1,10 @@
 //! `/admin/policies`: shared access policies.
 
 use actix_web::http::StatusCode;
-use roost_actors::client::PolicyDraft;
 use roost_admin::{PolicyDocument, PolicyRequest};
 use roost_model::{Action, KeySlot, Precondition, SharedAccessPolicy};
+use roost_service::PolicyDraft;
+use roost_service::prelude::*;
 
 use crate::audit::Record;
 use crate::call::Call;
@@ -106,8 +107,7 @@ fn audit_details(draft: &PolicyDraft) -> String {
 fn existing(call: &Call) -> Result<SharedAccessPolicy, ApiError> {
     let name = call.params.get("name");
     call.hub().policy(name).ok_or_else(|| {
-        let name: String = name.chars().take(64).collect();
-        let text = format!("there is no shared access policy named {name}");
+        let text = format!("there is no shared access policy named {name:.64}");
         ApiError::new(Code::NOT_FOUND, text)
     })
 }

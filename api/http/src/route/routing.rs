@@ -7,6 +7,7 @@ use std::sync::Arc;
 use actix_web::http::StatusCode;
 use roost_model::Precondition;
 use roost_model::routing::{HubRouting, Routing};
+use roost_service::prelude::*;
 
 use crate::audit::Record;
 use crate::call::Call;

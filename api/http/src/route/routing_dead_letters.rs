@@ -2,6 +2,7 @@
 
 use roost_admin::EndpointDeadLetters;
 use roost_model::{PartitionId, SequenceNumber};
+use roost_service::prelude::*;
 
 use super::routing_health::dead_letter;
 use crate::audit::Record;

@@ -2,12 +2,13 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use roost_actors::LaneReport;
+use roost_actors::RouteWorkerReport;
 use roost_admin::{
     EndpointDeadLetter, EndpointHealth, EndpointPartition, HealthStatus, RoutingHealth,
 };
 use roost_model::routing::{Health, SetAside};
 use roost_model::{Action, Timestamp};
+use roost_service::prelude::*;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -51,8 +52,8 @@ fn withhold_reasons(endpoint: &mut EndpointHealth) {
     }
 }
 
-fn endpoint_health(endpoint: roost_actors::EndpointHealth) -> EndpointHealth {
-    let records = || endpoint.lanes.iter().map(|worker| &worker.record);
+fn endpoint_health(endpoint: roost_service::EndpointHealth) -> EndpointHealth {
+    let records = || endpoint.workers.iter().map(|worker| &worker.record);
     let failure = records()
         .filter_map(|record| record.last_failure.as_ref())
         .max_by_key(|(at, _)| *at);
@@ -74,7 +75,7 @@ fn endpoint_health(endpoint: roost_actors::EndpointHealth) -> EndpointHealth {
         kind: variant_name(endpoint.kind),
         is_paused: endpoint.is_paused,
         partitions: endpoint
-            .lanes
+            .workers
             .into_iter()
             .enumerate()
             .map(endpoint_partition)
@@ -83,7 +84,7 @@ fn endpoint_health(endpoint: roost_actors::EndpointHealth) -> EndpointHealth {
     }
 }
 
-fn endpoint_partition((partition, report): (usize, LaneReport)) -> EndpointPartition {
+fn endpoint_partition((partition, report): (usize, RouteWorkerReport)) -> EndpointPartition {
     let record = report.record;
     let letters = record.set_aside.into_iter();
     EndpointPartition {

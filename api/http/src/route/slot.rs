@@ -22,7 +22,7 @@ const MAX_WAIT_SECONDS: u64 = 30;
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/slots", operation_id = "listSlots",
     responses((status = 200, body = Vec<Slot>), (status = 503))))]
 pub(crate) async fn list(call: Call) -> HandlerResult {
-    let hub = call.edge().unit().clone();
+    let hub = call.edge().cluster_hub().clone();
     let slots = call
         .on_cluster(|_| async move { hub.slots().await })
         .await??;
@@ -33,7 +33,7 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
 #[cfg_attr(test, utoipa::path(get, path = "/admin/backup/slots/{name}", operation_id = "getSlot",
     responses((status = 200, body = Slot), (status = 404), (status = 409), (status = 503))))]
 pub(crate) async fn get(call: Call) -> HandlerResult {
-    let hub = call.edge().unit().clone();
+    let hub = call.edge().cluster_hub().clone();
     let name = call.params.get("name").to_owned();
     let slot = call
         .on_cluster(|_| async move { hub.slot(&name).await })
@@ -52,7 +52,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
         (status = 503))))]
 pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let request: SlotRequest = call.json().await?;
-    let hub = call.edge().unit().clone();
+    let hub = call.edge().cluster_hub().clone();
     let name = call.params.get("name").to_owned();
     let Some(timeline) = request
         .timeline
@@ -89,7 +89,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/backup/slots/{name}", operation_id = "deleteSlot",
     responses((status = 204), (status = 404), (status = 409), (status = 503))))]
 pub(crate) async fn delete(call: Call) -> HandlerResult {
-    let hub = call.edge().unit().clone();
+    let hub = call.edge().cluster_hub().clone();
     let name = call.params.get("name").to_owned();
     call.on_cluster(|_| async move { hub.delete_slot(&name).await })
         .await??;
@@ -102,7 +102,7 @@ pub(crate) async fn delete(call: Call) -> HandlerResult {
 #[cfg_attr(test, utoipa::path(delete, path = "/admin/backup/warning", operation_id = "dismissMissingSlot",
     responses((status = 204), (status = 503))))]
 pub(crate) async fn dismiss(call: Call) -> HandlerResult {
-    let hub = call.edge().unit().clone();
+    let hub = call.edge().cluster_hub().clone();
     call.on_cluster(|_| async move { hub.dismiss_missing_slot().await })
         .await??;
     respond::no_content()
@@ -139,7 +139,7 @@ pub(crate) async fn log(call: Call) -> HandlerResult {
             hash: call.query.number("hash", 0..=u64::MAX, 0)?,
         }));
     }
-    let hub = call.edge().unit().clone();
+    let hub = call.edge().cluster_hub().clone();
     let read = Box::pin(async move {
         hub.read_log_with(partition, &slot, timeline, from, wait, extension)
             .await

@@ -11,6 +11,7 @@ use roost_edge::Edge;
 use roost_model::ErrorCode;
 use roost_model::document::SiteRole;
 use roost_model::x509::certificates_from;
+use roost_service::prelude::*;
 
 use super::backup;
 use crate::audit::Record;
@@ -108,7 +109,7 @@ pub(crate) async fn serve_peer(mut call: Call) -> HandlerResult {
 /// Reads the events of a partition that a new standby lacks, for `roost standby create`. Roost extension.
 ///
 /// The request is an item of the standby's `heldEvents`, of at most 64 KiB. The response is framed like that of
-/// `/admin/backup/hub`. Needs level 9.
+/// `/admin/backup/hub`.
 #[cfg_attr(test, utoipa::path(post, path = "/admin/hub/standby/events/{p}", operation_id = "copyEventsToStandby",
     request_body(content_type = "application/octet-stream"),
     responses(
@@ -117,7 +118,7 @@ pub(crate) async fn serve_peer(mut call: Call) -> HandlerResult {
 pub(crate) async fn events(mut call: Call) -> HandlerResult {
     let partition = call.partition()?;
     let held = read_peer_request(&mut call).await?;
-    let hub = call.edge().unit().clone();
+    let hub = call.edge().cluster_hub().clone();
     let read = Box::pin(async move { hub.missing_events(partition, &held).await });
     let mut chunks = call.on_cluster(|_| read).await??;
     let chunks = stream::poll_fn(move |context| chunks.poll_recv(context));
@@ -141,7 +142,7 @@ async fn read_peer_request(call: &mut Call) -> Result<Bytes, ApiError> {
 pub(crate) async fn demote(call: Call) -> HandlerResult {
     let hub = call.hub().clone();
     // Both sites have one name, so the request may have reached the wrong one.
-    if hub.unit().site_role() == SiteRole::Standby {
+    if hub.cluster_hub().site_role() == SiteRole::Standby {
         let text =
             "this site is the standby and serves no client: demote the site that is the primary";
         return Err(ApiError::new(ErrorCode::GenericConflict, text));

@@ -36,7 +36,7 @@ const MAX_TIMEOUT_SECONDS: u64 = 300;
             ("iothub-streaming-auth-token" = String, description = "Its bearer token; valid once, for 60 s"))),
         (status = 403, description = "The device is disabled"),
         (status = 404, description = "404001: no such device. 404103: it is not online"),
-        (status = 409, description = "The cluster's upgrade is not finished"),
+        (status = 409),
         (status = 429, description = "A limit in the settings `tunnels` is reached"),
         (status = 504, description = "The device did not answer in time"))))]
 pub(crate) async fn request_device(call: Call) -> HandlerResult {
@@ -97,7 +97,7 @@ async fn request(call: Call, target: Identity) -> HandlerResult {
         response_timeout: Duration::from_secs(response_seconds.unwrap_or(STREAM_HANDSHAKE_SECONDS)),
         multiplex: multiplex.and_then(|version| version.to_str().ok()?.parse().ok()),
     };
-    let ticket = roost_streams::request_as(call.hub(), stream, principal.credential()).await;
+    let ticket = roost_streams::request(call.hub(), stream, principal.credential()).await;
     let ticket = ticket.map_err(|error| ApiError::new(error.code(), error.to_string()))?;
     let mut response = HttpResponse::Ok();
     // The SDK for C compares `True` and `False` case-sensitively.

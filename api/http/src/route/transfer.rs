@@ -17,8 +17,7 @@ use crate::{body, export, import};
 const NDJSON: &str = "application/x-ndjson";
 /// Lists the parts that an export omits because the caller lacks permission.
 const OMITTED_HEADER: HeaderName = HeaderName::from_static("roost-left-out");
-/// Makes an import stop when the client disconnects. This is a header because earlier releases refuse unknown query
-/// parameters.
+/// Makes an import stop when the client disconnects.
 const STOP_ON_DISCONNECT: &str = "roost-stop-on-disconnect";
 
 /// Exports all devices and modules in the format of `devices.txt`, one per line. Roost extension.
@@ -82,7 +81,7 @@ pub(crate) async fn export(call: Call) -> HandlerResult {
     responses(
         (status = 200, description = "One document per line; the last one has the type `result`", content_type = NDJSON,
             body = ImportReport),
-        (status = 409, description = "`keepGenerations` before the cluster's upgrade is finished"),
+        (status = 409),
         (status = 503))))]
 pub(crate) async fn import(mut call: Call) -> HandlerResult {
     call.rely_on(Actions::of(&[

@@ -4,7 +4,8 @@ use roost_model::job::{
     Container, TransferJob, TransferKind, TransferOrigin, TransferSpec, TransferStatus,
 };
 use roost_model::routing::Secret;
-use roost_model::{Action, ErrorCode, Level, Timestamp};
+use roost_model::{Action, ErrorCode, Timestamp};
+use roost_service::prelude::*;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -15,8 +16,6 @@ use crate::respond::{self, HandlerResult};
 use crate::transfer_jobs::{file_names, will_write};
 
 const MAX_NAME_BYTES: usize = 4096;
-const UNFINISHED_UPGRADE: &str = "the cluster's upgrade to 0.5 is not finished: if a node of an earlier release runs \
-    this import job, it resets the fields that a line omits, which enables disabled devices and removes parents";
 
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema))]
@@ -107,14 +106,8 @@ pub(crate) async fn create(mut call: Call) -> HandlerResult {
             }
         }
     }
-    let job = call.hub().create_transfer_as(id, spec, &origin).await?;
-    let mut document = TransferJobDocument::from(job);
-    if document.kind == TransferKind::Import && call.hub().level() < Level::V0_5 {
-        let label = call.hub().unit().label();
-        tracing::warn!(hub = %label, job = document.job_id, "{UNFINISHED_UPGRADE}");
-        document.warnings.push(UNFINISHED_UPGRADE.to_owned());
-    }
-    respond::document(&document)
+    let job = call.hub().create_transfer(id, spec, &origin).await?;
+    respond::document(&TransferJobDocument::from(job))
 }
 
 /// Returns the audit detail that names a container's host.
@@ -145,7 +138,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
 pub(crate) async fn cancel(call: Call) -> HandlerResult {
     let mut job = find(&call).await?;
     while !job.has_ended() {
-        let now = call.edge().unit().cluster().clock().now();
+        let now = call.edge().cluster_hub().cluster().clock().now();
         job.end(TransferStatus::Cancelled, now);
         job = call.hub().update_transfer(job).await?;
     }

@@ -4,6 +4,7 @@ use actix_web::web::Bytes;
 use roost_actors::client::TwinView;
 use roost_model::document::AppliedConfiguration;
 use roost_model::{Identity, Precondition};
+use roost_service::prelude::*;
 
 use crate::call::Call;
 #[cfg(test)]

@@ -15,8 +15,8 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     let permissions = principal.permissions;
     let mut caller = WhoAmI::default();
     caller.hub = call.edge().hub().to_string();
-    caller.lineage = call.edge().unit().lineage();
-    caller.site_epoch = Some(call.edge().unit().site().epoch);
+    caller.lineage = call.edge().cluster_hub().lineage();
+    caller.site_epoch = Some(call.edge().cluster_hub().site().epoch);
     caller.rights = permissions.to_string();
     caller.roles = permissions.roles().names();
     caller.actions = permissions

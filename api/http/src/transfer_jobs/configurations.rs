@@ -5,10 +5,12 @@ use std::io;
 
 use actix_web::web::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use roost_actors::client::{ConfigurationView, HubClient};
+use roost_actors::client::HubClient;
 use roost_model::job::{TransferJob, TransferSpec};
 use roost_model::limits::MAX_DOCUMENT_BYTES;
 use roost_model::{ErrorCode, Precondition};
+use roost_service::ConfigurationView;
+use roost_service::prelude::*;
 use serde_json::{Value, json};
 
 use super::{JobError, io_error};
@@ -28,7 +30,7 @@ pub(super) async fn export(hub: &HubClient, job: &TransferJob) -> Result<(), Job
     let Some(name) = name(&job.spec) else {
         return Ok(());
     };
-    let lines = stream::iter(hub.iter_device_configurations())
+    let lines = stream::iter(hub.device_configurations())
         .then(export_line)
         .boxed();
     hub.write_job_output(job, name, lines)

@@ -6,9 +6,11 @@
 use std::sync::Arc;
 
 use futures::TryStreamExt as _;
-use roost_actors::client::{HubClient, ImportFailure};
+use roost_actors::client::HubClient;
 use roost_model::ErrorCode;
 use roost_model::job::TransferJob;
+use roost_service::ImportFailure;
+use roost_service::prelude::*;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;

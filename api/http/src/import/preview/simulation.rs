@@ -9,6 +9,7 @@ use roost_model::identity::{EDGE_AGENT, EDGE_HUB};
 use roost_model::plain::Login;
 use roost_model::twin::{TwinLimits, TwinUpdate, TwinUpdateError};
 use roost_model::{ETag, ErrorCode, Identity, Precondition, Timestamp, Twin};
+use roost_service::prelude::*;
 
 use super::fields::FieldChanges;
 use super::stored::{State, Stored};

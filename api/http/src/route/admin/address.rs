@@ -80,9 +80,8 @@ pub(crate) async fn spread(call: Call) -> HandlerResult {
 fn address_from_path(call: &Call) -> Result<IpAddr, ApiError> {
     let given = call.params.get("ip");
     given.parse().map_err(|_| {
-        let given: String = given.chars().take(64).collect();
         ApiError::invalid(format!(
-            "{given} is not an IP address; write it without a prefix length or a port"
+            "{given:.64} is not an IP address; write it without a prefix length or a port"
         ))
     })
 }

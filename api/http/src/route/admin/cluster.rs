@@ -34,7 +34,7 @@ const MAX_ADDRESS_CHARS: usize = 259;
     responses((status = 200, body = ClusterStatus), (status = 404), (status = 503))))]
 pub(crate) async fn status(mut call: Call) -> HandlerResult {
     select_queried_hub(&mut call)?;
-    respond::document(&call.admin()?.status().await?)
+    respond::document(&call.admin().status().await?)
 }
 
 /// Compares all replicas of a partition. Roost extension.
@@ -47,7 +47,7 @@ pub(crate) async fn status(mut call: Call) -> HandlerResult {
 pub(crate) async fn compare(mut call: Call) -> HandlerResult {
     select_queried_hub(&mut call)?;
     let partition = call.partition()?;
-    respond::document(&call.admin()?.compare(partition).await?)
+    respond::document(&call.admin().compare(partition).await?)
 }
 
 /// Adds a running node to the cluster; returns the new status. Roost extension.
@@ -66,7 +66,7 @@ pub(crate) async fn join(mut call: Call) -> HandlerResult {
     }
     check_address(&address)?;
     Record::set_subject(&call.request, &format!("{id} at {address}"));
-    respond::document(&call.admin()?.join(NodeId(id), address).await?)
+    respond::document(&call.admin().join(NodeId(id), address).await?)
 }
 
 /// Removes a node from the cluster. Roost extension.
@@ -74,7 +74,7 @@ pub(crate) async fn join(mut call: Call) -> HandlerResult {
     responses((status = 204), (status = 404), (status = 409), (status = 503))))]
 pub(crate) async fn remove(call: Call) -> HandlerResult {
     let node = node_id(&call)?;
-    call.admin()?.remove(node).await?;
+    call.admin().remove(node).await?;
     respond::no_content()
 }
 
@@ -91,7 +91,7 @@ pub(super) fn node_id(call: &Call) -> Result<NodeId, ApiError> {
 #[cfg_attr(test, utoipa::path(post, path = "/admin/cluster/upgrade", operation_id = "finishUpgrade",
     responses((status = 200, body = ClusterLevel), (status = 409), (status = 503))))]
 pub(crate) async fn upgrade(call: Call) -> HandlerResult {
-    respond::document(&call.admin()?.upgrade().await?)
+    respond::document(&call.admin().upgrade().await?)
 }
 
 /// Creates or replaces the cluster key. Roost extension.

@@ -17,8 +17,8 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
 
 /// Begins to move a node's devices, leaderships and floating IPs to other nodes. Roost extension.
 ///
-/// The node stays drained until it is resumed or restarted. Refused with 409 if the node is down, no other node serves
-/// devices, or an upgrade is unfinished.
+/// The node stays drained until it is resumed or restarted. Refused with 409 if the node is down, or no other node serves
+/// devices.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/cluster/nodes/{id}/drain", operation_id = "drainNode",
     responses((status = 200, body = NodeDrain), (status = 404), (status = 409), (status = 503))))]
 pub(crate) async fn put(call: Call) -> HandlerResult {

@@ -15,12 +15,12 @@ use crate::respond::{self, HandlerResult};
 #[cfg_attr(test, utoipa::path(get, path = "/admin/cluster/healing", operation_id = "getHealing",
     responses((status = 200, body = Healing))))]
 pub(crate) async fn get(call: Call) -> HandlerResult {
-    respond::document(&call.edge().unit().cluster().healing())
+    respond::document(&call.edge().cluster_hub().cluster().healing())
 }
 
 /// Turns self-healing on or off, or changes its delay; returns the whole setting. Roost extension.
 ///
-/// Refused with 409 until an upgrade is finished.
+/// Fields that the body omits keep their values.
 #[cfg_attr(test, utoipa::path(put, path = "/admin/cluster/healing", operation_id = "setHealing",
     request_body = HealingChange,
     responses((status = 200, body = Healing), (status = 409), (status = 503))))]

@@ -44,7 +44,7 @@ const READ_AHEAD: usize = 16;
     responses((status = 201, body = RestoredHub), (status = 409), (status = 503))))]
 pub(crate) async fn restore(mut call: Call) -> HandlerResult {
     let options = restore_options(&call.query)?;
-    let admin = call.admin()?;
+    let admin = call.admin();
     let restored = stream_body(&mut call, |backup| admin.restore(backup, options)).await?;
     Record::set_subject(&call.request, &restored.name);
     Record::set_hub(&call.request, &restored.name);

@@ -4,6 +4,7 @@
 use roost_admin::CeilingChanges;
 use roost_admin::Ceilings;
 use roost_model::{HubName, Precondition};
+use roost_service::prelude::*;
 use serde_json::{Map, Value, json};
 
 use super::hubs::select_hub_from_path;

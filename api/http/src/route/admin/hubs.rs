@@ -22,7 +22,7 @@ use crate::respond::{self, HandlerResult};
 pub(crate) async fn list(call: Call) -> HandlerResult {
     let survey = call.on_cluster(|cluster| async move { cluster.first_hub().survey().await });
     let hubs = survey.await?.hubs;
-    respond::document(&hub_reports(call.edge().unit().cluster(), hubs))
+    respond::document(&hub_reports(call.edge().cluster_hub().cluster(), hubs))
 }
 
 /// Creates a hub with the default policies and settings. Roost extension.
@@ -85,7 +85,7 @@ pub(super) fn select_hub_from_path(call: &mut Call) -> Result<HubId, ApiError> {
     let given = call.params.get("name").to_owned();
     call.select_hub(&given)?;
     Record::set_hub(&call.request, call.edge().hub().as_str());
-    Ok(call.edge().unit().id())
+    Ok(call.edge().cluster_hub().id())
 }
 
 pub(super) fn node_set(ids: Option<Vec<u64>>) -> BTreeSet<NodeId> {
@@ -93,8 +93,8 @@ pub(super) fn node_set(ids: Option<Vec<u64>>) -> BTreeSet<NodeId> {
 }
 
 fn first_hub_replication(call: &Call) -> Result<u8, ApiError> {
-    let first = call.edge().unit();
+    let first = call.edge().cluster_hub();
     let meta = first.cluster().meta_state();
-    let replication = meta.units.get(&first.id()).map(|hub| hub.replication);
+    let replication = meta.hubs.get(&first.id()).map(|hub| hub.replication);
     replication.ok_or_else(|| ApiError::internal("an operator was authorized without a first hub"))
 }

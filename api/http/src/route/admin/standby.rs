@@ -3,6 +3,7 @@
 use futures::future::{BoxFuture, join_all};
 use roost_admin::standby::{PeerChange, Promotion, StandbyStatus};
 use roost_edge::Edge;
+use roost_service::prelude::*;
 
 use super::hubs::select_hub_from_path;
 use crate::audit::Record;

@@ -21,7 +21,7 @@ use crate::respond::{self, HandlerResult};
     params(
         ("discard" = Option<bool>, Query, description = "Replaces the data of the hub of this name, unless it serves devices"),
         ("discardUnrelated" = Option<bool>, Query, description = "Confirms `discard` for a hub that has devices and is no copy of the primary"),
-        ("step" = Option<String>, Query, description = "`prepare`, `events` or `finish`: sends the events before the base. `prepare` erases the old data. Needs level 9"),
+        ("step" = Option<String>, Query, description = "`prepare`, `events` or `finish`: sends the events before the base. `prepare` erases the old data"),
         ("parallel" = Option<u64>, Query, description = "The number of partitions whose events are interleaved; 1 when absent"),
         ("dryRun" = Option<bool>, Query, description = "Only checks that the cluster can take the hub whose record is the body")),
     request_body(content_type = "application/octet-stream"),
@@ -59,7 +59,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
     }
     Record::set_subject(&call.request, name.as_str());
     Record::set_details(&call.request, &details);
-    let admin = call.admin()?;
+    let admin = call.admin();
     let copy = stream_body(&mut call, |body| admin.create_standby(body, options)).await?;
     if !is_dry_run {
         Record::set_hub(&call.request, name.as_str());

@@ -6,6 +6,7 @@ use roost_admin::alarm::{AlarmActionRequest, AlarmActionResult, AlarmReference, 
 use roost_admin::non_empty;
 use roost_model::Timestamp;
 use roost_model::alarm::{AlarmAction, AlarmId};
+use roost_service::prelude::*;
 
 use super::open::caller_name;
 use super::request::{parse_device, parse_time};

@@ -2,6 +2,7 @@
 
 use roost_admin::alarm::{RaisedAlarms, UnjudgedDevice, UnjudgedPage};
 use roost_admin::non_empty;
+use roost_service::prelude::*;
 
 use crate::audit::Record;
 use crate::call::Call;

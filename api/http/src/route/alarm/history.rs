@@ -3,6 +3,7 @@
 use roost_admin::alarm::AlarmPage;
 use roost_model::alarm::HistoryPosition;
 use roost_model::{PartitionId, Timestamp};
+use roost_service::prelude::*;
 
 use super::document;
 use super::filter::Filter;

@@ -4,6 +4,7 @@ use roost_admin::alarm::{AlarmMute, AlarmMuteRequest};
 use roost_admin::non_empty;
 use roost_model::Action;
 use roost_model::alarm::{Acknowledgement, AlarmMute as StoredMute};
+use roost_service::prelude::*;
 
 use super::open::caller_name;
 use super::request::{parse_device, parse_duration, parse_time};

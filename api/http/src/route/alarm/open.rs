@@ -3,6 +3,7 @@
 use roost_admin::alarm::{Alarm, AlarmPage};
 use roost_model::alarm::{AlarmFilter, AlarmId, AlarmMutes, AlarmRecord};
 use roost_model::{DeviceId, Timestamp};
+use roost_service::prelude::*;
 
 use super::filter::Filter;
 use super::{document, request};
@@ -98,7 +99,7 @@ fn open_alarm(record: AlarmRecord, mutes: &AlarmMutes, now: Timestamp) -> Alarm 
     alarm
 }
 
-/// Omits an empty sensor, so that nodes of earlier releases can read the cursor.
+/// Formats a cursor. An empty sensor is omitted.
 fn format_position(id: &AlarmId) -> String {
     let separator = if id.sensor.is_empty() { "" } else { "/" };
     format!("{}/{}{separator}{}", id.device, id.rule, id.sensor)
@@ -123,7 +124,7 @@ fn parse_position(text: &str) -> Option<AlarmId> {
     responses(
         (status = 200, body = Alarm),
         (status = 404, description = "The device has no open alarm of this rule"),
-        (status = 409, description = "The cluster's upgrade is not finished"),
+        (status = 409),
         (status = 412, description = "The open alarm was raised at another time than `since`"),
         (status = 503))))]
 pub(crate) async fn acknowledge(call: Call) -> HandlerResult {

@@ -22,8 +22,8 @@ const READ_ONLY_FIELDS: [&str; 6] = [
 
 /// Returns the rule that `fields` describe. `stored` is the rule that it would replace.
 ///
-/// Clients of earlier releases know only `silentFor` and `targetCondition`. So that they cannot drop the other fields
-/// unnoticed, an absent severity or option is kept, and a rule cannot change its kind.
+/// A client may know only `silentFor` and `targetCondition`. So that it cannot drop the other fields unnoticed, an
+/// absent severity or option is kept, and a rule cannot change its kind.
 pub(super) fn parse(
     mut fields: Map<String, Value>,
     stored: Option<&AlarmRule>,

@@ -11,6 +11,7 @@ use roost_admin::alarm::AlarmRuleRequest;
 use roost_model::alarm::{AlarmCounts, CoverageCounts};
 use roost_model::document::{AlarmRule as StoredRule, AlarmRuleSpec, AlarmTrigger, RuleOptions};
 use roost_model::{ErrorCode, Precondition, Timestamp, duration};
+use roost_service::prelude::*;
 
 use super::{document, request, sources, warnings};
 use crate::audit::Record;
@@ -60,7 +61,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     responses(
         (status = 200, body = AlarmRule, headers(("ETag" = String))),
         (status = 403, description = "The hub has `alarms.max_rules` rules"),
-        (status = 409, description = "The rule exists or is of the other kind, or the cluster's upgrade is not finished"),
+        (status = 409, description = "The rule exists or is of the other kind"),
         (status = 412), (status = 503))))]
 pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let is_dry_run = call.query.flag("dryRun")?;

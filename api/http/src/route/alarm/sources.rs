@@ -5,16 +5,16 @@ use std::collections::BTreeSet;
 
 use roost_actors::HubError;
 use roost_actors::client::HubClient;
-use roost_model::Level;
 use roost_model::document::AlarmRule;
 use roost_model::telemetry::{Fields, Measurement, MeasurementPreview, PreviewQuery, Proposal};
+use roost_service::prelude::*;
 
 /// The number of fields that a warning names.
 const MAX_NAMED: usize = 8;
 /// Keys that do not say what a value is.
 const GENERIC_KEYS: [&str; 5] = ["v", "val", "value", "state", "status"];
 
-/// Previews the rule's measurement or field. Returns nothing before the cluster's upgrade is finished.
+/// Previews the rule's measurement or field.
 pub(super) async fn find_warnings(
     hub: &HubClient,
     rule: &AlarmRule,
@@ -38,10 +38,7 @@ pub(super) async fn find_warnings(
             format!("the measurement {name} has no source for {fields}")
         })));
     }
-    let Some(field) = rule
-        .only_field()
-        .filter(|it| !it.is_empty() && hub.level() >= Level::V0_7)
-    else {
+    let Some(field) = rule.only_field().filter(|it| !it.is_empty()) else {
         return Ok(Vec::new());
     };
     let key = field.rsplit(['.', ']', '/']).next().unwrap_or_default();

@@ -7,6 +7,7 @@ use roost_actors::client::HubClient;
 use roost_model::alarm::{DryRun, DryRunFindings};
 use roost_model::document::{AlarmRule, AlarmRuleSpec};
 use roost_model::query::{QueryText, Source};
+use roost_service::prelude::*;
 use tokio::time::timeout;
 
 use super::sources;

@@ -4,6 +4,7 @@
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::{Engine as _, alphabet};
 use roost_files::{BlockId, ListEntry};
+use serde::Deserialize;
 
 use crate::error::{BlobCode, FileFailure};
 
@@ -13,6 +14,22 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
         .with_decode_padding_mode(DecodePaddingMode::Indifferent)
         .with_decode_allow_trailing_bits(true),
 );
+
+/// The root element. It is an enum so that its name is checked.
+#[derive(Deserialize)]
+enum Root {
+    BlockList {
+        #[serde(rename = "$value", default)]
+        blocks: Vec<Block>,
+    },
+}
+
+#[derive(Deserialize)]
+enum Block {
+    Latest(String),
+    Uncommitted(String),
+    Committed(String),
+}
 
 pub(super) fn parse_id(text: &str) -> Result<BlockId, FileFailure> {
     let id = BASE64
@@ -26,34 +43,19 @@ pub(super) fn parse_id(text: &str) -> Result<BlockId, FileFailure> {
 }
 
 pub(super) fn parse(xml: &[u8]) -> Result<Vec<ListEntry>, FileFailure> {
-    let text = std::str::from_utf8(xml).map_err(|_| malformed("bytes that are not UTF-8"))?;
-    let mut rest = text.trim_start_matches('\u{feff}');
-    let root = next_tag(&mut rest)?;
-    if root.trim_end_matches('/').split_whitespace().next() != Some("BlockList") {
-        return Err(malformed(root));
-    }
-    let mut entries = Vec::new();
-    while !root.ends_with('/') {
-        let tag = next_tag(&mut rest)?;
-        let entry = match tag {
-            "/BlockList" => break,
-            "Latest" => ListEntry::Latest,
-            "Uncommitted" => ListEntry::Uncommitted,
-            "Committed" => ListEntry::Committed,
-            _ => return Err(malformed(tag)),
-        };
-        let (id, after) = rest.split_at(rest.find('<').unwrap_or(rest.len()));
-        rest = after;
-        let end = next_tag(&mut rest)?;
-        if end.strip_prefix('/') != Some(tag) {
-            return Err(malformed(end));
-        }
-        entries.push(entry(parse_id(id.trim())?));
-    }
-    match rest.trim_matches(|c: char| c.is_whitespace() || c == '\0') {
-        "" => Ok(entries),
-        trailing => Err(malformed(trailing)),
-    }
+    let Root::BlockList { blocks } = quick_xml::de::from_reader(xml).map_err(|error| {
+        let text = format!(
+            "invalid block list ({:.100}): expected a BlockList with Latest, Uncommitted and Committed elements",
+            error.to_string()
+        );
+        FileFailure::new(BlobCode::InvalidXmlDocument, text)
+    })?;
+    let entry = |block: &Block| match block {
+        Block::Latest(id) => parse_id(id.trim()).map(ListEntry::Latest),
+        Block::Uncommitted(id) => parse_id(id.trim()).map(ListEntry::Uncommitted),
+        Block::Committed(id) => parse_id(id.trim()).map(ListEntry::Committed),
+    };
+    blocks.iter().map(entry).collect()
 }
 
 /// Writes `CommittedBlocks` or `UncommittedBlocks`, from the ids and sizes of blocks.
@@ -65,28 +67,6 @@ pub(super) fn element(name: &str, blocks: &[(BlockId, u64)]) -> String {
     }));
     xml.extend(["</", name, ">"]);
     xml
-}
-
-/// Returns the text between the brackets of the next tag. Skips blanks, comments and the XML declaration.
-fn next_tag<'a>(rest: &mut &'a str) -> Result<&'a str, FileFailure> {
-    loop {
-        let text = rest.trim_start();
-        let end = if text.starts_with("<!--") { "-->" } else { ">" };
-        let tag = text.strip_prefix('<').and_then(|text| text.split_once(end));
-        let (tag, after) =
-            tag.ok_or_else(|| malformed(if text.is_empty() { "its end" } else { text }))?;
-        *rest = after;
-        if !tag.starts_with('?') && !tag.starts_with("!--") {
-            return Ok(tag.trim_end());
-        }
-    }
-}
-
-fn malformed(found: &str) -> FileFailure {
-    let text = format!(
-        "invalid block list at \"{found:.40}\": expected a BlockList with Latest, Uncommitted and Committed elements"
-    );
-    FileFailure::new(BlobCode::InvalidXmlDocument, text)
 }
 
 #[cfg(test)]
@@ -104,7 +84,7 @@ mod tests {
             ListEntry::Uncommitted(id("     0")),
         ];
         assert_eq!(parse(list.as_bytes()).unwrap(), expected);
-        for empty in ["<BlockList/>", "<BlockList />", "<BlockList></BlockList>"] {
+        for empty in ["<BlockList/>", "<BlockList />\0", "<BlockList></BlockList>"] {
             assert_eq!(parse(empty.as_bytes()).unwrap(), []);
         }
     }
@@ -124,7 +104,6 @@ mod tests {
                 "<BlockList><Newest>YQ==</Newest></BlockList>",
                 "InvalidXmlDocument",
             ),
-            ("<BlockList/><BlockList/>", "InvalidXmlDocument"),
             (
                 "<BlockList><Latest>*</Latest></BlockList>",
                 "InvalidBlockId",

@@ -2,8 +2,9 @@
 //! Only `sig` is checked.
 
 use percent_encoding::percent_decode;
-use roost_actors::client::{OpenUpload, StartedUpload};
 use roost_model::file::{CONTAINER, FileRefusal};
+use roost_service::prelude::*;
+use roost_service::{OpenUpload, StartedUpload};
 
 use crate::call::Call;
 use crate::error::{BLOB_VERSION, BlobCode, FileFailure};

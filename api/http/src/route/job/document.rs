@@ -4,9 +4,10 @@
 
 use std::time::Duration;
 
-use roost_actors::client::{JobDraft, JobView, Preview};
+use roost_actors::client::{JobView, Preview};
 use roost_model::job::{JobAction, JobId, JobKind, JobPhase, JobTargets, Rollout, RolloutState};
 use roost_model::{DeviceId, Limits, Timestamp};
+use roost_service::JobDraft;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};

@@ -7,6 +7,7 @@ use actix_web::HttpResponse;
 use actix_web::http::header;
 use roost_admin::telemetry::{LatestTelemetry, TelemetryPage, TelemetrySeries};
 use roost_model::Identity;
+use roost_service::prelude::*;
 
 use self::parameters::{PageParameters, SeriesParameters};
 use crate::call::Call;

@@ -9,6 +9,7 @@ use roost_admin::fleet::{FleetDevice, FleetField, FleetPage, FleetValue};
 use roost_admin::non_empty;
 use roost_model::telemetry::{self, FleetOrder, FleetQuery, SensorRow, spreadsheet_file};
 use roost_model::{DeviceId, ErrorCode};
+use roost_service::prelude::*;
 use tokio::time::{sleep, timeout};
 
 use super::device_telemetry::CURSOR_HEADER;

@@ -2,6 +2,7 @@
 
 use roost_admin::kafka::LAG_PREFIX;
 use roost_admin::monitor::LagReport;
+use roost_service::prelude::*;
 
 use crate::call::Call;
 use crate::group;

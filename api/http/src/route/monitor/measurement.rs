@@ -5,6 +5,7 @@ use roost_admin::measurement::{Measurement, MeasurementPreview};
 use roost_model::document::{AlarmRules, find_measurement};
 use roost_model::telemetry::{self, PreviewQuery};
 use roost_model::{ErrorCode, Precondition};
+use roost_service::prelude::*;
 
 use crate::audit::Record;
 use crate::call::Call;
@@ -55,7 +56,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     request_body = Measurement,
     responses(
         (status = 200, body = MeasurementOrPreview, headers(("ETag" = String))),
-        (status = 409, description = "The cluster's upgrade is not finished"), (status = 412), (status = 503))))]
+        (status = 409), (status = 412), (status = 503))))]
 pub(crate) async fn put(mut call: Call) -> HandlerResult {
     let is_dry_run = call.query.flag("dryRun")?;
     if is_dry_run {

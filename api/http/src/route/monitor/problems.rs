@@ -51,7 +51,7 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
         }
     }
     let mut document = HubProblems::new(found.nodes, problems);
-    document.site_role = call.edge().unit().site_role().into();
+    document.site_role = call.edge().cluster_hub().site_role().into();
     respond::document(&document)
 }
 
@@ -61,7 +61,9 @@ async fn cluster_findings(call: &Call) -> Option<Vec<Problem>> {
     let node = &call.state().edge;
     node.authorize_operator(token, &["admin", "cluster"], Permissions::ALL)
         .ok()?;
-    let admin = call.admin().ok()?;
-    let mut status = timeout(STATUS_TIMEOUT, admin.status()).await.ok()?.ok()?;
-    serde_json::from_value(status.get_mut("findings")?.take()).ok()
+    let report = timeout(STATUS_TIMEOUT, call.admin().status())
+        .await
+        .ok()?
+        .ok()?;
+    Some(report.findings)
 }

@@ -6,6 +6,7 @@ use roost_admin::measurement::{Reading, ReadingPage};
 use roost_admin::non_empty;
 use roost_model::telemetry::{EventQuery, ReadingHistory, spreadsheet_file};
 use roost_model::{Generation, Timestamp};
+use roost_service::prelude::*;
 
 use super::device_telemetry::{CURSOR_HEADER, IGNORED_HEADER, parameters};
 use crate::call::Call;

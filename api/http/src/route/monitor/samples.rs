@@ -2,6 +2,7 @@
 
 use roost_actors::HubSample;
 use roost_model::{Action, Timestamp};
+use roost_monitor::DiagnosticsExt as _;
 use serde::Serialize;
 
 use crate::call::Call;

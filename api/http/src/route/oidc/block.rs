@@ -1,6 +1,7 @@
 //! `/admin/blocked-users`: users who are refused regardless of grants.
 
 use roost_admin::oidc::BlockedUser;
+use roost_service::prelude::*;
 
 use super::issuer::not_found;
 use crate::audit::Record;

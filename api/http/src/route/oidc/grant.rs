@@ -3,6 +3,7 @@
 use roost_admin::oidc::RoleGrant;
 use roost_model::Role;
 use roost_model::oidc::Grantee;
+use roost_service::prelude::*;
 
 use super::issuer::not_found;
 use crate::audit::Record;

@@ -4,6 +4,7 @@ use actix_web::http::StatusCode;
 use roost_admin::oidc::{Issuer, IssuerUpdate, SignInIssuer, TokenTest, TokenTestResult};
 use roost_model::oidc::{IssuerSettings, Provider};
 use roost_model::routing::Secret;
+use roost_service::prelude::*;
 
 use crate::audit::Record;
 use crate::call::Call;
@@ -182,7 +183,7 @@ fn to_document(name: &str, settings: &IssuerSettings, provider: &Provider) -> Is
 }
 
 pub(super) fn not_found(name: &str) -> ApiError {
-    let name: String = name.chars().take(64).collect();
+    let name = roost_model::shorten(name, 64);
     ApiError::new(
         Code::NOT_FOUND,
         format!("there is no issuer named {name:?}"),

@@ -148,10 +148,10 @@ fn password(
 }
 
 fn audit_details(change: &LoginChange) -> String {
-    let profile = change.profile.as_ref().map(|name| {
-        let name: String = name.as_deref().unwrap_or("none").chars().take(64).collect();
-        format!("profile={name}")
-    });
+    let profile = change
+        .profile
+        .as_ref()
+        .map(|name| format!("profile={:.64}", name.as_deref().unwrap_or("none")));
     let passwords = [
         ("primary", &change.primary),
         ("secondary", &change.secondary),

@@ -122,7 +122,7 @@ async fn existing(call: &Call) -> Result<NamedProfile, ApiError> {
     let owned_name = name.to_owned();
     let found = offload::always(move || Ok(get_profile(&hub, &owned_name)?)).await?;
     found.ok_or_else(|| {
-        let name: String = name.chars().take(64).collect();
+        let name = roost_model::shorten(name, 64);
         ApiError::new(
             Code::NOT_FOUND,
             format!("there is no profile named {name:?}"),

@@ -110,7 +110,7 @@ async fn read_page(mut scan: RetainedScan, max: usize) -> Result<Page, ApiError>
 pub(crate) async fn delete(call: Call) -> HandlerResult {
     let topic = call.query.get("topic")?;
     let topic = topic.ok_or_else(|| ApiError::missing("the query parameter topic is required"))?;
-    let truncated: String = topic.chars().take(200).collect();
+    let truncated = format!("{topic:.200}");
     check_topic(topic)
         .map_err(|error| ApiError::invalid(format!("invalid topic {truncated:?}: {error}")))?;
     Record::set_details(&call.request, &format!("topic={truncated:?}"));

@@ -10,6 +10,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use roost_model::document::HistorySettings;
 use roost_model::telemetry::{EventQuery, ScanSummary, Series};
 use roost_model::{ByteSize, Identity, Timestamp};
+use roost_service::prelude::*;
 
 use super::parameters;
 use crate::call::Call;
