@@ -2,8 +2,6 @@
 //!
 //! This crate is internal to the `roost` binary and has no stable API.
 
-#![doc(hidden)]
-
 pub mod archive;
 pub mod backup;
 pub mod clock;

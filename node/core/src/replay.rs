@@ -19,7 +19,7 @@ use bytes::Bytes;
 use roost_cluster::HubRecord;
 use roost_engine::{GroupId, StateOptions, StateStore};
 use roost_model::file::FilePiece;
-use roost_model::{DeviceId, Level, PartitionId, Timestamp, codec, partition_of};
+use roost_model::{DeviceId, PartitionId, Timestamp, partition_of};
 use roost_partition::{BackupRow, LogEntry, Partition, PartitionBackup, PartitionSettings};
 
 use self::spool::Spool;
@@ -49,13 +49,10 @@ struct Replay<'a> {
     unfinished: BTreeMap<PartitionId, Partition>,
     /// The partitions whose events are left out, because the hub may have given their numbers to other events.
     inexact: BTreeSet<PartitionId>,
-    /// The highest level of a row or an entry.
-    level: Level,
     unflushed_bytes: usize,
 }
 
-/// Replays `plan` in the empty folder `work`, and passes the frames of the resulting backup to `emit`, each with the level
-/// of the backup's data. Blocks.
+/// Replays `plan` in the empty folder `work`, and passes the frames of the resulting backup to `emit`. Blocks.
 ///
 /// If the base is damaged, starts over with an older one. No frame is emitted before all input has been read.
 ///
@@ -66,7 +63,7 @@ pub fn replay(
     key: Option<&Path>,
     scope: &Scope,
     work: &Path,
-    mut emit: impl FnMut(Level, Frame) -> anyhow::Result<()>,
+    mut emit: impl FnMut(Frame) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     let (mut replay, hub) = plan.try_bases(key, |plan| {
         let mut replay = Replay::create(scope, &work.join("replay"))?;
@@ -75,18 +72,15 @@ pub fn replay(
     })?;
     let bar = Bar::bytes(None);
     bar.say("collecting the result");
-    let (level, mut bytes) = (replay.level, 0);
+    let mut bytes = 0;
     let mut emit_frame = |kind: Kind, partition: PartitionId, payload: Bytes| {
         bytes += payload.len() as u64;
         bar.set_position(bytes);
-        emit(
-            level,
-            Frame {
-                kind,
-                partition,
-                payload,
-            },
-        )
+        emit(Frame {
+            kind,
+            partition,
+            payload,
+        })
     };
     for piece in hub.to_pieces() {
         emit_frame(Kind::Hub, PartitionId(0), piece)?;
@@ -124,7 +118,6 @@ impl<'a> Replay<'a> {
             partition_count: 0,
             unfinished: BTreeMap::new(),
             inexact: BTreeSet::new(),
-            level: Level::FIRST,
             unflushed_bytes: 0,
         })
     }
@@ -199,11 +192,10 @@ impl<'a> Replay<'a> {
 
     fn add_to_base(&mut self, found: Found) -> anyhow::Result<()> {
         match found {
-            Found::Hub(hub) => self.partition_count = hub.unit.partitions,
+            Found::Hub(hub) => self.partition_count = hub.definition.partitions,
             Found::Rows(id, rows) if self.is_selected(id) => {
                 for row in &rows {
                     row.check()?;
-                    self.level = self.level.max(row.level()?);
                 }
                 BackupRow::write_all(&rows, &self.store, group(id))?;
                 self.flush_if_due(rows.iter().map(BackupRow::size).sum())?;
@@ -239,10 +231,6 @@ impl<'a> Replay<'a> {
         entries.retain(|entry| Some(entry.position.index) > applied);
         let first_later = entries.iter().position(|entry| entry.at > Some(until));
         entries.truncate(first_later.unwrap_or(usize::MAX));
-        let levels = entries
-            .iter()
-            .filter_map(|entry| codec::version(&entry.command));
-        self.level = levels.map(Level).fold(self.level, Level::max);
         let bytes = entries.iter().map(|entry| entry.command.len()).sum();
         partition.apply_entries(entries.into_iter().map(LogEntry::into_payload).collect())?;
         if first_later.is_some() {

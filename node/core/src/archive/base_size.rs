@@ -34,9 +34,14 @@ fn limit_bytes(hub: &HubRecord) -> u64 {
         .get(&DocumentKey::of::<FileStoreSettings>(""))
         .and_then(|stored| stored.read().ok())
         .unwrap_or_default();
-    let partition = hub.unit.settings.configuration.retention.partition_size;
+    let partition = hub
+        .definition
+        .settings
+        .configuration
+        .retention
+        .partition_size;
     partition
         .bytes()
-        .saturating_mul(hub.unit.partitions.into())
+        .saturating_mul(hub.definition.partitions.into())
         .saturating_add(files.max_total_size.bytes())
 }

@@ -11,7 +11,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use bytes::Bytes;
-use lz4_flex::frame::{BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
+use lz4_flex::frame::FrameDecoder;
 use ring::digest::{Context, SHA256, digest};
 use roost_model::lineage::HubLineage;
 use roost_partition::EntryDigest;
@@ -26,7 +26,7 @@ use crate::files::{FileError, is_standard};
 
 const MAGIC: &[u8] = b"roost-archive";
 const FORMAT: u8 = 1;
-/// The format from level 9. Release 0.5 refuses it, and so cannot mistake a base without its ranges for a whole one.
+/// The format in which a base keeps its events in ranges. Format 1 is only read.
 const INCREMENTAL_FORMAT: u8 = 2;
 /// Like format 2, for a range that has packs.
 const PACKED_FORMAT: u8 = 3;
@@ -36,6 +36,8 @@ const TRAILER_BYTES: usize = 4 + 32 + MAGIC.len() + 1;
 const MAX_FOOTER_BYTES: u64 = 256 << 20;
 /// How much of an object's end is read to find its footer.
 const TAIL_BYTES: u64 = 64 << 10;
+
+pub(super) const ZSTD_LEVEL: i32 = zstd::DEFAULT_COMPRESSION_LEVEL;
 
 pub(super) const BASE: &str = "base";
 pub(super) const LOG: &str = "log";
@@ -66,7 +68,7 @@ pub(super) struct Footer {
     pub(super) after: Vec<u64>,
     /// Each partition's last index at the end of the segment.
     pub(super) through: Vec<u64>,
-    /// Each partition's last command at the end of the segment, from level 10.
+    /// Each partition's last command at the end of the segment. Empty before release 0.7.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) last_commands: BTreeMap<u16, EntryDigest>,
     /// Whether the object has format 2 or 3, which the following fields need.
@@ -135,15 +137,11 @@ pub(super) fn key(timeline: &str, kind: &str, number: u64) -> String {
     format!("{timeline}/{kind}-{number:010}")
 }
 
-fn hex(bytes: impl AsRef<[u8]>) -> String {
-    Vec::from_iter(bytes.as_ref().iter().map(|byte| format!("{byte:02x}"))).concat()
-}
-
 /// Returns the SHA-256 of the sorted public keys, or `None` if there are none.
 pub(super) fn hash_recipients(recipients: &[Recipient]) -> Option<String> {
     let keys: BTreeSet<String> = recipients.iter().map(Recipient::encode).collect();
     let text: String = keys.into_iter().collect();
-    (!text.is_empty()).then(|| hex(digest(&SHA256, text.as_bytes())))
+    (!text.is_empty()).then(|| hex::encode(digest(&SHA256, text.as_bytes())))
 }
 
 /// Writes frames up to the end marker, and returns the body's SHA-256. Fails with `UnexpectedEof` without that marker.
@@ -151,24 +149,18 @@ pub(super) fn write_body(
     out: &mut dyn Write,
     recipients: &[Recipient],
     frames: impl Iterator<Item = Frame>,
-    zstd_level: Option<i32>,
+    zstd_level: i32,
 ) -> io::Result<String> {
     let mut hashing = HashingWriter {
         out,
         hash: Context::new(&SHA256),
     };
     encrypt(&mut hashing, recipients, |out| {
-        if let Some(level) = zstd_level {
-            let mut compressed = zstd::Encoder::new(out, level)?;
-            write_frames(&mut compressed, frames)?;
-            return compressed.finish().map(drop);
-        }
-        let info = FrameInfo::new().block_size(BlockSize::Max256KB);
-        let mut compressed = FrameEncoder::with_frame_info(info, out);
+        let mut compressed = zstd::Encoder::new(out, zstd_level)?;
         write_frames(&mut compressed, frames)?;
-        compressed.try_finish().map_err(io::Error::from)
+        compressed.finish().map(drop)
     })?;
-    Ok(hex(hashing.hash.finish()))
+    Ok(hex::encode(hashing.hash.finish()))
 }
 
 fn write_frames(out: &mut dyn Write, frames: impl Iterator<Item = Frame>) -> io::Result<()> {
@@ -183,12 +175,6 @@ fn write_frames(out: &mut dyn Write, frames: impl Iterator<Item = Frame>) -> io:
 }
 
 impl Footer {
-    /// Returns `None` for a body that is compressed with LZ4.
-    pub(super) fn zstd_level(&self) -> Option<i32> {
-        self.is_incremental
-            .then_some(zstd::DEFAULT_COMPRESSION_LEVEL)
-    }
-
     /// Returns whether the segment ends at or after each partition's position.
     pub(super) fn reaches(&self, positions: &[u64]) -> bool {
         let mut pairs = positions.iter().zip(&self.through);
@@ -208,7 +194,7 @@ impl Footer {
             FORMAT
         };
         out.write_all(&[&json[..], &length[..], hash.as_ref(), MAGIC, &[format][..]].concat())?;
-        Ok(hex(hash))
+        Ok(hex::encode(hash))
     }
 }
 
@@ -296,7 +282,7 @@ impl Object {
                 is_incremental,
                 ..footer
             },
-            digest: hex(digest(&SHA256, json)),
+            digest: hex::encode(digest(&SHA256, json)),
             size,
             unread_bytes: start,
             body_tail: tail.slice(..body.len()),
@@ -390,7 +376,7 @@ impl Read for BodyReader {
                 None => self.tail.take().unwrap_or_default(),
             };
             self.hash.update(&part);
-            if self.tail.is_none() && hex(self.hash.clone().finish()) != self.sha256 {
+            if self.tail.is_none() && hex::encode(self.hash.clone().finish()) != self.sha256 {
                 let reason = "it is damaged: its SHA-256 has changed";
                 return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
             }

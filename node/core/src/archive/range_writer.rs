@@ -15,7 +15,7 @@ use roost_partition::compression::STORING_LEVEL;
 use roost_partition::page::{packed_len, unpacked_len};
 
 use super::event_range::EventRange;
-use super::object::{Footer, LOG, Object, key, write_body};
+use super::object::{Footer, LOG, Object, ZSTD_LEVEL, key, write_body};
 use super::timeline::is_damage;
 use super::writer::{CheckedBases, TimelineWriter};
 use crate::backup::page::{self, Fingerprint};
@@ -64,12 +64,12 @@ impl Scrub {
 }
 
 impl TimelineWriter {
-    /// Like [`TimelineWriter::create_base`], from level 9. The events go to the [`RangeWriter`], which must be flushed
-    /// before the base's last frame.
+    /// Starts a base. Segment `number` must be stored before any row is read. The events go to the [`RangeWriter`],
+    /// which must be flushed before the base's last frame.
     ///
     /// # Errors
     /// The archive is unreadable.
-    pub async fn create_incremental_base(
+    pub async fn create_base(
         &self,
         number: u64,
         checked: &CheckedBases,
@@ -94,7 +94,6 @@ impl TimelineWriter {
         let used = timeline.used_ranges.into_iter();
         let previous = used.filter(|(_, number)| Some(*number) == newest_base);
         let template = Footer {
-            is_incremental: true,
             newest_base,
             ..self.footer()
         };
@@ -122,9 +121,11 @@ impl TimelineWriter {
         let packed: usize = pages().map(packed_len).sum();
         footer.has_packs = packed > 0;
         let is_compressed = packed > pages().map(<[u8]>::len).sum::<usize>() / 8 * 7;
-        let level = is_compressed
-            .then_some(STORING_LEVEL)
-            .or(footer.zstd_level());
+        let level = if is_compressed {
+            STORING_LEVEL
+        } else {
+            ZSTD_LEVEL
+        };
         let mut create = || {
             archive.create(&name, |out| {
                 let frames = frames.iter().cloned().chain([Frame::end()]);

@@ -85,7 +85,7 @@ impl Fixture {
                 time: ended * 1000,
                 encrypted: true,
                 recipients_sha256: hash_recipients(&self.writer.recipients),
-                body_sha256: write_body(out, &[], std::iter::once(end), None)?,
+                body_sha256: write_body(out, &[], std::iter::once(end), 1)?,
                 ..Footer::default()
             };
             footer.write(out).map(drop)
@@ -318,7 +318,9 @@ async fn a_second_writer_another_hub_and_a_hole_in_the_log_are_refused() {
 #[tokio::test]
 async fn an_abandoned_base_leaves_nothing_behind() {
     let fixture = Fixture::new();
-    fixture.writer.create_base(1).close().await.unwrap();
+    let checked = CheckedBases::default();
+    let (output, _) = fixture.writer.create_base(1, &checked).await.unwrap();
+    output.close().await.unwrap();
     assert_eq!(fs::read_dir(fixture.folder.path()).unwrap().count(), 0);
 }
 

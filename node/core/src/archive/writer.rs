@@ -13,7 +13,7 @@ use roost_model::{PartitionId, Timestamp};
 use roost_partition::{EntryDigest, LogEntry, LogPage};
 
 use super::event_range::EventRange;
-use super::object::{BASE, END, Footer, LOG, Object, hash_recipients, key, write_body};
+use super::object::{BASE, END, Footer, LOG, Object, ZSTD_LEVEL, hash_recipients, key, write_body};
 use super::plan::advance;
 use super::store::{Archive, is_timeline};
 use super::timeline::Timeline;
@@ -195,17 +195,11 @@ impl TimelineWriter {
         }))
     }
 
-    /// Starts a base. Segment `number` must be stored before any row is read.
-    pub fn create_base(&self, number: u64) -> Output {
-        self.create_base_with(number, Arc::new(Mutex::new(self.footer())))
-    }
-
     /// Starts a base whose `footer` may get more ranges until the last frame.
     pub(super) fn create_base_with(&self, number: u64, footer: Arc<Mutex<Footer>>) -> Output {
-        let zstd_level = footer.lock().zstd_level();
         let destination = self.clone();
         let name = key(&self.timeline, BASE, number);
-        Output::spawn(name.clone().into(), move |mut queue, _| {
+        Output::spawn(name.clone().into(), move |mut queue| {
             let is_created = destination.archive.create(&name, |out| {
                 let mut records = HubRecordReader::default();
                 let mut ended = None;
@@ -216,7 +210,7 @@ impl TimelineWriter {
                         ended = Some(hub.at.0);
                     }
                 });
-                let body_sha256 = write_body(out, &destination.recipients, frames, zstd_level)?;
+                let body_sha256 = write_body(out, &destination.recipients, frames, ZSTD_LEVEL)?;
                 let time = ended.ok_or_else(|| io::Error::other("it holds no hub"))?;
                 let footer = Footer {
                     key: name.clone(),
@@ -240,6 +234,7 @@ impl TimelineWriter {
             lineage: self.lineage.clone(),
             encrypted: !self.recipients.is_empty(),
             recipients_sha256: hash_recipients(&self.recipients),
+            is_incremental: true,
             ..Footer::default()
         }
     }
@@ -282,31 +277,17 @@ impl LogWriter {
         self.footer.devices = Some(count);
     }
 
-    /// Selects the format of level 9 for the next segments.
-    pub fn set_incremental(&mut self) {
-        self.footer.is_incremental = true;
-    }
-
-    pub fn is_incremental(&self) -> bool {
-        self.footer.is_incremental
-    }
-
     /// Names a stored base in the next segments, so that its removal is noticed.
     pub fn set_newest_base(&mut self, number: u64) {
         self.footer.newest_base = Some(number);
     }
 
-    /// Records the number of the last stored segment, so that its removal is noticed. Does nothing below level 9.
+    /// Records the number of the last stored segment, so that its removal is noticed.
     ///
     /// # Errors
     /// The store fails.
     pub async fn mark_end(&self) -> anyhow::Result<()> {
-        let Some(digest) = self
-            .footer
-            .previous
-            .clone()
-            .filter(|_| self.is_incremental())
-        else {
+        let Some(digest) = self.footer.previous.clone() else {
             return Ok(());
         };
         let name = key(&self.destination.timeline, END, self.number - 1);
@@ -389,8 +370,7 @@ impl LogWriter {
         let mut footer = Footer {
             key,
             time: self.time().0,
-            newest_base: self.footer.newest_base.filter(|_| self.is_incremental()),
-            site_epoch: self.is_incremental().then_some(self.destination.site_epoch),
+            site_epoch: Some(self.destination.site_epoch),
             ..self.footer.clone()
         };
         let recipients = self.destination.recipients.clone();
@@ -399,12 +379,8 @@ impl LogWriter {
             .archive
             .run(move |_| {
                 let mut bytes = Vec::<u8>::new();
-                footer.body_sha256 = write_body(
-                    &mut bytes,
-                    &recipients,
-                    frames.into_iter(),
-                    footer.zstd_level(),
-                )?;
+                footer.body_sha256 =
+                    write_body(&mut bytes, &recipients, frames.into_iter(), ZSTD_LEVEL)?;
                 let digest = footer.write(&mut bytes)?;
                 Ok((Bytes::from(bytes), digest))
             })

@@ -141,7 +141,7 @@ impl Contents {
             let is_same =
                 lineages.is_none_or(|(first, last)| first.relation_to(&last) == Relation::Same);
             ensure!(
-                is_same && backup.hub.unit.partitions == hub.unit.partitions,
+                is_same && backup.hub.definition.partitions == hub.definition.partitions,
                 "it contains data from two different hubs"
             );
             backup.hub = hub;
@@ -150,7 +150,7 @@ impl Contents {
         self.backup = Some(Backup {
             begun: hub.at,
             origin: BackupOrigin::of(&hub),
-            partitions: (0..hub.unit.partitions)
+            partitions: (0..hub.definition.partitions)
                 .map(PartitionId)
                 .map(PartitionBackup::new)
                 .collect(),
@@ -186,7 +186,7 @@ impl fmt::Display for Backup {
         self.partitions
             .iter()
             .for_each(|partition| partition.count(&mut counts));
-        let settings = &self.hub.unit.settings;
+        let settings = &self.hub.definition.settings;
         let policies: Vec<&str> = settings.policies.keys().map(String::as_str).collect();
         let lines: [(&str, &dyn fmt::Display); 9] = [
             ("hub", &settings.configuration.name),

@@ -8,15 +8,15 @@
 //! Each checksum covers the header and payload of its frame and of all earlier ones, so a missing or reordered frame is
 //! detected like a flipped bit. The last frame has the kind [`Kind::End`].
 //!
-//! In format 2, which hubs get from level 9, each payload that is not empty is a zstd frame. Format 3, from level
-//! 10, is the same, but its events may be in packs, and its checksums start from 3 instead of 0.
+//! In format 2, which is only read, each payload that is not empty is a zstd frame. Format 3 is the same, but its
+//! events may be in packs, and its checksums start from 3 instead of 0.
 
 use std::io::{self, ErrorKind, Read, Write};
 
 use bytes::Bytes;
 use crc32c::crc32c_append;
 use roost_cluster::rpc::MAX_PAYLOAD;
-use roost_model::{Level, PartitionId};
+use roost_model::PartitionId;
 use roost_partition::compression::{compress, decompress};
 
 pub(super) const MAGIC: &[u8; 13] = b"roost-backup\n";
@@ -109,17 +109,16 @@ fn first_checksum(format: u8) -> u32 {
 // === impl FrameWriter ===
 
 impl<W: Write> FrameWriter<W> {
+    /// Starts a backup without compression.
     pub(crate) fn new(out: W) -> io::Result<Self> {
-        Self::at_level(out, Level::FIRST)
+        Self::with_format(out, FORMAT)
     }
 
-    /// Writes the newest format that a cluster of this level can read.
-    pub(crate) fn at_level(mut out: W, level: Level) -> io::Result<Self> {
-        let format = match level {
-            _ if level >= Level::V0_7 => PACKED_FORMAT,
-            Level::V0_6 => COMPRESSED_FORMAT,
-            _ => FORMAT,
-        };
+    pub(crate) fn compressed(out: W) -> io::Result<Self> {
+        Self::with_format(out, PACKED_FORMAT)
+    }
+
+    fn with_format(mut out: W, format: u8) -> io::Result<Self> {
         out.write_all(MAGIC)?;
         out.write_all(&[format])?;
         Ok(Self {
@@ -285,9 +284,9 @@ mod tests {
     #[test]
     fn compressed_frames_round_trip_and_every_bit_flip_is_detected() {
         let frames = [frame(Kind::Events, &[7; 9000]), frame(Kind::Discard, b"")];
-        for (level, format) in [(Level::V0_6, 2), (Level::V0_7, 3)] {
+        for format in [2, 3] {
             let mut bytes = Vec::new();
-            let mut writer = FrameWriter::at_level(&mut bytes, level).unwrap();
+            let mut writer = FrameWriter::with_format(&mut bytes, format).unwrap();
             for frame in &frames {
                 writer.write(frame).unwrap();
             }

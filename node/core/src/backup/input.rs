@@ -5,10 +5,9 @@ use std::fs::Metadata;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, bail};
 use clap::Args;
-use roost_cluster::{HubAdminError, HubRecord};
-use roost_model::Level;
+use roost_cluster::HubRecord;
 
 use super::contents::{Backup, Contents, Found};
 use super::encryption::decrypt;
@@ -53,25 +52,14 @@ impl InputArgs {
         self.open()?.read(visit)
     }
 
-    /// Checks the backup for a cluster of `level`, and writes it to `out` without encryption as it is read. Blocks.
+    /// Checks the backup, and writes it to `out` without encryption as it is read. Blocks.
     ///
     /// # Errors
     /// As [`InputArgs::read`], or `out` fails. The copy then has no end marker.
-    pub fn copy_to(&self, out: impl Write, level: Level) -> anyhow::Result<Backup> {
+    pub fn copy_to(&self, out: impl Write) -> anyhow::Result<Backup> {
         let input = self.open()?;
-        let mut writer = FrameWriter::at_level(out, level)?;
-        // A node of an earlier release would take a newer row for damage.
-        let check_level = |found| {
-            if let Found::Rows(_, rows) = found
-                && level < Level::NEWEST
-            {
-                for row in rows {
-                    ensure!(row.level()? <= level, HubAdminError::UpgradeUnfinished);
-                }
-            }
-            Ok(())
-        };
-        let backup = input.read_and_copy(|frame| writer.write(frame), check_level)?;
+        let mut writer = FrameWriter::compressed(out)?;
+        let backup = input.read_and_copy(|frame| writer.write(frame), |_| Ok(()))?;
         writer.write(&Frame::end())?;
         Ok(backup)
     }

@@ -2,11 +2,8 @@
 
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
 
 use anyhow::Context;
-use roost_model::Level;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
@@ -23,26 +20,43 @@ pub struct Output {
     path: PathBuf,
     frames: mpsc::Sender<Frame>,
     writer: JoinHandle<io::Result<()>>,
-    level: Arc<AtomicU8>,
 }
 
 impl Output {
+    /// Starts a compressed backup.
+    ///
     /// # Errors
     /// The file cannot be created.
     pub fn open(path: &Path, recipients: Vec<Recipient>) -> Result<Self, FileError> {
+        Self::create(path, recipients, true)
+    }
+
+    /// Starts a backup that is neither compressed nor encrypted. Its events must not be in packs.
+    ///
+    /// # Errors
+    /// The file cannot be created.
+    pub fn open_uncompressed(path: &Path) -> Result<Self, FileError> {
+        Self::create(path, Vec::new(), false)
+    }
+
+    fn create(
+        path: &Path,
+        recipients: Vec<Recipient>,
+        is_compressed: bool,
+    ) -> Result<Self, FileError> {
         let write_error = |error| FileError::new("write", path, error);
         Ok(match files::target(path).map_err(write_error)? {
             Target::Stream => {
                 let stream = files::open_stream(path).map_err(write_error)?;
-                Self::spawn(path.to_owned(), move |queue, level| {
-                    write_frames(stream, &recipients, queue, level)
+                Self::spawn(path.to_owned(), move |queue| {
+                    write_frames(stream, &recipients, queue, is_compressed)
                 })
             }
             Target::File(target) => {
                 let part = PartFile::of(target);
                 let file = part.create().map_err(write_error)?;
-                Self::spawn(path.to_owned(), move |queue, level| {
-                    write_frames(file, &recipients, queue, level)?;
+                Self::spawn(path.to_owned(), move |queue| {
+                    write_frames(file, &recipients, queue, is_compressed)?;
                     part.commit()
                 })
             }
@@ -51,32 +65,24 @@ impl Output {
 
     /// Writes `prefix` and then an unencrypted backup to `out`, which may block. `name` stands for it in errors.
     pub fn to_writer(name: &str, prefix: Vec<u8>, mut out: impl Write + Send + 'static) -> Self {
-        Self::spawn(name.into(), move |queue, level| {
+        Self::spawn(name.into(), move |queue| {
             out.write_all(&prefix)?;
-            write_frames(out, &[], queue, level)
+            write_frames(out, &[], queue, true)
         })
     }
 
     /// Runs `write` on a blocking thread. `path` names the output in errors.
     pub(crate) fn spawn(
         path: PathBuf,
-        write: impl FnOnce(mpsc::Receiver<Frame>, &AtomicU8) -> io::Result<()> + Send + 'static,
+        write: impl FnOnce(mpsc::Receiver<Frame>) -> io::Result<()> + Send + 'static,
     ) -> Self {
         let (frames, queue) = mpsc::channel(BUFFERED_FRAMES);
-        let level = Arc::new(AtomicU8::new(Level::FIRST.0));
-        let shared = Arc::clone(&level);
-        let writer = tokio::task::spawn_blocking(move || write(queue, &shared));
+        let writer = tokio::task::spawn_blocking(move || write(queue));
         Self {
             path,
             frames,
             writer,
-            level,
         }
-    }
-
-    /// Selects the format of a cluster level, which is compressed from level 9. Call it before the first frame.
-    pub fn set_level(&self, level: Level) {
-        self.level.store(level.0, Ordering::Release);
     }
 
     /// Queues a frame, waiting for room. After a failure, [`Output::close`] returns the cause.
@@ -106,11 +112,15 @@ fn write_frames(
     out: impl Write,
     recipients: &[Recipient],
     mut queue: mpsc::Receiver<Frame>,
-    level: &AtomicU8,
+    is_compressed: bool,
 ) -> io::Result<()> {
     encrypt(BufWriter::new(out), recipients, |out| {
         let mut frame = queue.blocking_recv().ok_or(io::ErrorKind::UnexpectedEof)?;
-        let mut writer = FrameWriter::at_level(out, Level(level.load(Ordering::Acquire)))?;
+        let mut writer = if is_compressed {
+            FrameWriter::compressed(out)?
+        } else {
+            FrameWriter::new(out)?
+        };
         loop {
             writer.write(&frame)?;
             if frame.kind == Kind::End {

@@ -33,7 +33,7 @@ pub fn repartition(input: &mut InputArgs, count: u16, dir: &Path) -> anyhow::Res
     let backup = write_file(&pieces, |out| {
         input.read(|found| {
             match found {
-                Found::Hub(hub) => check_partition_count(hub.unit.partitions, count)?,
+                Found::Hub(hub) => check_partition_count(hub.definition.partitions, count)?,
                 Found::Rows(id, rows) => conversion.write(id, &rows)?,
                 Found::Discard(id) => {
                     conversion.discard(id)?;

@@ -18,7 +18,7 @@ use crate::clock::to_the_second;
 /// Applies `options` to the hub record. The hub's home (the nodes to which it is confined) and its floating IPs are
 /// restored only on request, because the original hub may still hold the IPs and the nodes may differ.
 pub fn adjust(hub: &mut HubRecord, options: &RestoreOptions) {
-    let configuration = &mut hub.unit.settings.configuration;
+    let configuration = &mut hub.definition.settings.configuration;
     if let Some(name) = &options.name {
         hub.certificate.take_if(|_| *name != configuration.name);
         configuration.name = name.clone();
@@ -41,7 +41,7 @@ pub fn adjust(hub: &mut HubRecord, options: &RestoreOptions) {
 /// # Errors
 /// The hub would keep such a name.
 pub fn check_name_is_no_address(hub: &HubRecord, options: &RestoreOptions) -> anyhow::Result<()> {
-    let name = hub.unit.settings.configuration.name.as_str();
+    let name = hub.definition.settings.configuration.name.as_str();
     ensure!(
         options.name.is_some() || (name != "localhost" && name.parse::<IpAddr>().is_err()),
         "the hub's name {name} is an address, which clients of other hubs may dial: give the hub a name with --name"
@@ -65,7 +65,7 @@ pub fn unencrypted_key_warning(hub: &HubRecord) -> Option<String> {
 
 /// Returns a warning if `options` make a copy of a hub that has issuing CAs. Call it before [`adjust`].
 pub fn shared_key_warning(hub: &HubRecord, options: &RestoreOptions) -> Option<String> {
-    let original = &hub.unit.settings.configuration.name;
+    let original = &hub.definition.settings.configuration.name;
     let copy = options.name.as_ref().filter(|name| *name != original)?;
     let names = issuing_authorities(hub).join(", ");
     (!names.is_empty()).then(|| {
@@ -80,7 +80,7 @@ pub fn expiry_warnings(backup: &Backup, until: Timestamp) -> Vec<String> {
     for partition in &backup.partitions {
         partition.count(&mut counts);
     }
-    let event_age = hub.unit.settings.configuration.retention.age;
+    let event_age = hub.definition.settings.configuration.retention.age;
     let file_age = hub
         .documents
         .get(&DocumentKey::of::<FileStoreSettings>(""))

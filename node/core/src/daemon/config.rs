@@ -21,7 +21,6 @@ mod hub;
 mod load;
 mod log;
 mod months;
-mod mqtt;
 mod problem;
 mod toml_format;
 mod variables;
@@ -32,11 +31,12 @@ use std::time::Duration;
 
 use roost_actors::{FileStorage, Timings};
 use roost_amqp::AmqpConfig;
-use roost_cluster::{ClusterSettings, HubSettings, NewUnit, NodeSettings, StorageConfig};
+use roost_cluster::{ClusterSettings, HubDefinition, HubSettings, NodeSettings, StorageConfig};
 use roost_edge::{ProxyConfig, TlsSettings};
 use roost_http::{DashboardConfig, HttpConfig};
 use roost_kafka::KafkaConfig;
 use roost_model::{HubConfiguration, Limits};
+use roost_mqtt::MqttConfig;
 use roost_sinks::{OtlpConfig, OtlpExporter, RoutingConfig};
 use serde::{Deserialize, Serialize};
 
@@ -49,7 +49,6 @@ pub use example::EXAMPLE;
 pub use files::{DEFAULT_FILES_FOLDER, FilesConfig};
 pub use hub::HubConfig;
 pub use log::{LogConfig, LogFormat, directives};
-pub use mqtt::MqttSection;
 pub use variables::unknown as unknown_variables;
 
 /// Clients time out and reconnect at latencies not much above this.
@@ -66,7 +65,7 @@ pub struct NodeConfig {
     pub hub: HubConfig,
     pub tls: TlsSettings,
     #[serde(default)]
-    pub mqtt: MqttSection,
+    pub mqtt: MqttConfig,
     #[serde(default)]
     pub amqp: AmqpConfig,
     #[serde(default)]
@@ -159,8 +158,8 @@ impl NodeConfig {
     }
 
     /// Returns the first hub, as it is created when the cluster is formed.
-    pub(crate) fn new_hub(&self, policies: Policies) -> NewUnit {
-        NewUnit {
+    pub(crate) fn new_hub(&self, policies: Policies) -> HubDefinition {
+        HubDefinition {
             partitions: self.hub.partitions,
             replication: self.hub.replication,
             settings: HubSettings::new(self.hub_configuration(), policies.into_map()),

@@ -13,6 +13,7 @@ use roost_cluster::{CLUSTER_KEY_NAME, Cluster, FIRST_HUB, MetaState};
 use roost_edge::Edge;
 use roost_model::document::{AccessSettings, SettingsSection as _};
 use roost_model::{ConnectionString, HubName, Permissions, Precondition};
+use roost_service::prelude::*;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, json};
@@ -92,13 +93,13 @@ impl KeyRequest {
     }
 
     fn look_up(&self, meta: &MetaState) -> Result<ConnectionString, NoSuchKey> {
-        let mut hub = meta.units.get(&FIRST_HUB).ok_or(NoSuchKey::NotFormed)?;
+        let mut hub = meta.hubs.get(&FIRST_HUB).ok_or(NoSuchKey::NotFormed)?;
         if let Some(name) = &self.hub {
             let named = meta
                 .hub_named(name.as_str())
-                .and_then(|id| meta.units.get(&id));
+                .and_then(|id| meta.hubs.get(&id));
             let known = meta
-                .units
+                .hubs
                 .values()
                 .map(|hub| hub.settings.configuration.name.to_string());
             hub = named.ok_or_else(|| NoSuchKey::Hub {
@@ -137,10 +138,7 @@ pub fn reset_access(dir: &Path, hub: Option<HubName>) -> anyhow::Result<()> {
     let response: Result<Option<String>, String> =
         exchange(dir, &Command::ResetAccess { hub }, REQUEST_TIMEOUT)
             .context("the reset was not confirmed; it needs a quorum of the nodes")?;
-    // An older node reads any request as one for the owner's key.
-    let key = response.map_err(anyhow::Error::msg)?;
-    anyhow::ensure!(key.is_none(), "the node's release has no access settings");
-    Ok(())
+    response.map(drop).map_err(anyhow::Error::msg)
 }
 
 fn exchange<T: DeserializeOwned>(
@@ -161,18 +159,9 @@ fn exchange<T: DeserializeOwned>(
     serde_json::from_reader(&stream).context("the node does not answer")
 }
 
-/// Answers requests for keys until `stop`. A node that cannot bind the socket logs that, and serves anyway.
-pub fn serve(dir: &Path, cluster: &Cluster, stop: CancellationToken) {
-    serve_with(dir, cluster, None, stop);
-}
-
-/// Like [`serve`]. With an `edge`, also answers [`reset_access`].
-pub(crate) fn serve_with(
-    dir: &Path,
-    cluster: &Cluster,
-    edge: Option<Edge>,
-    stop: CancellationToken,
-) {
+/// Answers requests for keys, and [`reset_access`], until `stop`. A node that cannot bind the socket logs that, and
+/// serves anyway.
+pub(crate) fn serve(dir: &Path, cluster: &Cluster, edge: Edge, stop: CancellationToken) {
     let listener = match bind(dir) {
         Ok(listener) => listener,
         Err(error) => {
@@ -185,11 +174,8 @@ pub(crate) fn serve_with(
             match listener.accept().await {
                 // A failure only closes this connection.
                 Ok((stream, _)) => drop(
-                    tokio::time::timeout(
-                        REQUEST_TIMEOUT,
-                        handle_request(stream, &cluster, edge.as_ref()),
-                    )
-                    .await,
+                    tokio::time::timeout(REQUEST_TIMEOUT, handle_request(stream, &cluster, &edge))
+                        .await,
                 ),
                 Err(_) => tokio::time::sleep(ACCEPT_BACKOFF).await,
             }
@@ -197,16 +183,11 @@ pub(crate) fn serve_with(
     }));
 }
 
-async fn apply_reset(
-    node: Option<&Edge>,
-    hub: Option<HubName>,
-    uid: Option<u32>,
-) -> anyhow::Result<()> {
+async fn apply_reset(node: &Edge, hub: Option<HubName>, uid: Option<u32>) -> anyhow::Result<()> {
     anyhow::ensure!(
         !super::log::is_full(),
         "the node cannot write its audit log; ask another node"
     );
-    let node = node.context("this node serves no hub")?;
     let edge = match hub {
         Some(name) => node.named(name.as_str())?,
         None => node.pinned(),
@@ -228,7 +209,7 @@ async fn apply_reset(
 async fn handle_request(
     mut stream: UnixStream,
     cluster: &Cluster,
-    edge: Option<&Edge>,
+    edge: &Edge,
 ) -> anyhow::Result<()> {
     let mut bytes = Vec::new();
     (&mut stream)

@@ -27,7 +27,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, ensure};
 use roost_cluster::transport::tcp::{CertificatePaths, TcpTransport};
-use roost_cluster::{Cluster, ConsensusRuntime, LaunchOptions, SystemClock};
+use roost_cluster::{Cluster, ConsensusRuntime, LaunchOptions, Storage, SystemClock};
 use roost_model::NodeId;
 use rustix::fs::Mode;
 use tokio_util::sync::CancellationToken;
@@ -187,9 +187,9 @@ async fn start_cluster(config: &NodeConfig) -> anyhow::Result<Cluster> {
     let transport = runtime
         .within(|| TcpTransport::bind(config.cluster.listen, &config.cluster.certificates))
         .with_context(|| format!("cannot listen for other nodes on {}", config.cluster.listen))?;
-    let cluster = Cluster::launch_with(
+    let cluster = Cluster::launch(
+        Storage::open(&config.storage, config.cluster.me())?,
         config.cluster.clone(),
-        &config.storage,
         Arc::new(transport),
         Arc::new(SystemClock),
         config.new_hub(policies),

@@ -67,10 +67,6 @@ impl Spool {
     }
 
     fn path(&self, content: &FileContent) -> PathBuf {
-        let digits = content
-            .to_bytes()
-            .into_iter()
-            .map(|byte| format!("{byte:02x}"));
-        self.folder.join(String::from_iter(digits))
+        self.folder.join(hex::encode(content.to_bytes()))
     }
 }

@@ -23,11 +23,6 @@ impl RestorePlan {
                 .sum::<u64>()
     }
 
-    /// Returns whether the base was taken at level 9 or later.
-    pub fn is_incremental(&self) -> bool {
-        self.base.footer.is_incremental
-    }
-
     /// Checks `key`, and reads the hub's record at the start of the base. Returns `None` if only that base is
     /// unreadable, because the replay can use an older one. Blocks.
     ///

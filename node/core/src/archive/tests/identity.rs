@@ -9,7 +9,7 @@ use crate::archive::{RestoreTime, Subscriber, WrongArchive};
 fn id(cluster: u128) -> GlobalHubId {
     GlobalHubId {
         cluster,
-        unit: HubId(0),
+        hub: HubId(0),
     }
 }
 
@@ -93,7 +93,6 @@ async fn latest_demands_a_timeline_if_the_newest_is_of_a_superseded_site() {
             fixture.writer.lineage = Some(lineage.clone());
             fixture.writer.site_epoch = epoch;
             let mut log = fixture.writer.resume(&[number - 1]).await.unwrap();
-            log.set_incremental();
             log.push_page(PartitionId(0), &page(number)).unwrap();
             log.flush().await.unwrap();
             fixture.add_base(1, number);

@@ -5,7 +5,7 @@ use super::*;
 
 fn hub(cluster: u128) -> GlobalHubId {
     let hub = HubId(1);
-    GlobalHubId { cluster, unit: hub }
+    GlobalHubId { cluster, hub }
 }
 
 impl Fixture {

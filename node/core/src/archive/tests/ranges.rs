@@ -6,11 +6,7 @@ use crate::backup::page::placeholder;
 impl Fixture {
     async fn range_writer(&self) -> RangeWriter {
         let checked = CheckedBases::default();
-        let (output, ranges) = self
-            .writer
-            .create_incremental_base(9, &checked)
-            .await
-            .unwrap();
+        let (output, ranges) = self.writer.create_base(9, &checked).await.unwrap();
         output.close().await.unwrap();
         ranges
     }
@@ -42,7 +38,7 @@ impl Fixture {
                 encrypted: true,
                 is_incremental: true,
                 ranges: ranges.to_vec(),
-                body_sha256: write_body(out, &[], std::iter::once(Frame::end()), Some(1))?,
+                body_sha256: write_body(out, &[], std::iter::once(Frame::end()), 1)?,
                 ..Footer::default()
             };
             footer.write(out).map(drop)
@@ -120,12 +116,11 @@ async fn a_base_with_a_range_that_was_found_damaged_is_not_whole() {
 }
 
 #[tokio::test]
-async fn a_chain_continues_in_the_new_format_which_names_a_removed_base_or_last_segment() {
+async fn a_continued_chain_names_a_removed_base_or_last_segment() {
     let fixture = Fixture::new();
     fixture.ship(0, 1).await;
     fixture.add_base(1, 1);
     let mut log = fixture.writer.resume(&[1]).await.unwrap();
-    log.set_incremental();
     for index in [2, 3] {
         log.push_page(PartitionId(0), &page(index)).unwrap();
         log.flush().await.unwrap();

@@ -31,32 +31,20 @@ pub struct AddressDaemonClient {
 impl AddressDaemonClient {
     pub fn new(config: &AddressesConfig, listeners: &[&[SocketAddr]]) -> Self {
         Self {
-            socket: (!config.networks.is_empty()).then(|| config.socket.clone()),
+            socket: (!config.networks.is_empty()).then(|| session::socket_path(&config.socket)),
             listeners: listeners.iter().map(|bound| bound.to_vec()).collect(),
             session: Mutex::default(),
         }
     }
 
-    /// Returns the session, connecting if needed. `None` if the daemon is absent or of release 0.2.
-    async fn session(&self, socket: &Path) -> Option<Session> {
+    /// Returns the session, connecting if needed.
+    async fn session(&self, socket: &Path) -> io::Result<Session> {
         let mut session = self.session.lock().await;
-        if session.as_ref().is_none_or(Session::is_closed) {
-            let stream = UnixStream::connect(session::socket_path(socket)).await;
-            *session = stream.ok().map(Session::start);
+        if let Some(open) = session.as_ref().filter(|session| !session.is_closed()) {
+            return Ok(open.clone());
         }
-        session.clone()
-    }
-
-    async fn exchange(&self, socket: &Path, request: Vec<u8>) -> io::Result<Vec<u8>> {
-        if let Some(session) = self.session(socket).await
-            && let Some(response) = session.call(request.clone()).await
-        {
-            return Ok(response);
-        }
-        let mut stream = UnixStream::connect(socket).await?;
-        // Ignore a failed send: the daemon responds to an unauthorized user without reading the request.
-        let _ = order::send(&mut stream, &request).await;
-        order::receive(&mut stream).await
+        let stream = UnixStream::connect(socket).await?;
+        Ok(session.insert(Session::start(stream)).clone())
     }
 
     async fn call<T: Decode<()>>(&self, ip: IpAddr, command: Command) -> Result<T, KeeperError> {
@@ -64,8 +52,9 @@ impl AddressDaemonClient {
         let socket =
             socket.ok_or_else(|| KeeperError("its `addresses.networks` is empty".to_owned()))?;
         let exchange = async {
-            let response = self.exchange(socket, order::encode(&(ip, command))).await?;
-            order::decode(&response)
+            let session = self.session(socket).await?;
+            let response = session.call(order::encode(&(ip, command))).await;
+            order::decode(&response.ok_or(io::ErrorKind::ConnectionReset)?)
         };
         let response = timeout(REQUEST_TIMEOUT, exchange)
             .await
@@ -133,7 +122,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn requests_share_one_connection_unless_the_daemon_has_no_sessions() {
+    async fn requests_share_one_connection() {
         let folder = tempfile::tempdir().unwrap();
         let config = AddressesConfig {
             networks: vec!["192.0.2.0/24".parse().unwrap()],
@@ -144,13 +133,7 @@ mod tests {
         let ip = [192, 0, 2, 1].into();
         let response = |released| order::encode(&Ok::<bool, KeeperError>(released));
 
-        let single = UnixListener::bind(&config.socket).unwrap();
-        tokio::spawn(async move {
-            let (mut stream, _) = single.accept().await.unwrap();
-            order::receive(&mut stream).await.unwrap();
-            order::send(&mut stream, &response(false)).await.unwrap();
-        });
-        assert!(!client.release(ip).await.unwrap());
+        assert!(client.release(ip).await.is_err());
 
         let sessions = UnixListener::bind(session::socket_path(&config.socket)).unwrap();
         tokio::spawn(async move {

@@ -1,7 +1,6 @@
 //! The requests that the node sends to the address daemon.
 //!
-//! Requests are sent over a [session](super::session). Release 0.2 has no sessions: each request has its own connection
-//! and ends with a half-close. Node and daemon still use that protocol with a peer of that release.
+//! Requests are sent over a [session](super::session).
 
 use std::io;
 use std::net::IpAddr;
@@ -10,8 +9,6 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use roost_cluster::ClientConnection;
 use roost_model::codec;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::UnixStream;
 
 /// Node and daemon are restarted one after the other, so a later release must still read this version.
 const VERSION: u8 = 1;
@@ -37,17 +34,4 @@ pub(super) fn encode(message: &impl Encode) -> Vec<u8> {
 
 pub(super) fn decode<T: Decode<()>>(bytes: &[u8]) -> io::Result<T> {
     Ok(codec::decode(VERSION, bytes).map_err(io::Error::other)?.1)
-}
-
-/// Writes the only message of a connection.
-pub(super) async fn send(stream: &mut UnixStream, message: &[u8]) -> io::Result<()> {
-    stream.write_all(message).await?;
-    stream.shutdown().await
-}
-
-/// Reads the only message of a connection.
-pub(super) async fn receive(stream: &mut UnixStream) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    stream.take(MAX_BYTES).read_to_end(&mut bytes).await?;
-    Ok(bytes)
 }

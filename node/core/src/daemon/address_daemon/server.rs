@@ -26,8 +26,9 @@ use crate::daemon::config::AddressesConfig;
 use crate::output::reasons;
 use crate::signals::Signals;
 
-/// Limits how long a node that stalls in mid-request can block the daemon.
-const READ_TIMEOUT: Duration = Duration::from_millis(250);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(250);
+/// How long another user's connection stays open, so that its first request gets the reason for the refusal.
+const REFUSAL_TIMEOUT: Duration = Duration::from_millis(250);
 
 struct Daemon {
     config: AddressesConfig,
@@ -54,14 +55,12 @@ pub async fn serve(config: AddressesConfig, drain: Duration) -> anyhow::Result<(
     let holdings = HeldAddresses::open(drain)
         .await
         .context("`roost addresses` needs CAP_NET_ADMIN and CAP_NET_RAW")?;
-    let listener = listen(&config.socket, user.gid.as_raw())
-        .with_context(|| format!("cannot listen at {}", config.socket.display()))?;
-    let session_path = session::socket_path(&config.socket);
-    let sessions = listen(&session_path, user.gid.as_raw())
-        .with_context(|| format!("cannot listen at {}", session_path.display()))?;
+    let socket = session::socket_path(&config.socket);
+    let listener = listen(&socket, user.gid.as_raw())
+        .with_context(|| format!("cannot listen at {}", socket.display()))?;
     let (request_tx, mut request_rx) = mpsc::channel::<(Pid, Request)>(1);
     let networks: Vec<String> = config.networks.iter().map(ToString::to_string).collect();
-    tracing::info!(socket = %config.socket.display(), networks = networks.join(", "), "waiting for requests");
+    tracing::info!(socket = %socket.display(), networks = networks.join(", "), "waiting for requests");
     let mut daemon = Daemon {
         config,
         uid: user.uid.as_raw(),
@@ -79,8 +78,7 @@ pub async fn serve(config: AddressesConfig, drain: Duration) -> anyhow::Result<(
             }
             () = sleep(next_expiry) => daemon.holdings.release_expired().await,
             Some((pid, request)) = request_rx.recv() => daemon.execute(pid, request).await,
-            stream = accept(&listener) => daemon.execute_single(stream).await,
-            stream = accept(&sessions) => daemon.start_session(stream, request_tx.clone()),
+            stream = accept(&listener) => daemon.start_session(stream, request_tx.clone()),
         }
     }
     daemon
@@ -116,7 +114,7 @@ async fn accept(listener: &UnixListener) -> UnixStream {
             Ok((stream, _)) => return stream,
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection from the node");
-                sleep(READ_TIMEOUT).await;
+                sleep(ACCEPT_BACKOFF).await;
             }
         }
     }
@@ -130,34 +128,24 @@ async fn wait_for_exit(node: Option<&(Pid, pipe::Receiver)>) {
 }
 
 impl Daemon {
-    /// Starts a session. Another user's connection is closed; that node then falls back to a single request, whose
-    /// response explains the refusal.
+    /// Starts a session. Another user's requests are refused.
     fn start_session(&self, stream: UnixStream, request_tx: mpsc::Sender<(Pid, Request)>) {
-        let Ok(pid) = self.authorize(&stream) else {
-            return;
+        let pid = match self.authorize(&stream) {
+            Ok(pid) => pid,
+            Err(error) => {
+                let refusal = order::encode(&Err::<(), _>(KeeperError(reasons(&error))));
+                let refusing = session::serve(stream, move |(_, reply): Request| {
+                    let _ = reply.send(refusal.clone());
+                    std::future::ready(())
+                });
+                tokio::spawn(timeout(REFUSAL_TIMEOUT, refusing));
+                return;
+            }
         };
         tokio::spawn(session::serve(stream, move |request| {
             let request_tx = request_tx.clone();
             async move { drop(request_tx.send((pid, request)).await) }
         }));
-    }
-
-    /// Executes a request that has its own connection.
-    async fn execute_single(&mut self, mut stream: UnixStream) {
-        let (reply, response_rx) = oneshot::channel();
-        match self.authorize(&stream) {
-            Ok(pid) => {
-                if let Ok(Ok(bytes)) = timeout(READ_TIMEOUT, order::receive(&mut stream)).await {
-                    self.execute(pid, (bytes, reply)).await;
-                }
-            }
-            Err(error) => respond(reply, async { Err::<(), _>(error) }),
-        }
-        tokio::spawn(async move {
-            if let Ok(response) = response_rx.await {
-                let _ = order::send(&mut stream, &response).await;
-            }
-        });
     }
 
     /// Executes a request. Address changes finish before the next request is read; other work runs concurrently.

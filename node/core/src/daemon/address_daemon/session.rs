@@ -25,7 +25,7 @@ pub(super) type Request = (Vec<u8>, oneshot::Sender<Vec<u8>>);
 #[derive(Debug, Clone)]
 pub(super) struct Session(mpsc::Sender<Request>);
 
-/// Returns the path of the session socket, next to the socket for single requests.
+/// Returns the path at which the daemon listens, given `addresses.socket`. The suffix is the version of the protocol.
 pub(super) fn socket_path(socket: &Path) -> PathBuf {
     socket.with_added_extension("2")
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct AddressesConfig {
     /// Addresses outside of these are refused. With none, the node holds no address.
     pub networks: Vec<Network>,
-    /// The socket on which `roost addresses` listens for the node. It creates a second one with `.2` appended.
+    /// `roost addresses` listens for the node at this path with `.2` appended.
     pub socket: PathBuf,
     /// The account that the node runs as. Requests from any other are refused.
     pub user: String,

@@ -10,22 +10,16 @@ use roost_actors::FileStorage;
 use roost_admin::monitor::{Problem, ProblemKind};
 use roost_admin::restart::RestartStatus;
 use roost_admin::standby::StandbyCopy;
-use roost_admin::storage::StorageStatus;
-use roost_admin::{
-    ClientPorts, ClusterLevel, ClusterStatus, MissingLinks, ReplicaChecksums, Verification,
-};
+use roost_admin::{ClientPorts, ClusterLevel, MissingLinks, ReplicaChecksums, Verification};
 use roost_cluster::{
-    BackupPart, BackupUnavailable, Cluster, Hub, JoinError, MetaRejection, RemovalError,
-    UpgradeError,
+    BackupPart, Cluster, Hub, JoinError, MetaRejection, RemovalError, UpgradeError,
 };
 use roost_http::{
-    Admin, AdminError, RestoreOptions, RestoredHub, StandbyOptions, hub_reports, status_document,
+    Admin, AdminError, ClusterReport, RestoreOptions, RestoredHub, StandbyOptions, hub_reports,
 };
 use roost_model::document::{DocumentKind, Issuance};
 use roost_model::x509::certificates_from;
 use roost_model::{NodeId, PartitionId};
-use serde::Serialize;
-use serde_json::Value;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task;
@@ -34,24 +28,6 @@ use super::certificates::Certificates;
 use super::restore::restore;
 use super::standby::create_standby;
 use crate::daemon::config::NodeConfig;
-
-/// The response of `GET /admin/cluster`.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct StatusResponse {
-    #[serde(flatten)]
-    status: ClusterStatus,
-    #[serde(flatten)]
-    links: MissingLinks,
-    #[serde(flatten)]
-    storage: StorageStatus,
-    /// The problems and notes, each with its kind.
-    findings: Vec<Problem>,
-    /// The ids of former members, which no node can use again.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    removed_nodes: Vec<u64>,
-    restarts: Vec<RestartStatus>,
-}
 
 /// The implementation of `/admin/cluster`.
 #[derive(Clone)]
@@ -72,11 +48,12 @@ impl NodeAdmin {
     /// Must be called on the cluster's runtime.
     pub(super) fn new(cluster: Cluster, certificates: Certificates, config: &NodeConfig) -> Self {
         let port = |addresses: &[SocketAddr]| addresses.first().map(SocketAddr::port);
-        let mut ports = ClientPorts::default();
-        ports.mqtt = port(&config.mqtt.listen);
-        ports.amqp = port(&config.amqp.listen);
-        ports.https = port(&config.https.listen);
-        ports.kafka = config.kafka.client_port();
+        let ports = ClientPorts {
+            mqtt: port(&config.mqtt.listen),
+            amqp: port(&config.amqp.listen),
+            https: port(&config.https.listen),
+            kafka: config.kafka.client_port(),
+        };
         // The cluster has already read this file, and does not start if it is invalid.
         let ca_file = std::fs::read(&config.cluster.certificates.ca).unwrap_or_default();
         Self {
@@ -98,7 +75,7 @@ impl NodeAdmin {
         self.runtime.spawn(work).await.map_err(shutdown_error)
     }
 
-    async fn verify_partition(&self, partition: PartitionId) -> Result<Value, AdminError> {
+    async fn verify_partition(&self, partition: PartitionId) -> Result<Verification, AdminError> {
         let hub = self.hub.clone();
         let (compared, mut problems) = self
             .run(async move {
@@ -116,10 +93,10 @@ impl NodeAdmin {
             applied_index: compared.applied_index,
             replicas: compared.replicas,
         };
-        to_json(Verification::new(checksums, problems))
+        Ok(Verification::new(checksums, problems))
     }
 
-    async fn status_json(&self) -> Result<Value, AdminError> {
+    async fn report(&self) -> Result<ClusterReport, AdminError> {
         let hub = self.hub.clone();
         let certificates = self.certificates.clone();
         let surveys = async move {
@@ -163,19 +140,17 @@ impl NodeAdmin {
                 .map(NodeId::get)
                 .collect(),
         };
-        let status = status_document(status.with_findings(&findings));
+        let status = status.with_findings(&findings);
         let hubs = hub_reports(cluster, status.hubs.clone());
-        let mut json = to_json(StatusResponse {
+        Ok(ClusterReport {
             status,
+            hubs,
             links,
             storage,
             findings,
             restarts: restarts.collect(),
             removed_nodes: Vec::from_iter(cluster.meta_state().retired.iter().map(|id| id.get())),
-        })?;
-        // `ClusterStatus` is a released type, so its hubs cannot get another field.
-        json["hubs"] = to_json(hubs)?;
-        Ok(json)
+        })
     }
 }
 
@@ -189,7 +164,7 @@ fn expiring_authority_notes(cluster: &Cluster) -> Vec<String> {
             if let Ok(issuance) = stored.read::<Issuance>()
                 && issuance.is_expiring(now)
                 && let Some(expiry) = issuance.expiry()
-                && let Some(hub) = meta.units.get(id)
+                && let Some(hub) = meta.hubs.get(id)
             {
                 notes.push(format!(
                     "the issuing CA {name} of {} is valid only until {expiry}: run {}",
@@ -203,11 +178,11 @@ fn expiring_authority_notes(cluster: &Cluster) -> Vec<String> {
 }
 
 impl Admin for NodeAdmin {
-    fn for_hub(&self, hub: Hub) -> Option<Arc<dyn Admin>> {
-        Some(Arc::new(Self {
+    fn for_hub(&self, hub: Hub) -> Arc<dyn Admin> {
+        Arc::new(Self {
             hub,
             ..self.clone()
-        }))
+        })
     }
 
     fn client_ports(&self) -> ClientPorts {
@@ -218,11 +193,11 @@ impl Admin for NodeAdmin {
         &self.cas
     }
 
-    fn status(&self) -> BoxFuture<'_, Result<Value, AdminError>> {
-        self.status_json().boxed()
+    fn status(&self) -> BoxFuture<'_, Result<ClusterReport, AdminError>> {
+        self.report().boxed()
     }
 
-    fn compare(&self, partition: PartitionId) -> BoxFuture<'_, Result<Value, AdminError>> {
+    fn compare(&self, partition: PartitionId) -> BoxFuture<'_, Result<Verification, AdminError>> {
         self.verify_partition(partition).boxed()
     }
 
@@ -230,10 +205,7 @@ impl Admin for NodeAdmin {
         async move {
             let hub = self.hub.clone();
             let pieces = self.run(async move { hub.backup(part).await }).await?;
-            pieces.map_err(|error| match error {
-                BackupUnavailable::NoLeader(_) => AdminError::Unavailable(error.to_string()),
-                BackupUnavailable::OldRelease(_) => AdminError::Conflict(error.to_string()),
-            })
+            pieces.map_err(|error| AdminError::Unavailable(error.to_string()))
         }
         .boxed()
     }
@@ -265,7 +237,11 @@ impl Admin for NodeAdmin {
         .boxed()
     }
 
-    fn join(&self, node: NodeId, address: String) -> BoxFuture<'_, Result<Value, AdminError>> {
+    fn join(
+        &self,
+        node: NodeId,
+        address: String,
+    ) -> BoxFuture<'_, Result<ClusterReport, AdminError>> {
         async move {
             tracing::info!(%node, address, "adding a node at an operator's request");
             let cluster = self.cluster.clone();
@@ -280,7 +256,7 @@ impl Admin for NodeAdmin {
                     JoinError::Absent { .. } => AdminError::Conflict(error.to_string()),
                 }
             })?;
-            self.status_json().await
+            self.report().await
         }
         .boxed()
     }
@@ -308,7 +284,7 @@ impl Admin for NodeAdmin {
         .boxed()
     }
 
-    fn upgrade(&self) -> BoxFuture<'_, Result<Value, AdminError>> {
+    fn upgrade(&self) -> BoxFuture<'_, Result<ClusterLevel, AdminError>> {
         async move {
             let cluster = self.cluster.clone();
             let finished = self
@@ -322,14 +298,10 @@ impl Admin for NodeAdmin {
                     AdminError::Conflict(error.to_string())
                 }
             })?;
-            to_json(ClusterLevel { level: level.0 })
+            Ok(ClusterLevel { level: level.0 })
         }
         .boxed()
     }
-}
-
-fn to_json(document: impl Serialize) -> Result<Value, AdminError> {
-    serde_json::to_value(document).map_err(|error| AdminError::Unavailable(error.to_string()))
 }
 
 fn shutdown_error(_: task::JoinError) -> AdminError {

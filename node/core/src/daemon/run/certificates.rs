@@ -188,7 +188,7 @@ fn server_expiries(
 /// Returns the expiry of each hub's own certificate, by hub name.
 fn hub_certificate_expiries(meta: &MetaState) -> BTreeMap<String, Timestamp> {
     let expiries = meta.certificates.iter().filter_map(|(id, own)| {
-        let hub = &meta.units.get(id)?.settings.configuration.name;
+        let hub = &meta.hubs.get(id)?.settings.configuration.name;
         let chain = certificates_from(own.chain_pem.as_bytes()).ok()?;
         let facts = chain
             .iter()
@@ -202,7 +202,7 @@ fn hub_certificate_expiries(meta: &MetaState) -> BTreeMap<String, Timestamp> {
 /// Returns the expiry of every hub's device CAs, except the issuing ones, which have their own warning.
 fn ca_expiries(meta: &MetaState) -> Vec<(Holder, Timestamp)> {
     let mut expiries = Vec::new();
-    for (id, record) in &meta.units {
+    for (id, record) in &meta.hubs {
         let hub = &record.settings.configuration.name;
         for (name, authority) in &record.settings.authorities {
             let is_issuing = meta.documents.get(id).is_some_and(|documents| {
@@ -212,7 +212,7 @@ fn ca_expiries(meta: &MetaState) -> Vec<(Holder, Timestamp)> {
             if is_issuing {
                 continue;
             }
-            let name = match meta.units.len() {
+            let name = match meta.hubs.len() {
                 1 => name.clone(),
                 _ => format!("{name} of hub {hub}"),
             };

@@ -19,7 +19,7 @@ pub(super) struct ClientListeners {
 }
 
 struct Settings {
-    mqtt: (roost_mqtt::MqttConfig, roost_mqtt::ServeOptions),
+    mqtt: roost_mqtt::MqttConfig,
     amqp: roost_amqp::AmqpConfig,
     https: roost_http::HttpConfig,
     kafka: roost_kafka::KafkaConfig,
@@ -46,7 +46,7 @@ impl ClientListeners {
         shutdown: &CancellationToken,
     ) -> anyhow::Result<Self> {
         let settings = Settings {
-            mqtt: config.mqtt.for_listener(),
+            mqtt: config.mqtt.clone(),
             amqp: config.amqp.clone(),
             tls: Arc::clone(tls),
             cluster: cluster.clone(),
@@ -113,10 +113,8 @@ impl ClientListeners {
 impl Settings {
     fn open(&self) -> anyhow::Result<OpenListeners> {
         let close = self.shutdown.child_token();
-        let (mqtt_config, mqtt_options) = self.mqtt.clone();
-        let mqtt = roost_mqtt::serve_with(
-            mqtt_config,
-            mqtt_options,
+        let mqtt = roost_mqtt::serve(
+            self.mqtt.clone(),
             Arc::clone(&self.tls),
             self.state.edge.clone(),
             close.child_token(),
@@ -125,7 +123,6 @@ impl Settings {
             self.amqp.clone(),
             Arc::clone(&self.tls),
             self.state.edge.clone(),
-            self.state.hub.clone(),
             close.child_token(),
         )?;
         let https = roost_http::serve(

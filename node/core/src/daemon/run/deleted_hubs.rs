@@ -25,7 +25,7 @@ impl HubLabels {
             while meta.changed().await.is_ok() {
                 let state = meta.borrow_and_update().clone();
                 let hubs = state
-                    .units
+                    .hubs
                     .iter()
                     .map(|(id, hub)| (*id, hub.settings.configuration.name.as_str()));
                 sender.send_modify(|labels| {

@@ -19,13 +19,13 @@ pub(super) fn warn_of_ignored_settings(cluster: &Cluster, file: HubConfiguration
             node.is_some_and(|node| node.start.incarnation == start)
         });
         let Ok(meta) = caught_up.await else { return };
-        let Some(hub) = meta.units.get(&FIRST_HUB) else {
+        let Some(hub) = meta.hubs.get(&FIRST_HUB) else {
             return;
         };
         let addresses = meta
             .addresses
             .iter()
-            .filter(|(_, record)| record.unit == FIRST_HUB);
+            .filter(|(_, record)| record.hub == FIRST_HUB);
         let addresses: Vec<IpAddr> = addresses.map(|(ip, _)| *ip).collect();
         let ignored = ignored_settings(file, hub.settings.configuration.clone(), &addresses);
         if !ignored.is_empty() {

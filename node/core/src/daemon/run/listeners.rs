@@ -39,13 +39,12 @@ impl Listeners {
         let (hubs, edge) = start_hubs(config, cluster, files);
         let edge = roost_monitor::with_cluster_history(edge.presenting(tls.clone()));
         let dir = &config.storage.dir;
-        owner_socket::serve_with(dir, cluster, Some(edge.clone()), shutdown.child_token());
+        owner_socket::serve(dir, cluster, edge.clone(), shutdown.child_token());
         start_background_tasks(config, &hubs, &edge, shutdown)?;
 
         let admin = NodeAdmin::new(cluster.clone(), certificates, config);
         let state = HttpState {
             edge,
-            hub: hubs.first().hub(),
             admin: Arc::new(admin),
             tunnels: tunnels(config),
         };
@@ -107,7 +106,7 @@ impl Listeners {
 
 fn start_hubs(config: &NodeConfig, cluster: &Cluster, files: FileLimit) -> (Hubs, Edge) {
     let sinks = Arc::new(Sinks::new(config.routing.clone()));
-    let hubs = Hubs::start_with_files(
+    let hubs = Hubs::start(
         cluster.clone(),
         config.sessions.clone(),
         Some(sinks.clone()),
@@ -128,7 +127,7 @@ fn start_background_tasks(
     edge: &Edge,
     shutdown: &CancellationToken,
 ) -> anyhow::Result<()> {
-    let transfer_jobs = roost_http::run_audited_transfer_jobs(hubs.clone(), edge.clone());
+    let transfer_jobs = roost_http::run_transfer_jobs(hubs.clone(), edge.clone());
     tokio::spawn(shutdown.clone().run_until_cancelled_owned(transfer_jobs));
     let monitor = Box::pin(roost_monitor::run(edge.clone()));
     tokio::spawn(shutdown.clone().run_until_cancelled_owned(monitor));

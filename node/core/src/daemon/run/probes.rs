@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use metrics_exporter_prometheus::PrometheusHandle;
 use roost_cluster::Cluster;
-use roost_http::{HttpConfig, Probes, serve_node_probes};
+use roost_http::{HttpConfig, Probes, serve_probes};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -124,7 +124,7 @@ pub(super) fn serve(
     };
     let cluster = Arc::clone(&state.shared.cluster);
     // The handle is dropped, because a failure of this listener must not stop the node.
-    serve_node_probes(
+    serve_probes(
         address,
         probes,
         cluster,

@@ -8,7 +8,6 @@ use roost_actors::FileStorage;
 use roost_cluster::recovery::{HubRestore, RecoveryError};
 use roost_cluster::{Cluster, HubAdminError, HubRecord};
 use roost_http::{AdminError, RestoreOptions, RestoredHub};
-use roost_model::Level;
 use roost_model::document::RestoreGrace;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
@@ -63,9 +62,16 @@ async fn try_restore(
         anyhow::Ok((restore, backup, warning))
     });
     let (restore, backup, warning) = receiving.await??;
-    let name = backup.hub.unit.settings.configuration.name.to_string();
+    let name = backup
+        .hub
+        .definition
+        .settings
+        .configuration
+        .name
+        .to_string();
     let addresses = backup.hub.addresses.clone();
-    let mut warnings = describe_expiry(cluster, &backup);
+    let grace = RestoreGrace::starting_at(cluster.clock().now());
+    let mut warnings = expiry_warnings(&backup, grace.until);
     warnings.extend(warning);
     let hub_id = restore.commit(backup.hub, backup.partitions).await?;
     tracing::info!(hub = name, "the hub is restored from a backup");
@@ -75,19 +81,6 @@ async fn try_restore(
         }
     }
     Ok(RestoredHub { name, warnings })
-}
-
-fn describe_expiry(cluster: &Cluster, backup: &Backup) -> Vec<String> {
-    let now = cluster.clock().now();
-    let level = cluster.meta_state().level;
-    if level >= Level::V0_4 {
-        return expiry_warnings(backup, RestoreGrace::starting_at(now).until);
-    }
-    let mut warnings = expiry_warnings(backup, now);
-    let advice = "the hub has no grace period, and overdue jobs end: to avoid that, run `roost cluster upgrade` and \
-                  restore it again";
-    warnings.push(advice.to_owned());
-    warnings
 }
 
 /// Writes the rows and files as they arrive, into the restore that `begin` starts for the hub's record. Blocks.
@@ -105,12 +98,12 @@ pub(super) fn receive(
         match (found, &restore) {
             (Found::Hub(hub), _) => {
                 let started = begin(*hub)?;
-                storage.claim(cluster, started.unit())?;
+                storage.claim(cluster, started.hub_id())?;
                 restore = Some(started);
             }
             (Found::Rows(id, rows), Some(restore)) => restore.write(id, &rows)?,
             (Found::Discard(id), Some(restore)) => restore.discard(id)?,
-            (Found::File(id, piece), Some(restore)) => files.write(restore.unit(), id, piece)?,
+            (Found::File(id, piece), Some(restore)) => files.write(restore.hub_id(), id, piece)?,
             (_, None) => anyhow::bail!("the backup has rows before its hub"),
         }
         Ok(())

@@ -16,9 +16,9 @@ use roost_admin::standby::{CopyStep, MAX_PARALLEL_PARTITIONS, PrimarySite, Stand
 use roost_cluster::recovery::{HubRestore, RecoveryError, ReplacedHub};
 use roost_cluster::{Cluster, HubAdminError, HubRecord};
 use roost_http::{AdminError, StandbyOptions};
+use roost_model::HubName;
 use roost_model::document::{PeerSite, SiteRecord, SiteRole};
 use roost_model::x509::certificates_from;
-use roost_model::{HubName, Level};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
@@ -47,12 +47,10 @@ pub(super) async fn create_standby(
     mut options: StandbyOptions,
 ) -> Result<StandbyCopy, AdminError> {
     let input = Upload::new(chunks);
-    let mut copy = StandbyCopy::default();
-    copy.can_stage_events = HubRestore::can_stage_events(&cluster);
-    copy.parallel_partitions = if cluster.meta_state().level >= Level::V0_7 {
-        MAX_PARALLEL_PARTITIONS
-    } else {
-        1
+    let mut copy = StandbyCopy {
+        can_stage_events: true,
+        parallel_partitions: MAX_PARALLEL_PARTITIONS,
+        ..StandbyCopy::default()
     };
     // These steps are refused unless the hub's old data is gone already.
     options.discard |= matches!(options.step, Some(CopyStep::Events | CopyStep::Finish));
@@ -167,7 +165,7 @@ async fn create(
     });
     let (site, replaced, (restore, base)) = receiving.await??;
     check_name(&base.hub, &name)?;
-    let staged = restore.unit();
+    let staged = restore.hub_id();
     let move_files = move |hub| {
         let staged = files.hub_folder(staged);
         staged.move_uploads_to(&files.hub_folder(hub))
@@ -211,7 +209,7 @@ fn check_origin(site: &SiteRecord, hub: &HubRecord) -> anyhow::Result<()> {
 }
 
 fn check_name(hub: &HubRecord, expected: &HubName) -> anyhow::Result<()> {
-    let name = &hub.unit.settings.configuration.name;
+    let name = &hub.definition.settings.configuration.name;
     ensure!(
         name.matches(expected.as_str()),
         "the body holds the hub {name}, not {expected}"

@@ -31,7 +31,7 @@ pub(super) fn stage_events(
     mut input: impl BufRead,
 ) -> anyhow::Result<()> {
     thread::scope(|scope| {
-        let mut waiting = (0..hub.unit.partitions).map(PartitionId).map(|id| {
+        let mut waiting = (0..hub.definition.partitions).map(PartitionId).map(|id| {
             let (chunks, received) = sync_channel(READ_AHEAD);
             let thread = scope.spawn(move || {
                 let staged = restore.stage_events(id, with_peers, &mut received.iter());
