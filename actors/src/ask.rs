@@ -1,7 +1,7 @@
 //! Sends a request to any node or to a partition's leader. A request to this node itself is not encoded.
 
 pub(crate) mod gateway;
-pub(crate) mod site;
+pub mod site;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,14 +19,14 @@ use crate::wire::reply::ReplyPort;
 use crate::wire::request::{Answer, Request};
 
 /// Timeout for a request that a node only has to queue or look up.
-pub(crate) const NODE_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+pub const NODE_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay between attempts to find a leader.
 const RETRY_BACKOFF: Duration = Duration::from_millis(15);
 /// Response bytes that count as one item when deciding whether to offload decoding.
 const BYTES_PER_ITEM: usize = 512;
 
 /// Sends a request to `node`, without retries.
-pub(crate) async fn node<R: Request<Address = ()>>(
+pub async fn node<R: Request<Address = ()>>(
     context: &Arc<Context>,
     node: NodeId,
     request: R,
@@ -39,7 +39,7 @@ pub(crate) async fn node<R: Request<Address = ()>>(
 ///
 /// A request that a node refused because it is not the leader was not started, so it is sent again.
 /// After a timeout or a broken link, it is sent again only if `Request::may_repeat` allows that.
-pub(crate) async fn leader<R: Request<Address = PartitionId>>(
+pub async fn leader<R: Request<Address = PartitionId>>(
     context: &Arc<Context>,
     partition: PartitionId,
     request: R,
@@ -70,7 +70,7 @@ pub(crate) async fn try_leader<R: Request<Address = PartitionId>>(
 }
 
 /// Sends a request to the presumed leader of a partition, without retries.
-pub(crate) async fn leader_once<R: Request<Address = PartitionId>>(
+pub async fn leader_once<R: Request<Address = PartitionId>>(
     context: &Arc<Context>,
     partition: PartitionId,
     request: R,
@@ -109,7 +109,7 @@ async fn send_request<R: Request>(
             Err(_) => Err(refusal_for(&CallError::TimedOut, may_repeat)),
         };
     }
-    if R::LEVEL > Level::FIRST {
+    if R::LEVEL > Level::FLOOR {
         check_level(node, context.cluster.network().newest_level(node), R::LEVEL)?;
     }
     let timeout = deadline
@@ -161,10 +161,10 @@ mod tests {
 
     #[test]
     fn a_request_is_sent_only_to_a_node_that_supports_it() {
-        let check = |supported| check_level(NodeId(2), supported, Level::ROUTES);
-        assert_eq!(check(Some(Level::ROUTES)), Ok(()));
+        let check = |supported| check_level(NodeId(2), supported, Level::NEWEST);
+        assert_eq!(check(Some(Level::NEWEST)), Ok(()));
         assert!(matches!(
-            check(Some(Level::MOVES)),
+            check(Some(Level::FLOOR)),
             Err(Refused::Rejected { .. })
         ));
         assert_eq!(check(None), Err(Refused::NotLeader(None)));

@@ -42,17 +42,8 @@ struct Inner {
 impl Hubs {
     /// Starts serving every hub that the cluster has or will have. Call it once for a node.
     ///
-    /// Without a `connector` this node refuses new routes and delivers none.
+    /// Without a `connector` this node refuses new routes and delivers none. Without `files` it stores no files.
     pub fn start(
-        cluster: Cluster,
-        timings: Timings,
-        connector: Option<Arc<dyn Connector>>,
-    ) -> Hubs {
-        Hubs::start_with_files(cluster, timings, connector, None)
-    }
-
-    /// Like [`Hubs::start`], with optional file storage.
-    pub fn start_with_files(
         cluster: Cluster,
         timings: Timings,
         connector: Option<Arc<dyn Connector>>,
@@ -90,7 +81,7 @@ impl Hubs {
     /// Returns the hub `id` if it is in this node's meta state, starting it if needed.
     pub fn get(&self, id: HubId) -> Option<ActorSystem> {
         let inner = &self.inner;
-        if id == inner.first.unit().id() {
+        if id == inner.first.cluster_hub().id() {
             return Some(self.first());
         }
         let hub = self.cluster().hub(id)?;
@@ -116,8 +107,8 @@ impl Hubs {
 
     /// Returns all hubs, sorted by id.
     pub fn all(&self) -> Vec<ActorSystem> {
-        let mut ids = BTreeSet::from([self.inner.first.unit().id()]);
-        ids.extend(self.cluster().meta_state().units.keys());
+        let mut ids = BTreeSet::from([self.inner.first.cluster_hub().id()]);
+        ids.extend(self.cluster().meta_state().hubs.keys());
         ids.into_iter().filter_map(|id| self.get(id)).collect()
     }
 
@@ -163,8 +154,11 @@ impl Hubs {
     }
 
     async fn remove_when_deleted(self, system: ActorSystem) {
-        system.unit().deleted().await;
-        self.inner.additional.write().remove(&system.unit().id());
+        system.cluster_hub().deleted().await;
+        self.inner
+            .additional
+            .write()
+            .remove(&system.cluster_hub().id());
         system
             .sessions()
             .close_all(CloseReason::Revoked(ErrorCode::IotHubNotFound));
@@ -178,10 +172,14 @@ impl Hubs {
             tick.tick().await;
             let mut labels = BTreeSet::new();
             let mut sessions = 0;
-            for system in self.all().iter().filter(|one| one.unit().name().is_some()) {
+            for system in self
+                .all()
+                .iter()
+                .filter(|one| one.cluster_hub().name().is_some())
+            {
                 system.expire_sessions();
                 let gauges = system.gauges();
-                let label = system.unit().label();
+                let label = system.cluster_hub().label();
                 gauges.publish(&label);
                 sessions += gauges.sessions;
                 labels.insert(label);

@@ -1,4 +1,4 @@
-//! A partition's leader: it serves requests, proposes commands and runs background tasks (duties), for one term.
+//! A partition's leader: it serves requests, proposes operations and runs background tasks (duties), for one term.
 //!
 //! ```text
 //!  request for one device ─► partition actor ─► device actor ─┬─► read barrier ─► tables

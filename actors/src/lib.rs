@@ -27,21 +27,18 @@
 //! 2. Implement `ServeAtLeader` or `ServeAtNode`, as the row says. A request that concerns one device goes to its
 //!    actor instead: see `leader/device.rs`. The crate does not compile while nothing serves a request.
 //! 3. Send the requests with `ask::leader` or `ask::node`, from [`HubClient`] or [`DeviceClient`].
-//! 4. A new command of the log implements `Proposal`. Background work of a leader is a line in
+//! 4. A new operation of the log is proposed with `Leadership::propose`. Background work of a leader is a line in
 //!    `leader/duties.rs`.
 
-#![doc(hidden)]
-
-mod ask;
+pub mod ask;
 pub mod client;
 mod edge;
 mod hubs;
 mod leader;
-mod node;
-mod released;
+pub mod node;
 mod replica;
 mod system;
-mod wire;
+pub mod wire;
 
 pub use client::*;
 pub use edge::*;
@@ -50,5 +47,4 @@ pub use node::files::FileStorage;
 pub use node::settings::Settings;
 pub use node::timings::Timings;
 pub use node::{auth, describe, sink};
-pub use released::*;
 pub use system::ActorSystem;

@@ -8,13 +8,13 @@ mod credential;
 pub(crate) mod device_stream;
 pub(crate) mod drain;
 pub(crate) mod entry_quota;
-pub(crate) mod events;
+pub mod events;
 pub(crate) mod export;
 pub(crate) mod feed;
-pub(crate) mod files;
+pub mod files;
 mod history;
 pub(crate) mod identity_quota;
-pub(crate) mod jobs;
+pub mod jobs;
 pub(crate) mod link;
 pub(crate) mod method;
 pub(crate) mod metrics;
@@ -22,7 +22,7 @@ pub(crate) mod offload;
 pub(crate) mod oidc;
 pub(crate) mod passwords;
 pub(crate) mod query;
-pub(crate) mod random;
+pub mod random;
 pub(crate) mod readers;
 pub(crate) mod report;
 pub(crate) mod revocation;
@@ -31,10 +31,10 @@ pub(crate) mod session;
 pub(crate) mod settings;
 mod short_tasks;
 pub mod sink;
-pub(crate) mod site;
+pub mod site;
 pub(crate) mod throttle;
 pub(crate) mod timings;
-pub(crate) mod trouble;
+pub mod trouble;
 pub(crate) mod twin;
 
 use std::net::SocketAddr;
@@ -50,7 +50,7 @@ use roost_model::document::{
 use roost_model::pool::SharedPool;
 use roost_model::routing::HubRouting;
 use roost_model::{
-    ConnectionEpoch, ErrorCode, Identity, Level, Limits, NodeId, PartitionId, partition_of,
+    ConnectionEpoch, ErrorCode, Identity, Limits, NodeId, PartitionId, partition_of,
 };
 use tokio::sync::watch;
 
@@ -79,16 +79,16 @@ use trouble::Troubles;
 
 /// The state shared by the actors, the links and the clients of one hub on one node.
 #[derive(Debug)]
-pub(crate) struct Context {
-    pub(crate) cluster: Cluster,
-    pub(crate) hub: Hub,
-    pub(crate) node: Arc<NodeResources>,
+pub struct Context {
+    pub cluster: Cluster,
+    pub hub: Hub,
+    pub node: Arc<NodeResources>,
     pub(crate) device_actors: InstanceCounter,
     pub(crate) pumps: InstanceCounter,
     /// The runtime on which all tasks are spawned. Callers may be on other threads, which serve client connections.
     pub(crate) runtime: tokio::runtime::Handle,
     pub(crate) handoff: Handoff,
-    pub(crate) meta: watch::Receiver<Arc<MetaState>>,
+    pub meta: watch::Receiver<Arc<MetaState>>,
     pub(crate) timings: Timings,
     pub(crate) dispatcher: Arc<dyn Dispatch>,
     pub(crate) sessions: Sessions,
@@ -103,7 +103,7 @@ pub(crate) struct Context {
     /// Round-robin counter that selects the first partition to poll for feedback, so that none is starved.
     pub(crate) feedback_cursor: AtomicU16,
     /// The same for file notifications. With one counter, alternating polls would never begin at every other partition.
-    pub(crate) notification_cursor: AtomicU16,
+    pub notification_cursor: AtomicU16,
     /// Selects the address at which the other site is called.
     pub(crate) peer_cursor: AtomicUsize,
 
@@ -113,21 +113,21 @@ pub(crate) struct Context {
     pub(crate) identity_counts: IdentityCounts,
     pub(crate) entry_credits: entry_quota::EntryCredits,
     pub(crate) troubles: Troubles,
-    pub(crate) files: Files,
+    pub files: Files,
     pub(crate) admission: admission::Admission,
     pub(crate) throttle: throttle::Throttle,
     pub(crate) feed: feed::Feed,
     pub(crate) oidc: oidc::OidcState,
     pub(crate) reader_positions: report::ReaderPositions,
-    pub(crate) samples: parking_lot::Mutex<Vec<crate::wire::report::HubSample>>,
-    pub(crate) metric_cache: jobs::MetricCache,
+    pub samples: parking_lot::Mutex<Vec<crate::wire::report::HubSample>>,
+    pub metric_cache: jobs::MetricCache,
     pub(crate) layering: jobs::LayeringCache,
-    pub(crate) downloads: parking_lot::Mutex<jobs::Downloads>,
+    pub downloads: parking_lot::Mutex<jobs::Downloads>,
 }
 
 /// The resources that all hubs of a node share.
 #[derive(Debug)]
-pub(crate) struct NodeResources {
+pub struct NodeResources {
     /// One permit for each query that may run at once.
     pub(crate) query_permits: SharedPool,
     short_tasks: OnceLock<ShortTasks>,
@@ -136,7 +136,7 @@ pub(crate) struct NodeResources {
     /// The number of sessions in all hubs, updated once a second.
     pub(crate) sessions: AtomicUsize,
     /// Opens routing endpoints. If `None`, routes are refused.
-    pub(crate) connector: Option<Arc<dyn Connector>>,
+    pub connector: Option<Arc<dyn Connector>>,
     /// Where file contents are stored. If `None`, uploads are refused.
     pub(crate) file_storage: Option<FileStorage>,
 }
@@ -251,17 +251,17 @@ impl Context {
     }
 
     /// Returns the current meta state. See [`Cluster::meta_state`].
-    pub(crate) fn meta_state(&self) -> Arc<MetaState> {
+    pub fn meta_state(&self) -> Arc<MetaState> {
         self.cluster.meta_state()
     }
 
     /// All nodes of the cluster, this one included.
-    pub(crate) fn nodes(&self) -> Vec<NodeId> {
+    pub fn nodes(&self) -> Vec<NodeId> {
         self.meta_state().nodes.keys().copied().collect()
     }
 
     /// Returns the nodes' addresses and the floating IPs, each as `host:port`.
-    pub(crate) fn node_addresses(&self) -> Vec<String> {
+    pub fn node_addresses(&self) -> Vec<String> {
         let meta = self.meta_state();
         let floating = meta.addresses.keys();
         let floating = floating.map(|address| SocketAddr::new(*address, 0).to_string());
@@ -275,7 +275,7 @@ impl Context {
     }
 
     /// Returns this node's replica of a partition and its term, if it is the leader and the site is the primary.
-    pub(crate) fn leader_replica(&self, partition: PartitionId) -> Option<(PartitionHandle, u64)> {
+    pub fn leader_replica(&self, partition: PartitionId) -> Option<(PartitionHandle, u64)> {
         let replica = self.hub.partition(partition)?;
         let Role::Leader { term } = *replica.role().borrow() else {
             return None;
@@ -304,7 +304,7 @@ impl Context {
     }
 
     /// Returns the hub's singleton document of type `D`, or the default if it is missing or unreadable.
-    pub(crate) fn stored<D: Document + Default>(&self) -> D {
+    pub fn stored<D: Document + Default>(&self) -> D {
         let meta = self.meta_state();
         let stored = meta.document(self.hub.id(), &DocumentKey::of::<D>(""));
         stored
@@ -325,30 +325,14 @@ impl Context {
     }
 
     /// Like [`Context::section`], without the ceilings.
-    pub(crate) fn uncapped_section<S: SettingsSection>(&self) -> Result<S, HubError> {
+    pub fn uncapped_section<S: SettingsSection>(&self) -> Result<S, HubError> {
         let limits = self.limits();
         let meta = self.meta_state();
         let stored = meta.document(self.hub.id(), &DocumentKey::of::<S>(""));
-        S::resolve(stored, meta.level, &limits).map_err(|error| {
+        S::resolve(stored, &limits).map_err(|error| {
             let reason = format!("the {} cannot be read: {error}", S::KIND.name());
             HubError::new(ErrorCode::ServerError, reason)
         })
-    }
-
-    /// Returns whether all nodes support [`Level::DOCUMENTS`].
-    pub(crate) fn has_documents(&self) -> bool {
-        self.meta_state().level >= Level::DOCUMENTS
-    }
-
-    /// Fails with 409000, naming `feature`, unless the cluster has reached `level`.
-    pub(crate) fn require_level(&self, level: Level, feature: &str) -> Result<(), HubError> {
-        if self.meta_state().level >= level {
-            return Ok(());
-        }
-        let reason = format!(
-            "a finished upgrade is needed for {feature}: when all nodes run this release, run `roost cluster upgrade`"
-        );
-        Err(HubError::new(ErrorCode::GenericConflict, reason))
     }
 
     /// Returns the hub's routing, or `None` if it was never set.
@@ -370,7 +354,7 @@ impl Context {
     }
 
     /// Returns the error for a hub that is not in the meta state, because it is starting or deleted.
-    pub(crate) fn missing_hub_error(&self) -> HubError {
+    pub fn missing_hub_error(&self) -> HubError {
         if !self.hub.is_deleted() {
             HubError::unavailable("the hub is starting")
         } else {
@@ -379,7 +363,7 @@ impl Context {
     }
 
     /// Fails with 401001 once the hub is deleted, which ends every retry loop.
-    pub(crate) fn check_not_deleted(&self) -> Result<(), HubError> {
+    pub fn check_not_deleted(&self) -> Result<(), HubError> {
         if self.hub.is_deleted() {
             return Err(HubError::deleted());
         }
@@ -395,14 +379,14 @@ impl Context {
     /// Returns the hub's current limits, or the defaults if the hub does not exist, in which case nothing is served.
     pub(crate) fn limits(&self) -> Limits {
         let meta = self.meta_state();
-        let hub = meta.units.get(&self.hub.id());
+        let hub = meta.hubs.get(&self.hub.id());
         hub.map_or_else(Limits::default, |hub| {
             hub.settings.configuration.limits.clone()
         })
     }
 
     /// Returns all partitions, starting at `cursor`, and advances it.
-    pub(crate) fn polling_order(
+    pub fn polling_order(
         &self,
         cursor: &AtomicU16,
     ) -> impl Iterator<Item = PartitionId> + use<> {
@@ -414,14 +398,14 @@ impl Context {
     /// Returns whether `host` is a name or alias of the hub.
     pub(crate) fn is_hub(&self, host: &str) -> bool {
         let meta = self.meta_state();
-        let settings = meta.units.get(&self.hub.id()).map(|hub| &hub.settings);
+        let settings = meta.hubs.get(&self.hub.id()).map(|hub| &hub.settings);
         settings.is_some_and(|settings| settings.hosts().any(|name| name.matches(host)))
     }
 
     /// The number of partitions; zero before the cluster is formed.
     pub(crate) fn partition_count(&self) -> u16 {
         self.meta_state()
-            .units
+            .hubs
             .get(&self.hub.id())
             .map_or(0, |hub| hub.placement.len() as u16)
     }

@@ -65,7 +65,7 @@ impl ActorSystem {
     }
 
     /// Returns the cluster layer's handle to the hub.
-    pub fn unit(&self) -> &Hub {
+    pub fn cluster_hub(&self) -> &Hub {
         &self.context.hub
     }
 

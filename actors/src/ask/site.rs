@@ -29,7 +29,7 @@ const TOKEN_LIFETIME: Duration = Duration::from_secs(3600);
 
 /// Why a call to the other site failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum PeerError {
+pub enum PeerError {
     /// The call changed nothing.
     #[error("{0}")]
     Refused(String),
@@ -39,8 +39,8 @@ pub(crate) enum PeerError {
 }
 
 /// The other site, as one record of this site describes it.
-#[derive(Clone, Copy)]
-pub(crate) struct Peer<'a> {
+#[derive(Debug, Clone, Copy)]
+pub struct Peer<'a> {
     context: &'a Context,
     site: &'a SiteRecord,
     peer: &'a PeerSite,
@@ -49,7 +49,7 @@ pub(crate) struct Peer<'a> {
 
 impl<'a> Peer<'a> {
     /// Fails if the hub has no other site, or this cluster may not dial it.
-    pub(crate) fn of(context: &'a Context, site: &'a SiteRecord) -> Result<Self, PeerError> {
+    pub fn of(context: &'a Context, site: &'a SiteRecord) -> Result<Self, PeerError> {
         let refused = |reason: String| Err(PeerError::Refused(reason));
         match &site.peer {
             None => refused("the hub has no other site".to_owned()),
@@ -68,13 +68,13 @@ impl<'a> Peer<'a> {
     }
 
     /// Makes each call open a connection of its own, as it would after a restart.
-    pub(crate) fn with_new_connections(mut self) -> Self {
+    pub fn with_new_connections(mut self) -> Self {
         self.needs_new_connection = true;
         self
     }
 
     /// Connects to every address anew, and returns the refusals. A node that is down does not count.
-    pub(crate) async fn refusals(self) -> Vec<String> {
+    pub async fn refusals(self) -> Vec<String> {
         let peer = self.with_new_connections();
         let mut calls = Vec::new();
         for address in &self.peer.addresses {
@@ -89,7 +89,7 @@ impl<'a> Peer<'a> {
     }
 
     /// Has the first node that answers run the other site's checks.
-    pub(crate) async fn check(self) -> Result<SiteFindings, PeerError> {
+    pub async fn check(self) -> Result<SiteFindings, PeerError> {
         let peer = self.with_new_connections();
         let deadline = Instant::now() + CHECK_TIMEOUT;
         let mut failure = PeerError::unexpected();
@@ -107,7 +107,7 @@ impl<'a> Peer<'a> {
     }
 
     /// Tells the other site about this one, and returns its summary.
-    pub(crate) async fn exchange(self) -> Result<SiteSummary, PeerError> {
+    pub async fn exchange(self) -> Result<SiteSummary, PeerError> {
         match self.call_all(SiteOperation::Exchange).await? {
             SiteResponse::Summary(summary) => Ok(summary),
             _ => Err(PeerError::unexpected()),
@@ -115,7 +115,7 @@ impl<'a> Peer<'a> {
     }
 
     /// Calls all addresses at once, and returns the first response. The operation must be idempotent.
-    pub(crate) async fn call_all(
+    pub async fn call_all(
         self,
         operation: SiteOperation,
     ) -> Result<SiteResponse, PeerError> {
@@ -162,7 +162,7 @@ impl<'a> Peer<'a> {
     }
 
     /// Returns whether a reachable node of the other site refuses a token that is signed with `key`.
-    pub(crate) async fn rejects_key(self, key: &SymmetricKey) -> bool {
+    pub async fn rejects_key(self, key: &SymmetricKey) -> bool {
         let request = self.encode(SiteOperation::Exchange);
         let mut calls = Vec::new();
         for address in &self.peer.addresses {
@@ -264,7 +264,7 @@ impl PeerError {
 }
 
 /// Asks for the other site's report over a new connection.
-pub(crate) async fn inspect(context: &Context, site: &SiteRecord) -> Result<SiteReport, PeerError> {
+pub async fn inspect(context: &Context, site: &SiteRecord) -> Result<SiteReport, PeerError> {
     let peer = Peer::of(context, site)?.with_new_connections();
     match peer.call_all(SiteOperation::ReadReport).await? {
         SiteResponse::Report(report) => Ok(report),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use roost_model::{DeviceId, ErrorCode, Identity, Level};
+use roost_model::{DeviceId, ErrorCode, Identity};
 
 use super::DeviceClient;
 use super::session::THROTTLE_TIMEOUT;
@@ -51,7 +51,6 @@ impl DeviceClient {
     ) -> Result<(String, Claim), HubError> {
         let context = &self.context;
         let identity = Identity::device(device.clone());
-        context.require_level(Level::DOCUMENTS, "plain MQTT")?;
         if password.is_none() {
             self.prove(&identity, credential).await?;
         }

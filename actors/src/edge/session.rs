@@ -9,7 +9,7 @@ use std::time::Duration;
 use roost_cluster::SpawnBoxed as _;
 use roost_model::document::AccessSettings;
 use roost_model::network::peer_address;
-use roost_model::{Channel, Channels, Event, Identity, Level};
+use roost_model::{Channel, Channels, Event, Identity};
 
 use super::telemetry::with_model_id;
 use super::twin::desired::deliver_ready;
@@ -143,7 +143,7 @@ impl DeviceClient {
     /// history. Not cancel-safe.
     ///
     /// # Errors
-    /// As [`DeviceClient::attach`]; 409000 for a claim that not all nodes support yet.
+    /// As [`DeviceClient::attach`].
     pub async fn connect(
         &self,
         _permit: Turn,
@@ -161,7 +161,7 @@ impl DeviceClient {
             .map(|will| with_model_id(will, model_id).into());
         let has_will = will.is_some();
         let credential = options.credential.clone();
-        let request = AttachSession {
+        let attach = AttachSession {
             identity: options.identity,
             credential: options.credential,
             node: context.cluster.me(),
@@ -172,17 +172,12 @@ impl DeviceClient {
             will,
         };
         let is_credential = matches!(claim, Claim::Credential { .. });
-        let response = if is_credential && !context.has_documents() {
-            ask::leader(context, partition, request, ATTACH_TIMEOUT).await
-        } else {
-            context.require_level(Level::DOCUMENTS, "plain MQTT")?;
-            let request = ConnectSession {
-                attach: request,
-                peer: format!("{peer:.64}"),
-                claim,
-            };
-            ask::leader(context, partition, request, ATTACH_TIMEOUT).await
+        let request = ConnectSession {
+            attach,
+            peer: format!("{peer:.64}"),
+            claim,
         };
+        let response = ask::leader(context, partition, request, ATTACH_TIMEOUT).await;
         let refused = |error| {
             context.refund_connect();
             self.refused(&identity, TroubleKind::ConnectionRefused, &error);

@@ -11,7 +11,7 @@ use roost_model::document::MqttSettings;
 use roost_model::kv::{Entry, Key, Keyspace};
 use roost_model::plain::{self, Publish, Retained, RetainedLimits};
 use roost_model::throttle::OperationClass;
-use roost_model::{Event, Identity, Level, Record, encode_record};
+use roost_model::{Event, Identity, Record, encode_record};
 use tokio::sync::oneshot;
 
 pub use self::batch::OpenBatch;
@@ -136,8 +136,8 @@ impl DeviceClient {
             .await
     }
 
-    /// Like [`DeviceClient::send`], for a gateway's notice about the session's device. From level 8, it does not count as
-    /// the device's last message. `is_admitted` tells that [`DeviceClient::admit_event`] has counted it.
+    /// Like [`DeviceClient::send`], for a gateway's notice about the session's device. It does not count as the
+    /// device's last message. `is_admitted` tells that [`DeviceClient::admit_event`] has counted it.
     ///
     /// # Errors
     /// As [`DeviceClient::send`].
@@ -147,14 +147,12 @@ impl DeviceClient {
         event: Event,
         is_admitted: bool,
     ) -> Result<Receipt, SendFailure> {
-        let is_notice = self.context.meta_state().level >= Level::V0_5;
         let throttling = if is_admitted {
             Throttling::Admitted
         } else {
             Throttling::Wait
         };
-        self.queue_event(session, event, throttling, is_notice)
-            .await
+        self.queue_event(session, event, throttling, true).await
     }
 
     /// Like [`DeviceClient::send`], but fails immediately if a rate limit is exceeded.

@@ -6,7 +6,7 @@ use roost_model::history::protocol_name;
 use roost_model::issued::time_of_issue;
 use roost_model::{
     AuthKind, AuthScope, Authentication, CertificateError, ConnectionEpoch, ErrorCode, Grant,
-    Identity, IdentityRecord, Level, Status, SymmetricKeys,
+    Identity, IdentityRecord, Status, SymmetricKeys,
 };
 use roost_partition::{Detach, DetachReason};
 
@@ -68,9 +68,7 @@ async fn check_admission(
     rules: TokenRules,
 ) -> Result<(IdentityRecord, Proof), Refused> {
     let record = leadership.registered(identity)?;
-    let gateway =
-        auth::gateway_of(credential, identity).filter(|_| leadership.context.has_documents());
-    let verified = match gateway {
+    let verified = match auth::gateway_of(credential, identity) {
         Some(gateway) => gateway::verify_token(leadership, identity, gateway, credential).await,
         None => verify_with_rules(leadership, &record, credential, rules).await,
     };
@@ -88,12 +86,12 @@ async fn check_admission(
 }
 
 /// Returns the device of an agent module, which may log in with that device's certificate. `None` for any other
-/// identity, and until all nodes support this.
+/// identity.
 pub(super) fn device_of_agent(
     leadership: &Leadership,
     identity: &Identity,
 ) -> Result<Option<IdentityRecord>, Refused> {
-    if !is_agent(identity) || leadership.context.meta_state().level < Level::DOCUMENTS {
+    if !is_agent(identity) {
         return Ok(None);
     }
     leadership.identity(&Identity::device(identity.device.clone()))
@@ -183,14 +181,12 @@ pub(super) fn check_not_revoked(
     Ok(())
 }
 
-/// The keys of a module's device, which may sign for the module. Returns `None` below cluster level 2, because older
-/// nodes do not end such sessions when the keys are replaced.
+/// The keys of a module's device, which may sign for the module.
 fn device_keys(
     leadership: &Leadership,
     identity: &Identity,
 ) -> Result<Option<SymmetricKeys>, Refused> {
-    let is_supported = leadership.context.meta_state().level > Level::FIRST;
-    if !identity.is_module() || !is_supported {
+    if !identity.is_module() {
         return Ok(None);
     }
     let device = leadership.identity(&Identity::device(identity.device.clone()))?;

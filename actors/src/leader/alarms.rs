@@ -126,14 +126,11 @@ impl AlarmDuty {
             }
             last_step = now;
             let started_at = Instant::now();
-            let (level, mutes) = (
-                leadership.context.meta_state().level,
-                leadership.context.stored(),
-            );
+            let mutes = leadership.context.stored();
             let changes;
             (changes, monitor) = leadership
                 .read(move |_| {
-                    monitor.configure(level, mutes, now);
+                    monitor.configure(mutes, now);
                     Ok((monitor.step(now)?, monitor))
                 })
                 .await?;
@@ -161,11 +158,11 @@ impl AlarmDuty {
     async fn propose(&self, changes: &[AlarmChange]) -> Result<(), Refused> {
         let leadership = &self.leadership;
         let started_at = Instant::now();
-        let command = ChangeAlarms {
+        let operation = ChangeAlarms {
             hub: leadership.short_hub_name()?,
             changes: changes.to_vec(),
         };
-        leadership.propose(command).await?;
+        leadership.propose(operation).await?;
         let hub = leadership.context.hub.label();
         tracing::debug!(%hub, partition = %leadership.partition(), count = changes.len(), "changed alarms");
         leadership.budget().spend(started_at.elapsed()).await;

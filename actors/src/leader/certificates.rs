@@ -1,6 +1,6 @@
 //! Serves the requests that issue and revoke device certificates.
 
-use roost_model::{DeviceId, ErrorCode, Identity, Level};
+use roost_model::{DeviceId, ErrorCode, Identity};
 use roost_partition::EndedSession;
 use roost_partition::operation::{
     DeleteWithCertificates, Operation, RecordCertificate, RevokeCertificates, TypedOperation,
@@ -71,9 +71,8 @@ async fn propose_and_disconnect(
 pub(super) fn deleting_certificates(
     leadership: &Leadership,
 ) -> impl Fn(Operation) -> Operation + use<> {
-    let context = &leadership.context;
-    let (issuers, last_expiry) = context.certificate_issuers();
-    let applies = !issuers.is_empty() && context.meta_state().level >= Level::V0_7;
+    let (issuers, last_expiry) = leadership.context.certificate_issuers();
+    let applies = !issuers.is_empty();
     move |operation| match operation {
         Operation::DeleteIdentity(delete) if applies => Operation::from(DeleteWithCertificates {
             delete: *delete,

@@ -17,9 +17,9 @@ use std::time::Duration;
 use roost_model::document::{AppliedConfiguration, ConfigurationStatus, Deployment, Layering};
 use roost_model::throttle::OperationClass;
 use roost_model::twin::{Object, TwinUpdate, Value};
-use roost_model::{ETag, Generation, Identity, Level, Limits, Patch};
+use roost_model::{ETag, Generation, Identity, Limits, Patch};
 use roost_partition::{
-    DeployModules, JobCommand, Reader, ReconcileTwins, ReconciledTwin, RegistryLimits, TwinRow,
+    DeployModules, JobOperation, Reader, ReconcileTwins, ReconciledTwin, RegistryLimits, TwinRow,
 };
 use tokio::time::{Instant, sleep};
 
@@ -42,15 +42,11 @@ const BATCH_BYTES: usize = 256 << 10;
 #[derive(Debug, PartialEq)]
 struct Inputs {
     etags: Vec<ETag>,
-    /// Whether all nodes understand the paths of deployments, overwritten configurations and conditional updates.
-    tracks_values: bool,
     limits: Limits,
 }
 
 struct Reconciler {
     layering: Arc<Layering>,
-    /// See [`Inputs::tracks_values`].
-    tracks_values: bool,
     limits: Limits,
     /// Limits on the modules that deployments create.
     registry: RegistryLimits,
@@ -102,7 +98,7 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
     let feed = reader.follow_changes(false);
     leadership.barrier().await?;
     let revision = state
-        .units
+        .hubs
         .get(&context.hub.id())
         .map_or(0, |hub| hub.settings.revision);
     let is_current = revision >= reader.reconciled_revision().map_err(storage_error)?;
@@ -120,7 +116,6 @@ async fn reconcile(leadership: &Leadership) -> Result<bool, Refused> {
             remaining_quota(leadership).await
         },
         layering,
-        tracks_values: inputs.tracks_values,
         limits: inputs.limits.clone(),
     });
     let mut cursor = Some(Vec::new());
@@ -172,7 +167,6 @@ fn read_inputs(leadership: &Leadership, meta: &roost_cluster::MetaState) -> Inpu
     let stored = stored_configurations(meta, leadership.context.hub.id());
     Inputs {
         etags: stored.map(|(_, stored)| stored.etag).collect(),
-        tracks_values: meta.level >= Level::V0_4,
         limits: leadership.context.limits(),
     }
 }
@@ -180,7 +174,7 @@ fn read_inputs(leadership: &Leadership, meta: &roost_cluster::MetaState) -> Inpu
 impl Reconciler {
     /// Adds the devices of changed modules, because the statuses of deployments depend on the modules' twins.
     fn with_devices(&self, mut changed: Changes) -> Changes {
-        if self.tracks_values && !self.layering.deployments.is_empty() {
+        if !self.layering.deployments.is_empty() {
             let modules = changed
                 .iter()
                 .filter(|(one, is_reported_only)| one.is_module() && !**is_reported_only);
@@ -282,7 +276,7 @@ impl Reconciler {
             layers.filter(|layer| layer.condition.as_ref().is_some_and(|one| row.matches(one))),
         );
         if Layering::is_settled(&matches, &before) {
-            if self.tracks_values && !is_reported_only {
+            if !is_reported_only {
                 Layering::refresh(&matches, &mut before, row.twin().desired);
             }
             return (None, before);
@@ -319,7 +313,7 @@ impl Reconciler {
         let withdrawn = self.layering.withdrawn_deployments(&matches, &before);
         let device = (row.identity(), row.generation());
         if withdrawn.is_empty() && deployments::is_settled(&before, &after) {
-            if !self.tracks_values || matches.is_empty() {
+            if matches.is_empty() {
                 return Some((None, after));
             }
             let instance = |one: &AppliedConfiguration| one.instance;
@@ -357,9 +351,7 @@ impl Reconciler {
         {
             one.status = ConfigurationStatus::Refused;
         }
-        if self.tracks_values {
-            Deployment::record_paths(&matches, &before, &mut after);
-        }
+        Deployment::record_paths(&matches, &before, &mut after);
         if planned.is_err() {
             // The withdrawn deployments' values are still in the twins. The next successful change removes them.
             after.extend(withdrawn);
@@ -410,12 +402,12 @@ impl Reconciler {
                 twins,
                 limits,
             };
-            let command = if self.tracks_values && expected.iter().any(|one| !one.is_empty()) {
-                JobCommand::ReconcileIfUnchanged(batch, expected)
+            let operation = if expected.iter().any(|one| !one.is_empty()) {
+                JobOperation::ReconcileIfUnchanged(batch, expected)
             } else {
-                JobCommand::Reconcile(batch)
+                JobOperation::Reconcile(batch)
             };
-            let applied = leadership.propose_batch(command).await?;
+            let applied = leadership.propose_batch(operation).await?;
             let mut count = identities.len();
             for (identity, is_applied) in identities.into_iter().zip(applied) {
                 if !is_applied {

@@ -5,7 +5,7 @@ use roost_model::file::{Upload, UploadId};
 use roost_model::{
     AuthKind, AuthMethod, AuthScope, Authentication, ErrorCode, Grant, Identity, Timestamp,
 };
-use roost_partition::{FileCommand, PartitionError, Reader, SessionState};
+use roost_partition::{FileOperation, PartitionError, Reader, SessionState};
 
 use super::admission::{admit_to_endpoint, check_not_revoked, enabled_record};
 use super::{Leadership, ServeAtLeader, gateway};
@@ -134,8 +134,7 @@ pub(super) async fn is_revoked(
     }
 }
 
-/// Returns whether an upload's credential is revoked. An upload that was started below cluster level 7 has no recorded
-/// credential.
+/// Returns whether an upload's credential is revoked. Not every upload has a recorded credential.
 pub(super) async fn is_upload_revoked(
     leadership: &Leadership,
     id: UploadId,
@@ -157,7 +156,7 @@ pub(super) async fn is_upload_revoked(
 impl ServeAtLeader for BindUpload {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         let credential = request_credential(leadership, &self.identity, &self.credential).await?;
-        let bind = FileCommand::Bind {
+        let bind = FileOperation::Bind {
             upload: self.upload,
             credential: Box::new(credential),
         };

@@ -8,7 +8,9 @@ use roost_model::document::{
 };
 use roost_model::twin::Object;
 use roost_model::{ErrorCode, Generation, Identity, Limits, TwinRef};
-use roost_partition::{DeployModules, JobCommand, PartitionError, Reader, RegistryLimits, TwinRow};
+use roost_partition::{
+    DeployModules, JobOperation, PartitionError, Reader, RegistryLimits, TwinRow,
+};
 
 use super::identity_quota::remaining_quota;
 use super::{Leadership, ServeAtLeader};
@@ -45,8 +47,8 @@ pub(super) fn is_settled(before: &[AppliedConfiguration], after: &[AppliedConfig
     !after.iter().any(applies) || applying(before) == applying(after)
 }
 
-/// Updates the statuses of deployments that are already applied, from the modules' twins. Returns the command that sets
-/// the twins of modules that were created again, if there are any.
+/// Updates the statuses of deployments that are already applied, from the modules' twins. Returns the operation that
+/// sets the twins of modules that were created again, if there are any.
 ///
 /// A missing module is not created: the IoT Edge runtime deletes a module before it creates it again, and would get a
 /// conflict.
@@ -99,7 +101,7 @@ pub(super) fn desired_versions(
     Ok(versions)
 }
 
-/// Builds the command that applies `content` to a device's modules, and removes the values of the `withdrawn`
+/// Builds the operation that applies `content` to a device's modules, and removes the values of the `withdrawn`
 /// deployments. The inner error means that the result would exceed a limit.
 pub(super) fn plan(
     reader: &Reader,
@@ -150,15 +152,15 @@ impl ServeAtLeader for ApplyContent {
         leadership.barrier().await?;
         let registry = remaining_quota(leadership).await;
         let leader = leadership.clone();
-        let planned = leadership.read(move |_| Ok(self.into_command(&leader, registry)));
-        let command = JobCommand::Deploy(planned.await??);
-        leadership.propose_batch(command).await.map(drop)
+        let planned = leadership.read(move |_| Ok(self.into_operation(&leader, registry)));
+        let operation = JobOperation::Deploy(planned.await??);
+        leadership.propose_batch(operation).await.map(drop)
     }
 }
 
 impl ApplyContent {
     /// Merges the content with the device's deployments. Blocks, because it may compile all configurations.
-    fn into_command(
+    fn into_operation(
         self,
         leadership: &Leadership,
         registry: RegistryLimits,

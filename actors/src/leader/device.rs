@@ -65,9 +65,7 @@ use crate::wire::queue::{
 use crate::wire::registry::{ChangeIdentity, ReadConnection, RegisterIdentity, RemoveIdentity};
 use crate::wire::reply::ReplyPort;
 use crate::wire::request::Request;
-use crate::wire::session::{
-    AttachSession, ConnectSession, DetachSession, ProveCredential, SetSubscriptions,
-};
+use crate::wire::session::{ConnectSession, DetachSession, ProveCredential, SetSubscriptions};
 use crate::wire::telemetry::SendEvents;
 use crate::wire::twin::{ChangeTwin, FetchOwnTwin, ReadTwin, ReportProperties};
 pub(super) use mailbox::DeviceRef;
@@ -141,8 +139,6 @@ requests! {
     enum SessionRequest in DeviceMessage::Session {
         /// The device connects.
         ConnectSession for attach.identity,
-        /// The device connects, in a cluster below feature level 6.
-        AttachSession for identity,
         /// The device presents or renews a credential.
         ProveCredential for identity,
         /// The device changes its subscriptions.
@@ -311,9 +307,6 @@ impl SessionRequest {
         match self {
             Self::ConnectSession(request, reply) => {
                 reply.send_output(session::connect(leader, request)).boxed()
-            }
-            Self::AttachSession(request, reply) => {
-                reply.send_output(session::attach(leader, request)).boxed()
             }
             Self::ProveCredential(request, reply) => {
                 reply.send_output(session::prove(leader, request)).boxed()

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use roost_model::{DeviceId, Level};
+use roost_model::DeviceId;
 use roost_partition::AnnounceStream;
 
 use super::credential::revalidate_device;
@@ -35,7 +35,7 @@ impl ServeAtLeader for StoreStreamEvent {
 /// acknowledging the change. An unreachable node catches up in its periodic check.
 pub(super) async fn revalidate_streams(leadership: &Leadership, devices: Vec<DeviceId>) {
     let context = &leadership.context;
-    if devices.is_empty() || context.meta_state().level < Level::DOCUMENTS {
+    if devices.is_empty() {
         return;
     }
     let request = RevalidateStreams { devices };

@@ -33,12 +33,12 @@ impl Leadership {
         if sessions.is_empty() {
             return Ok(0);
         }
-        let commands = sessions.iter().map(|session| Detach {
+        let operations = sessions.iter().map(|session| Detach {
             identity: session.identity.clone(),
             epoch: session.epoch,
             why,
         });
-        let outcomes = self.propose_many(Vec::from_iter(commands)).await?;
+        let outcomes = self.propose_many(Vec::from_iter(operations)).await?;
         Ok(outcomes
             .iter()
             .filter(|outcome| matches!(outcome, Ok(Detached::Ended { .. })))
@@ -69,7 +69,7 @@ impl Leadership {
         mut sessions: Vec<EndedSession>,
         reason: CloseReason,
     ) {
-        if sessions.len() > 1 && self.context.has_documents() {
+        if sessions.len() > 1 {
             let names = sessions
                 .iter()
                 .map(|session| (session.identity.clone(), session.epoch));

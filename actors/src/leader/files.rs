@@ -5,7 +5,7 @@ pub(super) mod sweep;
 
 use roost_model::file::{FileNotification, FileRefusal, Upload};
 use roost_model::{Identity, Status, Timestamp};
-use roost_partition::{FileCommand, FileOutcome};
+use roost_partition::{FileOperation, FileOutcome};
 
 use super::credential::is_upload_revoked;
 use super::{Leadership, ServeAtLeader};
@@ -24,7 +24,7 @@ pub(super) type CopyFailure = parking_lot::Mutex<Option<(Timestamp, String)>>;
 impl ServeAtLeader for ChangeFiles {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
         // Check the tables first, so that polling writes no log entry when there is no notification.
-        if let FileCommand::LockNotification(lock) = &self.0 {
+        if let FileOperation::LockNotification(lock) = &self.0 {
             let now = leadership.now();
             let is_available = |notification: &FileNotification| {
                 !notification.is_locked(now) && !notification.is_spent(now, lock.max_deliveries)
@@ -39,8 +39,10 @@ impl ServeAtLeader for ChangeFiles {
         }
         // The request may have begun before a revocation.
         let written = match &self.0 {
-            FileCommand::Commit(commit) => Some(commit.content.upload),
-            FileCommand::Stage { upload, .. } | FileCommand::Extend { upload, .. } => Some(*upload),
+            FileOperation::Commit(commit) => Some(commit.content.upload),
+            FileOperation::Stage { upload, .. } | FileOperation::Extend { upload, .. } => {
+                Some(*upload)
+            }
             _ => None,
         };
         if let Some(upload) = written

@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout};
 
 use super::{Leadership, ServeAtLeader};
 use crate::wire::error::Refused;
-use crate::wire::fleet::{ListVaryingFields, PreviewMeasurement, ReadFleet, ReadSensors};
+use crate::wire::fleet::{ListVaryingFields, PreviewMeasurement, ReadSensors};
 use crate::wire::request::Answer;
 
 /// How long one request reads messages. The next one continues.
@@ -38,13 +38,6 @@ pub(super) async fn expire_cache(leadership: Leadership) {
                 Ok(())
             })
             .await;
-    }
-}
-
-impl ServeAtLeader for ReadFleet {
-    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        let page = ReadSensors(self.0, Vec::new()).serve(leadership).await?;
-        Ok(page.map(|sensor| sensor.row))
     }
 }
 

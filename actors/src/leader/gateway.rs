@@ -137,19 +137,17 @@ pub(super) fn gateways_among<'a>(
     identities: impl IntoIterator<Item = &'a Identity>,
 ) -> Result<Vec<DeviceId>, Refused> {
     let mut gateways = Vec::new();
-    if leadership.context.has_documents() {
-        for Identity { device, module } in identities {
-            let may_sign = module
-                .as_ref()
-                .is_none_or(|module| module.as_str() == EDGE_HUB);
-            let is_edge = |record: IdentityRecord| record.iot_edge;
-            if may_sign
-                && leadership
-                    .identity(&Identity::device(device.clone()))?
-                    .is_some_and(is_edge)
-            {
-                gateways.push(device.clone());
-            }
+    for Identity { device, module } in identities {
+        let may_sign = module
+            .as_ref()
+            .is_none_or(|module| module.as_str() == EDGE_HUB);
+        let is_edge = |record: IdentityRecord| record.iot_edge;
+        if may_sign
+            && leadership
+                .identity(&Identity::device(device.clone()))?
+                .is_some_and(is_edge)
+        {
+            gateways.push(device.clone());
         }
     }
     Ok(gateways)

@@ -1,7 +1,7 @@
 //! The hub's quota of identities, over all partitions.
 //!
 //! `apply` can count only its own partition's identities. So a leader counts those of the other
-//! partitions before it proposes new ones, and puts the remaining quota into the command.
+//! partitions before it proposes new ones, and puts the remaining quota into the operation.
 //! If several partitions create identities at the same moment, the hub may exceed its limit by that many identities.
 
 use std::time::Duration;
@@ -20,7 +20,7 @@ const CACHE_THRESHOLD_PERCENT: u64 = 90;
 /// If a partition does not respond within this time, its last known count is used.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The limits for a command that adds identities to this partition.
+/// The limits for an operation that adds identities to this partition.
 pub(crate) async fn remaining_quota(leadership: &Leadership) -> RegistryLimits {
     let mut limits = RegistryLimits::from(&leadership.context.limits());
     let other_count = count_in_other_partitions(leadership, limits.identities).await;

@@ -47,7 +47,7 @@ use roost_model::job::{Job, JobShare, RolloutState, ShareReport};
 use roost_model::quota::max_ended_jobs;
 use roost_model::{ErrorCode, Patch, codec};
 use roost_partition::{
-    CatalogCommand, JobCommand, JobOutcome, PartitionError, Reader, StepTargets, TargetStep,
+    CatalogOperation, JobOperation, JobOutcome, PartitionError, Reader, StepTargets, TargetStep,
 };
 use tokio::sync::{Notify, watch};
 
@@ -92,16 +92,19 @@ pub(super) struct JobTable {
 
 impl Leadership {
     /// Proposes a batch and notifies devices of new desired properties. Returns whether each step was applied.
-    pub(super) async fn propose_batch(&self, command: JobCommand) -> Result<Vec<bool>, Refused> {
+    pub(super) async fn propose_batch(
+        &self,
+        operation: JobOperation,
+    ) -> Result<Vec<bool>, Refused> {
         let _guard = self.state.jobs.batch_lock.lock().await;
-        let job = match &command {
-            JobCommand::AddTargets(add) => Some(add.id.clone()),
-            JobCommand::Step(step) => Some(step.id.clone()),
+        let job = match &operation {
+            JobOperation::AddTargets(add) => Some(add.id.clone()),
+            JobOperation::Step(step) => Some(step.id.clone()),
             _ => None,
         };
         let counts = || Some(self.reader().job_share(job.as_ref()?).ok()??.counts);
         let before = counts();
-        let outcome = self.propose(command).await?;
+        let outcome = self.propose(operation).await?;
         if let Some((before, after)) = before.zip(counts()) {
             targets_ended(&self.context.hub, before, after);
         }
@@ -138,7 +141,7 @@ impl Leadership {
     ) -> Result<Vec<bool>, Refused> {
         let propose = |steps: Vec<TargetStep>| {
             let has_patch = steps.iter().any(is_patch);
-            let command = StepTargets {
+            let operation = StepTargets {
                 id: share.id.clone(),
                 number: share.number,
                 tags: tags.as_ref().filter(|_| has_patch).cloned(),
@@ -146,7 +149,7 @@ impl Leadership {
                 limits: (&self.context.limits()).into(),
                 steps,
             };
-            Box::pin(self.propose_batch(JobCommand::Step(command)))
+            Box::pin(self.propose_batch(JobOperation::Step(operation)))
         };
         propose_or_fail(share.kind, steps, propose).await
     }
@@ -155,7 +158,7 @@ impl Leadership {
     async fn refresh_conflicts(&self, cached: &Arc<Conflicts>) -> Result<Arc<Conflicts>, Refused> {
         let cached = Arc::clone(cached);
         let revision = self.state.jobs.runners_started.load(Ordering::SeqCst);
-        if cached.revision == Some(revision) || !self.context.has_rollout_rules() {
+        if cached.revision == Some(revision) {
             return Ok(cached);
         }
         self.read(move |reader| cached.refreshed(reader, revision).map(Arc::new))
@@ -165,18 +168,18 @@ impl Leadership {
 
 impl ServeAtLeader for ChangeCatalog {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        if matches!(self.0, CatalogCommand::Create { .. }) {
+        if matches!(self.0, CatalogOperation::Create { .. }) {
             check_history_quota(leadership).await?;
         }
         let outcome = match Box::pin(resume::keeping_failures(leadership, &self.0)).await? {
             // The request then finds the job running, and leaves its failure count alone.
             Some(resumed) => {
-                let commands = [CatalogCommand::Advance(Box::new(resumed)), self.0];
-                let outcomes = leadership.propose_many(commands.map(JobCommand::Catalog));
+                let operations = [CatalogOperation::Advance(Box::new(resumed)), self.0];
+                let outcomes = leadership.propose_many(operations.map(JobOperation::Catalog));
                 let last = Box::pin(outcomes).await?.pop();
                 last.ok_or(Refused::Unknown)??
             }
-            None => leadership.propose(JobCommand::Catalog(self.0)).await?,
+            None => leadership.propose(JobOperation::Catalog(self.0)).await?,
         };
         leadership.state.jobs.catalog_changed.notify_one();
         match outcome {
@@ -299,7 +302,7 @@ impl ServeAtLeader for SyncShares {
             let is_newer = share.map_or(direct.spec.is_some(), |share| {
                 share.directive.revision < direct.directive.revision
             });
-            newer.extend(is_newer.then(|| JobCommand::Direct(direct.clone())));
+            newer.extend(is_newer.then(|| JobOperation::Direct(direct.clone())));
         }
         if !newer.is_empty() {
             leadership.propose_many(newer).await?;
@@ -331,7 +334,10 @@ impl ServeAtLeader for SyncShares {
 
 impl ServeAtLeader for RemoveShare {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        leadership.propose(JobCommand::Drop(self.0)).await.map(drop)
+        leadership
+            .propose(JobOperation::Drop(self.0))
+            .await
+            .map(drop)
     }
 }
 

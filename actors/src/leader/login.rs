@@ -114,13 +114,13 @@ impl ServeAtLeader for SetLogins {
                 .map(|(device, ..)| Identity::device(device.clone())),
         );
         let gateways = gateways_among(leadership, &devices)?;
-        let command = |(device, login, precondition)| SetLogin {
+        let operation = |(device, login, precondition)| SetLogin {
             device,
             precondition,
             login,
         };
         let outcomes = leadership
-            .propose_many(Vec::from_iter(self.0.into_iter().map(command)))
+            .propose_many(Vec::from_iter(self.0.into_iter().map(operation)))
             .await?;
         let mut ended = Vec::new();
         let failures = outcomes.into_iter().map(|outcome| {

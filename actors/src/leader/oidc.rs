@@ -123,9 +123,9 @@ async fn store(
             }
             _ => return Ok(()),
         }
-        let bytes = directory.encode_at(state.level);
+        let bytes = directory.encode_stored();
         let command = MetaCommand::Document {
-            unit: hub,
+            hub,
             key: key.clone(),
             bytes: Some(bytes.into()),
             read: Some(stored.etag),

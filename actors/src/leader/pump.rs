@@ -265,7 +265,7 @@ impl PumpTask {
         request: EnqueueRequest,
         lock_for: Option<ConnectionEpoch>,
     ) -> PumpEvent<EnqueueRequest> {
-        let mut command = EnqueueMessage::new(
+        let mut operation = EnqueueMessage::new(
             self.identity.clone(),
             &request.draft.content,
             request.draft.acknowledge,
@@ -274,10 +274,10 @@ impl PumpTask {
         );
         let leadership = &self.leadership;
         let submitted = async {
-            command.hold = lock_for
+            operation.hold = lock_for
                 .map(|epoch| new_hold(leadership, epoch))
                 .transpose()?;
-            leadership.submit(command).await
+            leadership.submit(operation).await
         };
         match submitted.await {
             Ok(pending) => {
@@ -309,13 +309,13 @@ impl PumpTask {
         {
             return Ok(PumpEvent::QueueEmpty);
         }
-        let command = LockMessages {
+        let operation = LockMessages {
             identity: self.identity.clone(),
             hold: new_hold(leadership, epoch)?,
             most: u32::try_from(limit).unwrap_or(u32::MAX),
             limits: leadership.queue_limits(),
         };
-        let pending = leadership.submit(command).await?;
+        let pending = leadership.submit(operation).await?;
         self.proposals
             .push_back(pending.map(FinishedProposal::Lock).boxed());
         Ok(PumpEvent::LockProposed { limit })

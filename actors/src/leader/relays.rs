@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
-use roost_model::{EdgeScope, Identity, Level, PartitionId, Timestamp};
+use roost_model::{EdgeScope, Identity, PartitionId, Timestamp};
 use roost_partition::operation::RecordRelays;
 use tokio::time::sleep;
 
@@ -29,9 +29,6 @@ pub(super) async fn report_relays(leadership: Leadership) {
             leadership.reader().wait_for_relays().await;
         }
         sleep(INTERVAL).await;
-        if leadership.context.meta_state().level < Level::V0_5 {
-            continue;
-        }
         unreported.extend(leadership.reader().take_relays());
         let mut by_partition = BTreeMap::<PartitionId, Relays>::new();
         for (scope, at) in std::mem::take(&mut unreported) {

@@ -43,7 +43,7 @@ impl ServeAtLeader for RevalidateSessions {
 pub(super) async fn revalidate_on_change(leadership: Leadership) {
     let mut meta = leadership.context.meta.clone();
     let id = leadership.context.hub.id();
-    let revision_in = |meta: &MetaState| meta.units.get(&id).map(|hub| hub.settings.revision);
+    let revision_in = |meta: &MetaState| meta.hubs.get(&id).map(|hub| hub.settings.revision);
     loop {
         let state = meta.borrow_and_update().clone();
         let revision = revision_in(&state);

@@ -34,17 +34,19 @@ use std::time::Duration;
 use futures::future::join_all;
 use roost_cluster::blocking;
 use roost_model::routing::{
-    Failure, FailureKind, HubRouting, LaneRecord, LaneStart, RouteWorkerId,
+    Failure, FailureKind, HubRouting, RouteWorkerId, RouteWorkerRecord, RouteWorkerStart,
 };
 use roost_model::{HubName, SequenceNumber, Timestamp};
-use roost_partition::{DeleteLane, PartitionError, Reader, SaveLane, StoredLane};
+use roost_partition::{
+    DeleteRouteWorker, PartitionError, Reader, SaveRouteWorker, StoredRouteWorker,
+};
 use tokio::task::JoinSet;
 
 use super::{Leadership, ServeAtLeader};
 use crate::node::sink::Destination;
 use crate::wire::error::{Refused, storage_error};
 use crate::wire::request::Answer;
-use crate::wire::routing::{LaneReport, ReadRouteWorkers};
+use crate::wire::routing::{ReadRouteWorkers, RouteWorkerReport};
 pub(super) use table::RouteWorkerTable;
 use worker::RouteWorker;
 
@@ -84,7 +86,7 @@ async fn start_route_workers(
 ) -> Result<(), Refused> {
     // Once leadership is confirmed, the tables contain the event range of every file that earlier leaders committed.
     leadership.barrier().await?;
-    let stored = leadership.reader().lanes().map_err(storage_error)?;
+    let stored = leadership.reader().route_workers().map_err(storage_error)?;
     if stored.iter().any(|worker| worker.routing > routing.etag) {
         return Err(Refused::Unknown);
     }
@@ -95,11 +97,11 @@ async fn start_route_workers(
     let table = &leadership.state.route_workers;
     table.retain(&active);
     for worker in stored.iter().filter(|worker| !active.contains(&worker.id)) {
-        leadership.propose(DeleteLane(worker.id)).await?;
+        leadership.propose(DeleteRouteWorker(worker.id)).await?;
     }
     for (start, kind, endpoint) in routing.routed_endpoints() {
         let record = stored_or_initial_record(leadership, start, &stored).await?;
-        table.register(StoredLane {
+        table.register(StoredRouteWorker {
             id: start.id,
             routing: routing.etag,
             record,
@@ -118,18 +120,18 @@ async fn start_route_workers(
 
 async fn stored_or_initial_record(
     leadership: &Leadership,
-    start: LaneStart,
-    stored: &[StoredLane],
-) -> Result<LaneRecord, Refused> {
+    start: RouteWorkerStart,
+    stored: &[StoredRouteWorker],
+) -> Result<RouteWorkerRecord, Refused> {
     if let Some(worker) = stored.iter().find(|worker| worker.id == start.id) {
         return Ok(worker.record.clone());
     }
     let first = read(leadership, move |reader| {
         reader.sequence_at_or_after(start.from)
     });
-    Ok(LaneRecord {
+    Ok(RouteWorkerRecord {
         next: first.await.map_err(|_| Refused::Unknown)?,
-        ..LaneRecord::default()
+        ..RouteWorkerRecord::default()
     })
 }
 
@@ -145,7 +147,7 @@ pub(super) async fn save_route_workers(leadership: Leadership) {
             // The next leader must read again the cleared alarms that an Alertmanager has yet to accept.
             let pending = table.control(id).cleared.lock().first_pending();
             worker.record.next = pending.into_iter().fold(worker.record.next, Ord::min);
-            if has_failed || leadership.propose(SaveLane(worker)).await.is_err() {
+            if has_failed || leadership.propose(SaveRouteWorker(worker)).await.is_err() {
                 table.update(id, |_| ());
             }
         });
@@ -161,12 +163,12 @@ impl ServeAtLeader for ReadRouteWorkers {
         let routing = leadership.context.routing().unwrap_or_default();
         // A worker is not yet in memory just after its creation or the start of the term.
         let mut existing = leadership.state.route_workers.all();
-        existing.extend(leadership.reader().lanes().map_err(storage_error)?);
+        existing.extend(leadership.reader().route_workers().map_err(storage_error)?);
         let mut reports = Vec::new();
         for (start, ..) in routing.routed_endpoints() {
             let record = stored_or_initial_record(leadership, start, &existing).await?;
             let oldest = first_event(leadership, record.next).await;
-            reports.push(LaneReport {
+            reports.push(RouteWorkerReport {
                 id: start.id,
                 backlog: backlog(leadership, record.next),
                 waiting_since: oldest.ok().flatten().map(|(_, enqueued_at)| enqueued_at),

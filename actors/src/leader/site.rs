@@ -24,7 +24,7 @@ use roost_cluster::PartitionHandle;
 use roost_model::DetachReason;
 use roost_model::document::{SiteRecord, SiteRole};
 use roost_model::file::UploadId;
-use roost_partition::{SiteCommand, SiteMode};
+use roost_partition::{ChangeSite, SiteMode};
 use tokio::time::{Instant, sleep, timeout};
 
 use self::replay::ReplayError;
@@ -45,7 +45,7 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 enum Step {
     Serve,
     Wait,
-    Propose(SiteCommand),
+    Propose(ChangeSite),
     /// Replays the entries after `applied`. A base first needs the blocks of its uploads.
     Replay {
         applied: Option<u64>,
@@ -82,7 +82,7 @@ pub(super) async fn reconcile(leadership: &Leadership) {
                 }
                 Ok(())
             }
-            Ok(Step::Propose(command)) => propose(leadership, command).await,
+            Ok(Step::Propose(operation)) => propose(leadership, operation).await,
             Ok(Step::Replay { applied, is_base }) => {
                 let base = is_base.then_some(&mut last_copied_upload);
                 tokio::select! {
@@ -133,7 +133,7 @@ fn next_step(site: &SiteRecord, mode: &SiteMode) -> Step {
                         ..
                     }
                 );
-            Step::Propose(SiteCommand::Promote {
+            Step::Propose(ChangeSite::Promote {
                 epoch,
                 timeline,
                 is_forced: !is_planned,
@@ -141,12 +141,12 @@ fn next_step(site: &SiteRecord, mode: &SiteMode) -> Step {
         }
         (role, SiteMode::Promoting { .. }) if role.claims_primary() => Step::EndSessions(epoch),
         (role, SiteMode::Forking { .. }) if role.claims_primary() => {
-            Step::Propose(SiteCommand::Fork { epoch })
+            Step::Propose(ChangeSite::Fork { epoch })
         }
         (SiteRole::Standby, SiteMode::Active { .. } | SiteMode::Promoting { .. })
             if mode.epoch() < epoch =>
         {
-            Step::Propose(SiteCommand::Seal { epoch, timeline })
+            Step::Propose(ChangeSite::Seal { epoch, timeline })
         }
         (
             SiteRole::Standby,
@@ -161,7 +161,7 @@ fn next_step(site: &SiteRecord, mode: &SiteMode) -> Step {
             is_base: *is_base,
         },
         (SiteRole::Demoted, mode) if !matches!(mode, SiteMode::Stopped { .. }) => {
-            Step::Propose(SiteCommand::Stop { epoch })
+            Step::Propose(ChangeSite::Stop { epoch })
         }
         _ => Step::Wait,
     }
@@ -185,8 +185,8 @@ async fn follow(
     Box::pin(replay::replay_page(leadership, site, peer, applied)).await
 }
 
-async fn propose(leadership: &Leadership, command: SiteCommand) -> Result<(), ReplayError> {
-    Ok(leadership.propose(command).await?)
+async fn propose(leadership: &Leadership, operation: ChangeSite) -> Result<(), ReplayError> {
+    Ok(leadership.propose(operation).await?)
 }
 
 /// Detaches without wills: the devices have not failed, and are about to reconnect.
@@ -196,7 +196,7 @@ async fn end_sessions(leadership: &Leadership, epoch: u64) -> Result<(), ReplayE
         let detached = leadership.detach_all(batch, DetachReason::Clean);
         detached.await?;
     }
-    propose(leadership, SiteCommand::FinishPromotion { epoch }).await
+    propose(leadership, ChangeSite::FinishPromotion { epoch }).await
 }
 
 #[cfg(test)]
@@ -220,7 +220,7 @@ mod tests {
     }
 
     fn promote(is_forced: bool) -> Step {
-        Step::Propose(SiteCommand::Promote {
+        Step::Propose(ChangeSite::Promote {
             epoch: 4,
             timeline: 0,
             is_forced,
@@ -229,7 +229,7 @@ mod tests {
 
     #[test]
     fn a_standby_seals_its_log_and_then_replays_up_to_the_next_seal() {
-        let seal = SiteCommand::Seal {
+        let seal = ChangeSite::Seal {
             epoch: 4,
             timeline: 0,
         };

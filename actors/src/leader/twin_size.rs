@@ -11,7 +11,7 @@ use roost_partition::{Rejection, ReportTwin, UpdateTwin};
 use super::Leadership;
 use crate::wire::error::{ItemFailure, Refused};
 
-/// A copy of the twin change in a proposed command.
+/// A copy of the twin change in a proposed operation.
 pub(super) struct ProposedChange {
     identity: Identity,
     update: TwinUpdate,
@@ -19,32 +19,32 @@ pub(super) struct ProposedChange {
 }
 
 impl ProposedChange {
-    pub(super) fn of_update(command: &UpdateTwin) -> Self {
+    pub(super) fn of_update(operation: &UpdateTwin) -> Self {
         Self {
-            identity: command.identity.clone(),
+            identity: operation.identity.clone(),
             update: TwinUpdate {
-                tags: command.tags.clone(),
-                desired: command.desired.clone(),
+                tags: operation.tags.clone(),
+                desired: operation.desired.clone(),
                 reported: None,
             },
-            limits: command.limits,
+            limits: operation.limits,
         }
     }
 
-    pub(super) fn of_report(command: &ReportTwin) -> Self {
+    pub(super) fn of_report(operation: &ReportTwin) -> Self {
         Self {
-            identity: command.identity.clone(),
+            identity: operation.identity.clone(),
             update: TwinUpdate {
-                reported: Some(SectionChange::Merge(command.patch.clone())),
+                reported: Some(SectionChange::Merge(operation.patch.clone())),
                 ..TwinUpdate::default()
             },
-            limits: command.limits,
+            limits: operation.limits,
         }
     }
 
-    /// Returns the change in a command of a bulk operation, if it has one.
-    pub(super) fn of_bulk(command: &Operation) -> Option<Self> {
-        match command {
+    /// Returns the change in an operation of a bulk request, if it has one.
+    pub(super) fn of_bulk(operation: &Operation) -> Option<Self> {
+        match operation {
             Operation::UpdateTwin(update) => Some(Self::of_update(update)),
             Operation::PutIdentity(put) => put.twin.as_ref().map(|twin| Self {
                 identity: put.draft.identity.clone(),
@@ -55,7 +55,7 @@ impl ProposedChange {
         }
     }
 
-    /// Returns the text for the command's rejection.
+    /// Returns the text for the operation's rejection.
     fn explain(&self, leadership: &Leadership, rejection: OperationError) -> String {
         let OperationError::Rejected(Rejection::TwinTooLarge(section)) = rejection else {
             return rejection.to_string();
@@ -76,12 +76,12 @@ impl ProposedChange {
         format!("the twin's {path} would {excess}: limits.{setting} allows at most {limit}")
     }
 
-    /// Converts the command's rejection to the refusal of a request.
+    /// Converts the operation's rejection to the refusal of a request.
     pub(super) fn refusal(&self, leadership: &Leadership, rejection: OperationError) -> Refused {
         Refused::rejected(rejection.code(), self.explain(leadership, rejection))
     }
 
-    /// Converts the command's rejection to the failure of an item in a batch.
+    /// Converts the operation's rejection to the failure of an item in a batch.
     pub(super) fn failure(
         &self,
         leadership: &Leadership,

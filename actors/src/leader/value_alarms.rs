@@ -5,7 +5,6 @@ mod dry_run;
 
 use std::time::Duration;
 
-use roost_model::Level;
 use roost_model::document::StoredDocument;
 use roost_model::kv::{Key, Keyspace};
 use roost_partition::ValueMonitor;
@@ -28,8 +27,7 @@ pub(super) async fn evaluate_events(leadership: Leadership) {
     let mut previous = None;
     loop {
         let stored = leadership.alarm_rules();
-        let level = leadership.context.meta_state().level;
-        let result = run(&leadership, stored.as_ref(), level, &mut previous).await;
+        let result = run(&leadership, stored.as_ref(), &mut previous).await;
         *leadership.state.alarm_survey.lock() = None;
         if let Err(refused) = result {
             leadership
@@ -37,7 +35,7 @@ pub(super) async fn evaluate_events(leadership: Leadership) {
                 .await;
             continue;
         }
-        while is_current(&leadership, stored.as_ref(), level) {
+        while leadership.are_alarm_rules_current(stored.as_ref()) {
             if meta.changed().await.is_err() {
                 return;
             }
@@ -45,25 +43,18 @@ pub(super) async fn evaluate_events(leadership: Leadership) {
     }
 }
 
-/// Returns whether neither the rules nor the level, which their meaning depends on, have changed.
-fn is_current(leadership: &Leadership, stored: Option<&StoredDocument>, level: Level) -> bool {
-    leadership.are_alarm_rules_current(stored) && leadership.context.meta_state().level == level
-}
-
 /// Applies one version of the rules until it is replaced, or there is nothing left to do. Leaves its monitor in
 /// `previous`, for the next version.
 async fn run(
     leadership: &Leadership,
     stored: Option<&StoredDocument>,
-    level: Level,
     previous: &mut Option<Box<ValueMonitor>>,
 ) -> Result<(), Refused> {
     let earlier = previous.take();
     let rules = read_rules(stored)?;
     if rules.by_name.values().all(|rule| rule.value.is_none()) {
         let prefix = Key::new(Keyspace::PendingAlarm, "");
-        let has_timers = level >= Level::V0_5
-            && stored.is_some()
+        let has_timers = stored.is_some()
             && !leadership
                 .reader()
                 .entries(&prefix, None, 1)
@@ -78,7 +69,7 @@ async fn run(
     let owned_rules = rules.clone();
     let monitor = leadership
         .read(move |reader| {
-            let mut monitor = Box::new(ValueMonitor::new(reader, &owned_rules, level, started_at)?);
+            let mut monitor = Box::new(ValueMonitor::new(reader, &owned_rules, started_at)?);
             if let Some(earlier) = earlier {
                 monitor.continue_from(*earlier);
             }
@@ -98,7 +89,7 @@ async fn run(
     };
     let monitor = tokio::select! {
         biased;
-        result = Box::pin(follow_stream(leadership, monitor, stored, level)) => result?,
+        result = Box::pin(follow_stream(leadership, monitor, stored)) => result?,
         never = Box::pin(surveying) => never,
     };
     *previous = Some(monitor);
@@ -110,7 +101,6 @@ async fn follow_stream(
     leadership: &Leadership,
     mut monitor: Box<ValueMonitor>,
     stored: Option<&StoredDocument>,
-    level: Level,
 ) -> Result<Box<ValueMonitor>, Refused> {
     let (hub, partition) = (leadership.context.hub.label(), leadership.partition());
     let metrics = EvaluationMetrics::new(&hub, partition);
@@ -123,7 +113,7 @@ async fn follow_stream(
             .read(move |_| Ok((monitor.step(now)?, monitor)))
             .await?;
         let evaluating = leadership.state.alarm_evaluation.lock().await;
-        if !is_current(leadership, stored, level) {
+        if !leadership.are_alarm_rules_current(stored) {
             break;
         }
         metrics.record(&step);
@@ -134,8 +124,8 @@ async fn follow_stream(
             evaluation.mute(&leadership.context.stored(), leadership.now());
             let hub = leadership.short_hub_name()?;
             let evaluation = Box::new(evaluation);
-            let command = EvaluateAlarms { hub, evaluation };
-            leadership.propose(command).await?;
+            let operation = EvaluateAlarms { hub, evaluation };
+            leadership.propose(operation).await?;
         }
         drop(evaluating);
         if !step.has_backlog {

@@ -23,7 +23,7 @@ pub(crate) struct AccessCache {
 
 impl Context {
     /// Returns the section `access`, which is decoded once for each change.
-    pub(crate) fn access(&self) -> Arc<AccessSettings> {
+    pub fn access(&self) -> Arc<AccessSettings> {
         let meta = self.meta_state();
         let stored = meta.document(self.hub.id(), &DocumentKey::of::<AccessSettings>(""));
         let latest = self.access_cache.latest.read();

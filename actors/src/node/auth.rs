@@ -11,8 +11,8 @@ use roost_cluster::HubSettings;
 use roost_model::identity::EDGE_HUB;
 use roost_model::{
     AuthKind, AuthMethod, AuthScope, Authentication, CertificateChain, CertificateError, DeviceId,
-    Grant, Identity, IdentityRecord, KeyFingerprint, Level, Permissions, SasError, SasToken,
-    SharedAccessPolicy, SymmetricKey, SymmetricKeys, Timestamp, TrustStore,
+    Grant, Identity, IdentityRecord, KeyFingerprint, Permissions, SasError, SasToken,
+    SharedAccessPolicy, SymmetricKey, SymmetricKeys, Timestamp, TrustStore, shorten,
 };
 
 use crate::node::Context;
@@ -91,11 +91,9 @@ impl TokenRules {
     }
 
     /// Returns the rules for HTTPS and AMQP, whose servers compare the token's endpoint with each request or link.
-    /// Nodes below [`Level::V0_4`] do not.
     pub(crate) fn for_endpoint(context: &Context) -> Self {
-        let allows_endpoint = context.meta_state().level >= Level::V0_4;
         Self {
-            allows_endpoint,
+            allows_endpoint: true,
             ..Self::for_identity(context)
         }
     }
@@ -309,7 +307,7 @@ fn signed_by_policy<'a>(
     let policy = settings
         .policies
         .get(name)
-        .ok_or_else(|| AuthError::UnknownPolicy(name.chars().take(64).collect()))?;
+        .ok_or_else(|| AuthError::UnknownPolicy(shorten(name, 64).to_owned()))?;
     let key = signed_by_one_of(token, policy.keys())?;
     Ok((policy, key))
 }

@@ -62,7 +62,6 @@ impl Context {
                     .filter(is_sufficient)
                     .ok_or_else(|| revoked(format!("a role of the user {user} was revoked")))
             }
-            _ => Err(revoked("the credential is of an unknown kind")),
         }
     }
 

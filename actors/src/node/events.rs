@@ -37,7 +37,7 @@ pub(crate) struct ReplicaPage {
 
 /// Why a replica cannot serve a read.
 #[derive(Debug)]
-pub(crate) enum ReplicaError {
+pub enum ReplicaError {
     /// This node has no eligible replica, or the replica is behind.
     Unavailable,
     /// The replica's stored events cannot be read.

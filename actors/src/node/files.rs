@@ -44,7 +44,7 @@ pub struct FileStorage {
 
 /// The state of one hub's files at this node.
 #[derive(Debug)]
-pub(crate) struct Files {
+pub struct Files {
     store: Result<FileStore, HubError>,
     pub(crate) folder: Option<HubFolder>,
     min_free_bytes: u64,
@@ -55,13 +55,13 @@ pub(crate) struct Files {
     pub(crate) progress: watch::Sender<BTreeMap<PartitionId, RepairProgress>>,
     pub(crate) holds: Holds,
     /// The partition leaders' latest usage reports, and when they were requested.
-    pub(crate) usage: tokio::sync::Mutex<Option<(Instant, UsageReports)>>,
+    pub usage: tokio::sync::Mutex<Option<(Instant, UsageReports)>>,
     /// The size of the bodies that this node is receiving.
-    pub(crate) reserved_bytes: AtomicU64,
+    pub reserved_bytes: AtomicU64,
 }
 
 /// The leaders' reports, by partition.
-pub(crate) type UsageReports = Vec<(FileUsage, FileOverhead)>;
+pub type UsageReports = Vec<(FileUsage, FileOverhead)>;
 
 /// A replica's progress in checking that every file in its tables is on its disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -121,7 +121,7 @@ impl Files {
         }
     }
 
-    pub(crate) fn store(&self) -> Result<&FileStore, HubError> {
+    pub fn store(&self) -> Result<&FileStore, HubError> {
         self.store.as_ref().map_err(HubError::clone)
     }
 
@@ -131,14 +131,14 @@ impl Files {
     }
 
     /// Returns a stamp that orders writes of one block: cluster time in microseconds, strictly increasing on this node.
-    pub(crate) fn next_stamp(&self, now: Timestamp) -> u64 {
+    pub fn next_stamp(&self, now: Timestamp) -> u64 {
         let mut last = self.last_stamp.lock();
         *last = BlockRecord::stamp_at(now).max(*last + 1);
         *last
     }
 
     /// Whether a backup needs the bytes of files that have been deleted or replaced since it began.
-    pub(crate) fn is_held(&self) -> bool {
+    pub fn is_held(&self) -> bool {
         self.holds.is_active()
     }
 }
@@ -160,7 +160,7 @@ impl Context {
     }
 
     /// Opens the object store of one of the hub's endpoints.
-    pub(crate) async fn object_store(&self, name: &str) -> Result<Arc<dyn ObjectStore>, Failure> {
+    pub async fn object_store(&self, name: &str) -> Result<Arc<dyn ObjectStore>, Failure> {
         let not_found = |reason: String| Failure::new(FailureKind::NotFound, reason);
         let routing = self.routing().unwrap_or_default();
         let found = routing.document.endpoints.get(name);
@@ -171,7 +171,7 @@ impl Context {
 
     /// Opens an object store with the network restrictions of the hub's endpoints. The first hub is exempt from them
     /// unless `is_confined` is set.
-    pub(crate) async fn open_object_store(
+    pub async fn open_object_store(
         &self,
         kind: EndpointType,
         endpoint: &Endpoint,
@@ -187,7 +187,7 @@ impl Context {
         let destination = Destination {
             hub,
             partition: PartitionId(0),
-            kind: kind.to_released(),
+            kind,
             endpoint: endpoint.clone(),
             file_name: String::new(),
         };
@@ -204,7 +204,7 @@ impl Context {
     }
 }
 
-pub(crate) fn notification_limits(settings: &FileStoreSettings) -> NotificationLimits {
+pub fn notification_limits(settings: &FileStoreSettings) -> NotificationLimits {
     NotificationLimits {
         ttl: settings.notification_ttl,
         max_deliveries: settings.max_notification_deliveries,

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost_cluster::{Fitness, SpawnBoxed as _};
-use roost_model::Level;
 use roost_partition::{PartitionError, Reader};
 use tokio::time::{Instant, timeout};
 
@@ -41,14 +40,8 @@ async fn respond(context: Arc<Context>, request: ScanEvents, reply: ReplyPort<Sc
         reply.refuse(Refused::NotLeader(None));
         return;
     };
-    // Nodes of earlier releases would take a series that ends in the index for a complete one.
-    let max_misses = if context.meta_state().level >= Level::V0_6 {
-        (request.budget.max_bytes_per_query.bytes() / MISS_BYTES).max(MIN_MISSES)
-    } else {
-        u64::MAX
-    };
     let started = Instant::now();
-    match read_blocking(reader, move |reader| scan(reader, request, max_misses)).await {
+    match read_blocking(reader, move |reader| scan(reader, request)).await {
         Ok(scanned) => {
             metrics::history_scanned(&context.hub, &scanned.summary);
             reply.send(scanned);
@@ -78,10 +71,11 @@ async fn current_reader(context: &Context, request: &ScanEvents) -> Option<Reade
     is_current.then(|| replica.reader().clone())
 }
 
-fn scan(reader: &Reader, request: ScanEvents, max_misses: u64) -> Result<Scanned, PartitionError> {
+fn scan(reader: &Reader, request: ScanEvents) -> Result<Scanned, PartitionError> {
     let mut collector = *request.collector;
     let mut page_bytes = 0;
     let (query, budget) = (&request.query, &request.budget);
+    let max_misses = (budget.max_bytes_per_query.bytes() / MISS_BYTES).max(MIN_MISSES);
     let summary =
         reader.scan_events_within(query, budget, max_misses, |sequence, time, record| {
             match &mut collector {

@@ -11,7 +11,7 @@ use roost_model::document::{
     StoredDocument,
 };
 use roost_model::job::{Job, JobCounts, JobId, JobSpec, JobTargets};
-use roost_model::{ETag, HubId, Level, PartitionId, Timestamp};
+use roost_model::{ETag, HubId, PartitionId, Timestamp};
 use tokio::time::Instant;
 
 use super::Context;
@@ -23,10 +23,10 @@ const TARGETS: &str = "roost_job_targets_total";
 const RECONCILED: &str = "roost_configuration_updates_total";
 
 /// The catalog of jobs is in this partition, whose leader is the coordinator.
-pub(crate) const CATALOG: PartitionId = PartitionId(0);
+pub const CATALOG: PartitionId = PartitionId(0);
 
 /// The time and result of each custom configuration metric, keyed by query.
-pub(crate) type MetricCache = Mutex<BTreeMap<String, (Instant, u64)>>;
+pub type MetricCache = Mutex<BTreeMap<String, (Instant, u64)>>;
 
 pub(super) fn describe_metrics() {
     describe_gauge!(
@@ -81,7 +81,7 @@ pub(crate) fn twins_reconciled(hub: &Hub, count: usize) {
 }
 
 /// A hub's configurations by id.
-pub(crate) fn stored_configurations(
+pub fn stored_configurations(
     meta: &MetaState,
     hub: HubId,
 ) -> impl Iterator<Item = (&str, &StoredDocument)> {
@@ -158,7 +158,7 @@ pub(crate) fn ordering_time(job: &Job, spec: &JobSpec) -> Timestamp {
 }
 
 /// Returns a partition's copy of a job's spec. Its start time is the job's [`ordering_time`].
-pub(crate) fn share_spec(job: &Job, spec: &JobSpec, partition: PartitionId, count: u16) -> JobSpec {
+pub fn share_spec(job: &Job, spec: &JobSpec, partition: PartitionId, count: u16) -> JobSpec {
     JobSpec {
         targets: spec.targets.in_partition(partition, count),
         start_at: ordering_time(job, spec),
@@ -176,21 +176,15 @@ pub(crate) fn retry_of(spec: &JobSpec) -> Option<&JobId> {
 
 /// A hub's downloads through job links on this node.
 #[derive(Debug, Default)]
-pub(crate) struct Downloads {
-    pub(crate) open: u32,
+pub struct Downloads {
+    pub open: u32,
     /// The time up to which bandwidth is reserved.
-    pub(crate) paced_until: Option<tokio::time::Instant>,
+    pub paced_until: Option<tokio::time::Instant>,
 }
 
 impl Context {
-    /// Returns whether all nodes support superseded targets, failures during the observation period after a wave, and
-    /// UTC offsets as time zones.
-    pub(crate) fn has_rollout_rules(&self) -> bool {
-        self.meta_state().level >= Level::V0_4
-    }
-
     /// Returns the host name to use in download links.
-    pub(crate) fn link_host(&self) -> Option<roost_model::HubName> {
+    pub fn link_host(&self) -> Option<roost_model::HubName> {
         let set = roost_model::HubName::parse(&self.stored::<JobSettings>().link_host);
         set.ok().or_else(|| self.hub.name())
     }

@@ -135,7 +135,7 @@ impl Context {
     }
 
     /// Fetches a provider's metadata and key set.
-    pub(crate) async fn fetch_provider(
+    pub async fn fetch_provider(
         &self,
         settings: &IssuerSettings,
     ) -> Result<Provider, String> {

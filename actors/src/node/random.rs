@@ -1,4 +1,4 @@
-//! Random values. They are generated before a command is proposed, because `apply` must be deterministic.
+//! Random values. They are generated before an operation is proposed, because `apply` must be deterministic.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -15,7 +15,7 @@ const CODE_BYTES: usize = 24;
 ///
 /// # Errors
 /// 500001 if the OS random source fails.
-pub(crate) fn next_u64() -> Result<u64, Refused> {
+pub fn next_u64() -> Result<u64, Refused> {
     let mut bytes = [0; 8];
     fill(&mut bytes)?;
     Ok(u64::from_ne_bytes(bytes))
@@ -25,7 +25,7 @@ pub(crate) fn next_u64() -> Result<u64, Refused> {
 ///
 /// # Errors
 /// 500001 if the OS random source fails.
-pub(crate) fn next_16_bytes() -> Result<[u8; 16], Refused> {
+pub fn next_16_bytes() -> Result<[u8; 16], Refused> {
     let mut bytes = [0; 16];
     fill(&mut bytes).map(|()| bytes)
 }
@@ -34,7 +34,7 @@ pub(crate) fn next_16_bytes() -> Result<[u8; 16], Refused> {
 ///
 /// # Errors
 /// 500001 if the OS random source fails.
-pub(crate) fn symmetric_keys() -> Result<SymmetricKeys, Refused> {
+pub fn symmetric_keys() -> Result<SymmetricKeys, Refused> {
     Ok(SymmetricKeys {
         primary: symmetric_key()?,
         secondary: symmetric_key()?,
@@ -45,7 +45,7 @@ pub(crate) fn symmetric_keys() -> Result<SymmetricKeys, Refused> {
 ///
 /// # Errors
 /// 500001 if the OS random source fails.
-pub(crate) fn symmetric_key() -> Result<SymmetricKey, Refused> {
+pub fn symmetric_key() -> Result<SymmetricKey, Refused> {
     let mut bytes = vec![0; limits::GENERATED_KEY_BYTES];
     fill(&mut bytes)?;
     SymmetricKey::from_bytes(bytes).map_err(|_| unavailable())
@@ -55,14 +55,10 @@ pub(crate) fn symmetric_key() -> Result<SymmetricKey, Refused> {
 ///
 /// # Errors
 /// 500001 if the OS random source fails.
-pub(crate) fn verification_code() -> Result<String, Refused> {
-    use std::fmt::Write as _;
+pub fn verification_code() -> Result<String, Refused> {
     let mut bytes = [0; CODE_BYTES];
     fill(&mut bytes)?;
-    Ok(bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02X}");
-        text
-    }))
+    Ok(hex::encode_upper(bytes))
 }
 
 /// Generates a 256-bit bearer token in unpadded URL-safe Base64, because the C SDK splits tokens at `/`, `&` and `=`.

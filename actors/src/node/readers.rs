@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use roost_model::PartitionId;
+use roost_model::{PartitionId, shorten};
 use tokio::sync::{Notify, watch};
 
 use super::{Context, ServeAtNode};
@@ -154,12 +154,11 @@ impl ReaderTable {
 impl LocalReader {
     /// Creates a reader. Its number is assigned when it is inserted into the table.
     pub(crate) fn new(group: &str, level: Option<i64>, name: &str) -> LocalReader {
-        let end = name.floor_char_boundary(MAX_NAME_BYTES);
         LocalReader {
             number: 0,
             group: group.to_ascii_lowercase(),
             level,
-            name: name[..end].to_owned(),
+            name: shorten(name, MAX_NAME_BYTES).to_owned(),
             granted: Mutex::new(None),
             evicted: watch::channel(None).0,
         }

@@ -18,7 +18,7 @@ pub(crate) const REVISION_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) async fn await_revision(context: &Context, revision: u64) -> bool {
     let mut meta = context.meta.clone();
     let applied = meta.wait_for(|meta| {
-        let hub = meta.units.get(&context.hub.id());
+        let hub = meta.hubs.get(&context.hub.id());
         hub.is_some_and(|hub| hub.settings.revision >= revision)
     });
     matches!(

@@ -25,7 +25,7 @@ pub(crate) struct TrustCache {
 impl Settings {
     /// Returns `None` before the cluster is formed, and once the hub is deleted.
     pub(crate) fn of(meta: Arc<MetaState>, hub: HubId) -> Option<Settings> {
-        meta.units
+        meta.hubs
             .contains_key(&hub)
             .then_some(Settings { meta, hub })
     }
@@ -41,7 +41,7 @@ impl Deref for Settings {
 
     fn deref(&self) -> &HubSettings {
         // The constructor checked that the hub exists, and the snapshot is immutable.
-        &self.meta.units[&self.hub].settings
+        &self.meta.hubs[&self.hub].settings
     }
 }
 

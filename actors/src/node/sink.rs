@@ -1,5 +1,6 @@
 //! The interface between route workers and the external systems that they deliver to.
 
+mod error;
 mod report;
 
 use std::fmt::Debug;
@@ -13,11 +14,10 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use roost_model::oidc::IssuerSettings;
-use roost_model::routing::{
-    Endpoint, EndpointKind, EndpointType, Failure, FailureKind, RoutedMessage, Secret,
-};
+use roost_model::routing::{Endpoint, EndpointType, Failure, FailureKind, RoutedMessage, Secret};
 use roost_model::{HubName, PartitionId, Timestamp};
 
+pub use error::{Cause, SinkError};
 pub use report::{Finding, Outcome, Report, Step};
 
 /// The `opType` of an alarm that was raised and cleared while its Alertmanager was unreachable. No stored event has it.
@@ -42,19 +42,14 @@ pub trait Connector: Debug + Send + Sync {
     ///
     /// # Errors
     /// Returns why the endpoint is invalid. The message contains no secrets.
-    fn check(&self, kind: EndpointKind, endpoint: &Endpoint) -> Result<(), String>;
+    fn check(&self, kind: EndpointType, endpoint: &Endpoint) -> Result<(), String>;
 
-    /// Opens a connection, or begins a file.
-    fn connect<'a>(&'a self, to: &'a Destination) -> BoxFuture<'a, Result<Box<dyn Sink>, Failure>>;
-
-    /// As [`Connector::connect`], for a hub other than the first.
-    fn connect_confined<'a>(
+    /// Opens a connection, or begins a file. Every hub but the first has a `confinement`.
+    fn connect<'a>(
         &'a self,
         to: &'a Destination,
-        _confinement: &'a Confinement,
-    ) -> BoxFuture<'a, Result<Box<dyn Sink>, Failure>> {
-        self.connect(to)
-    }
+        confinement: Option<&'a Confinement>,
+    ) -> BoxFuture<'a, Result<Box<dyn Sink>, Failure>>;
 
     /// Checks an endpoint against its server. With a `message_time`, it also delivers one message that has this time.
     /// Fails only if the test cannot run.
@@ -103,7 +98,7 @@ pub trait Connector: Debug + Send + Sync {
     }
 }
 
-/// A call to a hub's other site, which passes `body` to [`HubClient::serve_site`](crate::HubClient::serve_site).
+/// A call to a hub's other site, which passes `body` to its `serve_site`.
 #[derive(Debug)]
 pub struct SiteCall {
     /// The name for which the server's certificate must be valid.
@@ -144,7 +139,6 @@ impl From<String> for SiteFailure {
 
 /// An HTTPS request to an OpenID Connect provider.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct ProviderRequest {
     pub url: String,
     /// The trusted CAs in PEM, instead of the system's.
@@ -237,17 +231,10 @@ impl Confinement {
 pub struct Destination {
     pub hub: HubName,
     pub partition: PartitionId,
-    pub kind: EndpointKind,
+    pub kind: EndpointType,
     pub endpoint: Endpoint,
     /// The name of the file to write. Empty unless the endpoint writes files.
     pub file_name: String,
-}
-
-impl Destination {
-    /// Returns the endpoint's type, which `kind` cannot always express.
-    pub fn endpoint_type(&self) -> EndpointType {
-        EndpointType::from_released(self.kind, &self.endpoint)
-    }
 }
 
 /// One connection to an endpoint, or one file. By default it is dropped after a failure other than throttling.
@@ -261,7 +248,7 @@ pub trait Sink: Send {
         &'a mut self,
         messages: &'a [RoutedMessage],
         now: Timestamp,
-    ) -> BoxFuture<'a, Result<Vec<Verdict>, Failure>>;
+    ) -> BoxFuture<'a, Result<Vec<Verdict>, SinkError>>;
 
     /// Leaves the endpoint's name out of message ids; see
     /// [`HubRouting::has_short_ids`](roost_model::routing::HubRouting::has_short_ids).
@@ -295,7 +282,7 @@ pub trait Sink: Send {
     }
 
     /// Publishes the file atomically, unless one of that name already has all its content. Never replaces a file.
-    fn finish(&mut self) -> BoxFuture<'_, Result<(), Failure>> {
+    fn finish(&mut self) -> BoxFuture<'_, Result<(), SinkError>> {
         Box::pin(async { Ok(()) })
     }
 
@@ -311,11 +298,11 @@ pub enum Verdict {
     /// The endpoint accepted the message.
     Accepted,
     /// The endpoint refused the message. It is dead-lettered once the endpoint is known to accept others.
-    Refused(String),
+    Refused(String, Option<Cause>),
     /// The message is undeliverable even to a healthy endpoint, and is dead-lettered immediately.
     Unfit(String),
     /// Delivery failed, but a retry may succeed.
-    Failed(Failure),
+    Failed(SinkError),
     /// Delivery was not attempted.
     Unsent,
 }

@@ -14,7 +14,7 @@ use crate::wire::site::SiteSummary;
 
 impl Context {
     /// Returns what this site says about itself.
-    pub(crate) fn site_summary(&self, site: &SiteRecord) -> SiteSummary {
+    pub fn site_summary(&self, site: &SiteRecord) -> SiteSummary {
         let meta = self.meta_state();
         SiteSummary {
             cluster: meta.cluster.unwrap_or_default(),
@@ -28,7 +28,7 @@ impl Context {
 
     /// Replaces the site's record with the result of `change`, unless that is `None`. Calls `change` again after a
     /// concurrent write. Returns the record that is in force.
-    pub(crate) async fn update_site(
+    pub async fn update_site(
         &self,
         change: impl Fn(&SiteRecord) -> Result<Option<SiteRecord>, HubError>,
     ) -> Result<SiteRecord, HubError> {
@@ -49,7 +49,7 @@ impl Context {
     }
 
     /// Demotes this site if the other has become the primary without it.
-    pub(crate) async fn observe_peer(&self, peer: &SiteSummary) -> Result<(), HubError> {
+    pub async fn observe_peer(&self, peer: &SiteSummary) -> Result<(), HubError> {
         // The local record is at most older than the current one, so this check misses nothing.
         let cluster = self.meta_state().cluster.unwrap_or_default();
         if demotion(&self.hub.site(), cluster, peer).is_some() {
@@ -86,12 +86,12 @@ fn demotion(site: &SiteRecord, cluster: u128, peer: &SiteSummary) -> Option<Site
 }
 
 /// Returns whether `peer` has stepped down for a planned failover to this standby.
-pub(crate) fn has_handed_over(site: &SiteRecord, peer: &SiteSummary) -> bool {
+pub fn has_handed_over(site: &SiteRecord, peer: &SiteSummary) -> bool {
     peer.role == SiteRole::Standby && peer.epoch == site.epoch + 1
 }
 
 /// Returns why clusters of these levels cannot swap their roles: neither can replay the log of a higher level.
-pub(crate) fn level_obstacle(primary: Level, standby: Level) -> Option<String> {
+pub fn level_obstacle(primary: Level, standby: Level) -> Option<String> {
     let reason = match primary.cmp(&standby) {
         Ordering::Equal => return None,
         Ordering::Greater => {
@@ -106,12 +106,12 @@ pub(crate) fn level_obstacle(primary: Level, standby: Level) -> Option<String> {
 }
 
 /// Returns the time before which the partitions have all of the primary's writes, if all of them have followed it.
-pub(crate) fn replicated_time(modes: &[SiteMode]) -> Option<Timestamp> {
+pub fn replicated_time(modes: &[SiteMode]) -> Option<Timestamp> {
     modes.iter().map(SiteMode::replicated_at).min().flatten()
 }
 
 /// Converts to 503001 if a retry may succeed, and to 409000 otherwise.
-pub(crate) fn site_error(error: impl Into<SiteError>) -> HubError {
+pub fn site_error(error: impl Into<SiteError>) -> HubError {
     let error = error.into();
     if error.is_transient() {
         HubError::unavailable(&error.to_string())
@@ -120,7 +120,7 @@ pub(crate) fn site_error(error: impl Into<SiteError>) -> HubError {
     }
 }
 
-pub(crate) fn conflict(reason: impl Into<String>) -> HubError {
+pub fn conflict(reason: impl Into<String>) -> HubError {
     HubError::new(ErrorCode::GenericConflict, reason)
 }
 
@@ -150,7 +150,7 @@ mod tests {
                 pair: 1,
                 epoch: peer_epoch,
                 role: peer_role,
-                level: Level::V0_5,
+                level: Level::NEWEST,
                 now: Timestamp(0),
             };
             assert_eq!(

@@ -215,7 +215,7 @@ impl Context {
     }
 
     /// Like [`Self::pace`], but returns `false` instead of waiting.
-    pub(crate) fn try_pace(&self, class: OperationClass) -> bool {
+    pub fn try_pace(&self, class: OperationClass) -> bool {
         !self.is_throttling() || self.try_rate(&Demand::one(class, None)).is_ok()
     }
 

@@ -109,7 +109,7 @@ impl Troubles {
 }
 
 /// Merges an identity's errors from several nodes, newest first. Occasional takeovers are omitted.
-pub(crate) fn merge_troubles(all: impl IntoIterator<Item = Trouble>) -> Vec<Trouble> {
+pub fn merge_troubles(all: impl IntoIterator<Item = Trouble>) -> Vec<Trouble> {
     let mut merged: Vec<Trouble> = Vec::new();
     for trouble in all {
         let is_same_error =

@@ -20,7 +20,7 @@ pub(super) async fn run(context: &Arc<Context>, store: &FileStore) {
     loop {
         tokio::time::sleep(HAND_OFF_INTERVAL).await;
         let all = (0..context.partition_count()).map(PartitionId);
-        if !context.has_documents() || !all.into_iter().any(|id| has_moved_away(context, id)) {
+        if !all.into_iter().any(|id| has_moved_away(context, id)) {
             continue;
         }
         for partition in store.partitions().await.unwrap_or_default() {
@@ -96,7 +96,6 @@ pub(crate) async fn describe_incomplete(
     context: Arc<Context>,
     replicas: Vec<(PartitionId, NodeId)>,
 ) -> Option<String> {
-    context.has_documents().then_some(())?;
     let context = &context;
     let checks = replicas.into_iter().map(|(partition, node)| async move {
         let usage = ask::leader(context, partition, ReadFileUsage, LEADER_TIMEOUT).await;

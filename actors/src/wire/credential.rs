@@ -19,10 +19,10 @@ pub enum Credential {
 
 /// Authenticates a device, and records its credential with an upload.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct BindUpload {
-    pub(crate) identity: Identity,
-    pub(crate) upload: UploadId,
-    pub(crate) credential: Credential,
+pub struct BindUpload {
+    pub identity: Identity,
+    pub upload: UploadId,
+    pub credential: Credential,
 }
 
 /// Authenticates a device, and returns the source of its authorization.

@@ -137,7 +137,7 @@ pub(crate) struct Slot {
 pub(crate) struct StreamToken(pub(crate) String);
 
 /// A caller that is a policy is encoded as its key's fingerprint, because the summary has its name. Other kinds of
-/// caller exist from cluster level 7, and are encoded after an all-zero fingerprint.
+/// caller are encoded after an all-zero fingerprint.
 impl Encode for StreamRecord {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
         self.summary.encode(encoder)?;

@@ -46,7 +46,7 @@ pub(crate) enum EntryWrite {
 
 /// Reads an identity's last connections.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct ReadHistory(pub(crate) Identity);
+pub struct ReadHistory(pub Identity);
 
 /// Reads a device's login.
 #[derive(Debug, Clone, Encode, Decode)]
@@ -58,7 +58,6 @@ pub(crate) struct SetLogins(pub(crate) Vec<(DeviceId, Login, Precondition)>);
 
 /// A device's login, with its identity's ETag and status.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct LoginView {
     /// The login, or `None` if the device never had one.
     pub login: Option<Login>,

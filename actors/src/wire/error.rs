@@ -14,12 +14,12 @@ pub struct HubError {
     code: ErrorCode,
     reason: String,
     pub(crate) is_connection_limit: bool,
-    pub(crate) reason_code: Option<ReasonCode>,
+    pub reason_code: Option<ReasonCode>,
 }
 
 /// Why a request between nodes failed.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) enum Refused {
+pub enum Refused {
     /// The request may be sent again: to the named node, or after a new lookup of the leader.
     NotLeader(Option<NodeId>),
     /// The request may or may not have been executed.
@@ -30,13 +30,13 @@ pub(crate) enum Refused {
 
 /// The failure of one item in a batch.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct ItemFailure {
-    pub(crate) code: u32,
-    pub(crate) reason: String,
+pub struct ItemFailure {
+    pub code: u32,
+    pub reason: String,
 }
 
 impl HubError {
-    pub(crate) fn new(code: ErrorCode, reason: impl Into<String>) -> HubError {
+    pub fn new(code: ErrorCode, reason: impl Into<String>) -> HubError {
         HubError {
             code,
             reason: reason.into(),
@@ -49,7 +49,7 @@ impl HubError {
         HubError::new(ErrorCode::IotHubNotFound, "the hub was deleted")
     }
 
-    pub(crate) fn unavailable(reason: &str) -> HubError {
+    pub fn unavailable(reason: &str) -> HubError {
         HubError::new(ErrorCode::ServiceUnavailable, reason)
     }
 

@@ -9,33 +9,31 @@ use roost_model::{Record, SequenceNumber, Timestamp};
 
 /// Runs a query at any replica, so that only its result crosses the network.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct ScanEvents {
-    pub(crate) query: Box<EventQuery>,
-    pub(crate) budget: HistorySettings,
+pub struct ScanEvents {
+    pub query: Box<EventQuery>,
+    pub budget: HistorySettings,
     /// The initial result, which the response returns with the matching events added.
-    pub(crate) collector: Box<Collector>,
+    pub collector: Box<Collector>,
     /// Whether a replica that has no contact with a leader may serve the query.
-    pub(crate) lenient: bool,
+    pub lenient: bool,
 }
 
 /// Accumulates the result of a query.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) enum Collector {
+pub enum Collector {
     Events {
         limit: usize,
         events: Vec<(SequenceNumber, Timestamp, Record)>,
     },
     Latest(LatestValues),
     Series(Series),
-    /// Since level 8.
     ExactSeries(ExactSeries),
-    /// Since level 10.
     Readings(ReadingHistory),
 }
 
 /// The response to [`ScanEvents`].
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct Scanned {
-    pub(crate) collector: Collector,
-    pub(crate) summary: ScanSummary,
+pub struct Scanned {
+    pub collector: Collector,
+    pub summary: ScanSummary,
 }

@@ -5,14 +5,14 @@ use roost_model::file::FileName;
 use roost_model::job::{Job, JobId, JobSpec, JobTargets, LinkToken, TransferJob, Window};
 use roost_model::query::Source;
 use roost_model::{Identity, Patch, Timestamp};
-use roost_partition::{CatalogCommand, DirectShare, DropShare};
+use roost_partition::{CatalogOperation, DirectShare, DropShare};
 
 /// Changes the job catalog. Sent to the coordinator, which leads partition 0.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct ChangeCatalog(pub(crate) CatalogCommand);
+pub struct ChangeCatalog(pub CatalogOperation);
 
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) enum CatalogResponse {
+pub enum CatalogResponse {
     Done,
     Job(Box<Job>),
     Transfer(Box<TransferJob>),
@@ -26,34 +26,34 @@ pub struct JobView {
 }
 
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct ReadJob(pub(crate) JobId);
+pub struct ReadJob(pub JobId);
 
 /// Lists the newest jobs numbered below `before`, as many as fit in one response.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct ListJobs {
-    pub(crate) before: u64,
-    pub(crate) limit: u32,
+pub struct ListJobs {
+    pub before: u64,
+    pub limit: u32,
 }
 
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct ListTransfers;
+pub struct ListTransfers;
 
 /// Lists the jobs that are paused, or were aborted since this time.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct ListHaltedJobs(pub(crate) Timestamp);
+pub struct ListHaltedJobs(pub Timestamp);
 
 /// Fails if the quota of ended jobs leaves no room for a new job.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct CheckJobQuota;
+pub struct CheckJobQuota;
 
 /// Lists the files to which unfinished jobs hand out links.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct ListJobFiles;
+pub struct ListJobFiles;
 
 /// Sends a partition the coordinator's directives (instructions for each job). The partition commits those that are
 /// newer than its own, and returns a report per job, or `None` for a job that it does not have.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct SyncShares(pub(crate) Vec<DirectShare>);
+pub struct SyncShares(pub Vec<DirectShare>);
 
 /// Makes a partition check the targets of a rollout whose soaks have ended. Returns whether it has checked all that
 /// have succeeded in the wave; the coordinator repeats the request until then.
@@ -83,17 +83,17 @@ pub(crate) struct RemoveShare(pub(crate) DropShare);
 
 /// Counts a page of the targets that a job or configuration would have.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct PreviewTargets {
-    pub(crate) targets: JobTargets,
-    pub(crate) source: Source,
-    pub(crate) tags: Option<Patch>,
-    pub(crate) desired: Option<Patch>,
-    pub(crate) after: Vec<u8>,
+pub struct PreviewTargets {
+    pub targets: JobTargets,
+    pub source: Source,
+    pub tags: Option<Patch>,
+    pub desired: Option<Patch>,
+    pub after: Vec<u8>,
 }
 
 /// Like [`PreviewTargets`], and also counts as refused the targets whose time zone tag is invalid.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct PreviewWindow(pub(crate) PreviewTargets, pub(crate) Window);
+pub struct PreviewWindow(pub PreviewTargets, pub Window);
 
 /// The result of a dry run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
@@ -110,34 +110,34 @@ pub struct Preview {
 
 /// Asks for the file that a download link refers to.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct OpenLink(pub(crate) LinkToken);
+pub struct OpenLink(pub LinkToken);
 
 /// Authenticates a target, and asks for a new link that is bound to its credential.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct RenewBoundLink {
-    pub(crate) link: RenewLink,
-    pub(crate) credential: super::credential::Credential,
+pub struct RenewBoundLink {
+    pub link: RenewLink,
+    pub credential: super::credential::Credential,
 }
 
-/// Asks for a new link for a target.
+/// The target and the file of a new link.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct RenewLink {
-    pub(crate) job: JobId,
-    pub(crate) identity: Identity,
-    pub(crate) file: FileName,
+pub struct RenewLink {
+    pub job: JobId,
+    pub identity: Identity,
+    pub file: FileName,
 }
 
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct CountConfigurations;
+pub struct CountConfigurations;
 
 /// Reads the configurations that match an identity, with its twin.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct ReadAppliedConfigurations(pub(crate) Identity);
+pub struct ReadAppliedConfigurations(pub Identity);
 
 impl Preview {
     const SAMPLE: usize = 20;
 
-    pub(crate) fn add(&mut self, other: Preview) {
+    pub fn add(&mut self, other: Preview) {
         self.devices += other.devices;
         self.connected += other.connected;
         self.refused += other.refused;

@@ -6,11 +6,11 @@ use roost_model::kafka::GroupId;
 
 /// Reads or changes one group.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct CoordinateGroup(pub(crate) GroupId, pub(crate) GroupRequest);
+pub struct CoordinateGroup(pub GroupId, pub GroupRequest);
 
 /// Lists the groups that a partition coordinates.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct ListKafkaGroups;
+pub struct ListKafkaGroups;
 
 impl CoordinateGroup {
     /// A `consumer` member must learn that a response was lost, because only then does it report its partitions again.

@@ -32,8 +32,8 @@ pub(crate) struct RemoveIdentity {
 
 /// Reads an identity.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct ReadIdentity {
-    pub(crate) identity: Identity,
+pub struct ReadIdentity {
+    pub identity: Identity,
 }
 
 /// Lists a partition's devices by id.
@@ -55,26 +55,26 @@ pub(crate) struct ReadStatistics;
 
 /// Runs operations in order, in as few log entries as possible. The response lists the failures by index.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct ApplyBulk {
-    pub(crate) operations: Arc<Vec<BulkOperation>>,
+pub struct ApplyBulk {
+    pub operations: Arc<Vec<BulkOperation>>,
 }
 
 /// Like [`ApplyBulk`], but the identities that it creates keep their former generations.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct RestoreBulk {
-    pub(crate) bulk: ApplyBulk,
+pub struct RestoreBulk {
+    pub bulk: ApplyBulk,
     /// The former generation of each operation's identity, if it is known.
-    pub(crate) generations: Vec<Option<Generation>>,
+    pub generations: Vec<Option<Generation>>,
 }
 
 /// Like [`ApplyBulk`], but existing identities keep the fields that their operations omit.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct MergeBulk {
-    pub(crate) bulk: ApplyBulk,
+pub struct MergeBulk {
+    pub bulk: ApplyBulk,
     /// The omitted fields of each operation.
-    pub(crate) omitted: Vec<OmittedFields>,
+    pub omitted: Vec<OmittedFields>,
     /// As in [`RestoreBulk`], if generations are kept.
-    pub(crate) generations: Option<Vec<Option<Generation>>>,
+    pub generations: Option<Vec<Option<Generation>>>,
 }
 
 /// Regenerates or swaps keys. The answer has one entry for each identity, in order.

@@ -9,11 +9,10 @@ const MAX_LISTED_BYTES: usize = 32 << 10;
 
 /// Reads a node's statistics. No leader is involved, so it works without a quorum.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct ReadNodeReport;
+pub struct ReadNodeReport;
 
 /// One node's statistics for a hub.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct NodeReport {
     /// The node's software version.
     pub version: String,
@@ -31,7 +30,6 @@ pub struct NodeReport {
 
 /// One replica's view of its partition.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct ReplicaReport {
     pub partition: PartitionId,
     /// Whether the replica has the leader role, which may be stale.
@@ -53,7 +51,6 @@ pub struct ReplicaReport {
 
 /// How far a reader of the event stream has been served.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct ReaderPosition {
     pub group: String,
     pub partition: PartitionId,
@@ -65,11 +62,10 @@ pub struct ReaderPosition {
 
 /// Reads the samples that a node has kept.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct ReadHubSamples;
+pub struct ReadHubSamples;
 
 /// The statistics of a whole hub at one time. Unknown numbers are `None`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct HubSample {
     /// Milliseconds since the Unix epoch.
     pub time_ms: u64,
@@ -88,7 +84,6 @@ pub(crate) struct ReadSubscriptions(pub(crate) Vec<Identity>);
 
 /// The subscriptions of a plain MQTT session.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct SubscriptionList {
     pub total: u64,
     /// The first filters, each with its QoS: at most 1,000, and 32 KiB.

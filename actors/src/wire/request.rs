@@ -10,7 +10,7 @@ use super::error::Refused;
 use super::reply::ReplyPort;
 
 /// A request between nodes. Its row in the table of [`crate::wire`] implements this trait.
-pub(crate) trait Request:
+pub trait Request:
     Encode + Decode<()> + Debug + Clone + Send + Sync + 'static
 {
     type Answer: Encode + Decode<()> + Debug + Send + 'static;
@@ -18,7 +18,7 @@ pub(crate) trait Request:
     type Address: Address;
     const RETRY: Retry<Self>;
     /// The first cluster level that supports the request.
-    const LEVEL: Level;
+    const LEVEL: Level = Level::FLOOR;
     const TAGS: &'static [u8];
     const ANSWER_TAGS: &'static [u8];
 
@@ -35,10 +35,11 @@ pub(crate) trait Request:
 }
 
 /// The answer to a request, or its refusal.
-pub(crate) type Answer<R> = Result<<R as Request>::Answer, Refused>;
+pub type Answer<R> = Result<<R as Request>::Answer, Refused>;
 
 /// When a request that got no answer may be sent again.
-pub(crate) enum Retry<R> {
+#[derive(Debug)]
+pub enum Retry<R> {
     /// The request is idempotent.
     Always,
     /// Only when the receiver has certainly not begun it.
@@ -48,18 +49,22 @@ pub(crate) enum Retry<R> {
 }
 
 /// The part of a node that serves a request.
-pub(crate) trait Server {
+pub trait Server {
     type Address: Address;
 }
 
 /// Any node, on the task that receives the request.
-pub(crate) enum AtNode {}
+#[derive(Debug)]
+pub enum AtNode {}
 /// A partition's leader, in a task of its own and without an actor. The request may write.
-pub(crate) enum AtLeader {}
+#[derive(Debug)]
+pub enum AtLeader {}
 /// The partition actor at the partition's leader.
-pub(crate) enum AtPartitionActor {}
+#[derive(Debug)]
+pub enum AtPartitionActor {}
 /// A device's actor at the partition's leader. See [`crate::leader::device`].
-pub(crate) enum AtDeviceActor {}
+#[derive(Debug)]
+pub enum AtDeviceActor {}
 
 impl Server for AtNode {
     type Address = ();
@@ -78,7 +83,7 @@ impl Server for AtDeviceActor {
 }
 
 /// The receiver within a node: a partition, or `()` for the node itself.
-pub(crate) trait Address: Encode + Decode<()> + Copy + Send {
+pub trait Address: Encode + Decode<()> + Copy + Send {
     /// The tags before the address.
     const TAGS: &'static [u8];
 
@@ -115,8 +120,8 @@ pub(crate) trait Route<R: Request, S> {
 /// Implements [`Request`] for each row, and defines `Call`.
 macro_rules! requests {
     ($($module:ident {
-        $($name:ident $tags:tt -> $answer_tags:tt $response:ty, $server:ident, $retry:expr,
-            $level:expr;)*
+        $($name:ident $tags:tt -> $answer_tags:tt $response:ty, $server:ident, $retry:expr
+            $(, $level:expr)?;)*
     })*) => {
         /// Any request with the port for its answer.
         pub(crate) enum Call {
@@ -159,7 +164,7 @@ macro_rules! requests {
             type Server = request::$server;
             type Address = <request::$server as request::Server>::Address;
             const RETRY: request::Retry<Self> = $retry;
-            const LEVEL: roost_model::Level = $level;
+            $(const LEVEL: roost_model::Level = $level;)?
             const TAGS: &'static [u8] = &$tags;
             const ANSWER_TAGS: &'static [u8] = &$answer_tags;
 

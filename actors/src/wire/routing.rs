@@ -3,32 +3,32 @@
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use roost_model::routing::{LaneRecord, RouteWorkerId};
+use roost_model::routing::{RouteWorkerId, RouteWorkerRecord};
 use roost_model::{ETag, SequenceNumber, Timestamp};
 
-/// Reads the route workers' reports. Sent only in hubs that have routes, so at cluster level 5 and above.
+/// Reads the route workers' reports.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct ReadRouteWorkers;
+pub struct ReadRouteWorkers;
 
 /// Dead-letters a pending event.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct SkipEvent {
-    pub(crate) worker: RouteWorkerId,
-    pub(crate) sequence: SequenceNumber,
+pub struct SkipEvent {
+    pub worker: RouteWorkerId,
+    pub sequence: SequenceNumber,
 }
 
 /// Lists a page of dead letters. An empty page marks the end.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct ListRouteDeadLetters {
-    pub(crate) worker: RouteWorkerId,
-    pub(crate) from: SequenceNumber,
+pub struct ListRouteDeadLetters {
+    pub worker: RouteWorkerId,
+    pub from: SequenceNumber,
 }
 
 /// Schedules one or all dead letters for resending. The response says whether any matched.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct ResendRouteDeadLetters {
-    pub(crate) worker: RouteWorkerId,
-    pub(crate) only: Option<SequenceNumber>,
+pub struct ResendRouteDeadLetters {
+    pub worker: RouteWorkerId,
+    pub only: Option<SequenceNumber>,
 }
 
 /// Asks, for each instance of an Alertmanager, whether it has the partition's open alarms. Starts a round if needed.
@@ -42,9 +42,9 @@ pub(crate) struct ConfirmAlertRound {
 
 /// The state of one endpoint's route worker in one partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
-pub struct LaneReport {
+pub struct RouteWorkerReport {
     pub id: RouteWorkerId,
-    pub record: LaneRecord,
+    pub record: RouteWorkerRecord,
     /// The number of events at or after the worker's cursor, whether or not a route selects them.
     pub backlog: u64,
     /// When the oldest of these was enqueued.

@@ -14,13 +14,13 @@ use roost_partition::{BucketDigests, DetachReason, EpochBlock, Will};
 
 use super::credential::Credential;
 
-/// Identifies a session and the node that holds its connection. The released name describes only one of its uses.
+/// Identifies a session and the node that holds its connection.
 pub(crate) type SessionAddress = roost_partition::EndedSession;
 
-/// How long an edge waits for [`AttachSession`]; it does not use a session that is granted later.
+/// How long an edge waits for [`ConnectSession`]; it does not use a session that is granted later.
 pub(crate) const ATTACH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Opens a session for a device that has connected to an edge.
+/// The session that a device asks for.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct AttachSession {
     pub(crate) identity: Identity,
@@ -33,7 +33,7 @@ pub(crate) struct AttachSession {
     pub(crate) will: Option<Will>,
 }
 
-/// Like [`AttachSession`], with the client's address and its [`Claim`].
+/// Opens a session for a device that has connected to an edge from the address `peer`.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct ConnectSession {
     pub(crate) attach: AttachSession,
@@ -43,7 +43,6 @@ pub(crate) struct ConnectSession {
 
 /// How a connection proves its identity. The order of variants is part of the encoding: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub enum Claim {
     /// The identity's credential. A gateway may name the devices between the identity and itself.
     Credential { auth_chain: Option<String> },

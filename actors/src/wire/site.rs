@@ -3,7 +3,7 @@
 //! A response is a stream of chunks. The first is a [`SiteResponse`]; a record or a file follows it. Variants and
 //! fields are encoded by position: append only.
 
-pub(crate) mod file;
+pub mod file;
 
 use bincode::{Decode, Encode};
 use roost_cluster::LogField;
@@ -14,29 +14,29 @@ use roost_model::file::{BlockRecord, FileContent, UploadId};
 use roost_model::{Level, PartitionId, Timestamp};
 use roost_partition::LogPage;
 
-pub(crate) const VERSION: u8 = 1;
+pub const VERSION: u8 = 1;
 
 /// What a site says about itself in every call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct SiteSummary {
-    pub(crate) cluster: u128,
-    pub(crate) pair: u128,
-    pub(crate) epoch: u64,
-    pub(crate) role: SiteRole,
-    pub(crate) level: Level,
-    pub(crate) now: Timestamp,
+pub struct SiteSummary {
+    pub cluster: u128,
+    pub pair: u128,
+    pub epoch: u64,
+    pub role: SiteRole,
+    pub level: Level,
+    pub now: Timestamp,
 }
 
 #[derive(Debug, Encode, Decode)]
-pub(crate) struct SiteRequest {
-    pub(crate) from: SiteSummary,
+pub struct SiteRequest {
+    pub from: SiteSummary,
     /// The id of the cluster that is meant. Both sites have one name, so the name does not identify it.
-    pub(crate) to: u128,
-    pub(crate) operation: SiteOperation,
+    pub to: u128,
+    pub operation: SiteOperation,
 }
 
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) enum SiteOperation {
+pub enum SiteOperation {
     /// Asks for the site's summary.
     Exchange,
     /// Asks for the site's role and replicated time, and whether it would hand over: a [`SiteReport`].
@@ -70,12 +70,12 @@ pub(crate) enum SiteOperation {
         upload: UploadId,
         block: BlockVersion,
     },
-    /// Has the site wait for replay and test the caller's addresses, for [`SiteFindings`]. Both sites need level 9.
+    /// Has the site wait for replay and test the caller's addresses, for [`SiteFindings`].
     RunChecks,
 }
 
 #[derive(Debug, Encode, Decode)]
-pub(crate) enum SiteResponse {
+pub enum SiteResponse {
     /// Nothing was changed, and repeating the call at another node would not help.
     Refused(String),
     Summary(SiteSummary),
@@ -98,22 +98,22 @@ pub(crate) enum SiteResponse {
 
 /// The results of the checks that only this site can run, for the other site's status.
 #[derive(Debug, Default, Encode, Decode)]
-pub(crate) struct SiteFindings {
-    pub(crate) obstacles: Vec<String>,
-    pub(crate) warnings: Vec<String>,
+pub struct SiteFindings {
+    pub obstacles: Vec<String>,
+    pub warnings: Vec<String>,
     /// The refusals of new connections by the caller's addresses.
-    pub(crate) refusals: Vec<String>,
-    pub(crate) lag_milliseconds: Option<u64>,
+    pub refusals: Vec<String>,
+    pub lag_milliseconds: Option<u64>,
 }
 
 /// What a site has checked for the other site's status.
 #[derive(Debug, Encode, Decode)]
-pub(crate) struct SiteReport {
-    pub(crate) summary: SiteSummary,
+pub struct SiteReport {
+    pub summary: SiteSummary,
     /// Why this site would not hand over, if it is the primary.
-    pub(crate) obstacle: Option<String>,
+    pub obstacle: Option<String>,
     /// This site's replicated time, if it follows.
-    pub(crate) replicated_at: Option<Timestamp>,
+    pub replicated_at: Option<Timestamp>,
     /// Why this site cannot call the caller.
-    pub(crate) callback_error: Option<String>,
+    pub callback_error: Option<String>,
 }

@@ -1,8 +1,8 @@
 //! Pins the bytes between nodes.
 //!
 //! `samples.txt` has one paragraph for each sample: the server and the retry rule, then the request
-//! and its answer, each in hexadecimal and as the decoded value. Released nodes send and expect
-//! these bytes, so they never change. A new request adds a paragraph.
+//! and its answer, each in hexadecimal and as the decoded value. Nodes of the previous release send
+//! and expect these bytes, so they never change. A new request adds a paragraph.
 
 use std::any::type_name;
 use std::collections::BTreeSet;
@@ -35,15 +35,11 @@ impl<R: Request, S> Route<R, S> for Replay {
             "once"
         };
         let response = decode_response::<R>(&self.response);
-        let sent = hex(&encode_request(address, &request));
-        let answered = hex(&encode_response::<R>(&response));
+        let sent = hex::encode(encode_request(address, &request));
+        let answered = hex::encode(encode_response::<R>(&response));
         let paragraph = format!("{server} {retry}\n{sent} {request:?}\n{answered} {response:?}");
         self.paragraph.set(paragraph).unwrap();
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn word(paragraph: &str, line: usize, index: usize) -> &str {
@@ -52,9 +48,7 @@ fn word(paragraph: &str, line: usize, index: usize) -> &str {
 }
 
 fn bytes_of(paragraph: &str, line: usize) -> Vec<u8> {
-    let digits = word(paragraph, line, 0);
-    let byte = |at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap();
-    (0..digits.len()).step_by(2).map(byte).collect()
+    hex::decode(word(paragraph, line, 0)).unwrap()
 }
 
 fn samples() -> impl Iterator<Item = &'static str> {
@@ -103,7 +97,7 @@ fn a_truncated_extended_or_newer_request_is_refused() {
                 &wrong,
                 Box::new(move |response| seen.set(response.is_err()).unwrap()),
             );
-            assert!(call.is_none(), "{}", hex(&wrong));
+            assert!(call.is_none(), "{}", hex::encode(&wrong));
             assert_eq!(is_refused.get(), Some(&true));
         }
     }

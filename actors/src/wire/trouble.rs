@@ -7,10 +7,10 @@ use roost_model::{Identity, Timestamp};
 /// reconnect before the hub notices that its previous connection was lost.
 pub(crate) const SHARED_IDENTITY_THRESHOLD: u32 = 5;
 
-/// Reads the errors that one node has recorded for an identity. Needs cluster level 2.
+/// Reads the errors that one node has recorded for an identity.
 #[derive(Debug, Clone, Encode, Decode)]
-pub(crate) struct ReadTroubles {
-    pub(crate) identity: Identity,
+pub struct ReadTroubles {
+    pub identity: Identity,
 }
 
 /// The kind of a device's error.

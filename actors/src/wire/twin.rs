@@ -99,7 +99,7 @@ pub(crate) struct TwinRecord {
 }
 
 /// Decodes a stored twin; a twin that was never changed has no bytes.
-pub(crate) fn decode_twin(bytes: Option<Vec<u8>>) -> Result<Twin, HubError> {
+pub fn decode_twin(bytes: Option<Vec<u8>>) -> Result<Twin, HubError> {
     let stored = bytes.map(|bytes| Twin::new(bytes.into())).transpose();
     let stored =
         stored.map_err(|error| HubError::new(ErrorCode::ServerError, error.to_string()))?;

@@ -49,7 +49,7 @@ use futures::{FutureExt as _, StreamExt as _};
 use roost_edge::client_exceptions::amqp::AmqpClient;
 use roost_edge::client_exceptions::readers::ReaderClient;
 use roost_edge::{Edge, Protocol, Session, TimeSlice, TlsSuite};
-use roost_model::{CertificateChain, ErrorCode, Identity};
+use roost_model::{CertificateChain, ErrorCode, Identity, shorten};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::oneshot;
 use tokio::task::coop::unconstrained;
@@ -337,7 +337,7 @@ impl Connection {
             }
             Event::Opened(opened) => {
                 let peer = &self.peer;
-                let container = opened.container_id.chars().take(128).collect::<String>();
+                let container = shorten(&opened.container_id, 128);
                 tracing::debug!(%peer, container, "connection open");
                 self.open_gauge = Some(metrics::opened(self.protocol.name()));
                 let product = opened

@@ -5,10 +5,10 @@
 //! azure-sdk-for-java, `ExceptionUtil.java`; azure-sdk-for-js, `core-amqp/src/errors.ts`.
 
 use roost_edge::Refusal;
-use roost_model::{ErrorCode, HubName, PartitionId};
+use roost_model::{ErrorCode, HubName, PartitionId, shorten};
 
 /// Maximum number of characters of a name quoted in errors and logs.
-const MAX_QUOTED_CHARS: usize = 260;
+const MAX_QUOTED_BYTES: usize = 260;
 
 /// Returns the error for an unknown event stream. The correct name is disclosed only to clients with a policy token.
 pub(crate) fn no_stream(name: &str, disclosed_hub: Option<&HubName>) -> Refusal {
@@ -54,7 +54,7 @@ pub(crate) fn check_partition(partition: PartitionId, count: u16) -> Result<(), 
 
 fn not_found(code: ErrorCode, name: &str, hint: Option<String>) -> Refusal {
     // Debug formatting escapes line breaks, which the clients' patterns do not match.
-    let name: String = name.chars().take(MAX_QUOTED_CHARS).collect();
+    let name = shorten(name, MAX_QUOTED_BYTES);
     let mut text = format!("The messaging entity {name:?} could not be found");
     if let Some(hint) = hint {
         text.push_str(": ");

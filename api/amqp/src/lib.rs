@@ -60,8 +60,6 @@
 //!
 //! Transactions, link resumption, and server-initiated sessions and links are not supported: no hub client uses them.
 
-#![doc(hidden)]
-
 mod address;
 mod backlog;
 mod budget;

@@ -10,7 +10,7 @@
 //! `AmqpFilter.cs`; azure-sdk-for-rust, `consumer/mod.rs` (`start_expression`).
 
 use roost_actors::client::ReadFrom;
-use roost_model::{SequenceNumber, Timestamp};
+use roost_model::{SequenceNumber, Timestamp, shorten};
 
 use crate::codec::{Map, Value};
 
@@ -28,7 +28,7 @@ pub(crate) enum InvalidSelector {
 }
 
 /// Maximum number of characters of a filter quoted in an error.
-const MAX_QUOTED_CHARS: usize = 200;
+const MAX_QUOTED_BYTES: usize = 200;
 
 /// The symbolic descriptor of a selector, which the Event Hubs clients also use as its key.
 const SELECTOR: &str = "apache.org:selector-filter:string";
@@ -73,8 +73,7 @@ fn position(selector: &Value) -> Result<ReadFrom, InvalidSelector> {
         value => value.as_text(),
     };
     let text = text.unwrap_or_default();
-    parse(text)
-        .ok_or_else(|| InvalidSelector::Position(text.chars().take(MAX_QUOTED_CHARS).collect()))
+    parse(text).ok_or_else(|| InvalidSelector::Position(shorten(text, MAX_QUOTED_BYTES).to_owned()))
 }
 
 fn parse(text: &str) -> Option<ReadFrom> {

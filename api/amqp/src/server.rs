@@ -8,7 +8,6 @@ use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
-use roost_actors::client::HubClient;
 use roost_edge::tunnel::TunnelError;
 use roost_edge::{ConnectionTasks, Edge, ZeroSetting, none_is_zero};
 use thiserror::Error;
@@ -83,9 +82,6 @@ struct Server {
 
 /// Starts the AMQP server on the caller's runtime. The server is listening by the time this function returns.
 ///
-/// Connections get their hub client from `edge`. The unused `_hub` parameter remains for callers written for release
-/// 0.1.
-///
 /// When `shutdown` is cancelled the listeners close, and open connections are closed and their devices detached at
 /// staggered times. The server waits at most `shutdown_timeout` beyond the last of them.
 ///
@@ -95,7 +91,6 @@ pub fn serve(
     config: AmqpConfig,
     tls: Arc<rustls::ServerConfig>,
     edge: Edge,
-    _hub: HubClient,
     shutdown: CancellationToken,
 ) -> Result<ServerHandle, ServeError> {
     check(&config)?;

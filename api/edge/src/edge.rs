@@ -23,7 +23,7 @@ use std::time::Duration;
 
 use roost_actors::auth::AuthError;
 use roost_actors::client::HubClient;
-use roost_actors::{ActorSystem, Credential, Hubs, TroubleKind};
+use roost_actors::{Credential, Hubs, TroubleKind};
 use roost_cluster::Hub;
 use roost_model::feed::{Category, Operation};
 use roost_model::throttle::OperationClass;
@@ -68,7 +68,7 @@ pub use sign_in::SignIn;
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let folder = tempfile::tempdir()?;
 /// # let cluster = launch(folder.path()).await?;
-/// let hubs = Hubs::start(cluster.clone(), Timings::default(), None);
+/// let hubs = Hubs::start(cluster.clone(), Timings::default(), None, None);
 /// let edge = Edge::for_hubs(&hubs, roost_model::HubName::parse("hub.example")?);
 ///
 /// // Register a device, and sign a token with its key.
@@ -89,6 +89,8 @@ pub use sign_in::SignIn;
 ///     model_id: None,
 ///     clean_session: true,
 ///     will: None,
+///     auth_chain: None,
+///     is_multiplexed: false,
 /// };
 /// let session = edge.connect(request).await?;
 ///
@@ -127,27 +129,18 @@ struct NodeEdge {
 // === impl Edge ===
 
 impl Edge {
-    /// Creates an edge that serves one hub. `name` is used as the hub's name until the cluster is formed.
-    pub fn new(system: &ActorSystem, name: HubName) -> Edge {
-        Edge::with_directory(system, None, name)
-    }
-
     /// Creates an edge that serves all hubs. `name` is used as the first hub's name until the cluster is formed.
     pub fn for_hubs(hubs: &Hubs, name: HubName) -> Edge {
-        Edge::with_directory(&hubs.first(), Some(hubs.clone()), name)
-    }
-
-    fn with_directory(first: &ActorSystem, hubs: Option<Hubs>, name: HubName) -> Edge {
         Edge {
             node: Arc::new(NodeEdge {
-                directory: Arc::new(Directory::new(first.clone(), hubs)),
+                directory: Arc::new(Directory::new(hubs.clone())),
                 admission: Arc::new(Admission::new()),
                 files: FileBudget::default(),
                 proxies: ProxyConfig::default(),
                 tls: None,
                 extensions: Vec::new(),
             }),
-            scope: HubScope::new(first, name, Handle::current()),
+            scope: HubScope::new(&hubs.first(), name, Handle::current()),
             is_pinned: false,
             peer: None,
             tls_suite: None,
@@ -206,7 +199,7 @@ impl Edge {
     }
 
     /// Returns the cluster layer's handle to the hub.
-    pub fn unit(&self) -> &Hub {
+    pub fn cluster_hub(&self) -> &Hub {
         &self.scope.hub
     }
 

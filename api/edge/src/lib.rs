@@ -3,8 +3,6 @@
 //! Protocol crates decode bytes into [`ConnectRequest`]s and [`Event`](roost_model::Event)s, and map [`Refusal`]s and
 //! [`CloseReason`]s to their protocol's errors. Authorization happens here and below, never in a protocol crate.
 
-#![doc(hidden)]
-
 mod accept;
 pub mod client_exceptions;
 mod connections;
@@ -17,7 +15,6 @@ mod opening;
 mod proxy;
 mod proxy_header;
 mod refusal;
-mod released;
 mod request;
 mod scope;
 mod session;
@@ -41,8 +38,7 @@ pub use proxy_header::InvalidHeader;
 pub use refusal::Refusal;
 pub use refusal::answer::{Answer, Cause, Place};
 pub use request::{
-    Authenticated, ConnectOptions, ConnectRequest, Departure, PlainOptions, Protocol, Secret,
-    SendRequest,
+    Authenticated, ConnectRequest, Departure, PlainOptions, Protocol, Secret, SendRequest,
 };
 pub use roost_actors::{
     CloseReason, Credential, Delivery, MethodReply, MethodRequest, ReceivedMessage, StreamOffer,
@@ -53,6 +49,6 @@ pub use session::{Receipt, Session};
 pub use setting::{ZeroSetting, none_is_zero};
 pub use time_slice::TimeSlice;
 pub use tls::{
-    CertificateFiles, CertificateSummary, InvalidKey, ServerTls, TlsConfig, TlsError, TlsSettings,
-    TlsSuite, private_key_from,
+    CertificateFiles, CertificateSummary, InvalidKey, ServerTls, TlsError, TlsSettings, TlsSuite,
+    private_key_from,
 };

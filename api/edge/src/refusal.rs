@@ -7,7 +7,7 @@ use std::time::Duration;
 use roost_actors::auth::{AuthError, gateway_of};
 use roost_actors::{CloseReason, Credential, HubError, SendFailure};
 use roost_model::error_code::ReasonCode;
-use roost_model::{ErrorCode, Identity};
+use roost_model::{ErrorCode, Identity, shorten};
 
 use answer::{Answer, Cause, Place};
 
@@ -151,8 +151,8 @@ impl Refusal {
     }
 }
 
-fn truncate_host(host: &str) -> String {
-    host.chars().take(128).collect()
+fn truncate_host(host: &str) -> &str {
+    shorten(host, 128)
 }
 
 impl From<HubError> for Refusal {

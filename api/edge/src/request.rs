@@ -23,13 +23,10 @@ pub struct ConnectRequest {
     pub clean_session: bool,
     /// The event to store if the connection is lost.
     pub will: Option<Event>,
-}
-
-/// Optional parameters that accompany a [`ConnectRequest`].
-#[derive(Debug, Clone, Default)]
-pub struct ConnectOptions {
-    pub(crate) auth_chain: Option<String>,
-    pub(crate) is_multiplexed: bool,
+    /// The chain of devices from the identity up to its gateway, as claimed by the gateway.
+    pub auth_chain: Option<String>,
+    /// Whether the device shares its connection. If so, it waits for a busy hub instead of being refused.
+    pub is_multiplexed: bool,
 }
 
 /// The credential of a plain MQTT device.
@@ -52,7 +49,7 @@ pub struct Authenticated {
 pub struct PlainOptions {
     /// If set, the connection is represented by a temporary module with this id, which exists as long as the session.
     pub client_id: Option<ModuleId>,
-    /// The will message, from [`Publish::into_will`](roost_model::plain::Publish::into_will).
+    /// The will message.
     pub will: Option<Event>,
     /// The client's address.
     pub peer: String,
@@ -98,26 +95,6 @@ pub enum Departure {
     Clean,
     /// The connection was lost, so the device's will is published.
     Lost,
-}
-
-impl ConnectOptions {
-    /// Sets the chain of devices from the identity up to its gateway, as claimed by the gateway.
-    #[must_use]
-    pub fn auth_chain(self, chain: impl Into<String>) -> Self {
-        Self {
-            auth_chain: Some(chain.into()),
-            ..self
-        }
-    }
-
-    /// Sets whether the device shares its connection. If so, it waits for a busy hub instead of being refused.
-    #[must_use]
-    pub fn multiplexed(self, is_multiplexed: bool) -> Self {
-        Self {
-            is_multiplexed,
-            ..self
-        }
-    }
 }
 
 impl Authenticated {

@@ -32,7 +32,7 @@ impl HubScope {
         let scope = Arc::new(HubScope {
             metrics: HubMetrics::new(name.as_str()),
             name,
-            hub: system.unit().clone(),
+            hub: system.cluster_hub().clone(),
             devices: system.devices(),
             client: system.hub(),
             tokens: RwLock::default(),

@@ -50,16 +50,6 @@ pub struct TlsSettings {
     pub additional: Vec<CertificateFiles>,
 }
 
-/// [`TlsSettings`] with one certificate. Programs of release 0.1 write it as a literal, so it never gains a field.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct TlsConfig {
-    /// See [`TlsSettings::certificate`].
-    pub certificate: PathBuf,
-    /// See [`TlsSettings::key`].
-    pub key: PathBuf,
-}
-
 /// An additional server certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -72,30 +62,6 @@ pub struct CertificateFiles {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub optional: bool,
 }
-
-// === impl TlsConfig ===
-
-impl TlsConfig {
-    /// Loads the files.
-    ///
-    /// # Errors
-    /// [`TlsError`] naming the file.
-    pub fn load(&self) -> Result<ServerTls, TlsError> {
-        ServerTls::load(self.clone().into())
-    }
-}
-
-impl From<TlsConfig> for TlsSettings {
-    fn from(TlsConfig { certificate, key }: TlsConfig) -> Self {
-        Self {
-            certificate,
-            key,
-            additional: Vec::new(),
-        }
-    }
-}
-
-// === impl TlsSettings ===
 
 impl TlsSettings {
     /// Loads the files.

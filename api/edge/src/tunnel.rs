@@ -31,13 +31,8 @@ const OPTIONAL_FIELDS_CHARS: usize = 18;
 
 const SUITE_FIELD: &str = " tls=";
 
-/// Encodes the preface of a connection from `peer`, with its certificates if it presented any.
-pub fn preface(peer: impl Display, chain: Option<&CertificateChain>) -> Vec<u8> {
-    preface_with_suite(peer, chain, None)
-}
-
-/// Like [`preface`], with the connection's cipher suite.
-pub fn preface_with_suite(
+/// Encodes the preface of a connection from `peer`, with its cipher suite and any certificates that it presented.
+pub fn preface(
     peer: impl Display,
     chain: Option<&CertificateChain>,
     suite: Option<TlsSuite>,
@@ -164,7 +159,7 @@ mod tests {
     fn the_certificate_chain_after_the_preface_line_is_parsed() {
         let chain = CertificateChain::from_der(vec![vec![7; 300], vec![8; 5]]).unwrap();
         let suite = Some(TlsSuite(0xc02f));
-        let mut bytes = preface_with_suite("10.0.0.1:5", Some(&chain), suite);
+        let mut bytes = preface("10.0.0.1:5", Some(&chain), suite);
         assert_eq!(Preface::tls_suite(&bytes), suite);
         for cut in 0..bytes.len() {
             assert_eq!(parse(&bytes[..cut]), Ok(None), "{cut}");
@@ -190,7 +185,7 @@ mod tests {
 
     #[test]
     fn a_partial_line_is_incomplete() {
-        let line = preface("10.0.0.1:5000", None);
+        let line = preface("10.0.0.1:5000", None, None);
         for cut in 0..line.len() {
             assert_eq!(parse(&line[..cut]), Ok(None), "{cut}");
         }
@@ -221,7 +216,7 @@ mod tests {
 
         #[test]
         fn encoding_round_trips(peer in "\\PC{1,300}") {
-            let line = preface(&peer, None);
+            let line = preface(&peer, None, None);
             prop_assert!(line.len() <= MAX_LINE);
             let (read, consumed) = parse(&line).unwrap().unwrap();
             prop_assert_eq!(consumed, line.len());

@@ -32,22 +32,6 @@ impl Session {
             .map_err(|error| Refusal::new(ErrorCode::ServerError, error.to_string()))
     }
 
-    /// Merges a JSON document into the reported properties and returns their new `$version`. If `expected` is set, the
-    /// current `$version` must equal it. Documents are merged in call order, even if the futures are never polled.
-    ///
-    /// # Errors
-    /// 400004 for an invalid twin document, 412001 for a `$version` mismatch, 413001 above the size limit, 400027 if
-    /// the session has ended. Without a leader it waits, and fails with 503001 only if the session ends.
-    pub fn report(
-        &self,
-        json: &[u8],
-        expected: Option<u64>,
-    ) -> impl Future<Output = Result<u64, Refusal>> + use<> {
-        let patch = parse_patch(json, &self.limits());
-        let reporting = patch.map(|patch| self.report_patch(patch, expected));
-        async move { reporting?.await }
-    }
-
     /// Parses a document for [`Session::report_patch`], on a blocking thread if it is large. Calls complete in the
     /// order in which they were first polled.
     ///
@@ -60,7 +44,12 @@ impl Session {
         self.offload(size, parse).await?
     }
 
-    /// Like [`Session::report`], for a patch that is already parsed.
+    /// Merges a patch into the reported properties and returns their new `$version`. If `expected` is set, the current
+    /// `$version` must equal it. Patches are merged in call order, even if the futures are never polled.
+    ///
+    /// # Errors
+    /// 412001 for a `$version` mismatch, 413001 above the size limit, 400027 if the session has ended. Without a leader
+    /// it waits, and fails with 503001 only if the session ends.
     pub fn report_patch(
         &self,
         patch: Patch,

@@ -16,6 +16,7 @@ use kafka_protocol::protocol::StrBytes;
 use roost_groups::{Client, GroupRequest, GroupResponse, Partitions};
 use roost_model::Action;
 use roost_model::kafka::GroupId;
+use roost_service::prelude::*;
 
 use crate::session::{MAX_CLIENT_ID_CHARS, Session};
 use error::Failure;

@@ -9,8 +9,6 @@
 //!                                                  └─► groups
 //! ```
 
-#![doc(hidden)]
-
 mod config;
 mod connection;
 mod error;

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use roost_actors::client::HubClient;
 use roost_edge::{Edge, Principal};
 use roost_model::feed::{Category, Operation, Severity};
-use roost_model::{Action, HubName};
+use roost_model::{Action, HubName, shorten};
 
 use crate::error::{ConnectionError, PartitionError};
 use crate::metrics::{self, SessionMetrics};
@@ -55,14 +55,14 @@ impl Peer {
     pub(crate) fn report_closed(&self, reason: &str, cause: &str) {
         metrics::refused(reason);
         let operation = self.operation("kafkaConnect", Severity::Error, cause);
-        tracing::warn!(peer = %self.address, client_id = ?self.client_id.as_deref().unwrap_or_default(), "kafka connection closed: {}", truncate(cause).replace(char::is_control, " "));
+        tracing::warn!(peer = %self.address, client_id = ?self.client_id.as_deref().unwrap_or_default(), "kafka connection closed: {}", shorten(cause, MAX_CAUSE_BYTES).replace(char::is_control, " "));
         self.edge.record_connection(operation.with("error", reason));
     }
 
     /// Returns the host for the client to dial. Addresses have no SNI, and if the connection string's `host` is that of one
     /// node, advertising it would make all clients depend on that node.
     fn advertised_host(&self, host: &str) -> String {
-        let meta = self.edge.unit().cluster().meta_state();
+        let meta = self.edge.cluster_hub().cluster().meta_state();
         let is_node = |ip: IpAddr| {
             let mut addresses = meta
                 .nodes
@@ -164,7 +164,10 @@ impl Session {
     /// Counts a refusal, and writes its cause to the operations feed at a limited rate.
     pub(crate) fn report(&self, error: ResponseError, cause: &str) {
         metrics::refused(&error.to_string());
-        if self.may_report(truncate(cause), error == ResponseError::OffsetOutOfRange) {
+        if self.may_report(
+            shorten(cause, MAX_CAUSE_BYTES),
+            error == ResponseError::OffsetOutOfRange,
+        ) {
             let operation = self.peer.operation("kafkaRequest", Severity::Error, cause);
             self.hub().record(
                 operation
@@ -188,7 +191,7 @@ impl Session {
 
     /// Writes a warning about the client's partitions or positions to the operations feed, at a limited rate.
     pub(crate) fn warn(&self, operation: &str, cause: &str) {
-        if self.may_report(truncate(cause), true) {
+        if self.may_report(shorten(cause, MAX_CAUSE_BYTES), true) {
             self.hub()
                 .record(self.peer.operation(operation, Severity::Warning, cause));
         }
@@ -210,8 +213,4 @@ impl Session {
         reported.push((Instant::now(), cause.to_owned()));
         true
     }
-}
-
-fn truncate(cause: &str) -> &str {
-    &cause[..cause.floor_char_boundary(MAX_CAUSE_BYTES)]
 }

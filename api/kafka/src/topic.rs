@@ -29,12 +29,12 @@ pub(crate) struct Topic {
 impl Topic {
     /// Returns the topic of a pinned handle's hub, or `None` if the hub was deleted.
     pub(crate) fn of(edge: &Edge) -> Option<Self> {
-        let hub = edge.unit();
+        let hub = edge.cluster_hub();
         let meta = hub.cluster().meta().borrow().clone();
         let oldest = meta.hub_lineage(hub.id())?.ids().last()?;
         Some(Self {
             edge: edge.clone(),
-            id: Uuid::from_u128(oldest.cluster ^ u128::from(oldest.unit.get())),
+            id: Uuid::from_u128(oldest.cluster ^ u128::from(oldest.hub.get())),
             partitions: edge.client().partition_count(),
         })
     }
@@ -63,10 +63,10 @@ impl Topic {
     }
 
     pub(crate) fn retention(&self) -> Option<Retention> {
-        let hub = self.edge.unit();
+        let hub = self.edge.cluster_hub();
         let meta = hub.cluster().meta_state();
         Some(
-            meta.units
+            meta.hubs
                 .get(&hub.id())?
                 .settings
                 .configuration
@@ -120,7 +120,8 @@ pub(crate) fn check_not_superseded(
     offset: i64,
     end: i64,
 ) -> Result<(), PartitionError> {
-    if FAILOVER_GAP.contains(&offset.saturating_sub(end)) && hub.unit().site().peer.is_some() {
+    if FAILOVER_GAP.contains(&offset.saturating_sub(end)) && hub.cluster_hub().site().peer.is_some()
+    {
         let cause = format!(
             "the offset {offset} is far past the end: the other site may have become the primary"
         );

@@ -58,7 +58,6 @@ pub struct Client {
 struct Handle {
     link: Arc<Link>,
     messages: Mutex<mpsc::Receiver<Message>>,
-    session_present: bool,
 }
 
 impl Drop for Handle {
@@ -111,13 +110,9 @@ impl Client {
         stream.write_all(&buffer).await?;
         stream.flush().await?;
         buffer.clear();
-        let session_present = loop {
+        loop {
             match decode(&mut buffer, Version::Three, options.max_packet)? {
-                Some(Packet::ConnAck {
-                    code: 0,
-                    session_present,
-                    ..
-                }) => break session_present,
+                Some(Packet::ConnAck { code: 0, .. }) => break,
                 Some(Packet::ConnAck { code, .. }) => return Err(ConnectError::Refused(code)),
                 Some(_) => return Err(ConnectError::Decode(DecodeError::Unexpected)),
                 None if stream.read_buf(&mut buffer).await? == 0 => {
@@ -125,23 +120,14 @@ impl Client {
                 }
                 None => {}
             }
-        };
+        }
         let (sender, receiver) = mpsc::channel(options.message_queue.max(1));
         let link = Arc::new(Link::new(&options));
         tasks::spawn(stream, buffer, Arc::clone(&link), sender, &options);
         let messages = Mutex::new(receiver);
         Ok(Self {
-            handle: Arc::new(Handle {
-                link,
-                messages,
-                session_present,
-            }),
+            handle: Arc::new(Handle { link, messages }),
         })
-    }
-
-    /// Returns whether the broker resumed the session of an earlier connection.
-    pub fn session_present(&self) -> bool {
-        self.handle.session_present
     }
 
     /// Publishes one message. Waits for room in the write buffer and, with QoS 1, in the window of unacknowledged

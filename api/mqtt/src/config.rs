@@ -14,8 +14,10 @@ const TLS_PORT: u16 = 8883;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct MqttConfig {
-    /// Addresses of MQTT 3.1.1 over TLS. May be empty if clients use only WebSocket.
+    /// Addresses of MQTT over TLS. May be empty if clients use only WebSocket.
     pub listen: Vec<SocketAddr>,
+    /// Addresses of MQTT without TLS, for plain devices of hubs that allow it with `mqtt.plaintext`.
+    pub plaintext_listen: Vec<SocketAddr>,
     /// Unix domain socket on which the HTTPS listener hands over WebSocket byte streams.
     /// None: MQTT over WebSocket is off.
     pub tunnel_socket: Option<PathBuf>,
@@ -43,6 +45,7 @@ impl Default for MqttConfig {
                 Ipv4Addr::UNSPECIFIED,
                 TLS_PORT,
             ))],
+            plaintext_listen: Vec::new(),
             tunnel_socket: None,
             workers: 1,
             max_receive: 128,

@@ -3,7 +3,7 @@
 use ntex_mqtt::v3::codec::ConnectAckReason;
 use roost_edge::{Answer, Place, Refusal};
 use roost_model::x509::InvalidChain;
-use roost_model::{ErrorCode, Identity, InvalidId};
+use roost_model::{ErrorCode, Identity, InvalidId, shorten};
 use thiserror::Error;
 
 use crate::azure::own_topic;
@@ -90,7 +90,7 @@ impl ForbiddenTopic {
     /// Creates the error, truncating `topic` for the log.
     pub(crate) fn new(topic: &str, identity: &Identity) -> Self {
         Self {
-            topic: topic.chars().take(100).collect(),
+            topic: shorten(topic, 100).to_owned(),
             prefix: own_topic(identity).into(),
         }
     }

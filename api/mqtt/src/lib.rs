@@ -24,8 +24,6 @@
 //! | [`azure`] | user name, password and topics as the SDKs write them |
 //! | [`client`] | the device side |
 
-#![doc(hidden)]
-
 pub mod azure;
 pub mod client;
 mod codec;
@@ -46,4 +44,4 @@ mod transport;
 mod username;
 
 pub use self::config::MqttConfig;
-pub use self::server::{ServeError, ServeOptions, ServerHandle, Stopped, serve, serve_with};
+pub use self::server::{ServeError, ServerHandle, Stopped, serve};

@@ -68,9 +68,7 @@ pub(crate) async fn accept(
     let max_packet = (MAX_DROPPED_BYTES.max(MAX_CONFIGURABLE_MESSAGE_BYTES) + HEADER_BYTES) as u32;
     packets.codec = Codec::new(version, max_packet, MAX_CONTROL_PACKET);
     packets.codec.set_max_outbound_bytes(packet.max_packet_size);
-    let opening = worker
-        .broker
-        .connect_over_tls(request, will_expiry, tls_suite);
+    let opening = worker.broker.connect(request, will_expiry, tls_suite);
     let mut connection = match ask_broker(&worker, &peer, packet, opening).await {
         Ok(connection) => connection,
         Err(refusal) => {

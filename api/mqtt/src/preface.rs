@@ -70,7 +70,7 @@ mod tests {
 
     #[test]
     fn only_the_preface_is_consumed() {
-        let mut bytes = BytesMut::from(&preface("[::1]:5000", None)[..]);
+        let mut bytes = BytesMut::from(&preface("[::1]:5000", None, None)[..]);
         bytes.extend_from_slice(b"\x10\x00");
         let (decoded, _) = PrefaceCodec.decode(&mut bytes).unwrap().unwrap();
         assert_eq!(&*decoded.peer, "[::1]:5000");

@@ -15,6 +15,7 @@ use ntex_mqtt::v3::codec::{ConnectAckReason, Packet, SubscribeReturnCode};
 use ntex_mqtt::v5::codec::Connect;
 use roost_broker::AckKind;
 use roost_edge::Credential;
+use roost_model::shorten;
 use roost_provisioning::{Applicant, DeviceAddress, Error, SILENCE_TIMEOUT};
 
 use self::topic::Request;
@@ -164,7 +165,7 @@ impl Registrant {
         let parsed = topic::parse(&publish.topic)
             .filter(|(_, id)| publish.qos < 2 && !id.contains(['+', '#']));
         let Some((request, request_id)) = parsed else {
-            let topic: String = publish.topic.chars().take(128).collect();
+            let topic = shorten(&publish.topic, 128);
             let cause = format!(
                 "invalid PUBLISH to {topic:?}: expected a request below $dps/registrations/, with $rid, no wildcard and QoS 0 or 1"
             );

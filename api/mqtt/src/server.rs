@@ -53,21 +53,6 @@ pub enum ServeError {
 #[error("the mqtt server has stopped unexpectedly")]
 pub struct Stopped;
 
-/// Options for [`serve_with`] in addition to [`MqttConfig`].
-#[derive(Debug, Clone, Default)]
-pub struct ServeOptions {
-    plaintext_listen: Vec<SocketAddr>,
-}
-
-impl ServeOptions {
-    /// Also listens without TLS, for the plain devices of hubs that allow it.
-    #[must_use]
-    pub fn plaintext_listen(mut self, addresses: Vec<SocketAddr>) -> Self {
-        self.plaintext_listen = addresses;
-        self
-    }
-}
-
 /// A running server. Dropping it does not stop the server; the token given to [`serve`] does.
 #[derive(Debug)]
 pub struct ServerHandle {
@@ -107,19 +92,8 @@ pub fn serve(
     edge: Edge,
     shutdown: CancellationToken,
 ) -> Result<ServerHandle, ServeError> {
-    serve_with(config, ServeOptions::default(), tls, edge, shutdown)
-}
-
-/// As [`serve`], with options.
-pub fn serve_with(
-    config: MqttConfig,
-    options: ServeOptions,
-    tls: Arc<rustls::ServerConfig>,
-    edge: Edge,
-    shutdown: CancellationToken,
-) -> Result<ServerHandle, ServeError> {
-    check(&config, &options)?;
-    let listeners = Listeners::bind(&config, &options.plaintext_listen)?;
+    check(&config)?;
+    let listeners = Listeners::bind(&config)?;
     let plaintext_addresses = listeners.plaintext_addresses.clone();
     ntex_tls::max_concurrent_ssl_accept(config.max_handshakes);
     let (finished, done) = mpsc::channel(config.workers);
@@ -152,9 +126,9 @@ pub fn serve_with(
     })
 }
 
-fn check(config: &MqttConfig, options: &ServeOptions) -> Result<(), ServeError> {
+fn check(config: &MqttConfig) -> Result<(), ServeError> {
     if config.listen.is_empty()
-        && options.plaintext_listen.is_empty()
+        && config.plaintext_listen.is_empty()
         && config.tunnel_socket.is_none()
     {
         return Err(ServeError::NothingToListenOn);

@@ -3,8 +3,8 @@
 use std::rc::Rc;
 
 use roost_edge::{Protocol, TlsSuite};
-use roost_model::CertificateChain;
 use roost_model::x509::InvalidChain;
+use roost_model::{CertificateChain, shorten};
 
 /// A client's certificate chain, or the reason it is invalid.
 pub(crate) type Certificates = Result<CertificateChain, InvalidChain>;
@@ -58,5 +58,5 @@ impl Transport {
 
 /// Shortens a client id or user name for the log. The ids of a device and its module fit.
 pub(crate) fn truncate_id(id: &str) -> String {
-    id.chars().take(260).collect()
+    shorten(id, 260).to_owned()
 }

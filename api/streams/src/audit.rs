@@ -27,7 +27,7 @@ pub(crate) struct Audit {
 impl Audit {
     pub(crate) fn new(hub: HubClient, generation: Generation) -> Audit {
         Audit {
-            label: hub.unit().label(),
+            label: hub.cluster_hub().label(),
             hub,
             generation,
             started_at: Instant::now(),

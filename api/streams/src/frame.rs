@@ -4,6 +4,7 @@
 //! is therefore bounded without limiting the message size.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use roost_model::shorten;
 
 use crate::message::{Message, NORMAL, TRAILER_BYTES};
 
@@ -213,7 +214,7 @@ pub(crate) fn control_frame(opcode: u8, payload: &[u8]) -> Bytes {
 
 /// Encodes a close frame, truncating the reason to fit.
 pub(crate) fn close_frame(code: u16, reason: &str) -> Bytes {
-    let reason = &reason[..reason.floor_char_boundary(MAX_CONTROL_BYTES - 2)];
+    let reason = shorten(reason, MAX_CONTROL_BYTES - 2);
     control_frame(CLOSE, &[&code.to_be_bytes(), reason.as_bytes()].concat())
 }
 

@@ -17,8 +17,6 @@
 //! Each stage buffers at most one message of about 64 KiB, so an end that stops reading applies back-pressure to the
 //! other. The requests between nodes, the tokens and the counts of open streams are in `roost_actors`.
 
-#![doc(hidden)]
-
 mod audit;
 mod frame;
 mod message;
@@ -41,32 +39,18 @@ pub use metrics::describe;
 ///
 /// # Errors
 /// As [`HubClient::request_stream`].
-pub async fn request(hub: &HubClient, call: StreamCall) -> Result<Option<StreamTicket>, HubError> {
-    count_request(hub, hub.request_stream(call).await)
-}
-
-/// Like [`request`], for any kind of caller.
-///
-/// # Errors
-/// As [`HubClient::request_stream`].
-pub async fn request_as(
+pub async fn request(
     hub: &HubClient,
     call: StreamCall,
     caller: ServiceCredential,
 ) -> Result<Option<StreamTicket>, HubError> {
-    count_request(hub, hub.request_stream_as(call, caller).await)
-}
-
-fn count_request(
-    hub: &HubClient,
-    response: Result<Option<StreamTicket>, HubError>,
-) -> Result<Option<StreamTicket>, HubError> {
+    let response = hub.request_stream(call, caller).await;
     let result = match &response {
         Ok(Some(_)) => "Accepted",
         Ok(None) => "Rejected",
         Err(error) => error.code().name(),
     };
-    metrics::requested(hub.unit().label(), result);
+    metrics::requested(hub.cluster_hub().label(), result);
     response
 }
 

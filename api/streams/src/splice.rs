@@ -49,7 +49,7 @@ pub(crate) async fn run(
     let mut second_pipe = None;
     let mut audit = Audit::new(hub.clone(), stream.generation());
     let splice = Splice {
-        metrics: OpenStream::new(hub.unit().label()),
+        metrics: OpenStream::new(hub.cluster_hub().label()),
         hub,
         stream,
         side,
@@ -130,7 +130,7 @@ impl Splice {
         sender: &mut PipeSender,
     ) -> End {
         let mut next_send_at = Instant::now();
-        let mut meter = self.hub.unit().cluster().budget().meter();
+        let mut meter = self.hub.cluster_hub().cluster().budget().meter();
         loop {
             let message = match early_message.take() {
                 Some(message) => message,

@@ -1,13 +1,13 @@
 //! Confirms an edge's sessions with the leader, and closes those that the leader has ended.
 //!
 //! The log checks every record against its session, so records need not wait for this. A large fleet is confirmed by
-//! comparing [summaries](roost_partition::SessionSummary), and only the sessions that differ are listed. Below cluster
-//! level 7, all sessions are listed. Lists are sent in pages, with pauses that grow when the nodes are busy.
+//! comparing [summaries](roost_partition::SessionSummary), and only the sessions that differ are listed. Lists are sent
+//! in pages, with pauses that grow when the nodes are busy.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_model::{Level, PartitionId};
+use roost_model::PartitionId;
 use roost_partition::{EpochSet, SessionBucket};
 use tokio::time::{Instant, sleep};
 
@@ -62,12 +62,7 @@ pub(super) async fn confirm_all(
     confirming: InstanceGuard,
 ) {
     let context = &context;
-    let has_digests = context.meta_state().level >= Level::V0_4;
-    let sessions = if has_digests {
-        confirm_by_digest(context, partition).await
-    } else {
-        context.sessions.in_partition(partition)
-    };
+    let sessions = confirm_by_digest(context, partition).await;
     for page in sessions.chunks(PAGE_SESSIONS) {
         let started_at = Instant::now();
         while confirm_sessions(context, partition, page, Instant::now() + PAGE_TIMEOUT)
@@ -79,11 +74,7 @@ pub(super) async fn confirm_all(
         throttle_since(started_at).await;
     }
     drop(confirming);
-    let sessions = if has_digests {
-        possibly_stale_sessions(context, partition).await
-    } else {
-        sessions
-    };
+    let sessions = possibly_stale_sessions(context, partition).await;
     for page in sessions.chunks(PAGE_SESSIONS) {
         let started_at = Instant::now();
         catch_up_all(context, partition, page).await;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost_cluster::SpawnBoxed as _;
-use roost_model::{Identity, Level, PartitionId};
+use roost_model::{Identity, PartitionId, shorten};
 use roost_partition::DetachReason;
 use roost_partition::operation::RecordCloseCause;
 
@@ -29,16 +29,14 @@ impl DeviceClient {
     /// Stores why a session was closed in the history of `owner`, in the background. The cause is discarded if there is
     /// no leader, or if hundreds of sessions close in a second.
     pub fn record_close_cause(&self, session: &EdgeSession, owner: Identity, cause: &str) {
-        if self.context.meta_state().level < Level::V0_4
-            || !self.context.hub.site_role().is_primary()
-            || !self.context.admission.admit_close_cause()
+        if !self.context.hub.site_role().is_primary() || !self.context.admission.admit_close_cause()
         {
             return;
         }
         let request = RecordCloseCause {
             identity: owner,
             epoch: session.epoch,
-            cause: cause[..cause.floor_char_boundary(MAX_CAUSE_BYTES)].to_owned(),
+            cause: shorten(cause, MAX_CAUSE_BYTES).to_owned(),
         };
         let partition = session.partition;
         let context = Arc::clone(&self.context);

@@ -81,13 +81,13 @@ impl Device {
     pub(super) fn resubmit(&self, request: ResubmitMessage, reply: ReplyPort<u64>) {
         let leadership = self.leadership.clone();
         let myself = self.myself.clone();
-        let command = ResubmitDeadLetter {
+        let operation = ResubmitDeadLetter {
             identity: request.identity,
             sequence: request.sequence,
             limits: leadership.queue_limits(),
         };
         self.respond(reply, async move {
-            let count = leadership.propose(command).await;
+            let count = leadership.propose(operation).await;
             myself.wake_pump();
             count.map(u64::from)
         });
@@ -136,7 +136,7 @@ pub(super) async fn lock_next_message(
         return Ok(None);
     }
     let default_seconds = leadership.context.limits().devicebound_lock_seconds;
-    let command = LockMessages {
+    let operation = LockMessages {
         identity: identity.clone(),
         hold: Hold {
             receiver: ConnectionEpoch(0),
@@ -146,7 +146,7 @@ pub(super) async fn lock_next_message(
         most: 1,
         limits: leadership.queue_limits(),
     };
-    let locked = leadership.propose(command).await?;
+    let locked = leadership.propose(operation).await?;
     let Some((sequence, message)) = locked.messages.into_iter().next() else {
         return Ok(None);
     };
@@ -160,13 +160,13 @@ async fn settle_message(leadership: &Leadership, request: SettleReceived) -> Res
     if let SettledBy::Credential(credential) = &request.by {
         admit_to_endpoint(leadership, &request.identity, credential).await?;
     }
-    let command = SettleMessage {
+    let operation = SettleMessage {
         identity: request.identity.clone(),
         token: request.lock,
         how: request.how,
         limits: leadership.queue_limits(),
     };
-    let outcome = leadership.propose(command).await?;
+    let outcome = leadership.propose(operation).await?;
     if let Fate::DeadLettered(reason) = &outcome {
         let (name, description) = match reason {
             DeadLetterReason::Rejected => ("messageRejected", "was rejected"),

@@ -38,19 +38,19 @@ pub(super) async fn remove_dead_letters(
     request: RemoveDeadLetters,
 ) -> Answer<RemoveDeadLetters> {
     let RemoveDeadLetters { identity, sequence } = request;
-    let command = DeleteDeadLetters { identity, sequence };
-    leadership.propose(command).await.map(u64::from)
+    let operation = DeleteDeadLetters { identity, sequence };
+    leadership.propose(operation).await.map(u64::from)
 }
 
 pub(super) async fn purge(leadership: Leadership, request: PurgeMessages) -> Answer<PurgeMessages> {
     let mut purged = 0;
     loop {
-        let command = PurgeQueue {
+        let operation = PurgeQueue {
             identity: request.identity.clone(),
             most: PURGE_BATCH_SIZE,
             limits: leadership.queue_limits(),
         };
-        let part = leadership.propose(command).await?;
+        let part = leadership.propose(operation).await?;
         purged += u64::from(part.count);
         if !part.more {
             return Ok(purged);

@@ -55,19 +55,19 @@ async fn apply_reports(
     request: ReportProperties,
 ) -> Answer<ReportProperties> {
     let limits = TwinLimits::from(&leadership.context.limits());
-    let command = |Report { expected, patch }| ReportTwin {
+    let operation = |Report { expected, patch }| ReportTwin {
         identity: request.identity.clone(),
         epoch: request.epoch,
         expected,
         patch,
         limits,
     };
-    let commands = Vec::from_iter(request.reports.into_iter().map(command));
-    let proposed = Vec::from_iter(commands.iter().map(ProposedChange::of_report));
-    let mut outcomes = Vec::with_capacity(commands.len());
-    let mut commands = commands.into_iter();
-    while commands.len() > 0 {
-        match propose_next(leadership, &mut commands).await {
+    let operations = Vec::from_iter(request.reports.into_iter().map(operation));
+    let proposed = Vec::from_iter(operations.iter().map(ProposedChange::of_report));
+    let mut outcomes = Vec::with_capacity(operations.len());
+    let mut operations = operations.into_iter();
+    while operations.len() > 0 {
+        match propose_next(leadership, &mut operations).await {
             Ok(applied) => outcomes.extend(applied),
             Err(refused) if outcomes.is_empty() => return Err(refused),
             // The edge must not conclude that no report was applied.
@@ -86,14 +86,14 @@ async fn apply_reports(
 /// rollouts, and all reports otherwise.
 async fn propose_next(
     leadership: &Leadership,
-    commands: &mut std::vec::IntoIter<ReportTwin>,
+    operations: &mut std::vec::IntoIter<ReportTwin>,
 ) -> Result<Vec<Applied<ReportTwin>>, Refused> {
-    let identity = &commands.as_slice()[0].identity;
+    let identity = &operations.as_slice()[0].identity;
     let rollouts = leadership.rollouts_watching(identity)?;
     for rollout in &rollouts {
         Box::pin(rollout.commit_failure(leadership, identity)).await?;
     }
     let count = if rollouts.is_empty() { usize::MAX } else { 1 };
-    let batch = Vec::from_iter(commands.take(count));
+    let batch = Vec::from_iter(operations.take(count));
     leadership.propose_many(batch).await
 }

@@ -51,16 +51,6 @@ pub(super) async fn read(
     })
 }
 
-/// Like [`connect`], for a request that has only a credential.
-pub(super) async fn attach(leadership: Leadership, attach: AttachSession) -> Answer<AttachSession> {
-    let request = ConnectSession {
-        attach,
-        peer: String::new(),
-        claim: Claim::Credential { auth_chain: None },
-    };
-    connect(leadership, request).await
-}
-
 /// Verifies the claim, attaches the new session and ends the previous one.
 pub(super) async fn connect(
     leadership: Leadership,
@@ -164,10 +154,6 @@ impl ConnectSession {
             expires_at: proof.expiry(),
             will: request.will.clone(),
         };
-        if matches!(self.claim, Claim::Credential { .. }) && !leadership.context.has_documents() {
-            let attached = leadership.try_propose(attach).await?;
-            return Ok(attached.map(|attached| (attached, record.generation)));
-        }
         let limits = if record.identity == request.identity {
             Default::default()
         } else {
@@ -228,12 +214,12 @@ pub(super) async fn subscribe(
         epoch,
         channels,
     } = request;
-    let command = Subscribe {
+    let operation = Subscribe {
         identity: identity.clone(),
         epoch,
         channels,
     };
-    let outcome = leadership.propose(command).await;
+    let outcome = leadership.propose(operation).await;
     notify_subscriptions(&leadership, &identity, channels)?;
     match outcome? {
         Subscribed::Noted => subscribed_desired_version(&leadership, &identity, channels),
@@ -251,12 +237,12 @@ pub(super) async fn detach(
         epoch,
         why,
     } = request;
-    let command = Detach {
+    let operation = Detach {
         identity,
         epoch,
         why,
     };
-    leadership.propose(command).await.map(drop)
+    leadership.propose(operation).await.map(drop)
 }
 
 /// Verifies a credential. If the request names a session, the credential replaces that session's.

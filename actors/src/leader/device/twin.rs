@@ -29,7 +29,7 @@ pub(super) async fn read(leadership: Leadership, request: ReadTwin) -> Answer<Re
 /// Changes tags and desired properties, and notifies the device of the latter.
 pub(super) async fn change(leadership: Leadership, request: ChangeTwin) -> Answer<ChangeTwin> {
     let ChangeTwin { identity, change } = request;
-    let command = UpdateTwin {
+    let operation = UpdateTwin {
         identity: identity.clone(),
         precondition: change.precondition,
         replace: change.replace,
@@ -37,8 +37,8 @@ pub(super) async fn change(leadership: Leadership, request: ChangeTwin) -> Answe
         desired: change.desired,
         limits: TwinLimits::from(&leadership.context.limits()),
     };
-    let proposed = ProposedChange::of_update(&command);
-    let outcome = leadership.try_propose(command).await?;
+    let proposed = ProposedChange::of_update(&operation);
+    let outcome = leadership.try_propose(operation).await?;
     let updated = outcome.map_err(|rejection| proposed.refusal(&leadership, rejection))?;
     metrics::twin_updated_by_backend(&leadership.context.hub);
     if let Some(change) = updated.desired {

@@ -6,11 +6,11 @@
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use roost_model::ETag;
 use roost_model::document::FileStoreSettings;
 use roost_model::file::{ObjectRef, StoredFile};
 use roost_model::routing::{Failure, FailureKind};
-use roost_partition::{FileCommand, MarkFileCopied};
+use roost_model::{ETag, exponential_backoff};
+use roost_partition::{FileOperation, MarkFileCopied};
 
 use super::metrics;
 use crate::leader::Leadership;
@@ -27,7 +27,7 @@ const CONCURRENT_COPIES: usize = 4;
 /// Leader task: repeatedly scans for uncopied files and copies them.
 pub(crate) async fn copy_files(leadership: Leadership) {
     let mut cursor = ETag(0);
-    let mut backoff = POLL_INTERVAL;
+    let mut failed_pages = 0;
     let mut has_failed = false;
     loop {
         let settings = leadership.context.stored::<FileStoreSettings>();
@@ -35,7 +35,7 @@ pub(crate) async fn copy_files(leadership: Leadership) {
         let Some(last) = page.last() else {
             if !std::mem::take(&mut has_failed) {
                 record_recovery(&leadership);
-                backoff = POLL_INTERVAL;
+                failed_pages = 0;
             }
             cursor = ETag(0);
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -48,10 +48,15 @@ pub(crate) async fn copy_files(leadership: Leadership) {
             record_failure(&leadership, failure);
         }
         if results.iter().any(Result::is_ok) {
-            backoff = POLL_INTERVAL;
+            failed_pages = 0;
         } else if !results.is_empty() {
-            tokio::time::sleep(backoff).await;
-            backoff = MAX_BACKOFF.min(backoff * 2);
+            tokio::time::sleep(exponential_backoff(
+                POLL_INTERVAL,
+                MAX_BACKOFF,
+                failed_pages,
+            ))
+            .await;
+            failed_pages += 1;
         }
     }
 }
@@ -64,7 +69,7 @@ async fn next_page(
 ) -> Vec<StoredFile> {
     let totals = leadership.reader().file_totals().unwrap_or_default();
     let routing = leadership.context.routing().unwrap_or_default();
-    let endpoint = routing.document.endpoints.named(&settings.object_store);
+    let endpoint = routing.document.endpoints.get(&settings.object_store);
     let pending = match endpoint {
         _ if settings.object_store.is_empty() => totals.withheld_notifications,
         Some((_, endpoint)) if endpoint.is_paused == Some(true) => 0,
@@ -129,7 +134,7 @@ async fn copy_and_mark(
         object,
         notifications: notification_limits(settings),
     };
-    let marked = leadership.propose(FileCommand::MarkCopied(mark)).await;
+    let marked = leadership.propose(FileOperation::MarkCopied(mark)).await;
     marked
         .map(drop)
         .map_err(|refused| internal(HubError::from(refused)))

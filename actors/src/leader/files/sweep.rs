@@ -5,7 +5,7 @@ use std::time::Duration;
 use roost_model::document::FileStoreSettings;
 use roost_model::file::{FileCondition, FileTotals};
 use roost_model::{ETag, Timestamp};
-use roost_partition::{DeleteFile, ExpireUploads, FileCommand, FileMarks};
+use roost_partition::{DeleteFile, ExpireUploads, FileMarks, FileOperation};
 
 use super::metrics;
 use crate::ask;
@@ -100,7 +100,7 @@ async fn expire_uploads(
             is_abort: false,
             max_deliveries,
         };
-        leadership.propose(FileCommand::Expire(expire)).await?;
+        leadership.propose(FileOperation::Expire(expire)).await?;
     }
 }
 
@@ -139,7 +139,7 @@ async fn delete_files_older_than(
             continue;
         }
         let deletions = old.into_iter().map(|file| {
-            FileCommand::Delete(DeleteFile {
+            FileOperation::Delete(DeleteFile {
                 name: file.name,
                 condition: FileCondition::Matches(file.etag),
             })

@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures::future::{join_all, try_join_all};
 use roost_model::document::JobSettings;
 use roost_model::job::{Job, JobSpec, ShareReport, SoakEndCheck};
-use roost_model::{ErrorCode, PartitionId, Timestamp};
-use roost_partition::{CatalogCommand, DirectShare, DropShare, JobCommand, Reader};
+use roost_model::{PartitionId, Timestamp};
+use roost_partition::{CatalogOperation, DirectShare, DropShare, JobOperation, Reader};
 use tokio::time::Instant;
 
 use super::halt_reason::name_failures;
@@ -129,10 +129,10 @@ impl Coordinator {
             }
         }
         if !changed.is_empty() {
-            let commands = changed.iter().map(|(_, next)| {
-                JobCommand::Catalog(CatalogCommand::Advance(Box::new(next.clone())))
+            let operations = changed.iter().map(|(_, next)| {
+                JobOperation::Catalog(CatalogOperation::Advance(Box::new(next.clone())))
             });
-            leadership.propose_many(Vec::from_iter(commands)).await?;
+            leadership.propose_many(Vec::from_iter(operations)).await?;
         }
         for (before, after) in &changed {
             self.log(before, after);
@@ -163,11 +163,7 @@ impl Coordinator {
         let answers = (0..context.partition_count())
             .map(|number| ask::leader(context, PartitionId(number), request.clone(), SYNC_TIMEOUT));
         let answers = join_all(answers).await;
-        // A leader of an older release cannot make the check, and the rollout does not wait for its upgrade.
-        let is_complete = answers.into_iter().all(|answer| {
-            answer.unwrap_or_else(|error| error.code() == ErrorCode::GenericConflict)
-        });
-        if is_complete {
+        if answers.iter().all(|answer| matches!(answer, Ok(true))) {
             SoakEndCheck::Complete
         } else {
             SoakEndCheck::Pending
@@ -273,13 +269,13 @@ impl Coordinator {
             )
             .await?;
             leadership
-                .propose(JobCommand::Catalog(CatalogCommand::Forget(id, number)))
+                .propose(JobOperation::Catalog(CatalogOperation::Forget(id, number)))
                 .await?;
         }
         for transfer in transfers {
             if transfer.ended_at.is_some_and(|ended| ended < before) {
                 leadership
-                    .propose(JobCommand::Catalog(CatalogCommand::ForgetTransfer(
+                    .propose(JobOperation::Catalog(CatalogOperation::ForgetTransfer(
                         transfer.id,
                     )))
                     .await?;

@@ -47,7 +47,7 @@ async fn open_link(
     identity: &Identity,
 ) -> Answer<OpenLink> {
     let (share, spec, record) = find_target(leadership, id, identity)?.ok_or_else(unknown_link)?;
-    // A link that was issued below cluster level 7 is not bound to a credential.
+    // Not every link is bound to a credential.
     let is_bound = token.is_bound(&spec.link_key);
     let file = spec
         .files
@@ -74,13 +74,14 @@ async fn open_link(
     check_job(&share, &record).map(|()| file.clone())
 }
 
-impl ServeAtLeader for RenewLink {
+impl ServeAtLeader for RenewBoundLink {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        let Self {
+        let RenewLink {
             job,
             identity,
             file,
-        } = self;
+        } = self.link;
+        let credential = request_credential(leadership, &identity, &self.credential).await?;
         leadership.barrier().await?;
         let found =
             find_target(leadership, &job, &identity)?.filter(|(.., record)| record.attempts > 0);
@@ -101,23 +102,9 @@ impl ServeAtLeader for RenewLink {
             index,
             link_expiry(&spec, leadership.now()),
         );
-        Ok((token, file.clone()))
-    }
-}
-
-impl ServeAtLeader for RenewBoundLink {
-    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        let RenewLink { job, identity, .. } = self.link.clone();
-        let credential = request_credential(leadership, &identity, &self.credential).await?;
-        let (token, file) = self.link.serve(leadership).await?;
         store_credential(leadership, &identity, &credential).await?;
-        let spec = leadership
-            .reader()
-            .job_share_spec(&job)
-            .map_err(storage_error)?;
-        let key = spec.ok_or(Refused::Unknown)?.link_key;
         let binding = credential_binding(&identity, &credential);
-        Ok((token.bind(&key, &binding), file))
+        Ok((token.bind(&spec.link_key, &binding), file.clone()))
     }
 }
 

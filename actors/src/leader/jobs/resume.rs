@@ -5,17 +5,17 @@
 
 use roost_model::Timestamp;
 use roost_model::job::{Directive, Job, JobCounts, JobSpec, ShareReport, SoakEndCheck};
-use roost_partition::{CatalogCommand, JobRequest};
+use roost_partition::{CatalogOperation, JobRequest};
 
 use crate::leader::Leadership;
 use crate::wire::error::{Refused, storage_error};
 
-/// Returns the resumed job, if `command` resumes a rollout whose failure count must not be reset.
+/// Returns the resumed job, if `operation` resumes a rollout whose failure count must not be reset.
 pub(super) async fn keeping_failures(
     leadership: &Leadership,
-    command: &CatalogCommand,
+    operation: &CatalogOperation,
 ) -> Result<Option<Job>, Refused> {
-    let CatalogCommand::Control(id, JobRequest::Resume(counts)) = command else {
+    let CatalogOperation::Control(id, JobRequest::Resume(counts)) = operation else {
         return Ok(None);
     };
     leadership.barrier().await?;

@@ -42,8 +42,6 @@ pub(super) struct RoundContext {
     pub(super) hub: HubName,
     pub(super) limits: Limits,
     pub(super) reachable: Vec<NodeId>,
-    /// Whether all nodes accept links that are bound to a credential.
-    pub(super) binds_links: bool,
 }
 
 /// The current state of one target.

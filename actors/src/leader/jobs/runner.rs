@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use roost_model::job::{JobShare, TargetRecord};
 use roost_model::{Identity, Timestamp};
-use roost_partition::{AddTargets, ChangeFeed, JobCommand, Reader};
+use roost_partition::{AddTargets, ChangeFeed, JobOperation, Reader};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
@@ -263,7 +263,7 @@ impl Runner {
             cursor,
         };
         self.leadership
-            .propose_batch(JobCommand::AddTargets(add))
+            .propose_batch(JobOperation::AddTargets(add))
             .await
             .map(drop)
     }

@@ -43,7 +43,7 @@ pub(super) struct Watcher {
 /// Fails this partition's soaking targets that have regressed. Returns whether all of them have been checked.
 pub(super) async fn check(leadership: &Leadership, share: JobShare) -> Result<bool, Refused> {
     let is_open_rollout = share.directive.wave > 0 && share.directive.mode.is_open();
-    if !is_open_rollout || !leadership.context.has_rollout_rules() {
+    if !is_open_rollout {
         return Ok(true);
     }
     let mut watchers = leadership.state.jobs.watchers.lock().await;
@@ -74,9 +74,6 @@ impl ServeAtLeader for CheckSoakEnd {
         let Some(share) = share else {
             return Ok(false);
         };
-        if !leadership.context.has_rollout_rules() {
-            return Ok(true);
-        }
         let watcher = match watchers.remove(&share.number) {
             Some(watcher) => watcher,
             None => Watcher::open(leadership, &share)?,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use roost_model::{Level, Timestamp};
+use roost_model::Timestamp;
 use roost_partition::operation::PublishDueWills;
 
 use crate::leader::Leadership;
@@ -38,9 +38,6 @@ async fn publish_due(leadership: &Leadership, since: Timestamp) -> Result<(), Re
 }
 
 fn is_due(leadership: &Leadership, since: Timestamp) -> Result<bool, Refused> {
-    if leadership.context.meta_state().level < Level::V0_4 {
-        return Ok(false);
-    }
     leadership
         .reader()
         .has_due_will(since, leadership.now())

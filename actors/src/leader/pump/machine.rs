@@ -24,7 +24,7 @@ use crate::wire::error::Refused;
 use crate::wire::queue::ReceivedMessage;
 
 /// The maximum number of messages locked for a session, so that a few unsettled ones do not block the rest. It must fit
-/// the inboxes of earlier releases, which hold 64 deliveries including methods and notifications.
+/// a session's inbox, together with methods and notifications.
 pub(super) const WINDOW: usize = 48;
 /// Proposals in flight for one device; beyond this, commands wait.
 pub(super) const PROPOSALS_IN_FLIGHT: usize = 64;

@@ -105,9 +105,9 @@ pub(crate) async fn build_indexes(leadership: Leadership) {
     let indexing = &leadership.state.indexing;
     loop {
         indexing.build_requested.notified().await;
-        let command = indexing.usage.lock().building.clone();
-        if let Some(command) = command {
-            build_index(&leadership, command).await;
+        let operation = indexing.usage.lock().building.clone();
+        if let Some(operation) = operation {
+            build_index(&leadership, operation).await;
             indexing.usage.lock().building = None;
         }
     }
@@ -115,18 +115,18 @@ pub(crate) async fn build_indexes(leadership: Leadership) {
 
 /// Proposes steps until the index is built or a proposal fails; then the next query requests it
 /// again.
-async fn build_index(leadership: &Leadership, mut command: BuildIndex) {
+async fn build_index(leadership: &Leadership, mut operation: BuildIndex) {
     let budget = leadership.budget();
     let partition = leadership.partition();
-    tracing::info!(%partition, path = %command.path, "building an index");
+    tracing::info!(%partition, path = %operation.path, "building an index");
     loop {
         let started_at = Instant::now();
-        command.step = budget.batch_size(TWINS_PER_STEP as usize) as u32;
-        match leadership.propose(command.clone()).await {
+        operation.step = budget.batch_size(TWINS_PER_STEP as usize) as u32;
+        match leadership.propose(operation.clone()).await {
             Ok(IndexStep::Unfinished) => budget.spend(started_at.elapsed()).await,
             Ok(IndexStep::Built) => {
                 metrics::index_built(&leadership.context.hub);
-                return tracing::info!(%partition, path = %command.path, "index built");
+                return tracing::info!(%partition, path = %operation.path, "index built");
             }
             Ok(_) => return,
             Err(refused) => {

@@ -19,24 +19,24 @@ impl ServeAtLeader for ReceiveFeedback {
         if !ready.map_err(storage_error)? {
             return Ok(None);
         }
-        let command = LockFeedback {
+        let operation = LockFeedback {
             seed: random::next_u64()?,
             duration: Duration::from_secs(limits.devicebound_lock_seconds.into()),
             wait,
             limits: leadership.queue_limits(),
         };
-        let locked = leadership.propose(command).await?;
+        let locked = leadership.propose(operation).await?;
         Ok(locked.map(|(token, batch)| (token, *batch)))
     }
 }
 
 impl ServeAtLeader for SettleFeedbackBatch {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        let command = SettleFeedback {
+        let operation = SettleFeedback {
             token: self.lock,
             how: self.how,
             limits: leadership.queue_limits(),
         };
-        leadership.propose(command).await
+        leadership.propose(operation).await
     }
 }

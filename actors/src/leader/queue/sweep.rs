@@ -49,12 +49,12 @@ async fn sweep_once(leadership: &Leadership, swept_until: &mut Timestamp) -> Res
             *swept_until = now.saturating_sub(CLOCK_OVERLAP);
             return Ok(());
         }
-        let command = SweepQueues {
+        let operation = SweepQueues {
             from,
             most: BATCH_MESSAGES,
             limits: leadership.queue_limits(),
         };
-        let swept = leadership.propose(command).await?;
+        let swept = leadership.propose(operation).await?;
         if !swept.more {
             return Ok(());
         }

@@ -31,7 +31,7 @@ use crate::wire::request::Answer;
 /// The cost of reading one twin, in the items that `offload` counts.
 const TWIN_COST: usize = 16;
 
-/// The maximum size of the stored twins that one entry rewrites. Even a short command costs time proportional to its
+/// The maximum size of the stored twins that one entry rewrites. Even a short operation costs time proportional to its
 /// twin's size, and all other clients of the partition wait while an entry is applied.
 const ENTRY_TWIN_BYTES: usize = 256 << 10;
 /// Delay between the entries of one request. Without it, a few requests use all CPUs and write faster than storage can
@@ -48,10 +48,10 @@ struct Kept<'a> {
 }
 
 impl Kept<'_> {
-    /// Adds what is kept to the command of the request's operation number `index`.
-    fn add_to(self, command: Operation, index: u32) -> Operation {
-        let Operation::PutIdentity(put) = command else {
-            return command;
+    /// Adds what is kept to the operation for the request's item number `index`.
+    fn add_to(self, operation: Operation, index: u32) -> Operation {
+        let Operation::PutIdentity(put) = operation else {
+            return operation;
         };
         let index = index as usize;
         let omitted = self.omitted.get(index).copied();
@@ -118,21 +118,23 @@ async fn apply_bulk(leadership: &Leadership, bulk: ApplyBulk, kept: Kept<'_>) ->
     };
     let limits = (registry, twins);
     let disables: Vec<bool> = operations.iter().map(disables).collect();
-    let commands = operations
+    let operations = operations
         .into_iter()
-        .map(|operation| command(operation, limits))
+        .map(|item| to_operation(item, limits))
         .collect::<Result<Vec<_>, _>>()?;
-    let (commands, mut costs) = prepare(leadership, commands).await?;
+    let (operations, mut costs) = prepare(leadership, operations).await?;
     if kept.generations.is_some() {
-        isolate_recreations(&commands, &mut costs);
+        isolate_recreations(&operations, &mut costs);
     }
-    let mut items = commands.into_iter().zip(indexes.into_iter().zip(disables));
+    let mut items = operations
+        .into_iter()
+        .zip(indexes.into_iter().zip(disables));
     for (number, length) in entry_lengths(&costs).into_iter().enumerate() {
         if number > 0 {
             tokio::time::sleep(ENTRY_DELAY).await;
         }
-        let (commands, items): (Vec<_>, Vec<_>) = items.by_ref().take(length).unzip();
-        match apply_entry(leadership, commands, items, kept).await {
+        let (operations, items): (Vec<_>, Vec<_>) = items.by_ref().take(length).unzip();
+        match apply_entry(leadership, operations, items, kept).await {
             Ok(failed) => failures.extend(failed),
             // Earlier entries are already applied, so the caller must not treat the request as unstarted.
             Err(_) if number > 0 => return Err(Refused::Unknown),
@@ -142,12 +144,12 @@ async fn apply_bulk(leadership: &Leadership, bulk: ApplyBulk, kept: Kept<'_>) ->
     Ok(failures)
 }
 
-/// Gives an entry of its own to each command that may create an identity after an earlier one has deleted it. Streams
+/// Gives an entry of its own to each operation that may create an identity after an earlier one has deleted it. Streams
 /// are revalidated between entries, and would outlive the deletion if they found the same generation and keys again.
-fn isolate_recreations(commands: &[Operation], costs: &mut [usize]) {
+fn isolate_recreations(operations: &[Operation], costs: &mut [usize]) {
     let mut deleted = BTreeSet::new();
-    for (command, cost) in commands.iter().zip(costs) {
-        match command {
+    for (operation, cost) in operations.iter().zip(costs) {
+        match operation {
             Operation::DeleteIdentity(delete) => {
                 deleted.insert(&delete.identity.device);
             }
@@ -160,30 +162,30 @@ fn isolate_recreations(commands: &[Operation], costs: &mut [usize]) {
     }
 }
 
-/// Proposes commands as one entry. `items` holds each command's index in the request and whether it disables its
+/// Proposes operations as one entry. `items` holds each operation's index in the request and whether it disables its
 /// device, which selects the error code for closed sessions.
 async fn apply_entry(
     leadership: &Leadership,
-    commands: Vec<Operation>,
+    operations: Vec<Operation>,
     items: Vec<(u32, bool)>,
     kept: Kept<'_>,
 ) -> Result<Vec<(u32, ItemFailure)>, Refused> {
-    let deleted = commands.iter().filter_map(|command| match command {
+    let deleted = operations.iter().filter_map(|operation| match operation {
         Operation::DeleteIdentity(delete) => Some(delete.identity.device.clone()),
         _ => None,
     });
     let mut devices: Vec<_> = deleted.collect();
-    let changing = commands.iter().filter_map(|command| match command {
+    let changing = operations.iter().filter_map(|operation| match operation {
         Operation::DeleteIdentity(delete) => Some(&delete.identity),
         Operation::PutIdentity(put) if put.mode != PutMode::Create => Some(&put.draft.identity),
         _ => None,
     });
     let gateways = gateways_among(leadership, changing)?;
-    let twin_changes: Vec<_> = commands.iter().map(ProposedChange::of_bulk).collect();
-    let proposals: Vec<_> = commands
+    let twin_changes: Vec<_> = operations.iter().map(ProposedChange::of_bulk).collect();
+    let proposals: Vec<_> = operations
         .into_iter()
         .zip(&items)
-        .map(|(command, (index, _))| kept.add_to(command, *index))
+        .map(|(operation, (index, _))| kept.add_to(operation, *index))
         .map(deleting_certificates(leadership))
         .collect();
     let outcomes = leadership.propose_many(proposals).await?;
@@ -231,25 +233,25 @@ async fn apply_entry(
     Ok(failures)
 }
 
-/// Strips unchanged parts from imported twins. Also returns the stored twin bytes that each command touches.
+/// Strips unchanged parts from imported twins. Also returns the stored twin bytes that each operation touches.
 async fn prepare(
     leadership: &Leadership,
-    mut commands: Vec<Operation>,
+    mut operations: Vec<Operation>,
 ) -> Result<(Vec<Operation>, Vec<usize>), Refused> {
     let reader = leadership.reader().clone();
-    let task = offload::run(commands.len() * TWIN_COST, move || {
-        reader.strip_unchanged_twins(&mut commands)?;
-        let costs = commands
+    let task = offload::run(operations.len() * TWIN_COST, move || {
+        reader.strip_unchanged_twins(&mut operations)?;
+        let costs = operations
             .iter()
-            .map(|command| reader.affected_twin_bytes(command));
+            .map(|operation| reader.affected_twin_bytes(operation));
         costs
             .collect::<Result<_, _>>()
-            .map(|costs| (commands, costs))
+            .map(|costs| (operations, costs))
     });
     task.await?.map_err(storage_error)
 }
 
-/// Returns the number of commands in each log entry.
+/// Returns the number of operations in each log entry.
 fn entry_lengths(costs: &[usize]) -> Vec<usize> {
     let mut lengths = Vec::new();
     let mut cost = 0;
@@ -335,12 +337,12 @@ fn may_create(operation: &BulkOperation) -> bool {
     matches!(operation, BulkOperation::Put { mode, .. } if *mode != PutMode::Update)
 }
 
-/// Converts an operation to a command, generating any keys that it needs.
-fn command(
-    operation: BulkOperation,
+/// Converts an item of a request to an operation of the log, generating any keys that it needs.
+fn to_operation(
+    item: BulkOperation,
     limits: (RegistryLimits, TwinLimits),
 ) -> Result<Operation, Refused> {
-    Ok(match operation {
+    Ok(match item {
         BulkOperation::Put {
             draft,
             mode,
@@ -403,7 +405,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_are_split_into_log_entries_by_their_total_twin_size() {
+    fn operations_are_split_into_log_entries_by_their_total_twin_size() {
         let half = ENTRY_TWIN_BYTES / 2;
         assert_eq!(entry_lengths(&[0; 256]), [256]);
         assert_eq!(entry_lengths(&[half, 0, half, 1, half]), [3, 2]);

@@ -15,7 +15,7 @@ use crate::node::random::symmetric_keys;
 use crate::wire::error::{Refused, storage_error};
 use crate::wire::registry::{ChangeIdentity, IdentityDraft, IdentityView, RemoveIdentity};
 
-/// Registers an identity. Missing keys are generated before the command is proposed.
+/// Registers an identity. Missing keys are generated before the operation is proposed.
 pub(crate) async fn create_identity(
     leadership: Leadership,
     draft: IdentityDraft,
@@ -35,11 +35,11 @@ pub(crate) async fn create_identity(
         None => Authentication::Sas(symmetric_keys()?),
     };
     let edge = edge_keys(&draft)?;
-    let command = CreateIdentity {
+    let operation = CreateIdentity {
         draft: new_identity(draft, authentication, edge),
         limits: remaining_quota(&leadership).await,
     };
-    let record = leadership.propose(command).await?;
+    let record = leadership.propose(operation).await?;
     Ok(IdentityView::new(*record, false, 0))
 }
 
@@ -55,7 +55,7 @@ pub(crate) async fn update_identity(
     let edge = edge_keys(&draft)?;
     let gateways = gateways_among(&leadership, [&draft.identity])?;
     let disabled = draft.status == Status::Disabled;
-    let command = UpdateIdentity {
+    let operation = UpdateIdentity {
         identity: draft.identity,
         precondition,
         status: draft.status,
@@ -66,7 +66,7 @@ pub(crate) async fn update_identity(
         parent_scopes: draft.parent_scopes,
         managed_by: draft.managed_by,
     };
-    let updated = leadership.propose(command).await?;
+    let updated = leadership.propose(operation).await?;
     let code = if disabled {
         ErrorCode::DeviceDisabled
     } else {
@@ -90,11 +90,11 @@ pub(crate) async fn delete_identity(
     } = request;
     let device = identity.device.clone();
     let gateways = gateways_among(&leadership, [&identity])?;
-    let command = DeleteIdentity {
+    let delete = DeleteIdentity {
         identity,
         precondition,
     };
-    let operation = deleting_certificates(&leadership)(command.into());
+    let operation = deleting_certificates(&leadership)(delete.into());
     let (Output::DeleteIdentity(deleted) | Output::DeleteWithCertificates(deleted)) =
         leadership.propose(operation).await?
     else {

@@ -21,17 +21,17 @@ impl ServeAtLeader for ReplaceKeys {
             return Ok(Vec::new());
         }
         let gateways = gateways_among(leadership, &identities)?;
-        let mut commands = Vec::with_capacity(identities.len());
+        let mut operations = Vec::with_capacity(identities.len());
         for identity in identities {
             let fresh = symmetric_keys()?;
-            let command = RegenerateKeys {
+            let operation = RegenerateKeys {
                 identity,
                 which,
                 fresh,
             };
-            commands.push(command);
+            operations.push(operation);
         }
-        let outcomes = leadership.propose_many(commands).await?;
+        let outcomes = leadership.propose_many(operations).await?;
         let mut ended = Vec::new();
         let mut changed = Vec::new();
         let mut responses = Vec::with_capacity(outcomes.len());

@@ -36,7 +36,7 @@ pub(super) struct Outage {
 
 impl AlertState {
     pub(super) fn new(destination: &Destination, routing: &HubRouting) -> Self {
-        let repeats_alarms = destination.endpoint_type() == EndpointType::Alertmanager
+        let repeats_alarms = destination.kind == EndpointType::Alertmanager
             && destination.endpoint.is_paused != Some(true);
         let own = &destination.endpoint;
         let shares_instance = routing.document.endpoints.all().any(|(kind, other)| {

@@ -198,7 +198,7 @@ impl RouteWorker {
         &mut self,
         messages: Vec<RoutedMessage>,
     ) -> Result<Vec<RoutedMessage>, Failure> {
-        if self.destination.endpoint_type() != EndpointType::Alertmanager || messages.is_empty() {
+        if self.destination.kind != EndpointType::Alertmanager || messages.is_empty() {
             return Ok(messages);
         }
         let mut current = Vec::new();
@@ -259,7 +259,7 @@ impl RouteWorker {
             pending = pending.get(verdicts.len()..).unwrap_or_default();
             for verdict in verdicts {
                 if let Verdict::Failed(failure) = verdict {
-                    return Err(failure);
+                    return Err(failure.into());
                 }
             }
             if pending.is_empty() {

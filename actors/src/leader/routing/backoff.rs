@@ -26,7 +26,7 @@ impl RouteWorker {
         let is_backpressure = failure.kind == FailureKind::Throttled
             && failure.retry_after < Some(THROTTLING_GRACE)
             && now.since(self.inspect(|record| record.last_success_at)) < THROTTLING_GRACE;
-        if !is_backpressure || self.destination.endpoint_type().writes_files() {
+        if !is_backpressure || self.destination.kind.writes_files() {
             self.discard_sink();
         }
         failure.reason = self.destination.endpoint.redact(&failure.reason);

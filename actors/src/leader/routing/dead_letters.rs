@@ -1,12 +1,12 @@
-//! Dead letters of route workers. From cluster level 6, each dead letter is stored in its own row. The most recent ones
-//! are also in the worker's record.
+//! Dead letters of route workers. Each is stored in its own row, and the most recent ones are also in the worker's
+//! record.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use roost_model::routing::{RouteWorkerId, SetAside};
-use roost_model::{ErrorCode, Level, SequenceNumber};
-use roost_partition::{SaveLane, SaveLaneDeadLetters, StoredLane};
+use roost_model::{ErrorCode, SequenceNumber};
+use roost_partition::{SaveRouteDeadLetters, SaveRouteWorker, StoredRouteWorker};
 
 use super::read;
 use crate::leader::{Leadership, ServeAtLeader};
@@ -14,7 +14,7 @@ use crate::wire::error::Refused;
 use crate::wire::request::Answer;
 use crate::wire::routing::{ListRouteDeadLetters, ResendRouteDeadLetters, SkipEvent};
 
-/// The maximum number of dead letters per command, and per page of a listing.
+/// The maximum number of dead letters per operation, and per page of a listing.
 const PAGE_SIZE: usize = 500;
 /// The maximum number of pending resend requests per worker.
 const MAX_RESENDS: usize = 1000;
@@ -24,17 +24,14 @@ const END: SequenceNumber = SequenceNumber(u64::MAX);
 pub(super) async fn save(leadership: &Leadership) -> Result<(), Refused> {
     let table = &leadership.state.route_workers;
     let _guard = table.saving.lock().await;
-    if leadership.context.meta_state().level < Level::DOCUMENTS {
-        table.unsaved.lock().clear();
-    }
     let changes: Vec<_> = table.unsaved.lock().clone().into_iter().collect();
     let by_worker = changes.chunk_by(|((one, _), _), ((other, _), _)| one == other);
     let pages: Vec<_> = by_worker
         .flat_map(|changes| changes.chunks(PAGE_SIZE))
         .collect();
     for page in pages {
-        let command = SaveLaneDeadLetters {
-            lane: page[0].0.0,
+        let operation = SaveRouteDeadLetters {
+            worker: page[0].0.0,
             added: page
                 .iter()
                 .filter_map(|(_, letter)| letter.clone())
@@ -45,7 +42,7 @@ pub(super) async fn save(leadership: &Leadership) -> Result<(), Refused> {
                 .map(|((_, sequence), _)| *sequence)
                 .collect(),
         };
-        leadership.propose(command).await?;
+        leadership.propose(operation).await?;
         let mut unsaved = table.unsaved.lock();
         for (key, saved) in page {
             if unsaved.get(key) == Some(saved) {
@@ -65,11 +62,11 @@ pub(super) async fn list(
     save(leadership).await?;
     let retained = range.start.max(leadership.reader().bounds().begin)..range.end;
     let rows = read(leadership, move |reader| {
-        reader.lane_dead_letters(worker, range, PAGE_SIZE)
+        reader.route_dead_letters(worker, range, PAGE_SIZE)
     })
     .await;
     let rows = rows.map_err(|failure| Refused::rejected(ErrorCode::ServerError, failure.reason))?;
-    // Dead letters from before cluster level 6 have no rows.
+    // Release 0.2 stored dead letters only in the record.
     let latest = leadership
         .state
         .route_workers
@@ -83,7 +80,10 @@ pub(super) async fn list(
 }
 
 /// Returns the worker's in-memory state. Fails with a transient error if it has not started yet.
-async fn worker_state(leadership: &Leadership, id: RouteWorkerId) -> Result<StoredLane, Refused> {
+async fn worker_state(
+    leadership: &Leadership,
+    id: RouteWorkerId,
+) -> Result<StoredRouteWorker, Refused> {
     leadership.barrier().await?;
     let all = leadership.state.route_workers.all();
     all.into_iter()
@@ -119,7 +119,7 @@ impl ServeAtLeader for SkipEvent {
         table.control(self.worker).wake.notify_one();
         let worker = worker_state(leadership, self.worker).await?;
         save(leadership).await?;
-        leadership.propose(SaveLane(worker)).await
+        leadership.propose(SaveRouteWorker(worker)).await
     }
 }
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use roost_model::Timestamp;
 use roost_model::routing::{Failure, FailureKind, FileSettings, Seal};
-use roost_partition::{SaveLane, StoredLane};
+use roost_partition::{SaveRouteWorker, StoredRouteWorker};
 use tokio::time::{Instant, sleep_until};
 
 use super::worker::{RouteWorker, with_timeout};
@@ -173,7 +173,7 @@ impl RouteWorker {
     /// Commits a file's range. The record keeps the seal even if the proposal fails, because it may still commit.
     async fn commit_seal(&mut self, seal: Seal) -> Result<(), Failure> {
         self.update(|record| record.seal = Some(seal));
-        let worker = StoredLane {
+        let worker = StoredRouteWorker {
             id: self.id,
             routing: self.routing,
             record: self.inspect(Clone::clone),
@@ -181,7 +181,7 @@ impl RouteWorker {
         let leadership = &self.leadership;
         let saved = async {
             dead_letters::save(leadership).await?;
-            leadership.propose(SaveLane(worker)).await
+            leadership.propose(SaveRouteWorker(worker)).await
         };
         saved.await.map_err(|_| {
             Failure::new(

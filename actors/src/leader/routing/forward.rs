@@ -214,10 +214,10 @@ impl RouteWorker {
                     self.settled.insert(message.sequence);
                     sent.accepted.push(message.sequence);
                 }
-                Verdict::Refused(reason) if message.sequence >= self.final_refusals_before => {
+                Verdict::Refused(reason, _) if message.sequence >= self.final_refusals_before => {
                     sent.refused.push((message, reason))
                 }
-                Verdict::Refused(reason) | Verdict::Unfit(reason) => {
+                Verdict::Refused(reason, _) | Verdict::Unfit(reason) => {
                     self.dead_letter(&message, &reason)
                 }
                 Verdict::Failed(failure) => {
@@ -226,7 +226,7 @@ impl RouteWorker {
                         .as_ref()
                         .is_none_or(|first| first.retry_after < failure.retry_after)
                     {
-                        sent.failure = Some(failure);
+                        sent.failure = Some(failure.into());
                     }
                     to_retry.push(message);
                 }

@@ -25,7 +25,7 @@ impl Handover {
     ) -> (BTreeSet<SequenceNumber>, Option<Box<dyn Sink>>) {
         let rules = |confinement: &Confinement| (confinement.identity, confinement.is_enforced);
         let is_unchanged = self.destination.hub == destination.hub
-            && self.destination.endpoint_type() == destination.endpoint_type()
+            && self.destination.kind == destination.kind
             && self.destination.endpoint == destination.endpoint
             && self.confinement.as_ref().map(rules) == confinement.map(rules);
         (self.settled, self.sink.filter(|_| is_unchanged))

@@ -1,4 +1,4 @@
-//! Converts plain MQTT messages to the older format for endpoints created below cluster level 7, because their
+//! Converts plain MQTT messages to the older format for endpoints created before release 0.4, because their
 //! consumers expect that format.
 
 use std::collections::HashMap;

@@ -41,7 +41,7 @@ async fn fetch_all(leadership: &Leadership) -> BTreeMap<RouteWorkerId, PeerHealt
     let context = &leadership.context;
     let count = context
         .meta_state()
-        .units
+        .hubs
         .get(&context.hub.id())
         .map_or(0, |hub| hub.placement.len());
     let others = (0..count as u16)

@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use roost_model::PartitionId;
 use roost_model::routing::Failure;
-use roost_model::{Level, PartitionId};
 use tokio::time::Instant;
 
 use super::alerts::{RECOVERY_INTERVAL, ROUND_INTERVAL, with_open_alarms};
@@ -27,8 +27,8 @@ impl RouteWorker {
     /// Sends the cleared alarms that are due, to the instances that may have them.
     pub(super) async fn resolve_alerts(&mut self) -> Result<(), Failure> {
         let mut candidates = self.control.coverage.lock().complete_instances();
-        // Other endpoints and older nodes are not asked, so wait for their next regular round.
-        if self.alerts.shares_instance || self.leadership.context.meta_state().level < Level::V0_6 {
+        // Other endpoints are not asked, so wait for their next regular round.
+        if self.alerts.shares_instance {
             for since in &mut candidates {
                 since.take_if(|since| since.elapsed() <= ROUND_INTERVAL + RECOVERY_INTERVAL);
             }
@@ -100,9 +100,6 @@ impl RouteWorker {
 async fn confirm_rounds(leadership: &Leadership, request: ConfirmAlertRound) -> Vec<bool> {
     let context = &leadership.context;
     let mut confirmed = vec![true; request.max_ages.len()];
-    if context.meta_state().level < Level::V0_6 {
-        return confirmed;
-    }
     let mut calls = Vec::new();
     for partition in (0..context.partition_count()).map(PartitionId) {
         if partition != leadership.partition() {

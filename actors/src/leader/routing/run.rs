@@ -23,7 +23,7 @@ impl RouteWorker {
             ..
         } = &self.destination;
         let span = tracing::error_span!("routing", %hub, endpoint = %endpoint.name, %partition);
-        let kind = self.destination.endpoint_type();
+        let kind = self.destination.kind;
         let files = kind.writes_files().then(|| FileSettings::of(endpoint));
         let is_paused = endpoint.is_paused == Some(true);
         let deliver = async move {

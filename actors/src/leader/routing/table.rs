@@ -6,9 +6,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use roost_model::routing::{LaneRecord, RouteWorkerId, RoutedMessage, SetAside};
+use roost_model::routing::{RouteWorkerId, RouteWorkerRecord, RoutedMessage, SetAside};
 use roost_model::{SequenceNumber, Timestamp};
-use roost_partition::StoredLane;
+use roost_partition::StoredRouteWorker;
 use tokio::sync::Notify;
 
 use super::cleared::ClearedAlarms;
@@ -20,7 +20,7 @@ use super::peers::PeerCache;
 #[derive(Debug, Default)]
 pub(in crate::leader) struct RouteWorkerTable {
     /// Each record, and whether it has changed since it was last proposed.
-    workers: Mutex<BTreeMap<RouteWorkerId, (StoredLane, bool)>>,
+    workers: Mutex<BTreeMap<RouteWorkerId, (StoredRouteWorker, bool)>>,
     changed: Notify,
     /// The last page read near the end of the stream, cached for other workers at the same offset.
     pub(super) newest_page: tokio::sync::Mutex<Option<Arc<Page>>>,
@@ -46,7 +46,7 @@ pub(super) struct Control {
 
 impl RouteWorkerTable {
     /// Adds a worker's record. If it exists, only its routing version is updated.
-    pub(super) fn register(&self, worker: StoredLane) {
+    pub(super) fn register(&self, worker: StoredRouteWorker) {
         let id = worker.id;
         let routing = worker.routing;
         self.workers
@@ -111,7 +111,7 @@ impl RouteWorkerTable {
     pub(super) fn inspect<T: Default>(
         &self,
         id: RouteWorkerId,
-        read_record: impl FnOnce(&LaneRecord) -> T,
+        read_record: impl FnOnce(&RouteWorkerRecord) -> T,
     ) -> T {
         let workers = self.workers.lock();
         workers
@@ -121,7 +121,7 @@ impl RouteWorkerTable {
     }
 
     /// Changes a record, which is then saved within a second.
-    pub(super) fn update(&self, id: RouteWorkerId, change: impl FnOnce(&mut LaneRecord)) {
+    pub(super) fn update(&self, id: RouteWorkerId, change: impl FnOnce(&mut RouteWorkerRecord)) {
         if let Some((worker, has_changed)) = self.workers.lock().get_mut(&id) {
             change(&mut worker.record);
             *has_changed = true;
@@ -129,7 +129,7 @@ impl RouteWorkerTable {
         }
     }
 
-    pub(super) fn all(&self) -> Vec<StoredLane> {
+    pub(super) fn all(&self) -> Vec<StoredRouteWorker> {
         self.workers
             .lock()
             .values()
@@ -138,7 +138,7 @@ impl RouteWorkerTable {
     }
 
     /// Waits for a change and returns the changed records.
-    pub(super) async fn take_changed(&self) -> Vec<StoredLane> {
+    pub(super) async fn take_changed(&self) -> Vec<StoredRouteWorker> {
         self.changed.notified().await;
         let mut workers = self.workers.lock();
         workers

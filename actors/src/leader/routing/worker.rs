@@ -8,8 +8,8 @@ use std::time::Duration;
 use roost_cluster::FIRST_HUB;
 use roost_model::feed::{Category, Operation, Severity};
 use roost_model::routing::{
-    EndpointType, Failure, FailureKind, HubRouting, LaneRecord, RouteWorkerId, RoutedMessage,
-    Selector,
+    EndpointType, Failure, FailureKind, HubRouting, RouteWorkerId, RouteWorkerRecord,
+    RoutedMessage, Selector,
 };
 use roost_model::{ETag, SequenceNumber, Timestamp};
 use tokio::time::{Instant, timeout};
@@ -97,7 +97,7 @@ impl RouteWorker {
             is_enforced: routing.is_confined(endpoint),
             ..Confinement::default()
         });
-        if destination.endpoint_type() != EndpointType::Alertmanager {
+        if destination.kind != EndpointType::Alertmanager {
             *control.cleared.lock() = ClearedAlarms::default();
         }
         let handover = control.handover.lock().take();
@@ -111,7 +111,7 @@ impl RouteWorker {
             confinement,
             has_short_ids: routing.has_short_ids(endpoint),
             legacy_format: (!routing.has_plain_format(endpoint))
-                .then(|| LegacyFormat::new(destination.endpoint_type())),
+                .then(|| LegacyFormat::new(destination.kind)),
             control,
             leadership,
             id,
@@ -128,14 +128,17 @@ impl RouteWorker {
         }
     }
 
-    pub(super) fn inspect<T: Default>(&self, read_record: impl FnOnce(&LaneRecord) -> T) -> T {
+    pub(super) fn inspect<T: Default>(
+        &self,
+        read_record: impl FnOnce(&RouteWorkerRecord) -> T,
+    ) -> T {
         self.leadership
             .state
             .route_workers
             .inspect(self.id, read_record)
     }
 
-    pub(super) fn update(&self, change: impl FnOnce(&mut LaneRecord)) {
+    pub(super) fn update(&self, change: impl FnOnce(&mut RouteWorkerRecord)) {
         self.leadership.state.route_workers.update(self.id, change);
     }
 
@@ -296,19 +299,15 @@ impl RouteWorker {
                 "message routing is not available on this node",
             ));
         };
-        let Some(confinement) = &mut self.confinement else {
-            return with_timeout(limit, connector.connect(&self.destination)).await;
-        };
-        confinement.nodes = context.node_addresses();
-        with_timeout(
-            limit,
-            connector.connect_confined(&self.destination, confinement),
-        )
-        .await
+        if let Some(confinement) = &mut self.confinement {
+            confinement.nodes = context.node_addresses();
+        }
+        let connecting = connector.connect(&self.destination, self.confinement.as_ref());
+        with_timeout(limit, connecting).await
     }
 
     pub(super) fn timeout(&self) -> Duration {
-        if self.destination.endpoint_type().writes_files() {
+        if self.destination.kind.writes_files() {
             FILE_TIMEOUT
         } else {
             SINK_TIMEOUT
@@ -433,8 +432,11 @@ impl Drop for RouteWorker {
 
 pub(super) async fn with_timeout<T>(
     limit: Duration,
-    work: impl Future<Output = Result<T, Failure>>,
+    work: impl Future<Output = Result<T, impl Into<Failure>>>,
 ) -> Result<T, Failure> {
     let timed_out = |_| Failure::new(FailureKind::Timeout, format!("no answer within {limit:?}"));
-    timeout(limit, work).await.map_err(timed_out)?
+    timeout(limit, work)
+        .await
+        .map_err(timed_out)?
+        .map_err(Into::into)
 }

@@ -11,7 +11,7 @@ use roost_model::codec::Extension;
 use roost_model::document::SiteRecord;
 use roost_model::file::UploadId;
 use roost_partition::operation::OperationError;
-use roost_partition::{FileWrite, LogEntry, LogPage, PartitionError, SiteCommand};
+use roost_partition::{ChangeSite, FileWrite, LogEntry, LogPage, PartitionError};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::files::{self, StagedBlocks};
@@ -191,7 +191,7 @@ impl Batch<'_> {
         self.first_index += entries.len() as u64;
         self.bytes = 0;
         self.staged_bytes = 0;
-        let replay = SiteCommand::Replay {
+        let replay = ChangeSite::Replay {
             epoch: self.epoch,
             first_index,
             entries,

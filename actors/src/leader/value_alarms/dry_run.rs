@@ -12,7 +12,7 @@ use roost_partition::AlarmDryRun;
 use tokio::time::Instant;
 
 use crate::leader::{Leadership, ServeAtLeader};
-use crate::wire::alarms::{DryRunAlarmRule, InspectAlarmRule, InspectMeasurementRule};
+use crate::wire::alarms::{InspectAlarmRule, InspectMeasurementRule};
 use crate::wire::error::Refused;
 use crate::wire::request::Answer;
 
@@ -22,12 +22,6 @@ const DRY_RUN_TIMEOUT: Duration = Duration::from_secs(5);
 const FIRST_PASS_EVENTS: u64 = 64;
 /// A pass reads at most this many times as many events as the one before.
 const GROWTH: u64 = 8;
-
-impl ServeAtLeader for DryRunAlarmRule {
-    async fn serve(self, leadership: &Leadership) -> Answer<Self> {
-        Ok(InspectAlarmRule(self).serve(leadership).await?.0)
-    }
-}
 
 impl ServeAtLeader for InspectAlarmRule {
     async fn serve(self, leadership: &Leadership) -> Answer<Self> {
@@ -82,12 +76,9 @@ async fn begin_pass(
     max_events: u64,
 ) -> Result<Box<AlarmDryRun>, Refused> {
     let rules = rules.clone();
-    let level = leadership.context.meta_state().level;
     let times = from..leadership.now();
     leadership
-        .read(move |reader| {
-            AlarmDryRun::new(reader, &rules, level, times, max_events).map(Box::new)
-        })
+        .read(move |reader| AlarmDryRun::new(reader, &rules, times, max_events).map(Box::new))
         .await
 }
 

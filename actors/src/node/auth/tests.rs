@@ -271,11 +271,7 @@ fn a_certificate_is_accepted_if_its_thumbprint_is_registered() {
     let der = certificate();
     for algorithm in [&SHA1_FOR_LEGACY_USE_ONLY, &SHA256] {
         let hash = digest(algorithm, &der);
-        let thumbprint: String = hash
-            .as_ref()
-            .iter()
-            .map(|byte| format!("{byte:02x}"))
-            .collect();
+        let thumbprint = hex::encode(hash);
         for (primary, secondary) in [
             (Some(thumbprint.as_str()), None),
             (None, Some(thumbprint.as_str())),

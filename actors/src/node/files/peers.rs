@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use roost_cluster::Hub;
 use roost_cluster::rpc::{Lane, Stream, StreamSender};
 use roost_files::{Peers, Pipe, Replicas};
-use roost_model::{Level, NodeId, PartitionId};
+use roost_model::{NodeId, PartitionId};
 
 use crate::wire::stream::StreamPurpose;
 
@@ -15,10 +15,6 @@ pub(super) struct HubPeers(pub(super) Hub);
 impl Peers for HubPeers {
     fn me(&self) -> NodeId {
         self.0.cluster().me()
-    }
-
-    fn level(&self) -> Level {
-        self.0.cluster().meta_state().level
     }
 
     fn may_use_reserve(&self) -> bool {

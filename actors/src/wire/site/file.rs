@@ -12,7 +12,7 @@ const DATA: u8 = 0;
 const LOST: u8 = 1;
 
 /// Turns an export into the chunks of a response. Errors other than `NotFound` cut the response short.
-pub(crate) fn encode(
+pub fn encode(
     export: impl Stream<Item = io::Result<Bytes>>,
 ) -> impl Stream<Item = io::Result<Bytes>> {
     export.map(|item| match item {

@@ -16,17 +16,6 @@ pub enum Role {
     Receiver,
 }
 
-impl Role {
-    /// Role of the other end.
-    #[must_use]
-    pub fn opposite(self) -> Role {
-        match self {
-            Role::Sender => Role::Receiver,
-            Role::Receiver => Role::Sender,
-        }
-    }
-}
-
 impl Encode for Role {
     fn encode(&self, out: &mut BytesMut) {
         (*self == Role::Receiver).encode(out);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use roost_actors::client::HubClient;
 use roost_edge::{Answer, Cause, Place, Refusal};
-use roost_model::{Action, ErrorCode};
+use roost_model::{Action, ErrorCode, shorten};
 use roost_provisioning::DeviceAddress;
 
 use super::{Connection, Done};
@@ -220,7 +220,7 @@ impl Connection {
         }
         let peer = &self.peer;
         let full_address = address_of(attaching).unwrap_or_default();
-        let address: String = full_address.chars().take(260).collect();
+        let address = shorten(full_address, 260);
         let code = refusal.code();
         if error::is_overload(refusal) {
             tracing::debug!(hub = self.hub_label(), %peer, address, %code, "link refused: {refusal}");

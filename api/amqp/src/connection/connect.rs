@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use roost_edge::{Answer, Cause, ConnectOptions, ConnectRequest, Credential, Place, Refusal};
+use roost_edge::{Answer, Cause, ConnectRequest, Credential, Place, Refusal};
 use roost_model::{ErrorCode, Identity, PartitionId, partition_of};
 
 use super::attach::{address_of, string_property};
@@ -62,7 +62,7 @@ impl Connection {
 
     /// Makes an attempt with the device's newest credential. The device holds a slot of the connect queue.
     pub(super) fn connect(&mut self, identity: Identity, partition: PartitionId) {
-        let Some((request, options, waited)) = self.prepare_connect(&identity) else {
+        let Some((request, waited)) = self.prepare_connect(&identity) else {
             // The client has withdrawn the device's links.
             self.devices.remove(&identity);
             self.connect_queue.finish(partition);
@@ -76,9 +76,9 @@ impl Connection {
             let result = match request.credential {
                 Credential::None => Err(no_credential()),
                 // A first attempt may queue behind other connections for longer, which is no outage.
-                _ if waited.is_zero() && !needs_answer => edge.connect_with(request, options).await,
+                _ if waited.is_zero() && !needs_answer => edge.connect(request).await,
                 _ => {
-                    let connecting = Box::pin(edge.connect_with(request, options));
+                    let connecting = Box::pin(edge.connect(request));
                     let is_queued =
                         || is_queued() || waited.is_zero() && edge.is_admitting(&identity);
                     within_leader_timeout(waited, is_queued, connecting).await
@@ -94,11 +94,8 @@ impl Connection {
     }
 
     /// Returns the request for a device that has waiting links, and how long the device has waited for a leader.
-    fn prepare_connect(
-        &mut self,
-        identity: &Identity,
-    ) -> Option<(ConnectRequest, ConnectOptions, Duration)> {
-        let mut options = ConnectOptions::default().multiplexed(self.devices.len() > 1);
+    fn prepare_connect(&mut self, identity: &Identity) -> Option<(ConnectRequest, Duration)> {
+        let is_multiplexed = self.devices.len() > 1;
         let device = self.devices.get_mut(identity)?;
         device.waiting.first()?;
         let edge = &self.edge;
@@ -125,9 +122,6 @@ impl Connection {
             let mut links = device.waiting.iter();
             links.find_map(|attaching| string_property(attaching, name).map(str::to_owned))
         };
-        if let Some(chain) = link_property("com.microsoft:auth-chain") {
-            options = options.auth_chain(chain);
-        }
         let request = ConnectRequest {
             credential,
             identity: identity.clone(),
@@ -142,8 +136,10 @@ impl Connection {
             model_id: link_property("com.microsoft:model-id"),
             clean_session: true,
             will: None,
+            auth_chain: link_property("com.microsoft:auth-chain"),
+            is_multiplexed,
         };
-        Some((request, options, device.leader_wait))
+        Some((request, device.leader_wait))
     }
 
     pub(super) fn on_connected(&mut self, attempt: ConnectAttempt) {

@@ -32,8 +32,7 @@ impl Connection {
             }
             (Side::Client, Some(error)) => {
                 let description = error.description.unwrap_or_default();
-                let description: String = description.chars().take(200).collect();
-                tracing::info!(hub = self.hub_label(), %peer, condition = %error.condition, "connection closed by the client: {description}");
+                tracing::info!(hub = self.hub_label(), %peer, condition = %error.condition, "connection closed by the client: {description:.200}");
             }
             (_, None) => tracing::debug!(%peer, "connection closed"),
         }

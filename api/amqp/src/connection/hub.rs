@@ -90,7 +90,9 @@ impl Connection {
     /// Fails if `host` names a hub other than the one the connection is bound to.
     pub(super) fn check_same_hub(&self, host: &str) -> Result<(), Refusal> {
         match self.edge.named_exclusively(host) {
-            Some(other) if self.is_bound && other.unit().id() != self.edge.unit().id() => {
+            Some(other)
+                if self.is_bound && other.cluster_hub().id() != self.edge.cluster_hub().id() =>
+            {
                 let bound = self.edge.hub_label();
                 let other = other.hub_label();
                 let reason = format!(
@@ -105,7 +107,7 @@ impl Connection {
     fn bind(&mut self, edge: Edge) {
         self.edge = edge.clone();
         self.is_bound = true;
-        self.budget_share.bind(edge.unit().id());
+        self.budget_share.bind(edge.cluster_hub().id());
         self.drop_at_failover(edge.clone());
         self.start_work(async move { Done::HubDeleted(edge.deleted().await) });
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use roost_actors::client::{HubClient, HubError};
 use roost_model::{HubName, LockToken};
+use roost_service::prelude::*;
 
 use super::{Connection, Done};
 use crate::engine::{LinkId, Outgoing};

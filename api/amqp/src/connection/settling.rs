@@ -4,6 +4,7 @@ use futures::future::BoxFuture;
 use futures::{FutureExt as _, TryFutureExt as _};
 use roost_edge::Refusal;
 use roost_model::{ErrorCode, Settlement};
+use roost_service::prelude::*;
 
 use super::{Connection, Done};
 use crate::address::DeviceNode;

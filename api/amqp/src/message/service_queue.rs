@@ -1,9 +1,10 @@
 //! Feedback and file notifications for a back end.
 
 use bytes::Bytes;
-use roost_actors::client::{ReceivedFeedback, ReceivedFileNotification};
+use roost_actors::client::ReceivedFeedback;
 use roost_model::file::FileNotification;
 use roost_model::{FeedbackRecord, HubName, LockToken, Timestamp};
+use roost_service::ReceivedFileNotification;
 use serde_json::{Value as Json, json};
 
 use super::sections::timestamp_value;

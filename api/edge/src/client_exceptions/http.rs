@@ -30,7 +30,6 @@ pub fn needs_base64_lines(user_agent: &str) -> bool {
 
 /// A client of the HTTPS API that some exception applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum HttpClient {
     /// The IoT extension of the Azure CLI.
     AzureCli,
@@ -40,8 +39,6 @@ pub enum HttpClient {
     EdgeIdentityService,
     /// The service SDK for Java, versions 1 and 2.
     JavaService,
-    /// The `roost` command of release 0.1.
-    FirstRoostRelease,
     /// Any other client.
     Other,
 }
@@ -58,8 +55,6 @@ impl HttpClient {
             Self::CSharpService
         } else if user_agent.starts_with("com.microsoft.azure.sdk.iot.iot-service-client/") {
             Self::JavaService
-        } else if user_agent == "roost/0.1.0" {
-            Self::FirstRoostRelease
         } else {
             Self::Other
         }
@@ -119,12 +114,6 @@ impl HttpClient {
             _ => status,
         }
     }
-
-    /// Returns whether a stream of events ends without an error when its token expires. `roost monitor-events` of
-    /// release 0.1 renews its token after a normal end, but treats a 401 in the stream as fatal.
-    pub fn needs_silent_expiry(self) -> bool {
-        self == Self::FirstRoostRelease
-    }
 }
 
 #[cfg(test)]
@@ -144,7 +133,6 @@ mod tests {
                 "python/3.11 IoTPlatformCliExtension/0.24.0",
                 HttpClient::AzureCli,
             ),
-            ("roost/0.1.0", HttpClient::FirstRoostRelease),
             ("azure-iothub/1.16.6", HttpClient::Other),
             ("", HttpClient::Other),
         ] {

@@ -237,7 +237,7 @@ impl Edge {
         let edge = self.for_request("", authorization)?;
         let principal = edge.authorize_actions(authorization, resource, Actions::NONE)?;
         // A cluster with several hubs should have a key. If it is missing, hub owners must not inherit its rights.
-        if meta.cluster_key.is_none() && meta.units.len() <= 1 {
+        if meta.cluster_key.is_none() && meta.hubs.len() <= 1 {
             if principal.user.is_none() && principal.permissions.contains(owner_permissions) {
                 return Ok(Principal {
                     needed_rights: owner_permissions,
@@ -260,7 +260,7 @@ impl Edge {
 
     /// Returns the error for a hub without settings, which is either starting or deleted.
     pub(super) fn unavailable_error(&self) -> Refusal {
-        let hubs = &self.node.directory.meta().units;
+        let hubs = &self.node.directory.meta().hubs;
         if hubs.is_empty() || hubs.contains_key(&self.scope.hub.id()) {
             Refusal::starting()
         } else {

@@ -14,7 +14,7 @@ impl Edge {
     /// Sets the listeners' TLS state, and makes it present the hubs' own certificates by SNI.
     #[must_use]
     pub fn presenting(mut self, tls: ServerTls) -> Edge {
-        let meta = self.unit().cluster().meta();
+        let meta = self.cluster_hub().cluster().meta();
         self.runtime().spawn(tls.clone().follow_hubs(meta));
         Arc::make_mut(&mut self.node).tls = Some(tls);
         self
@@ -28,7 +28,7 @@ impl Edge {
     /// The hub's own certificate, if it has one.
     pub fn certificate(&self) -> Option<CertificateSummary> {
         let meta = self.node.directory.meta();
-        let stored = meta.certificates.get(&self.unit().id())?;
+        let stored = meta.certificates.get(&self.cluster_hub().id())?;
         Some(HubIdentity::parse(stored).ok()?.summary())
     }
 

@@ -11,9 +11,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::{ClientKind, Edge};
 use crate::refusal::Refusal;
-use crate::request::{
-    Authenticated, ConnectOptions, ConnectRequest, PlainOptions, Protocol, Secret,
-};
+use crate::request::{Authenticated, ConnectRequest, PlainOptions, Protocol, Secret};
 use crate::session::{Session, check_plain_size};
 
 /// A connection that is waiting for its session to open.
@@ -35,18 +33,6 @@ impl Edge {
     /// for a disabled one, 429001 above a limit, 503001 if the leader is missing or busy, or if the token expires
     /// meanwhile.
     pub async fn connect(&self, request: ConnectRequest) -> Result<Session, Refusal> {
-        self.connect_with(request, ConnectOptions::default()).await
-    }
-
-    /// Like [`Edge::connect`], with additional options.
-    ///
-    /// # Errors
-    /// As [`Edge::connect`].
-    pub async fn connect_with(
-        &self,
-        request: ConnectRequest,
-        options: ConnectOptions,
-    ) -> Result<Session, Refusal> {
         let protocol = request.protocol;
         let edge = self
             .for_device(&request.host, protocol)
@@ -72,12 +58,12 @@ impl Edge {
                 will: request.will,
             },
             claim: Claim::Credential {
-                auth_chain: options.auth_chain,
+                auth_chain: request.auth_chain,
             },
             protocol,
             host: request.host,
             peer: request.peer,
-            is_multiplexed: options.is_multiplexed,
+            is_multiplexed: request.is_multiplexed,
         };
         let opened = edge.open_session(pending).await;
         opened.map_err(|refusal| match token {
@@ -113,7 +99,7 @@ impl Edge {
     ///
     /// # Errors
     /// 401003 for both an unknown device and a wrong secret. With a valid secret, 403012 if the device is disabled and
-    /// 401002 if it has no profile. 503001 if the hub is busy, 409000 before the cluster's upgrade is finished.
+    /// 401002 if it has no profile. 503001 if the hub is busy.
     pub async fn authenticate(
         &self,
         device: DeviceId,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::RwLock;
-use roost_actors::{ActorSystem, Hubs};
+use roost_actors::Hubs;
 use roost_cluster::MetaState;
 use roost_model::{HubId, HubName};
 use tokio::runtime::Handle;
@@ -15,19 +15,16 @@ use crate::scope::HubScope;
 /// Creates a hub's scope (the edge's per-hub state) on first use, and removes it when the hub is deleted.
 #[derive(Debug)]
 pub(super) struct Directory {
-    first: ActorSystem,
-    /// All hubs, or `None` if the edge serves only `first`.
-    hubs: Option<Hubs>,
+    hubs: Hubs,
     meta: watch::Receiver<Arc<MetaState>>,
     scopes: Arc<RwLock<BTreeMap<HubId, Arc<HubScope>>>>,
     runtime: Handle,
 }
 
 impl Directory {
-    pub(super) fn new(first: ActorSystem, hubs: Option<Hubs>) -> Directory {
+    pub(super) fn new(hubs: Hubs) -> Directory {
         Directory {
-            meta: first.unit().cluster().meta(),
-            first,
+            meta: hubs.first().cluster_hub().cluster().meta(),
             hubs,
             scopes: Arc::default(),
             runtime: Handle::current(),
@@ -45,10 +42,7 @@ impl Directory {
         {
             return Some(Arc::clone(scope));
         }
-        let system = match &self.hubs {
-            Some(hubs) => hubs.get(id)?,
-            None => (self.first.unit().id() == id).then(|| self.first.clone())?,
-        };
+        let system = self.hubs.get(id)?;
         let scope = HubScope::new(&system, name.clone(), self.runtime.clone());
         if self.scopes.write().insert(id, Arc::clone(&scope)).is_none() {
             let scopes = Arc::downgrade(&self.scopes);

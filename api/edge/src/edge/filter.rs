@@ -17,7 +17,6 @@ use crate::refusal::Refusal;
 
 /// Selects the list of networks that applies to a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ClientKind {
     /// A back end or a person: `access.service_networks`.
     Service,

@@ -12,7 +12,6 @@ use crate::refusal::Refusal;
 
 /// The result of [`Edge::test_token`].
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct TokenReport {
     /// The claims, if they can be decoded. They are authentic only if `user` is `Ok`.
     pub claims: Option<Value>,

@@ -34,7 +34,7 @@ impl Edge {
         let meta = self.node.directory.meta();
         match meta.hub_named(host) {
             Some(id) => self.pinned_to(&meta, id).ok_or_else(Refusal::starting),
-            None if meta.units.is_empty() => Err(Refusal::starting()),
+            None if meta.hubs.is_empty() => Err(Refusal::starting()),
             None => Err(Refusal::unknown_hub(host)),
         }
     }
@@ -68,7 +68,7 @@ impl Edge {
     /// Returns a pinned handle for each hub, the oldest first.
     pub fn all_hubs(&self) -> Vec<Edge> {
         let meta = self.node.directory.meta();
-        let ids = meta.units.keys();
+        let ids = meta.hubs.keys();
         ids.filter_map(|id| self.pinned_to(&meta, *id)).collect()
     }
 
@@ -99,7 +99,7 @@ impl Edge {
     /// 401003.
     pub fn check_token_hub(&self, addressed: &str, token: &str) -> Result<(), Refusal> {
         let meta = self.node.directory.meta();
-        if meta.units.len() > 1
+        if meta.hubs.len() > 1
             && let Ok(token) = SasToken::parse(token)
             && meta
                 .hub_named(token.host())
@@ -115,9 +115,9 @@ impl Edge {
     pub fn largest_payload(&self) -> usize {
         let meta = self.node.directory.meta();
         let key = DocumentKey::of::<MqttLimits>("");
-        let payloads = meta.units.iter().map(|(id, hub)| {
+        let payloads = meta.hubs.iter().map(|(id, hub)| {
             let limits = &hub.settings.configuration.limits;
-            let plain = MqttLimits::resolve(meta.document(*id, &key), meta.level, limits);
+            let plain = MqttLimits::resolve(meta.document(*id, &key), limits);
             let plain = plain.unwrap_or_default().max_message_bytes as usize;
             limits.max_payload_bytes().max(plain)
         });
@@ -126,12 +126,12 @@ impl Edge {
     }
 
     pub(super) fn is_first_hub(&self) -> bool {
-        self.node.directory.meta().units.keys().next() == Some(&self.scope.hub.id())
+        self.node.directory.meta().hubs.keys().next() == Some(&self.scope.hub.id())
     }
 
     /// Returns whether the cluster has more than one hub.
     pub fn has_several_hubs(&self) -> bool {
-        self.node.directory.meta().units.len() > 1
+        self.node.directory.meta().hubs.len() > 1
     }
 
     /// Returns the handle that serves a device which sent `host`. A pinned handle accepts any host of the cluster.
@@ -140,7 +140,7 @@ impl Edge {
             return self.named(host);
         }
         let meta = self.node.directory.meta();
-        if !meta.units.contains_key(&self.scope.hub.id()) {
+        if !meta.hubs.contains_key(&self.scope.hub.id()) {
             return Err(self.unavailable_error());
         }
         meta.hub_named(host)
@@ -160,7 +160,7 @@ impl Edge {
     }
 
     fn pinned_to(&self, meta: &MetaState, id: HubId) -> Option<Edge> {
-        let name = &meta.units.get(&id)?.settings.configuration.name;
+        let name = &meta.hubs.get(&id)?.settings.configuration.name;
         Some(self.with_scope(self.node.directory.scope(id, name)?))
     }
 

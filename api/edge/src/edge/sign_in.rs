@@ -30,19 +30,6 @@ impl Edge {
     ///
     /// # Errors
     /// 401003 if the provider refuses the code or cannot be reached, or its ID token is invalid.
-    pub async fn redeem_code(
-        &self,
-        issuer: &str,
-        code: &str,
-        redirect_uri: &str,
-        code_verifier: &str,
-        nonce: &str,
-    ) -> Result<User, Refusal> {
-        let sign_in = self.finish_sign_in(issuer, code, redirect_uri, code_verifier, nonce);
-        Ok(sign_in.await?.user)
-    }
-
-    /// Like [`Edge::redeem_code`], with an explanation of the user's groups.
     pub async fn finish_sign_in(
         &self,
         issuer: &str,
@@ -139,8 +126,8 @@ impl Edge {
             access => access,
         };
         let mut user = self.user_of_sign_in(&id, access.as_ref().ok()).await;
-        // A session has one subject. If the hub could not store the pair, it keeps the ID token's, as nodes of release
-        // 0.4 do, unless the other one is blocked.
+        // A session has one subject. If the hub could not store the pair, it keeps the ID token's, unless the other
+        // one is blocked.
         if !self.are_linked(&user, &id.verified.user) && self.user_roles(&user).is_ok() {
             user.subject.clone_from(&id.verified.user.subject);
         }

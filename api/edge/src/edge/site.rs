@@ -6,7 +6,7 @@ use crate::refusal::Refusal;
 impl Edge {
     /// Returns whether this site serves the hub's clients.
     pub fn is_primary(&self) -> bool {
-        self.unit().site_role().is_primary()
+        self.cluster_hub().site_role().is_primary()
     }
 
     /// Refuses a client unless this site is the hub's primary. Call it before any other check: a standby may lack the
@@ -15,7 +15,7 @@ impl Edge {
     /// # Errors
     /// 503001.
     pub fn check_primary(&self) -> Result<(), Refusal> {
-        match self.unit().site_role().refusal() {
+        match self.cluster_hub().site_role().refusal() {
             Some(reason) => Err(Refusal::not_primary(reason)),
             None => Ok(()),
         }
@@ -24,7 +24,7 @@ impl Edge {
     /// Resolves once this site is not the hub's primary, with the refusal for its clients. Cancel-safe.
     pub async fn left_primary(&self) -> Refusal {
         let role = self
-            .unit()
+            .cluster_hub()
             .wait_for_site_role(|role| !role.is_primary())
             .await;
         Refusal::not_primary(role.refusal().unwrap_or_default())

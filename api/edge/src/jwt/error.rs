@@ -1,7 +1,7 @@
 //! The reasons for refusing a token, each with the setting that would correct it.
 
-use roost_model::Timestamp;
 use roost_model::limits::{MAX_CLAIM_BYTES, MAX_JWT_BYTES};
+use roost_model::{Timestamp, shorten};
 
 /// Why a token is refused. String fields hold excerpts from the token, or settings of its issuer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -55,7 +55,5 @@ pub(crate) enum InvalidToken {
 
 /// Returns the beginning of an untrusted value as JSON, which escapes line breaks.
 pub(super) fn excerpt(value: &serde_json::Value) -> String {
-    let mut text = value.to_string();
-    text.truncate(text.floor_char_boundary(MAX_CLAIM_BYTES));
-    text
+    shorten(&value.to_string(), MAX_CLAIM_BYTES).to_owned()
 }

@@ -5,9 +5,9 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::Algorithm;
-use roost_model::Timestamp;
 use roost_model::limits::{JWT_LEEWAY_SECONDS, MAX_CLAIM_BYTES};
 use roost_model::oidc::{Issuer, User, UserDirectory};
+use roost_model::{Timestamp, shorten};
 use serde_json::Value;
 
 use super::claims::{self, strings, unverified_claims};
@@ -88,7 +88,7 @@ impl<'a> Token<'a> {
         {
             return Err(InvalidToken::UnknownKey {
                 issuer: issuer_name.to_owned(),
-                key_id: key_id[..key_id.floor_char_boundary(MAX_CLAIM_BYTES)].to_owned(),
+                key_id: shorten(key_id, MAX_CLAIM_BYTES).to_owned(),
             });
         }
         Ok(Self {

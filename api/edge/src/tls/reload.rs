@@ -146,12 +146,12 @@ impl ServerTls {
             let hubs = state.certificates.iter().filter_map(|(id, certificate)| {
                 Some((
                     *id,
-                    &state.units.get(id)?.settings.configuration,
+                    &state.hubs.get(id)?.settings.configuration,
                     certificate,
                 ))
             });
-            let first = state.units.keys().next().copied();
-            let shared = first.filter(|_| state.units.len() > 1);
+            let first = state.hubs.keys().next().copied();
+            let shared = first.filter(|_| state.hubs.len() > 1);
             let updated = self.current.hubs.load().updated(hubs, shared);
             self.current.hubs.store(Arc::new(updated));
         }

@@ -16,6 +16,7 @@ use roost_groups::{
     Partitions,
 };
 use roost_model::Action;
+use roost_service::prelude::*;
 
 use super::error::Failure;
 use super::{GroupCall, indexes};

@@ -18,7 +18,7 @@ use kafka_protocol::messages::{
 use roost_actors::{HubError, PartitionInfo, ReadFrom};
 use roost_groups::{GroupRequest, GroupResponse, NewCommit};
 use roost_model::kafka::{Commit, Commits, MAX_COMMIT_METADATA_BYTES};
-use roost_model::{Action, Level, PartitionId};
+use roost_model::{Action, PartitionId};
 use tokio::time::timeout;
 
 use super::error::Failure;
@@ -27,8 +27,6 @@ use super::{GroupCall, indexes};
 use crate::topic::{check_not_superseded, offset_of};
 
 const NO_OFFSET: i64 = -1;
-/// With more, a coordinator of release 0.6 may be unable to store the group again.
-const LEVEL_9_METADATA_BYTES: usize = 1024;
 
 impl GroupCall<'_> {
     pub(crate) async fn offset_commit(&self, request: OffsetCommitRequest) -> OffsetCommitResponse {
@@ -147,13 +145,8 @@ impl GroupCall<'_> {
         commit: &NewCommit,
     ) -> Option<(PartitionId, Failure)> {
         let NewCommit { offset, metadata } = commit;
-        let limit = if self.session.hub().level() >= Level::V0_7 {
-            MAX_COMMIT_METADATA_BYTES
-        } else {
-            LEVEL_9_METADATA_BYTES
-        };
-        let failure = if metadata.len() > limit {
-            let cause = format!("a commit's metadata may have {limit} bytes");
+        let failure = if metadata.len() > MAX_COMMIT_METADATA_BYTES {
+            let cause = format!("a commit's metadata may have {MAX_COMMIT_METADATA_BYTES} bytes");
             Failure::new(ResponseError::OffsetMetadataTooLarge, cause)
         } else {
             let end = timeout(BOUNDS_TIMEOUT, self.end_before(partition, *offset))
@@ -225,7 +218,7 @@ impl GroupCall<'_> {
             let is_known = topics
                 .iter()
                 .all(|(name, _)| self.session.topic().has_name(name));
-            if !is_known && let Err(error) = self.session.hub().unit().current_meta().await {
+            if !is_known && let Err(error) = self.session.hub().cluster_hub().current_meta().await {
                 return Err(Failure::new(
                     ResponseError::CoordinatorLoadInProgress,
                     error.to_string(),

@@ -13,7 +13,6 @@ use super::Message;
 
 /// A packet from the broker.
 #[derive(Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Packet {
     ConnAck {
         session_present: bool,
@@ -39,7 +38,6 @@ pub enum Packet {
 
 /// The limits that a broker advertises in an MQTT 5 CONNACK.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct BrokerLimits {
     pub receive_maximum: usize,
     pub max_packet_bytes: usize,

@@ -12,7 +12,7 @@ use ntex::time::{Millis, timeout};
 use ntex_mqtt::error::SpecViolation;
 use ntex_mqtt::v3::codec::ConnectAckReason;
 use ntex_mqtt::v5::codec::Connect;
-use roost_edge::{ConnectOptions, ConnectRequest, Credential, Departure, Edge, Session};
+use roost_edge::{ConnectRequest, Credential, Departure, Edge, Session};
 use roost_model::limits::{MAX_CONFIGURABLE_MESSAGE_BYTES, MAX_KEEP_ALIVE_SECONDS};
 use roost_model::network::peer_address;
 use roost_model::{Event, Identity};
@@ -85,7 +85,7 @@ pub(crate) async fn check_login(
         if worker.is_stopping() {
             return Err(ConnectRefusal::Stopping);
         }
-        let (request, _) = request(worker.transport, &mut client, packet)?;
+        let request = request(worker.transport, &mut client, packet)?;
         let edge = worker.edge.clone().for_peer(peer_address(&request.peer));
         let proof = edge.prove(request.identity, &request.host, request.credential);
         let proved = timeout(Millis::from(worker.handshake_timeout), proof).await;
@@ -127,10 +127,10 @@ async fn attach(
     if worker.is_stopping() {
         return Err(ConnectRefusal::Stopping);
     }
-    let (request, options) = request(worker.transport, client, packet)?;
+    let request = request(worker.transport, client, packet)?;
     let limit = Millis::from(worker.handshake_timeout);
     let edge = worker.edge.clone().over_tls(client.tls_suite);
-    let session = timeout(limit, edge.connect_with(request, options)).await;
+    let session = timeout(limit, edge.connect(request)).await;
     let session = session.map_err(|()| ConnectRefusal::Timeout)??;
     if worker.is_stopping() {
         // Refuse explicitly, or the shutdown would close the socket without a CONNACK.
@@ -145,7 +145,7 @@ fn request(
     transport: Transport,
     client: &mut Client,
     packet: &Connect,
-) -> Result<(ConnectRequest, ConnectOptions), ConnectRefusal> {
+) -> Result<ConnectRequest, ConnectRefusal> {
     let identity: Identity = packet.client_id.parse()?;
     let username = packet
         .username
@@ -161,10 +161,7 @@ fn request(
         .as_ref()
         .map(|will| will_event(&will.topic, &will.message, will.retain, &identity))
         .transpose()?;
-    let options = auth_chain
-        .into_iter()
-        .fold(ConnectOptions::default(), ConnectOptions::auth_chain);
-    let request = ConnectRequest {
+    Ok(ConnectRequest {
         credential: credential(packet.password.as_deref(), client.certificates.take())?,
         identity,
         host,
@@ -173,8 +170,9 @@ fn request(
         model_id,
         clean_session: packet.clean_start,
         will,
-    };
-    Ok((request, options))
+        auth_chain,
+        is_multiplexed: false,
+    })
 }
 
 /// Selects the credential. A token in the password takes precedence, because gateways present their own certificate
@@ -240,7 +238,7 @@ mod tests {
         packet: &Connect,
     ) -> Result<ConnectRequest, ConnectRefusal> {
         let mut client = Client::new("10.0.0.1:5", certificates);
-        request(Transport::Tls, &mut client, packet).map(|(request, _)| request)
+        request(Transport::Tls, &mut client, packet)
     }
 
     #[test]

@@ -8,7 +8,7 @@ use ntex_mqtt::error::SpecViolation;
 use ntex_mqtt::v3::codec::{Packet, SubscribeReturnCode};
 use roost_broker::SubscriptionOptions;
 use roost_edge::Refusal;
-use roost_model::{Channel, Channels};
+use roost_model::{Channel, Channels, shorten};
 
 use super::{Event, IotHub, Link, feature, filter, spec_violation};
 use crate::ending::Ending;
@@ -119,7 +119,7 @@ impl IotHub {
             return;
         };
         link.worker.metrics.filters_refused(refused.len());
-        let filter: String = first.chars().take(200).collect();
+        let filter = shorten(first, 200);
         let peer = &link.peer;
         let id = self.identity();
         let hub = self.session.hub_label();

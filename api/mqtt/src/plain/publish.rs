@@ -4,7 +4,7 @@ use std::num::NonZeroU16;
 
 use ntex_mqtt::v5::codec::DisconnectReasonCode as Code;
 use roost_edge::Refusal;
-use roost_model::ErrorCode;
+use roost_model::{ErrorCode, shorten};
 
 use super::{Link, Plain, convert};
 use crate::codec::{Inbound, MAX_TOPIC_ALIASES};
@@ -42,7 +42,7 @@ impl Plain {
         let outcome = if bytes <= limit {
             match self
                 .connection
-                .handle_publish(publish, packet_id, is_duplicate)
+                .publish(publish, packet_id, is_duplicate)
                 .await
             {
                 Ok(receipt) if receipt.is_duplicate() => Outcome::Done,
@@ -52,7 +52,7 @@ impl Plain {
         } else if is_duplicate && qos_2_id.is_some_and(|id| self.connection.is_unreleased(id)) {
             Outcome::Done
         } else {
-            let topic: String = publish.topic.chars().take(200).collect();
+            let topic = shorten(&publish.topic, 200);
             let reason = format!(
                 "cannot publish to {topic:?}: the message has {bytes} bytes; at most {limit} are allowed (mqtt.max_message_bytes)"
             );

@@ -6,7 +6,7 @@ use std::num::NonZeroU16;
 use ntex_mqtt::v5::codec::DisconnectReasonCode as Code;
 use roost_broker::{Handshake, Receipt, SubscriptionOptions};
 use roost_edge::{Departure, Refusal};
-use roost_model::{ErrorCode, Identity};
+use roost_model::{ErrorCode, Identity, shorten};
 
 use super::{Link, Plain};
 use crate::codec::Incoming;
@@ -110,9 +110,6 @@ impl Dialect for Plain {
         if !ending.is_by_client() {
             self.connection.set_close_cause(&ending);
         }
-        if matches!(ending, Ending::Stopping) {
-            self.connection.cancel_will_delay();
-        }
         ending
     }
 
@@ -199,7 +196,6 @@ impl Plain {
             match handshake {
                 Handshake::Release(id) => link.packets.release(id),
                 Handshake::Complete(id) => link.packets.complete(id, true),
-                _ => {}
             }
         }
     }
@@ -220,7 +216,7 @@ impl Plain {
             }
             if let Err(error) = link.packets.publish(&outgoing, || self.connection.now()) {
                 // The message counts as sent (MQTT 5.0, 3.1.2.11.4).
-                let topic: String = outgoing.publish().topic.chars().take(200).collect();
+                let topic = shorten(&outgoing.publish().topic, 200);
                 let reason = format!(
                     "a message on {topic:?} does not fit into a packet for this client: {error}"
                 );

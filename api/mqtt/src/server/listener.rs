@@ -22,9 +22,9 @@ pub(super) struct Listeners {
 }
 
 impl Listeners {
-    pub(super) fn bind(config: &MqttConfig, plaintext: &[SocketAddr]) -> Result<Self, ServeError> {
+    pub(super) fn bind(config: &MqttConfig) -> Result<Self, ServeError> {
         let (addresses, tls) = bind_all(&config.listen)?;
-        let (plaintext_addresses, plaintext) = bind_all(plaintext)?;
+        let (plaintext_addresses, plaintext) = bind_all(&config.plaintext_listen)?;
         let tunnel = config.tunnel_socket.as_deref().map(tunnel::bind);
         Ok(Self {
             tls,
@@ -58,8 +58,8 @@ mod tests {
 
     #[test]
     fn a_bind_error_names_the_address_and_a_remedy() {
-        let first = Listeners::bind(&config(vec!["127.0.0.1:0".parse().unwrap()]), &[]).unwrap();
-        let error = Listeners::bind(&config(first.addresses.clone()), &[])
+        let first = Listeners::bind(&config(vec!["127.0.0.1:0".parse().unwrap()])).unwrap();
+        let error = Listeners::bind(&config(first.addresses.clone()))
             .unwrap_err()
             .to_string();
         assert!(error.contains(&first.addresses[0].to_string()), "{error}");

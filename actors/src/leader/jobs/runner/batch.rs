@@ -313,8 +313,7 @@ impl Runner {
         let reader = leadership.reader();
         let session = reader.session(&identity);
         let credential = call_credential(reader, &self.rules.spec, &identity, session.as_ref())
-            .map_err(storage_error)?
-            .filter(|_| leadership.context.has_rollout_rules());
+            .map_err(storage_error)?;
         self.calling.insert(identity.clone());
         self.calls.spawn(async move {
             if let Some(credential) = credential
@@ -340,7 +339,6 @@ impl Runner {
             hub: context.link_host().ok_or(Refused::Unknown)?,
             limits: context.limits(),
             reachable,
-            binds_links: context.has_rollout_rules(),
         })
     }
 }
@@ -377,8 +375,7 @@ fn evaluate_targets(
                         && conflicts.has_outdated_values(reader, twin)?;
                 }
                 let link_binding =
-                    target_binding(reader, &rules.spec, &identities[index], session.as_ref())?
-                        .filter(|_| round_context.binds_links);
+                    target_binding(reader, &rules.spec, &identities[index], session.as_ref())?;
                 let decision = rules.decide(
                     round_context,
                     &Target {

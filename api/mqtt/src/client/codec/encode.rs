@@ -10,7 +10,6 @@ const MAX_REMAINING: usize = 268_435_455;
 
 /// An MQTT version, whose discriminant is its protocol level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Version {
     Three = 4,
     Five = 5,
