@@ -4,12 +4,13 @@ use bytes::BytesMut;
 use roost_model::alarm::{AlarmRecord, ClearReason};
 use roost_model::event::{EventKind, encode_record_as};
 use roost_model::{
-    AuthKind, AuthMethod, AuthScope, ConnectionEpoch, Event, Generation, Identity, Level,
-    MessageSource, Origin, SystemProperty, Timestamp,
+    AuthKind, AuthMethod, AuthScope, ConnectionEpoch, Event, Generation, Identity, MessageSource,
+    Origin, SystemProperty, Timestamp,
 };
 use serde::Serialize;
 
 use crate::error::PartitionError;
+use crate::rules::ApplyRules;
 
 /// These events are attributed to the hub, not the device.
 const HUB_AUTH: AuthMethod = AuthMethod::new(AuthScope::Hub, AuthKind::Sas);
@@ -98,15 +99,14 @@ impl Announcement<'_> {
 pub(crate) fn encode_alarm(
     out: &mut BytesMut,
     emission: Emission<'_>,
-    level: Level,
+    rules: ApplyRules,
     alarm: &AlarmRecord,
     cleared: Option<(ClearReason, Timestamp)>,
 ) -> Result<(), PartitionError> {
     let mut body = alarm.to_json(cleared);
-    if level < Level::V0_5
+    if !rules.announces_severity
         && let Some(fields) = body.as_object_mut()
     {
-        // Replicas of an earlier release must store the same bytes.
         fields.retain(|name, _| name != "severity" && name != "clearedTime");
     }
     let announcement = Announcement {
@@ -117,7 +117,7 @@ pub(crate) fn encode_alarm(
         schema: "deviceAlarmNotification",
     };
     let mut event = announcement.event(emission, &body)?;
-    if level >= Level::V0_5 {
+    if rules.announces_severity {
         let severity = property("severity", alarm.severity.name());
         event.properties.push(severity);
     }

@@ -25,7 +25,7 @@ use roost_model::file::StoredFile;
 use roost_model::kv::Keyspace;
 use roost_model::plain::Login;
 use roost_model::{
-    BatchHeader, DeviceId, Identity, IdentityRecord, Level, PartitionId, SequenceNumber, Twin,
+    BatchHeader, DeviceId, Identity, IdentityRecord, PartitionId, SequenceNumber, Twin,
 };
 
 pub use self::files::BackupFiles;
@@ -37,7 +37,7 @@ use crate::table::partition_row::{self, PartitionRow};
 use crate::table::rows::Rows;
 use crate::table::tail::{self, Tail};
 use crate::table::{self, EVENT, IDENTITY, PARTITION, TWIN, entry, event, window};
-use crate::{hub, pack, page};
+use crate::{hub, page};
 
 /// Validates one partition's part of a backup, and tracks how much of it has been read.
 #[derive(Debug)]
@@ -132,7 +132,7 @@ impl PartitionBackup {
     pub fn read_events(&mut self, page: Bytes) -> Result<Vec<BackupRow>, PartitionError> {
         self.require_all_rows()?;
         let end = self.tail_start();
-        // The last pack may have been filled after the rows were read. Commands of release 0.6 also fetch the tail.
+        // The last pack may have been filled after the rows were read. A backup of release 0.6 also repeats the tail.
         let has_surplus = |row: page::PageRow<'_>| {
             row.header.next_sequence() > end && (row.is_pack() || end < self.row.next)
         };
@@ -378,23 +378,6 @@ impl BackupRow {
             .suffix
             .strip_prefix(&[entry::TAG, Keyspace::Login as u8]);
         key.filter(|_| self.table == PARTITION)
-    }
-
-    /// Returns the level that a cluster needs to store the row. Levels below 8 are reported as the first, because a
-    /// restore takes those from the hub's record.
-    ///
-    /// # Errors
-    /// Fails if the row is corrupt.
-    pub fn level(&self) -> Result<Level, PartitionError> {
-        if (self.table == EVENT && pack::is_pack(&self.value))
-            || tail::is_row(self.table, &self.suffix)
-        {
-            return Ok(Level::V0_7);
-        }
-        if self.table != PARTITION {
-            return Ok(Level::FIRST);
-        }
-        entry::level(&self.suffix, &self.value)
     }
 
     /// Checks that the row decodes fully.

@@ -13,8 +13,8 @@
 //!         u64 LE  checksum over the checksums of all chunks before
 //! ```
 //!
-//! From level 9, a [copy of the missing events](crate::event_copy) comes first: a plan, and pages that are laid out like
-//! rows. Each chunk of such a stream is sent as the version 2, followed by the chunk in a zstd frame.
+//! A [copy of the missing events](crate::event_copy) may come first: a plan, and pages that are laid out like rows.
+//! Each chunk of such a stream is sent as the version 2, followed by the chunk in a zstd frame.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 

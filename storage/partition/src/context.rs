@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use parking_lot::RwLock;
-use roost_model::{Identity, Level, Timestamp};
+use roost_model::{Identity, Timestamp};
 
 use crate::change_feed::Change;
 use crate::desired_change_buffer::BufferedChange;
@@ -29,6 +29,7 @@ use crate::hub_events::HubEvents;
 use crate::index::Catalog;
 use crate::metrics::Tally;
 use crate::rejection::{OperationError, Rejection};
+use crate::rules::ApplyRules;
 use crate::sessions::Sessions;
 use crate::settings::Cadence;
 use crate::shared::Shared;
@@ -45,8 +46,8 @@ use crate::transaction::Transaction;
 pub(crate) struct Context<'a> {
     /// The time at which the leader proposed the current log entry.
     pub(crate) at: Timestamp,
-    /// The cluster level whose rules apply to the current log entry.
-    pub(crate) level: Level,
+    /// The rules of the current log entry's level.
+    pub(crate) rules: ApplyRules,
     /// The current log entry's settings for the events that the hub itself emits.
     pub(crate) hub: Option<HubEvents>,
     pub(crate) row: PartitionRow,
@@ -89,7 +90,7 @@ impl<'a> Context<'a> {
     ) -> Self {
         Self {
             at: Timestamp::NEVER,
-            level: Level::FIRST,
+            rules: ApplyRules::FLOOR,
             hub: None,
             row,
             site,

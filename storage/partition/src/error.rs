@@ -11,9 +11,8 @@ use crate::position::Position;
 pub enum PartitionError {
     #[error(transparent)]
     Engine(#[from] EngineError),
-    /// An entry of the log cannot be read.
     #[error("entry {position} cannot be read: {error}")]
-    Command {
+    UnreadableEntry {
         position: Position,
         error: CodecError,
     },

@@ -1,4 +1,4 @@
-//! Copies only the events that a replica lacks, with their index. Since level 9.
+//! Copies only the events that a replica lacks, with their index.
 //!
 //! ```text
 //!  receiver                                     sender

@@ -50,7 +50,7 @@ enum Cursor {
 
 impl Export {
     /// Sends the events that the receiver lacks before the other rows, and compresses all chunks. Must precede the first
-    /// chunk. The receiver needs level 9.
+    /// chunk.
     ///
     /// # Errors
     /// Fails on a database error or corrupt rows.

@@ -3,13 +3,14 @@
 mod charge;
 
 use bincode::Decode;
+use roost_model::Timestamp;
 use roost_model::credential::DeviceCredential;
 use roost_model::file::{
     BlockRecord, FileName, FileNotification, StoredFile, Upload, UploadId, Uploader,
 };
-use roost_model::{Level, Timestamp};
 
 use crate::error::PartitionError;
+use crate::rules::ApplyRules;
 use crate::table::PARTITION;
 use crate::table::file::{self, Counters, Kind, StagedBlocks};
 use crate::transaction::Transaction;
@@ -173,9 +174,9 @@ impl<'t, 'a> FileRows<'t, 'a> {
     pub(crate) fn drop_staged(
         &mut self,
         staged: &StagedBlocks,
-        level: Level,
+        rules: ApplyRules,
     ) -> Result<(), PartitionError> {
-        if level >= Level::V0_5 && self.file(&staged.name)?.is_some() {
+        if rules.marks_dropped_blocks && self.file(&staged.name)?.is_some() {
             let suffix = file::dropped_blocks_suffix(&staged.name);
             self.tx.put(PARTITION, &suffix, Vec::new());
         }

@@ -25,12 +25,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use roost_engine::{Batch, GroupId, StateStore};
 use roost_model::kv::{Key, Keyspace};
-use roost_model::{Generation, Level, PartitionId, SequenceNumber, Timestamp, Twin};
+use roost_model::{Generation, PartitionId, SequenceNumber, Timestamp, Twin};
 
 pub(crate) use self::step::ForkStep;
 use self::stream::skip_event_numbers;
 use crate::error::PartitionError;
 use crate::position::Position;
+use crate::rules::ApplyRules;
 use crate::sessions::Sessions;
 use crate::staging::Staging;
 use crate::table::partition_row::{self, PartitionRow};
@@ -80,7 +81,8 @@ fn raise_twin_version(version: u64, at: Timestamp) -> u64 {
 }
 
 /// Starts a new history from a closed group's stored data: raises its counters, ends its sessions without wills and
-/// sets its membership to `members`. Returns the new log position. A partition that followed another site is stopped.
+/// sets its membership to `members`. Returns the new log position, whose term is at least `min_term`. A partition that
+/// followed another site is stopped.
 ///
 /// Not atomic: discard the store if this fails.
 ///
@@ -92,44 +94,16 @@ pub fn fork(
     id: PartitionId,
     members: Bytes,
     at: Timestamp,
-) -> Result<Position, PartitionError> {
-    fork_in_term(store, group, id, members, at, 0)
-}
-
-/// Like [`fork`], but the new log position has a term of at least `min_term`.
-///
-/// # Errors
-/// Same as [`fork`].
-pub fn fork_in_term(
-    store: &StateStore,
-    group: GroupId,
-    id: PartitionId,
-    members: Bytes,
-    at: Timestamp,
     min_term: u64,
-) -> Result<Position, PartitionError> {
-    fork_at_level(store, group, id, members, at, min_term, Level::FIRST)
-}
-
-/// Like [`fork_in_term`], for a cluster of this level. From level 9 it records which event numbers it skips.
-///
-/// # Errors
-/// Same as [`fork`].
-pub fn fork_at_level(
-    store: &StateStore,
-    group: GroupId,
-    id: PartitionId,
-    members: Bytes,
-    at: Timestamp,
-    min_term: u64,
-    level: Level,
 ) -> Result<Position, PartitionError> {
     let rows = Rows::current(store, group)?;
     let mut row = PartitionRow::read(&rows, id)?;
     Staging::read(&rows)?.discard(&rows, &row)?;
     let mut batch = Batch::default();
     let mut progress = ForkProgress::default();
-    while let Some(next) = ForkStep::new(&rows, &mut row, &mut batch, at, level).run(&progress)? {
+    while let Some(next) =
+        ForkStep::new(&rows, &mut row, &mut batch, at, ApplyRules::FLOOR).run(&progress)?
+    {
         progress = next;
         store.write(std::mem::take(&mut batch))?;
     }
@@ -237,7 +211,7 @@ pub fn fork_twin(twin: &Twin, at: Timestamp) -> Vec<u8> {
 }
 
 /// Saves the wills of a closed group's plain MQTT sessions, for its next leader to publish once their delay from `at` has
-/// passed. Call it before [`fork`], which ends the sessions. Does nothing below [`Level::V0_4`].
+/// passed. Call it before [`fork`], which ends the sessions.
 ///
 /// # Errors
 /// Fails on a database error or corrupt rows.
@@ -245,11 +219,7 @@ pub fn schedule_wills(
     store: &StateStore,
     group: GroupId,
     at: Timestamp,
-    level: Level,
 ) -> Result<(), PartitionError> {
-    if level < Level::V0_4 {
-        return Ok(());
-    }
     let rows = Rows::current(store, group)?;
     for session in rows.scan_from(SESSION, &[]) {
         let (suffix, state) = session?;
@@ -277,7 +247,7 @@ pub fn schedule_wills(
 }
 
 /// Saves the time of the last telemetry in each of a closed group's sessions. Call it before [`fork`], which ends the
-/// sessions. Does nothing below [`Level::V0_4`].
+/// sessions.
 ///
 /// # Errors
 /// Fails on a database error or corrupt rows.
@@ -285,11 +255,7 @@ pub fn save_last_messages(
     store: &StateStore,
     group: GroupId,
     id: PartitionId,
-    level: Level,
 ) -> Result<(), PartitionError> {
-    if level < Level::V0_4 {
-        return Ok(());
-    }
     let rows = Rows::current(store, group)?;
     let row = PartitionRow::read(&rows, id)?;
     let mut sessions = Sessions::default();

@@ -18,14 +18,14 @@ const FIRST_HUB_PREFIX: u16 = 1;
 /// Removes all rows of a hub and frees their disk space. None of its partitions may be open. Blocks; idempotent.
 ///
 /// Everything written before, such as the record of the hub's deletion, is durable before any of its data is lost.
-/// After a crash [`stored_units`] lists the hub as long as it has rows or a shard.
+/// After a crash [`stored_hubs`] lists the hub as long as it has rows or a shard.
 ///
 /// A view that is open meanwhile, such as an export of another hub, keeps the space in the shared tables in use until
 /// it is closed. The space of events is freed regardless.
 ///
 /// # Errors
 /// Fails on a database error.
-pub fn destroy_unit(store: &StateStore, hub: HubId) -> Result<(), PartitionError> {
+pub fn destroy_hub(store: &StateStore, hub: HubId) -> Result<(), PartitionError> {
     let Some(prefix) = hub.0.checked_add(1) else {
         return Ok(());
     };
@@ -58,7 +58,7 @@ pub fn destroy_unit(store: &StateStore, hub: HubId) -> Result<(), PartitionError
 ///
 /// # Errors
 /// Fails on a database error.
-pub fn stored_units(store: &StateStore) -> Result<Vec<HubId>, PartitionError> {
+pub fn stored_hubs(store: &StateStore) -> Result<Vec<HubId>, PartitionError> {
     let mut prefixes: BTreeSet<u16> = store.shards().iter().map(|shard| shard.prefix).collect();
     let mut next = Some(FIRST_HUB_PREFIX);
     while let Some(from) = next {

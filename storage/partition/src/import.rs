@@ -51,7 +51,7 @@ pub struct ImportProgress {
     /// The events that the replica had before.
     pub reused: u64,
     pub received: u64,
-    /// An estimate; `None` below level 9.
+    /// An estimate; `None` if the stream has no plan.
     pub total: Option<u64>,
 }
 

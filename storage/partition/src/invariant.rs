@@ -40,7 +40,7 @@ pub fn check(reader: &Reader) -> Result<Vec<Violation>, PartitionError> {
 }
 
 /// Checks the rules that tie counters to rows, without reading events. A restore into a running cluster relies on them:
-/// a wrong counter would stop every replica that applies a later command.
+/// a wrong counter would stop every replica that applies a later operation.
 ///
 /// # Errors
 /// Same as [`check`].

@@ -7,9 +7,10 @@
 //! replayed it after a crash or installed a snapshot.
 //!
 //! ```text
-//!  operation   the table of operations: tags, outputs and levels
+//!  operation   the table of operations: tags, outputs and sizes
 //!  op/*        one operation each: inputs, rules, output
 //!  context     the state during apply: pending writes, counters, sessions
+//!  rules       what `apply` does differently for entries of earlier levels
 //!  partition   open, apply, adopt, destroy
 //!  reader      all reads, from any thread
 //!  query       execution of twin queries; index: which paths have an index
@@ -22,13 +23,10 @@
 //!  pack        batches of events, compressed together; page: events as copies and backups carry them
 //!  hub         the data of a whole hub: its shard of the events, its removal
 //!  invariant   consistency checks
-//!  released    `Command` and `Outcome`, which convert to and from the types of `operation`
 //! ```
 //!
 //! Writes are not synced: the log is. [`Flusher::flush`] returns the watermark up to which the log may be
 //! purged.
-
-#![doc(hidden)]
 
 mod alarm_monitor;
 mod announcement;
@@ -69,10 +67,10 @@ mod read_view;
 mod reader;
 mod reclaim;
 mod rejection;
-mod released;
 mod repair;
 mod repartition;
 pub mod retention;
+mod rules;
 mod salvage;
 mod scrub;
 mod session;
@@ -99,32 +97,31 @@ pub use event_copy::{CopySize, HeldEvents};
 pub use export::Export;
 pub use fleet::FleetTable;
 pub use flusher::Flusher;
-pub use fork::{begin_following, fork_at_level, raise as raise_counter};
 pub use fork::{
-    begin_stream_at, first_event_at, fork, fork_in_term, fork_twin, save_last_messages,
-    schedule_wills,
+    begin_following, begin_stream_at, first_event_at, fork, fork_twin, raise as raise_counter,
+    save_last_messages, schedule_wills,
 };
-pub use hub::{destroy_unit, stored_units};
+pub use hub::{destroy_hub, stored_hubs};
 pub use hub_events::HubEvents;
-pub use import::Import;
-pub use import::ImportProgress;
+pub use import::{Import, ImportProgress};
 pub use index::IndexPath;
 pub use log_entry::{EntryDigest, LogEntry};
 pub use log_page::LogPage;
-pub use op::{AcknowledgeAlarm, AlarmEvaluation, SiteCommand, WriteSessions};
 pub use op::{
-    AddTargets, AlarmChange, AnnounceStream, AppendEvents, Appended, Attach, Attached, BuildIndex,
-    CatalogCommand, CommitFile, Connect, CreateIdentity, DeleteCheckpoint, DeleteDeadLetters,
-    DeleteFile, DeleteIdentity, DeleteLane, Deleted, DeployModules, Detach, Detached, DirectShare,
-    DropShare, EdgeKeys, EnqueueMessage, Enqueued, ExpireUploads, FileCommand, FileOutcome,
-    FinishUpload, Hold, ImportedTwin, IndexStep, JobCommand, JobOutcome, JobRequest, LockFeedback,
+    AcknowledgeAlarm, AddTargets, AlarmChange, AlarmEvaluation, AnnounceStream, AppendEvents,
+    Appended, Attach, Attached, BuildIndex, CatalogOperation, ChangeSite, CommitFile, Connect,
+    CreateIdentity, DeleteCheckpoint, DeleteDeadLetters, DeleteFile, DeleteIdentity,
+    DeleteRouteWorker, Deleted, DeployModules, Detach, Detached, DirectShare, DropShare, EdgeKeys,
+    EnqueueMessage, Enqueued, ExpireUploads, FileOperation, FileOutcome, FinishUpload, Hold,
+    ImportedTwin, IndexStep, JobOperation, JobOutcome, JobRequest, LockFeedback,
     LockFileNotification, LockMessages, Locked, MarkFileCopied, MergeIdentity, NewIdentity,
     NotificationLimits, OmittedFields, PurgeQueue, Purged, PutIdentity, PutMode, ReconcileTwins,
     ReconciledTwin, RegenerateKeys, RegistryLimits, Renew, Renewed, ReportTwin, RestoreIdentity,
-    ResubmitDeadLetter, SaveLane, SaveLaneDeadLetters, SetCheckpoint, SetLogin, SettleFeedback,
-    SettleFileNotification, SettleMessage, SlotChange, SlotRefusal, StartUpload, StepAction,
-    StepTargets, Subscribe, Subscribed, SweepQueues, Swept, TargetStep, TrimEvents, Trimmed,
-    TwinUpdated, UpdateIdentity, UpdateTwin, Updated, WhichKey, WritableFields,
+    ResubmitDeadLetter, SaveRouteDeadLetters, SaveRouteWorker, SetCheckpoint, SetLogin,
+    SettleFeedback, SettleFileNotification, SettleMessage, SlotChange, SlotRefusal, StartUpload,
+    StepAction, StepTargets, Subscribe, Subscribed, SweepQueues, Swept, TargetStep, TrimEvents,
+    Trimmed, TwinUpdated, UpdateIdentity, UpdateTwin, Updated, WhichKey, WritableFields,
+    WriteSessions,
 };
 pub use partition::Partition;
 pub use position::{Applied, Payload, Position};
@@ -140,10 +137,6 @@ pub use reader::{
 };
 pub use reclaim::TrimmedRange;
 pub use rejection::{AppendRejection, Rejection};
-#[expect(deprecated, reason = "released names stay available")]
-pub use released::KeptLetter;
-pub use released::command::{Command, EntryCommand, Envelope, QueueCommand};
-pub use released::outcome::{Answer, Outcome, QueueOutcome};
 pub use repair::{EventRepair, check_events};
 pub use repartition::Repartition;
 pub use roost_model::DetachReason;
@@ -157,7 +150,7 @@ pub use site::FileWrite;
 pub use table::checkpoint::Checkpoint;
 pub use table::enable_zstd;
 pub use table::gaps::Gaps;
-pub use table::route_worker::StoredLane;
+pub use table::route_worker::StoredRouteWorker;
 pub use table::site::{ForkProgress, SiteMode};
 pub use table::slot::{Slot, Slots};
 pub use table::{META_TABLE, tables};

@@ -9,26 +9,27 @@ use serde::{Deserialize, Serialize};
 
 use crate::digest::Digest;
 use crate::position::{Payload, Position};
+use crate::rules::ApplyRules;
 
 /// A committed entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LogEntry {
     pub position: Position,
-    /// When the leader proposed the entry, if it has commands.
+    /// When the leader proposed the entry, if it has operations.
     pub at: Option<Timestamp>,
-    /// An encoded [`Envelope`](crate::Envelope). Empty for an entry that begins a term or changes the membership.
+    /// An encoded [`OperationBatch`](crate::operation::OperationBatch). Empty for an entry that begins a term or
+    /// changes the membership.
     pub command: Bytes,
 }
 
-/// Identifies an entry by its content. Indexes and terms repeat after a data folder is rolled back, but each command
+/// Identifies an entry by its content. Indexes and terms repeat after a data folder is rolled back, but each batch
 /// has the time of its proposal. Two logs with the same digest therefore have the same history up to that entry.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode, Serialize, Deserialize,
 )]
 pub struct EntryDigest {
     pub index: u64,
-    /// The XXH64 of the command.
+    /// The XXH64 of the encoded batch.
     pub hash: u64,
 }
 
@@ -41,15 +42,16 @@ impl LogEntry {
         }
     }
 
-    /// Returns `None` for an entry without a command, and below level 10, where no node compares digests.
+    /// Returns `None` for an entry without operations, or of a level without digests.
     pub fn digest(&self) -> Option<EntryDigest> {
-        (codec::version(&self.command).map(Level)? >= Level::V0_7).then(|| EntryDigest {
+        let level = Level(codec::version(&self.command)?);
+        ApplyRules::at(level).has_digest.then(|| EntryDigest {
             index: self.position.index,
             hash: Digest::of(&self.command),
         })
     }
 
-    /// Converts the entry for [`Partition::apply`](crate::Partition::apply).
+    /// Converts the entry for [`Partition::apply_entries`](crate::Partition::apply_entries).
     pub fn into_payload(self) -> (Position, Payload) {
         if self.command.is_empty() {
             (self.position, Payload::Blank)

@@ -12,7 +12,6 @@ const VERSION: u8 = 1;
 
 /// Consecutive entries of one partition's log.
 #[derive(Debug, Clone, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
-#[non_exhaustive]
 pub struct LogPage {
     pub entries: Vec<LogEntry>,
     /// The file contents that the entries commit, including those of refused commits.

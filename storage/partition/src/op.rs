@@ -64,13 +64,13 @@ pub use edge::EdgeKeys;
 pub(crate) use edge::is_runtime_module;
 pub use entries::CommitEntries;
 pub use file::{
-    CommitFile, DeleteFile, ExpireUploads, FileCommand, FileOutcome, FinishUpload,
+    CommitFile, DeleteFile, ExpireUploads, FileOperation, FileOutcome, FinishUpload,
     LockFileNotification, MarkFileCopied, NotificationLimits, SettleFileNotification, StartUpload,
 };
 pub use imported_twin::ImportedTwin;
 pub use index_children::IndexChildren;
 pub use job::{
-    AddTargets, CatalogCommand, DeployModules, DirectShare, DropShare, JobCommand, JobOutcome,
+    AddTargets, CatalogOperation, DeployModules, DirectShare, DropShare, JobOperation, JobOutcome,
     JobRequest, ReconcileTwins, ReconciledTwin, StepAction, StepTargets, TargetStep,
 };
 pub use merge_identity::MergeIdentity;
@@ -88,10 +88,10 @@ pub use renew::{Renew, Renewed};
 pub use report_twin::ReportTwin;
 pub use restore_identity::RestoreIdentity;
 pub use retained::{RemoveRetained, SetRetainedLimits};
-pub use save_route_worker::{DeleteLane, SaveLane, SaveLaneDeadLetters};
+pub use save_route_worker::{DeleteRouteWorker, SaveRouteDeadLetters, SaveRouteWorker};
 pub use set_checkpoint::SetCheckpoint;
 pub use set_login::SetLogin;
-pub use site::SiteCommand;
+pub use site::ChangeSite;
 pub use slot::{ChangeSlot, SlotChange, SlotRefusal};
 pub use subscribe::{Subscribe, Subscribed};
 pub use trim_events::{TrimEvents, Trimmed};

@@ -3,15 +3,17 @@
 //! The table below has one row for each:
 //!
 //! ```text
-//! Operation [its tags] -> the output of its `apply`, the level that it needs, its variable size in bytes;
+//! Operation [its tags] -> the output of its `apply`, its variable size in bytes => the level that it needs;
 //! ```
 //!
 //! Tags and the order of fields are the encoding, so neither changes, and no tag is used again. A new operation takes
 //! one tag, above the highest first tag. `it` is the operation. The size is an estimate that limits the size of a log
-//! entry; a small operation needs none.
+//! entry; a small operation needs none. A row names a level only if it is above [`Level::FLOOR`].
 
 mod batch;
 mod macros;
+#[cfg(test)]
+mod tests;
 
 use roost_model::alarm::AlarmRefusal;
 use roost_model::queue::Fate;
@@ -40,67 +42,67 @@ pub trait TypedOperation: Into<Operation> + Send + 'static {
 macros::operations! {
     |it|
 
-    CreateIdentity [0] -> Box<IdentityRecord>, Level::FIRST;
-    UpdateIdentity [1] -> Box<op::Updated>, Level::FIRST;
-    DeleteIdentity [2] -> Box<op::Deleted>, Level::FIRST;
-    RegenerateKeys [13] -> Box<op::Updated>, Level::FIRST;
-    PutIdentity [14] -> IdentityPut, Level::FIRST, it.size_hint();
-    SetLogin [24] -> Box<op::Updated>, Level::DOCUMENTS;
-    IndexChildren [25, 3] -> (), Level::DOCUMENTS;
-    RestoreIdentity [25, 8] -> IdentityPut, Level::V0_5, it.put.size_hint();
-    MergeIdentity [25, 9] -> IdentityPut, Level::V0_5, it.size_hint();
-    RecordCertificate [26] -> Option<Vec<EndedSession>>, Level::V0_6, it.transaction.size();
-    RevokeCertificates [27] -> Vec<EndedSession>, Level::V0_6;
-    DeleteWithCertificates [29] -> Box<op::Deleted>, Level::V0_7;
+    CreateIdentity [0] -> Box<IdentityRecord>;
+    UpdateIdentity [1] -> Box<op::Updated>;
+    DeleteIdentity [2] -> Box<op::Deleted>;
+    RegenerateKeys [13] -> Box<op::Updated>;
+    PutIdentity [14] -> IdentityPut, it.size_hint();
+    SetLogin [24] -> Box<op::Updated>;
+    IndexChildren [25, 3] -> ();
+    RestoreIdentity [25, 8] -> IdentityPut, it.put.size_hint();
+    MergeIdentity [25, 9] -> IdentityPut, it.size_hint();
+    RecordCertificate [26] -> Option<Vec<EndedSession>>, it.transaction.size();
+    RevokeCertificates [27] -> Vec<EndedSession>;
+    DeleteWithCertificates [29] -> Box<op::Deleted>;
 
-    Attach [3] -> op::Attached, Level::FIRST, it.size_hint();
-    Detach [4] -> op::Detached, Level::FIRST;
-    Subscribe [9] -> op::Subscribed, Level::FIRST;
-    Renew [16] -> op::Renewed, Level::FIRST;
-    Connect [23] -> (op::Attached, Generation), Level::DOCUMENTS, it.attach.size_hint();
-    PublishDueWills [25, 4] -> (), Level::V0_4;
-    RecordCloseCause [25, 5] -> (), Level::V0_4, it.cause.len();
-    WriteSessions [30] -> (), Level::V0_7;
+    Attach [3] -> op::Attached, it.size_hint();
+    Detach [4] -> op::Detached;
+    Subscribe [9] -> op::Subscribed;
+    Renew [16] -> op::Renewed;
+    Connect [23] -> (op::Attached, Generation), it.attach.size_hint();
+    PublishDueWills [25, 4] -> ();
+    RecordCloseCause [25, 5] -> (), it.cause.len();
+    WriteSessions [30] -> ();
 
-    AppendEvents [5] -> op::Appended, Level::FIRST, it.records.len();
-    SetCheckpoint [6] -> Checkpoint, Level::FIRST;
-    DeleteCheckpoint [7] -> (), Level::FIRST;
-    TrimEvents [8] -> op::Trimmed, Level::FIRST;
-    AnnounceStream [21] -> (), Level::DOCUMENTS;
+    AppendEvents [5] -> op::Appended, it.records.len();
+    SetCheckpoint [6] -> Checkpoint;
+    DeleteCheckpoint [7] -> ();
+    TrimEvents [8] -> op::Trimmed;
+    AnnounceStream [21] -> ();
 
-    UpdateTwin [10] -> Box<op::TwinUpdated>, Level::FIRST, it.size_hint();
-    ReportTwin [11] -> u64, Level::FIRST, it.patch.encoded_len();
-    BuildIndex [15] -> op::IndexStep, Level::FIRST;
+    UpdateTwin [10] -> Box<op::TwinUpdated>, it.size_hint();
+    ReportTwin [11] -> u64, it.patch.encoded_len();
+    BuildIndex [15] -> op::IndexStep;
 
-    EnqueueMessage [12, 0] -> op::Enqueued, Level::FIRST, it.content_len();
-    LockMessages [12, 1] -> op::Locked, Level::FIRST;
-    SettleMessage [12, 2] -> Fate, Level::FIRST;
-    SweepQueues [12, 3] -> op::Swept, Level::FIRST;
-    PurgeQueue [12, 4] -> op::Purged, Level::FIRST;
-    DeleteDeadLetters [12, 5] -> u32, Level::FIRST;
-    ResubmitDeadLetter [12, 6] -> u32, Level::FIRST;
-    LockFeedback [12, 7] -> Option<(LockToken, Box<FeedbackBatch>)>, Level::FIRST;
-    SettleFeedback [12, 8] -> (), Level::FIRST;
+    EnqueueMessage [12, 0] -> op::Enqueued, it.content_len();
+    LockMessages [12, 1] -> op::Locked;
+    SettleMessage [12, 2] -> Fate;
+    SweepQueues [12, 3] -> op::Swept;
+    PurgeQueue [12, 4] -> op::Purged;
+    DeleteDeadLetters [12, 5] -> u32;
+    ResubmitDeadLetter [12, 6] -> u32;
+    LockFeedback [12, 7] -> Option<(LockToken, Box<FeedbackBatch>)>;
+    SettleFeedback [12, 8] -> ();
 
-    SaveLane [17] -> (), Level::ROUTES, it.size_hint();
-    DeleteLane [18] -> (), Level::ROUTES;
-    SaveLaneDeadLetters [19] -> (), Level::DOCUMENTS, it.size_hint();
+    SaveRouteWorker [17] -> (), it.size_hint();
+    DeleteRouteWorker [18] -> ();
+    SaveRouteDeadLetters [19] -> (), it.size_hint();
 
-    FileCommand [20] -> op::FileOutcome, it.level(), it.size_hint();
-    JobCommand [22] -> op::JobOutcome, it.level(), it.size_hint();
+    FileOperation [20] -> op::FileOutcome, it.size_hint();
+    JobOperation [22] -> op::JobOutcome, it.size_hint();
 
-    CommitEntries [25, 0] -> ETag, it.0.level(), it.0.size();
-    RemoveRetained [25, 1] -> (), Level::DOCUMENTS, it.size_hint();
-    SetRetainedLimits [25, 2] -> (), Level::DOCUMENTS;
+    CommitEntries [25, 0] -> ETag, it.0.size();
+    RemoveRetained [25, 1] -> (), it.size_hint();
+    SetRetainedLimits [25, 2] -> ();
 
-    ChangeAlarms [25, 6] -> (), it.level(), it.size_hint();
-    EvaluateAlarms [25, 10] -> (), it.level(), it.size_hint();
-    AcknowledgeAlarm [25, 11] -> (), Level::V0_5, it.by.len();
-    HandleAlarms [28] -> Vec<Option<AlarmRefusal>>, Level::V0_6, it.size_hint();
-    RecordRelays [25, 12] -> (), Level::V0_5, it.size_hint();
+    ChangeAlarms [25, 6] -> (), it.size_hint();
+    EvaluateAlarms [25, 10] -> (), it.size_hint();
+    AcknowledgeAlarm [25, 11] -> (), it.by.len();
+    HandleAlarms [28] -> Vec<Option<AlarmRefusal>>, it.size_hint();
+    RecordRelays [25, 12] -> (), it.size_hint();
 
-    ChangeSlot [25, 7] -> Result<(), op::SlotRefusal>, Level::V0_4, it.name.len();
-    SiteCommand [25, 13] -> (), Level::V0_5, it.size_hint();
+    ChangeSlot [25, 7] -> Result<(), op::SlotRefusal>, it.name.len();
+    ChangeSite [25, 13] -> (), it.size_hint();
 }
 
 /// Allows operations of different types in one proposal.

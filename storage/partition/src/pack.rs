@@ -1,4 +1,4 @@
-//! Packs: consecutive batches of events that are compressed once, and then stored and copied as they are. Since level 10.
+//! Packs: consecutive batches of events that are compressed once, and then stored and copied as they are.
 //!
 //! ```text
 //! offset  0  u8      header version, 2

@@ -70,7 +70,7 @@ pub fn unpacked_len(page: &[u8]) -> usize {
     })
 }
 
-/// Returns the batches that begin before `end` as plain rows, which releases before 0.7 can read.
+/// Returns the batches that begin before `end` as plain rows.
 ///
 /// # Errors
 /// Fails if a pack is damaged.

@@ -178,7 +178,7 @@ impl Partition {
         erase(&Rows::current(store, group)?, None)
     }
 
-    /// Like [`Partition::destroy`], but keeps the events as staged ones, which the next snapshot can reuse. Needs level 9.
+    /// Like [`Partition::destroy`], but keeps the events as staged ones, which the next snapshot can reuse.
     ///
     /// # Errors
     /// Fails on a database error or corrupt rows.

@@ -22,7 +22,7 @@ pub enum Payload {
     Blank,
     /// The group's membership, opaque to this crate.
     Membership(Bytes),
-    /// An encoded [`Envelope`](crate::Envelope).
+    /// An encoded [`OperationBatch`](crate::operation::OperationBatch).
     Command(Bytes),
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use roost_model::Limits;
 
-/// Queue size and lifetime limits. Carried in the command, so that all replicas apply the same ones.
+/// Queue size and lifetime limits. Carried in the operation, so that all replicas apply the same ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct QueueLimits {
     /// The maximum number of messages per identity, including locked ones.

@@ -1,9 +1,8 @@
-//! Why a command was refused.
+//! Why an operation was refused.
 
 use roost_model::{ErrorCode, TwinSection};
 
-/// Why an operation has changed nothing. [`Rejection`] is released and exhaustive, so later causes are variants of this
-/// type. It is not encoded.
+/// Why an operation has changed nothing. Unlike [`Rejection`], it is neither stored nor sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum OperationError {
     #[error(transparent)]
@@ -22,7 +21,7 @@ pub enum OperationError {
     WrongSiteMode,
 }
 
-/// A deterministic refusal of a command. Nothing was changed. Variants are encoded by position.
+/// A deterministic refusal of an operation. Nothing was changed. Variants are encoded by position.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, Hash, thiserror::Error, bincode::Encode, bincode::Decode,
 )]
@@ -87,7 +86,7 @@ pub enum Rejection {
     /// The lock token is unknown or has expired.
     #[error("the lock token is unknown or has expired")]
     LockLost,
-    /// The device has a [`roost_model::kv::MoveLock`]. Since level 6.
+    /// The device has a [`roost_model::kv::MoveLock`].
     #[error("the device is moving to another hub: repeat the change there")]
     Moving,
 }
@@ -106,12 +105,12 @@ pub enum AppendRejection {
     UnknownIdentity,
     /// Sent without a session by a disabled identity.
     Disabled,
-    /// A retained-message limit was reached. The sequence number is consumed and the session continues. Since level 6.
+    /// A retained-message limit was reached. The sequence number is consumed and the session continues.
     RetainedLimit,
 }
 
 impl OperationError {
-    /// Returns the closest [`Rejection`], for where one is stored or was released.
+    /// Returns the closest [`Rejection`], for where one is stored.
     pub(crate) const fn to_rejection(self) -> Rejection {
         match self {
             Self::Rejected(rejection) => rejection,

@@ -18,7 +18,7 @@ use std::path::Path;
 use bytes::{Bytes, BytesMut};
 use roost_engine::{Batch, GroupId, StateOptions, StateStore, TableId};
 use roost_model::file::FileContent;
-use roost_model::{Level, PartitionId, SequenceNumber};
+use roost_model::{PartitionId, SequenceNumber};
 
 use self::owner::{Owner, owner};
 use crate::backup::{BackupRow, PartitionBackup};
@@ -79,7 +79,7 @@ impl Repartition {
         for (id, partition) in (0..).map(PartitionId).zip(partitions) {
             partition.finish_restore(&self.store, group(SOURCES, id))?;
             // Save the last-message times now: they are derived from the events, which do not move with the sessions.
-            save_last_messages(&self.store, group(SOURCES, id), id, Level::V0_4)?;
+            save_last_messages(&self.store, group(SOURCES, id), id)?;
             let source = self.rows(SOURCES, id)?;
             counters.push(PartitionRow::read(&source, id)?);
             sources.push(source);

@@ -1,4 +1,4 @@
-//! Decides which commands a partition applies at its site, and changes its [`SiteMode`].
+//! Decides which operations a partition applies at its site, and changes its [`SiteMode`].
 //!
 //! ```text
 //!  planned   Active ── Seal ─► Following ── Promote ─► Promoting ── FinishPromotion ─► Active
@@ -6,7 +6,7 @@
 //!  demoted   any mode ── Stop ─► Stopped
 //! ```
 //!
-//! The mode at the start of an entry decides for all of its commands. So both sites apply the whole entry that holds a
+//! The mode at the start of an entry decides for all of its operations. So both sites apply the whole entry that holds a
 //! seal, and neither applies the one that holds a promotion: the former primary replays from the entry after it. The
 //! sites then have the same rows, apart from the log position, the membership, the slots and the mode.
 
@@ -18,7 +18,7 @@ use roost_model::document::SiteRecord;
 pub use self::replay::FileWrite;
 use crate::context::Context;
 use crate::error::PartitionError;
-use crate::op::{SiteCommand, SlotChange};
+use crate::op::{ChangeSite, SlotChange};
 use crate::operation::{Operation, OperationBatch, OperationError, OperationResult, Output};
 use crate::table::site::{ForkProgress, SiteMode};
 use crate::table::slot::{Slot, Slots};
@@ -26,7 +26,7 @@ use crate::table::slot::{Slot, Slots};
 /// The entry of this site's log that is being applied.
 struct CurrentEntry {
     index: u64,
-    /// The mode before the entry's first command.
+    /// The mode before the entry's first operation.
     mode: SiteMode,
 }
 
@@ -41,8 +41,8 @@ pub(crate) fn apply_entry(
         mode: context.site.clone(),
     };
     apply_each(batch, context, |operation, context| match operation {
-        Operation::SiteCommand(command) => Ok(if entry.apply(&command, context)? {
-            Ok(Output::SiteCommand(()))
+        Operation::ChangeSite(change) => Ok(if entry.apply(&change, context)? {
+            Ok(Output::ChangeSite(()))
         } else {
             Err(OperationError::WrongSiteMode)
         }),
@@ -84,31 +84,31 @@ impl CurrentEntry {
         }
     }
 
-    /// Returns whether the command has succeeded, now or before.
+    /// Returns whether the operation has succeeded, now or before.
     fn apply(
         &self,
-        command: &SiteCommand,
+        operation: &ChangeSite,
         context: &mut Context<'_>,
     ) -> Result<bool, PartitionError> {
-        match *command {
-            SiteCommand::Seal { epoch, timeline } => self.seal(epoch, timeline, context),
-            SiteCommand::Stop { epoch } => stop(epoch, context),
+        match *operation {
+            ChangeSite::Seal { epoch, timeline } => self.seal(epoch, timeline, context),
+            ChangeSite::Stop { epoch } => stop(epoch, context),
             // The other site's entries must not get between this entry's own writes.
-            SiteCommand::Replay { .. } if self.mode.accepts_writes() => Ok(false),
-            SiteCommand::Replay {
+            ChangeSite::Replay { .. } if self.mode.accepts_writes() => Ok(false),
+            ChangeSite::Replay {
                 epoch,
                 first_index,
                 ref entries,
                 replicated_at,
             } => replay::apply(epoch, first_index, entries, replicated_at, context),
-            SiteCommand::Promote {
+            ChangeSite::Promote {
                 epoch,
                 timeline,
                 is_forced: false,
             } => Ok(self.promote(epoch, timeline, context)),
-            SiteCommand::Promote { epoch, .. } => Ok(begin_fork(epoch, context)),
-            SiteCommand::FinishPromotion { epoch } => Ok(finish_promotion(epoch, context)),
-            SiteCommand::Fork { epoch } => self.fork(epoch, context),
+            ChangeSite::Promote { epoch, .. } => Ok(begin_fork(epoch, context)),
+            ChangeSite::FinishPromotion { epoch } => Ok(finish_promotion(epoch, context)),
+            ChangeSite::Fork { epoch } => self.fork(epoch, context),
         }
     }
 

@@ -7,7 +7,7 @@
 //!  0  partition   0                             PartitionRow
 //!                 1                             membership
 //!                 2, sequence number u64 BE     Mark
-//!                 3, RouteWorkerId u64 BE       StoredLane: a route worker's saved state
+//!                 3, RouteWorkerId u64 BE       StoredRouteWorker: a route worker's saved state
 //!                 4, RouteWorkerId, sequence    SetAside: a dead letter of a route; both keys are u64 BE
 //!                 5, see [`mod@file`]           uploads, files, file notifications
 //!                 6, see [`job`]                jobs, their records, applied configurations
@@ -15,7 +15,7 @@
 //!                 8, see [`window`]             the index from devices and topics to their events
 //!                 9                             Slots
 //!                 10                            SiteMode, unless it is the default
-//!                 10, 0                         the EntryDigest of the last command that a standby has replayed
+//!                 10, 0                         the EntryDigest of the last batch that a standby has replayed
 //!                 11, position u16 BE           a batch of the [`tail`]
 //!  0  partition   (no copy, no suffix)          pointer: the current copy
 //!  0  partition   (no copy) 0                   StagedEvents
@@ -33,7 +33,7 @@
 //! ```
 //!
 //! A group has one *current* copy of its data. A snapshot is staged as the next copy and becomes current when the
-//! pointer is updated; rows of any other copy are garbage. From level 9, the *stream* (the events and their index) can stay
+//! pointer is updated; rows of any other copy are garbage. The *stream* (the events and their index) can stay
 //! in an earlier copy, so that a snapshot need not bring it again.
 //!
 //! Ids and tags are never reused. Values begin with a version byte.
@@ -164,7 +164,7 @@ pub fn tables() -> Vec<TableSpec> {
     ]
 }
 
-/// Compresses events with zstd from now on, which needs level 9.
+/// Compresses events with zstd from now on. Releases before 0.6 cannot read them.
 ///
 /// # Errors
 /// Fails on a database error.

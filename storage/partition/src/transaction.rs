@@ -10,7 +10,7 @@ use roost_engine::{Batch, TableId};
 use crate::error::PartitionError;
 use crate::table::rows::{Row, Rows};
 
-/// Collects writes. Tables that commands read back (identities, checkpoints) are written with
+/// Collects writes. Tables that operations read back (identities, checkpoints) are written with
 /// [`Transaction::put`]; the others with [`Transaction::put_unread`], which keeps no second copy.
 #[derive(Debug)]
 pub(crate) struct Transaction<'a> {
@@ -149,7 +149,7 @@ impl<'a> Transaction<'a> {
         self.written.insert((table.0, suffix.to_vec()), None);
     }
 
-    /// Deletes a range whose rows commands read back with [`Transaction::get`], and never scan.
+    /// Deletes a range whose rows operations read back with [`Transaction::get`], and never scan.
     pub(crate) fn delete_range(&mut self, table: TableId, range: Range<Vec<u8>>) {
         self.delete_range_unread(table, &range.start, &range.end);
         self.written

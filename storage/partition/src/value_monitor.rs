@@ -3,7 +3,7 @@
 //! ```text
 //!  stored open and pending alarms, once ─┐
 //!  changed devices and twins ────────────┤
-//!  events from the cursor on ────────────┼─► evaluator ─► changes and the new cursor, in one command
+//!  events from the cursor on ────────────┼─► evaluator ─► changes and the new cursor, in one operation
 //!  timers that are due ──────────────────┘
 //! ```
 //!
@@ -31,7 +31,7 @@ use parking_lot::Mutex;
 use roost_model::document::AlarmRules;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::query::{Lookup, Program};
-use roost_model::{DeviceId, Level, SequenceNumber, Timestamp};
+use roost_model::{DeviceId, SequenceNumber, Timestamp};
 
 use self::alarms::MAX_CHANGES;
 use self::coverage::Coverage;
@@ -42,7 +42,7 @@ use self::rules::Rules;
 pub use self::survey::RuleSurvey;
 use crate::change_feed::{Change, ChangeFeed};
 use crate::error::PartitionError;
-use crate::op::{AlarmEvaluation, ValueChange};
+use crate::op::AlarmEvaluation;
 use crate::reader::Reader;
 use crate::table::alarm::AlarmCursor;
 use crate::table::identity::device_key;
@@ -95,11 +95,10 @@ impl ValueMonitor {
     pub fn new(
         reader: &Reader,
         rules: &AlarmRules,
-        level: Level,
         now: Timestamp,
     ) -> Result<Self, PartitionError> {
         let feed = reader.follow_alarm_changes(Change::AlarmCleared);
-        let rules = Rules::compile(rules, level, now)?;
+        let rules = Rules::compile(rules, now)?;
         let cursor = reader.alarm_cursor()?;
         let starts_at = rules.starts_at().unwrap_or(Timestamp::MAX);
         let next = match cursor {
@@ -187,7 +186,7 @@ impl ValueMonitor {
         let range = self.next.max(bounds.begin)..bounds.next;
         let progress = self.evaluator.evaluate(range, coverage, None)?;
         self.next = progress.next;
-        // Only the last message can have more changes than one command holds.
+        // Only the last message can have more changes than one operation holds.
         self.resume_at = self
             .resume_at
             .max(SequenceNumber(self.next.get().saturating_sub(1)));
@@ -287,15 +286,12 @@ impl ValueMonitor {
 
     fn take_evaluation(&mut self, now: Timestamp) -> Option<AlarmEvaluation> {
         let waiting = &mut self.evaluator.alarms.changes;
-        let mut changes = Vec::from_iter(waiting.drain(..waiting.len().min(2 * MAX_CHANGES)));
+        let changes = Vec::from_iter(waiting.drain(..waiting.len().min(2 * MAX_CHANGES)));
         let next = if waiting.is_empty() {
             self.next
         } else {
             self.resume_at
         };
-        if !self.evaluator.rules.semantics.proposes_updates {
-            changes = changes.into_iter().map(ValueChange::into_level_8).collect();
-        }
         let (saved, saved_at) = self.saved;
         // The second term holds if the clock was set back.
         let is_due = now.since(saved_at) >= SAVE_INTERVAL || now < saved_at;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use roost_model::alarm::{Alarm, AlarmCause, AlarmMutes, AlarmRecord, ClearReason, RuleSemantics};
+use roost_model::Timestamp;
+use roost_model::alarm::{Alarm, AlarmCause, AlarmMutes, AlarmRecord, ClearReason};
 use roost_model::document::{AlarmRule, AlarmRules};
 use roost_model::query::{Lookup, Program};
-use roost_model::{Level, Timestamp};
 
 use crate::error::PartitionError;
 use crate::op::AlarmChange;
@@ -26,7 +26,6 @@ pub(super) struct CompiledRules {
     last_created_at: Timestamp,
     /// Since when the partition has been able to receive messages.
     available_since: Timestamp,
-    pub(super) level: Level,
     pub(super) mutes: AlarmMutes,
 }
 
@@ -79,7 +78,6 @@ impl CompiledRules {
             on_silence,
             last_created_at: rules.last_created_at,
             available_since,
-            level: Level::V0_5,
             mutes: AlarmMutes::default(),
         })
     }
@@ -199,8 +197,7 @@ impl CompiledRules {
             // The monitor of values decides whether an alarm outlasts its condition.
             let is_earlier =
                 alarm.revision().is_some() && alarm.revision() < compiled.rule.revision();
-            return (!RuleSemantics::at(self.level).keeps_changed_alarms || !is_earlier)
-                .then_some(ClearReason::RuleChanged);
+            return (!is_earlier).then_some(ClearReason::RuleChanged);
         }
         let AlarmCause::Silence {
             silent_for,

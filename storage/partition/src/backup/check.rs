@@ -9,7 +9,7 @@ use crate::pack;
 use crate::table::mark::Mark;
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::queue::{self, QueueHeader, RowKind};
-use crate::table::route_worker::{self, StoredLane};
+use crate::table::route_worker::{self, StoredRouteWorker};
 use crate::table::{
     CHECKPOINT, EVENT, FEEDBACK, PARTITION, QUEUE, QUEUE_EXPIRY, SESSION, checkpoint, entry, event,
     feedback, file, is_site_row, job, membership, queue_expiry, session, tail, window,
@@ -29,7 +29,7 @@ pub(super) fn row(table: TableId, suffix: &Bytes, value: &Bytes) -> Result<(), P
         PARTITION if suffix[..] == partition_row::KEY_SUFFIX => Ok(()),
         PARTITION if suffix[..] == membership::KEY_SUFFIX => membership::decode(value).map(drop),
         PARTITION if suffix.first() == Some(&route_worker::TAG) => {
-            StoredLane::decode(value).map(drop)
+            StoredRouteWorker::decode(value).map(drop)
         }
         PARTITION if suffix.first() == Some(&route_worker::DEAD_LETTER_TAG) => {
             route_worker::decode_dead_letter(value).map(drop)

@@ -4,17 +4,17 @@ use std::ops::Range;
 use std::time::Duration;
 
 use roost_engine::{Batch, GroupId, StateStore};
+use roost_model::Timestamp;
 use roost_model::job::{JobId, TargetState};
-use roost_model::{Level, Timestamp};
 
 use crate::error::PartitionError;
+use crate::rules::ApplyRules;
 use crate::table::job::{self, Kind};
 use crate::table::rows::Rows;
 use crate::table::{PARTITION, target_record};
 
 /// Suspends the time limits of a closed group's unfinished jobs until they are resumed, and postpones the deadlines of
-/// attempts in progress. `downtime` runs from the backup to the restore. Below [`Level::V0_4`] no job is suspended.
-/// Records that `level` cannot hold are converted.
+/// attempts in progress. `downtime` runs from the backup to the restore.
 ///
 /// # Errors
 /// Fails on a database error or corrupt rows.
@@ -22,49 +22,38 @@ pub fn suspend_jobs(
     store: &StateStore,
     group: GroupId,
     downtime: &Range<Timestamp>,
-    level: Level,
 ) -> Result<(), PartitionError> {
     let rows = Rows::current(store, group)?;
     let mut batch = Batch::default();
-    if level < Level::V0_4 {
-        let all = Kind::Suspended.all();
-        batch.delete_range(
-            PARTITION,
-            &rows.prefix.key(&all.start),
-            &rows.prefix.key(&all.end),
-        );
-    } else {
-        let active = Kind::Active.all();
-        for row in rows.scan(PARTITION, &active.start, &active.end) {
-            let (_, value) = row?;
-            let suffix = Kind::Suspended.of(&job::decode::<JobId>(&value)?);
-            // A job may still be suspended by an earlier restore.
-            if rows.get(PARTITION, &suffix)?.is_none() {
-                batch.put(
-                    PARTITION,
-                    &rows.prefix.key(&suffix),
-                    &job::encode(&downtime.start),
-                );
-            }
+    let active = Kind::Active.all();
+    for row in rows.scan(PARTITION, &active.start, &active.end) {
+        let (_, value) = row?;
+        let suffix = Kind::Suspended.of(&job::decode::<JobId>(&value)?);
+        // A job may still be suspended by an earlier restore.
+        if rows.get(PARTITION, &suffix)?.is_none() {
+            batch.put(
+                PARTITION,
+                &rows.prefix.key(&suffix),
+                &job::encode(&downtime.start),
+            );
         }
     }
     store.write(batch)?;
-    update_records(&rows, downtime.end.since(downtime.start), level)
+    update_records(&rows, downtime.end.since(downtime.start))
 }
 
 /// Postpones the deadlines of the targets that wait for `succeedWhen`. The leader postpones retries itself while a job
-/// is paused. Below level 8, also replaces the codes of failures with their texts.
-fn update_records(rows: &Rows, delay: Duration, level: Level) -> Result<(), PartitionError> {
+/// is paused.
+fn update_records(rows: &Rows, delay: Duration) -> Result<(), PartitionError> {
     let records = Kind::Record.all();
     for row in rows.scan(PARTITION, &records.start, &records.end) {
         let (suffix, value) = row?;
         let (mut record, failure) = target_record::decode_parts(&value)?;
         let before = record.state;
-        if let TargetState::Awaiting { deadline, .. } = &mut record.state {
-            *deadline = deadline.saturating_add(delay);
-        } else if failure.is_none() || level >= Level::V0_5 {
+        let TargetState::Awaiting { deadline, .. } = &mut record.state else {
             continue;
-        }
+        };
+        *deadline = deadline.saturating_add(delay);
         let (id, key) = job::split_record_key(&suffix[records.start.len()..])?;
         let mut batch = Batch::default();
         if let Some(index) = job::index_suffix(&id, key, before) {
@@ -73,7 +62,7 @@ fn update_records(rows: &Rows, delay: Duration, level: Level) -> Result<(), Part
         if let Some(index) = job::index_suffix(&id, key, record.state) {
             batch.put(PARTITION, &rows.prefix.key(&index), &job::encode(&()));
         }
-        let value = target_record::encode(record, failure, level);
+        let value = target_record::encode(record, failure, ApplyRules::FLOOR);
         batch.put(PARTITION, &rows.prefix.key(&suffix), &value);
         rows.store.write(batch)?;
     }

@@ -3,7 +3,7 @@
 
 use roost_model::alarm::{AlarmRecord, ClearReason, PastAlarm};
 use roost_model::kv::{Key, Keyspace};
-use roost_model::{DeviceId, ETag, Identity, Level, Timestamp};
+use roost_model::{DeviceId, ETag, Identity, Timestamp};
 
 use super::Context;
 use crate::change_feed::Change;
@@ -56,7 +56,7 @@ impl Context<'_> {
         let cleared_at = at.max(record.since);
         self.delete_entry(&record.key());
         self.announce_alarm(hub, &record, Some((reason, cleared_at)))?;
-        if self.level < Level::V0_5 {
+        if !self.rules.keeps_past_alarms {
             return Ok(());
         }
         self.add_past_alarm(&PastAlarm {

@@ -235,7 +235,7 @@ impl Context<'_> {
             return Ok(());
         }
         let emission = self.emission(hub);
-        encode_alarm(&mut self.announced, emission, self.level, alarm, cleared)?;
+        encode_alarm(&mut self.announced, emission, self.rules, alarm, cleared)?;
         self.count_announcement()
     }
 

@@ -1,7 +1,7 @@
 //! The configurations that match each identity, and their counts.
 
 use roost_model::document::{AppliedConfiguration, ConfigurationCounts, ConfigurationStatus};
-use roost_model::{Identity, Level, identity_key};
+use roost_model::{Identity, identity_key};
 
 use super::Context;
 use crate::error::PartitionError;
@@ -45,7 +45,7 @@ impl Context<'_> {
         &mut self,
         identity: &Identity,
     ) -> Result<(), PartitionError> {
-        if self.level < Level::V0_4 {
+        if !self.rules.reapplies_configurations {
             return Ok(());
         }
         if identity.is_module() {

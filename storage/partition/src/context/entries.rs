@@ -3,7 +3,7 @@
 use bincode::{Decode, Encode};
 use roost_model::kv::{Key, Keyspace, MoveLock};
 use roost_model::plain::Login;
-use roost_model::{DeviceId, Identity, IdentityRecord, Level};
+use roost_model::{DeviceId, Identity, IdentityRecord};
 
 use super::{Context, Stop};
 use crate::error::PartitionError;
@@ -133,7 +133,7 @@ impl Context<'_> {
         self.delete_entry(&entry::key_of_identity(Keyspace::CloseCauses, identity));
         self.delete_entry(&entry::key_of_identity(Keyspace::RetainedRefusal, identity));
         self.delete_entry(&entry::key_of_identity(Keyspace::LinkCredentials, identity));
-        if self.level >= Level::V0_5 {
+        if self.rules.marks_pending_modules {
             self.delete_entry(&entry::key_of_identity(Keyspace::PendingModule, identity));
         }
         if identity.is_module() {

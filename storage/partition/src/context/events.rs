@@ -1,7 +1,7 @@
 //! Appends to and trims the event stream.
 
 use bytes::Bytes;
-use roost_model::{BatchError, BatchHeader, Level, Record, SequenceNumber, StoredBatch, Timestamp};
+use roost_model::{BatchError, BatchHeader, Record, SequenceNumber, StoredBatch, Timestamp};
 
 use super::Context;
 use crate::error::PartitionError;
@@ -10,7 +10,8 @@ use crate::table::mark::{self, Mark};
 use crate::table::window::{self, OpenWindow, Window};
 use crate::table::{self, EVENT, PARTITION, SESSION};
 
-/// From level 9, only a batch of one record is larger. A device's history reads a whole batch for each message.
+/// Under `ApplyRules::splits_batches`, only a batch of one record is larger. A device's history reads a whole batch for
+/// each message.
 const MAX_BATCH_BYTES: usize = 8 << 10;
 /// Packs shrink with a short cadence, because each mark ends the open one.
 const MIN_PACKS_PER_WINDOW: u64 = 32;
@@ -29,7 +30,7 @@ impl Context<'_> {
     ) -> Result<SequenceNumber, PartitionError> {
         let base = self.row.next;
         let (mut left, mut rest) = (count, records);
-        if self.level >= Level::V0_6 && records.len() > MAX_BATCH_BYTES {
+        if self.rules.splits_batches && records.len() > MAX_BATCH_BYTES {
             let (mut taken, mut bytes) = (0, 0);
             for (_, record) in Record::frames(records) {
                 if taken > 0 && bytes + record.len() > MAX_BATCH_BYTES {
@@ -65,7 +66,7 @@ impl Context<'_> {
         let pack_bytes =
             pack::TARGET_BYTES.min((self.cadence.bytes / MIN_PACKS_PER_WINDOW) as usize);
         self.tail
-            .append(batch, self.level, pack_bytes, self.tx.batch_mut())?;
+            .append(batch, self.rules, pack_bytes, self.tx.batch_mut())?;
         self.open_window.write().add(&header, records);
         self.row.next = next;
         self.row.last_enqueued_at = header.enqueued_at;
@@ -96,8 +97,8 @@ impl Context<'_> {
             OpenWindow::new(mark.sequence),
         );
         debug_assert_eq!(closed.range.end, mark.sequence);
-        if self.level >= Level::V0_4 && !closed.range.is_empty() {
-            for (suffix, value) in closed.into_rows(self.level) {
+        if self.rules.indexes_events && !closed.range.is_empty() {
+            for (suffix, value) in closed.into_rows(self.rules.indexes_topics) {
                 self.tx.put(PARTITION, &suffix, value);
             }
         }

@@ -110,7 +110,7 @@ impl Context<'_> {
             Some(suffix) => self.tx.put_unread(PARTITION, &suffix, &job::encode(&())),
             None => self.announce_job_record(&share.id, identity, &after)?,
         }
-        let row = target_record::encode(after, failure, self.level);
+        let row = target_record::encode(after, failure, self.rules);
         self.tx
             .put(PARTITION, &job::record_suffix(&share.id, &key), row);
         Ok(())

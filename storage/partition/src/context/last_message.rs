@@ -3,7 +3,7 @@
 //! A session has that time in memory, so a message costs no write. It is saved for the device when the session ends.
 
 use roost_model::kv::{Key, Keyspace};
-use roost_model::{DeviceId, EdgeScope, Identity, Level, Timestamp};
+use roost_model::{DeviceId, EdgeScope, Identity, Timestamp};
 
 use super::Context;
 use crate::error::PartitionError;
@@ -30,7 +30,7 @@ impl Context<'_> {
     ) -> Result<(), PartitionError> {
         let Some(at) = session
             .last_message_at()
-            .filter(|_| self.level >= Level::V0_4)
+            .filter(|_| self.rules.saves_last_messages)
         else {
             return Ok(());
         };
@@ -48,7 +48,7 @@ impl Context<'_> {
         key: &[u8],
         at: Timestamp,
     ) -> Result<(), PartitionError> {
-        if self.level < Level::V0_4 {
+        if !self.rules.saves_last_messages {
             return Ok(());
         }
         if let Some(mut sender) = self.identity_by_key(key)?

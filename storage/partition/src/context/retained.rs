@@ -5,7 +5,7 @@ use roost_model::document::MqttSettings;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::plain::{Publish, Retained, RetainedLimits};
 use roost_model::{
-    ConnectionEpoch, DeviceId, Identity, Level, MessageSource, Origin, Record, SequenceNumber,
+    ConnectionEpoch, DeviceId, Identity, MessageSource, Origin, Record, SequenceNumber,
     encode_record,
 };
 
@@ -102,7 +102,7 @@ impl Context<'_> {
 
     /// Returns whether a row is the tombstone of a deleted device, which counts against no quota.
     fn is_orphaned(&self, row: &Retained) -> Result<bool, PartitionError> {
-        if self.level < Level::V0_4 || row.record.epoch() != ConnectionEpoch(0) {
+        if !self.rules.keeps_retained_tombstones || row.record.epoch() != ConnectionEpoch(0) {
             return Ok(false);
         }
         let key = Key::of_device(Keyspace::RetainedTopic, &row.device, row.topic.as_bytes());
@@ -116,7 +116,7 @@ impl Context<'_> {
                 self.delete_entries(&Key::of_device(Keyspace::RetainedTopic, device, &[]))?
             {
                 let key = Key::new(Keyspace::Retained, topic);
-                if self.level < Level::V0_4 {
+                if !self.rules.keeps_retained_tombstones {
                     self.delete_entry(&key);
                 } else if let Some(row) = self.entry::<Retained>(&key)? {
                     self.put_entry(&key, &tombstone(row)?);

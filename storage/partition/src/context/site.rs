@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use roost_model::Level;
 use roost_model::kv::ForkPoint;
 
 use super::Context;
@@ -65,7 +64,7 @@ impl Context<'_> {
             &mut self.row,
             self.tx.batch_mut(),
             self.at,
-            self.level,
+            self.rules,
         );
         let next = step.run(progress)?;
         for key in step.into_ended_sessions() {
@@ -82,7 +81,7 @@ impl Context<'_> {
             }
             _ => {}
         }
-        if next.is_none() && self.level >= Level::V0_6 {
+        if next.is_none() && self.rules.records_forks {
             let fork = ForkPoint {
                 epoch: self.row.last_epoch,
                 etag: self.row.last_etag,

@@ -1,7 +1,7 @@
 //! Reads and writes twins while log entries are applied.
 
 use roost_model::kv::ForkPoint;
-use roost_model::{Identity, Level, Twin, TwinRef, identity_key};
+use roost_model::{Identity, Twin, TwinRef, identity_key};
 
 use super::Context;
 use crate::change_feed::Change;
@@ -21,7 +21,7 @@ impl Context<'_> {
     /// change, because the former primary may have created and changed a twin of the same name.
     pub(crate) fn updated_twin(&self, bytes: Vec<u8>) -> Result<Twin, PartitionError> {
         let twin = table::twin::decode(bytes.into())?;
-        if self.level >= Level::V0_6
+        if self.rules.records_forks
             && twin.view().etag == TwinRef::NEW.etag.next()
             && let Some(fork) = self.entry::<ForkPoint>(&ForkPoint::key())?
         {

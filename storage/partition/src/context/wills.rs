@@ -6,7 +6,7 @@ use roost_model::plain::{
     Login, Publish, PublishRules, Retained, will_to_publish, will_to_publish_at,
 };
 use roost_model::{
-    AuthMethod, ConnectionEpoch, DetachReason, DeviceId, Event, Generation, Identity, Level,
+    AuthMethod, ConnectionEpoch, DetachReason, DeviceId, Event, Generation, Identity,
     MessageSource, Origin, Record, SequenceNumber, Timestamp, encode_record,
 };
 
@@ -16,7 +16,7 @@ use crate::session::SessionState;
 use crate::table::pending_will::{self, PendingWill};
 use crate::table::{PARTITION, entry};
 
-/// The maximum number of due wills that one command publishes.
+/// The maximum number of due wills that one operation publishes.
 const BATCH_WILLS: usize = 128;
 
 impl Context<'_> {
@@ -38,7 +38,7 @@ impl Context<'_> {
         let Some(will) = PendingWill::of(identity, state, last_seen_at, self.at) else {
             return Ok(());
         };
-        if self.level < Level::V0_4 || will.due_at <= self.at {
+        if !self.rules.delays_wills || will.due_at <= self.at {
             return self.publish_pending_will(&will);
         }
         self.put_entry(&pending_will::key(identity), &will);
@@ -64,7 +64,7 @@ impl Context<'_> {
         identity: &Identity,
         is_resumed: bool,
     ) -> Result<(), PartitionError> {
-        if self.level < Level::V0_4 {
+        if !self.rules.delays_wills {
             return Ok(());
         }
         let key = pending_will::key(identity);
@@ -96,7 +96,7 @@ impl Context<'_> {
 
     /// Publishes the pending wills of a device and its clients, so that none is published after its access is revoked.
     pub(crate) fn flush_pending_wills(&mut self, device: &DeviceId) -> Result<(), PartitionError> {
-        if self.level < Level::V0_4 {
+        if !self.rules.delays_wills {
             return Ok(());
         }
         let prefix = pending_will::key(&Identity::device(device.clone()));
@@ -114,7 +114,7 @@ impl Context<'_> {
 
     /// Stores a will unless it is outdated or no longer permitted. It is retained only if the limits allow.
     fn publish_pending_will(&mut self, will: &PendingWill) -> Result<(), PartitionError> {
-        let event = if self.level < Level::V0_4 {
+        let event = if !self.rules.delays_wills {
             will_to_publish(&will.event)
         } else if self.is_will_outdated(will)? || !self.is_will_permitted(will)? {
             return Ok(());

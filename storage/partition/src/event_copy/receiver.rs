@@ -68,8 +68,8 @@ impl EventReceiver {
             let (view, own_end) = staging.view(&rows, &row)?;
             let is_usable = view.sealed_events().start <= plan.older.end
                 && own_end.is_none_or(|end| end <= plan.first() && plan.older.is_empty())
-// A hub that was copied by a command of release 0.6 has plain rows where its source has packs.
-&& view.can_begin_at(plan.older.end)?;
+                // A hub that was restored from a base of release 0.6 has plain rows where its source has packs.
+                && view.can_begin_at(plan.older.end)?;
             let own = probe.find_in(&view)?;
             if !is_usable || own.is_none_or(|own| own.ends_window && !probe.ends_window) {
                 return Err(SnapshotError::Stale.into());
@@ -140,7 +140,7 @@ impl EventReceiver {
         let files = replace(&mut self.files, next).finish()?;
         let mut staging = self.shared.staging.lock();
         staging.check(&self.claim)?;
-        self.store.ingest_with_prefix(&self.prefix.start(), files)?;
+        self.store.ingest(&self.prefix.start(), files)?;
         let mut batch = take(&mut self.index);
         StagedEvents::put(&mut batch, self.prefix.group(), Some(&self.staged));
         self.store.write(batch)?;

@@ -1,10 +1,10 @@
 //! Accounts for the [`FileOverhead`] of each upload and its file. Uploads from before level 7 have no [`Charge`].
 
-use roost_model::Level;
 use roost_model::file::{FileOverhead, Upload, UploadId};
 
 use super::{FileRows, adjust};
 use crate::error::PartitionError;
+use crate::rules::ApplyRules;
 use crate::table::PARTITION;
 use crate::table::file::{self, Charge, Kind, StagedBlocks};
 
@@ -40,7 +40,7 @@ impl FileRows<'_, '_> {
     pub(crate) fn evict_staged(
         &mut self,
         mut bytes: u64,
-        level: Level,
+        rules: ApplyRules,
     ) -> Result<(), PartitionError> {
         let from = Kind::Staged.suffix(&[]);
         let mut candidates: Vec<StagedBlocks> = Vec::new();
@@ -64,7 +64,7 @@ impl FileRows<'_, '_> {
                     charge.map_or(0, |charge| charge.overhead.block_bytes),
                     false,
                 );
-                self.drop_staged(&staged, level)?;
+                self.drop_staged(&staged, rules)?;
             }
         }
         Ok(())

@@ -6,10 +6,11 @@ use roost_engine::{Batch, TableId};
 use roost_model::job::{Job, JobShare, ShareMode, TransferJob, TransferStatus};
 use roost_model::kv::{Key, Keyspace};
 use roost_model::plain::is_plain;
-use roost_model::{DetachReason, Level, SequenceNumber, Timestamp};
+use roost_model::{DetachReason, SequenceNumber, Timestamp};
 
 use super::{fork_twin, raise, raise_generation, stream};
 use crate::error::PartitionError;
+use crate::rules::ApplyRules;
 use crate::table::gaps::Gaps;
 use crate::table::job::{self, Kind};
 use crate::table::partition_row::PartitionRow;
@@ -29,7 +30,7 @@ pub(crate) struct ForkStep<'a> {
     row: &'a mut PartitionRow,
     batch: &'a mut Batch,
     at: Timestamp,
-    level: Level,
+    rules: ApplyRules,
     bytes: usize,
     ended_sessions: Vec<Vec<u8>>,
 }
@@ -40,14 +41,14 @@ impl<'a> ForkStep<'a> {
         row: &'a mut PartitionRow,
         batch: &'a mut Batch,
         at: Timestamp,
-        level: Level,
+        rules: ApplyRules,
     ) -> Self {
         Self {
             rows,
             row,
             batch,
             at,
-            level,
+            rules,
             bytes: 0,
             ended_sessions: Vec::new(),
         }
@@ -225,7 +226,7 @@ impl<'a> ForkStep<'a> {
         // Forget the settings revision, because the hub's settings may be older than this partition's data.
         self.delete(PARTITION, &Kind::Revision.suffix(&[]));
         let next = SequenceNumber(raise(self.row.next.get(), self.at));
-        if self.level >= Level::V0_6 {
+        if self.rules.records_forks {
             self.record_gap(next)?;
         }
         stream::jump_to(self.rows, self.row, next, self.at, self.batch)?;

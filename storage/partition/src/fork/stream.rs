@@ -1,14 +1,14 @@
 //! Moves the end of the event stream ahead, with everything that points to it.
 
 use roost_engine::Batch;
-use roost_model::{BatchHeader, ETag, Level, SequenceNumber, StoredBatch, Timestamp};
+use roost_model::{BatchHeader, ETag, SequenceNumber, StoredBatch, Timestamp};
 
 use crate::error::PartitionError;
 use crate::salvage;
 use crate::table::alarm::{self, AlarmCursor};
 use crate::table::mark::{self, Mark};
 use crate::table::partition_row::PartitionRow;
-use crate::table::route_worker::{self, StoredLane};
+use crate::table::route_worker::{self, StoredRouteWorker};
 use crate::table::rows::Rows;
 use crate::table::stream::Stream;
 use crate::table::tail::{Tail, TailWriter};
@@ -41,7 +41,7 @@ fn advance_route_workers(
     at: Timestamp,
     batch: &mut Batch,
 ) -> Result<(), PartitionError> {
-    for mut worker in StoredLane::all(rows)? {
+    for mut worker in StoredRouteWorker::all(rows)? {
         // Forget the routing version, because the restored routing may be older than this partition's data.
         worker.routing = ETag::default();
         worker.record.skip_to(row.begin, at);
@@ -93,7 +93,7 @@ pub(super) fn read_last_batches(
 /// Stores the event index's open window (the range of events that is not indexed on disk yet), extended over the
 /// sequence numbers that are skipped up to `next`.
 ///
-/// Does nothing in a partition without stored windows, whose cluster may be below [`Level::V0_4`].
+/// Does nothing in a partition without stored windows.
 fn close_window(
     rows: &Rows,
     row: &PartitionRow,
@@ -109,8 +109,8 @@ fn close_window(
         Ok(())
     })?;
     window.range.end = next;
-    // The cluster's level is unknown here, so the window gets no topic postings.
-    for (suffix, value) in window.into_rows(Level::V0_4) {
+    // This window has no topic postings at any level. Logs hold forced failovers, so its bytes must not change.
+    for (suffix, value) in window.into_rows(false) {
         batch.put(PARTITION, &rows.key(PARTITION, &suffix), &value);
     }
     Ok(())

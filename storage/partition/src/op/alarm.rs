@@ -5,7 +5,7 @@ use roost_model::alarm::{
     Acknowledgement, Alarm, AlarmCause, AlarmId, AlarmRecord, ClearReason, Severity,
 };
 use roost_model::kv::Keyspace;
-use roost_model::{DeviceId, Level, Timestamp};
+use roost_model::{DeviceId, Timestamp};
 
 use crate::change_feed::Change;
 use crate::context::{Context, Stop};
@@ -25,19 +25,18 @@ pub struct ChangeAlarms {
 ///
 /// Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub enum AlarmChange {
     /// Opens the alarm, unless it is open, or its device is gone, disabled or has sent a later message.
     Raise(Alarm),
     /// Closes the alarm if it is open. [`ClearReason::MessageReceived`] also requires a later message.
     Clear(Alarm, ClearReason),
-    /// Like `Raise`, with a severity other than the default. Since level 8.
+    /// Like `Raise`, with a severity other than the default.
     RaiseWithSeverity(Alarm, Severity),
-    /// Like `Raise`, without an event. Since level 9.
+    /// Like `Raise`, without an event.
     RaiseMuted(Alarm, Severity),
-    /// Emits the event of an open alarm, if a mute has withheld it. Since level 9.
+    /// Emits the event of an open alarm, if a mute has withheld it.
     Announce(AlarmId),
-    /// Like `Clear`, for the alarm of one sensor. Since level 9.
+    /// Like `Clear`, for the alarm of one sensor.
     ClearSensor(Alarm, String, ClearReason),
 }
 
@@ -52,11 +51,6 @@ pub struct AcknowledgeAlarm {
 }
 
 impl ChangeAlarms {
-    pub(crate) fn level(&self) -> Level {
-        let levels = self.changes.iter().map(AlarmChange::level);
-        levels.fold(Level::V0_4, Level::max)
-    }
-
     pub(crate) fn size_hint(&self) -> usize {
         self.changes.len() * AlarmChange::MAX_BYTES
     }
@@ -73,7 +67,7 @@ impl AlarmChange {
     /// An upper bound on the encoded size.
     const MAX_BYTES: usize = 512;
 
-    /// Returns the change of the lowest level that raises the alarm.
+    /// Returns the change that raises the alarm.
     pub(crate) fn raise(alarm: Alarm, severity: Severity) -> Self {
         if severity == Severity::default() {
             Self::Raise(alarm)
@@ -82,19 +76,11 @@ impl AlarmChange {
         }
     }
 
-    /// Returns the change of the lowest level that clears the alarm.
+    /// Returns the change that clears the alarm.
     pub(crate) fn clear(record: &AlarmRecord, reason: ClearReason) -> Self {
         match record.details.sensor.as_str() {
             "" => Self::Clear(record.to_alarm(), reason),
             sensor => Self::ClearSensor(record.to_alarm(), sensor.to_owned(), reason),
-        }
-    }
-
-    pub(crate) fn level(&self) -> Level {
-        match self {
-            Self::Raise(_) | Self::Clear(..) => Level::V0_4,
-            Self::RaiseWithSeverity(..) => Level::V0_5,
-            Self::RaiseMuted(..) | Self::Announce(_) | Self::ClearSensor(..) => Level::V0_6,
         }
     }
 

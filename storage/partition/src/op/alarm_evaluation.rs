@@ -7,7 +7,7 @@ use roost_model::alarm::{
     AlarmCause, AlarmId, AlarmMutes, AlarmProgress, AlarmRecord, ClearReason, Severity,
 };
 use roost_model::kv::Keyspace;
-use roost_model::{DeviceId, Level, Timestamp};
+use roost_model::{DeviceId, Timestamp};
 
 use crate::change_feed::Change;
 use crate::context::{Context, Stop};
@@ -56,7 +56,7 @@ pub(crate) enum ValueChange {
         revision: Timestamp,
         at: Timestamp,
     },
-    /// Replaces `CancelTimer`, `ExpireTimer` and `Clear` from level 9.
+    /// Replaces `CancelTimer`, `ExpireTimer` and `Clear`, which only stored logs hold.
     Update(AlarmId, AlarmUpdate),
 }
 
@@ -79,7 +79,7 @@ pub(crate) enum AlarmUpdate {
         reason: ClearReason,
     },
     Progress(AlarmProgress),
-    /// Assigns the alarm to a new condition. Proposed for a silent field only since level 10.
+    /// Assigns the alarm to a new condition.
     Revise {
         revision: Timestamp,
         raise_when: String,
@@ -104,17 +104,6 @@ impl AlarmEvaluation {
 }
 
 impl EvaluateAlarms {
-    pub(crate) fn level(&self) -> Level {
-        let levels = self.evaluation.changes.iter().map(|change| match change {
-            ValueChange::StartTimer(alarm) | ValueChange::Raise(alarm) => alarm.level(),
-            ValueChange::CancelTimer { .. }
-            | ValueChange::ExpireTimer { .. }
-            | ValueChange::Clear { .. } => Level::V0_5,
-            ValueChange::Update(..) => Level::V0_6,
-        });
-        levels.fold(Level::V0_5, Level::max)
-    }
-
     pub(crate) fn size_hint(&self) -> usize {
         self.evaluation.changes.len() * AlarmRecord::MAX_BYTES
     }
@@ -132,32 +121,6 @@ impl EvaluateAlarms {
 }
 
 impl ValueChange {
-    /// Converts an update that a rule of level 8 has caused to the variant of that level.
-    pub(crate) fn into_level_8(self) -> Self {
-        match self {
-            Self::Update(AlarmId { device, rule, .. }, AlarmUpdate::Cancel) => {
-                Self::CancelTimer { device, rule }
-            }
-            Self::Update(AlarmId { device, rule, .. }, AlarmUpdate::Raise { severity, at, .. }) => {
-                Self::ExpireTimer {
-                    device,
-                    rule,
-                    severity,
-                    at,
-                }
-            }
-            Self::Update(AlarmId { device, rule, .. }, AlarmUpdate::Clear { revision, at, .. }) => {
-                Self::Clear {
-                    device,
-                    rule,
-                    revision,
-                    at,
-                }
-            }
-            other => other,
-        }
-    }
-
     fn apply(self, hub: &str, context: &mut Context<'_>) -> Result<(), PartitionError> {
         let (device, rule, update) = match self {
             Self::StartTimer(record) => {

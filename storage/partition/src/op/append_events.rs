@@ -5,7 +5,7 @@ use bincode::enc::{Encode, Encoder};
 use bincode::error::{DecodeError, EncodeError};
 use bytes::Bytes;
 use roost_model::plain::{Publish, PublishDigest, ReceiptRequest};
-use roost_model::{BatchError, ConnectionEpoch, Level, Record, SequenceNumber, Timestamp};
+use roost_model::{BatchError, ConnectionEpoch, Record, SequenceNumber, Timestamp};
 
 use crate::context::{Context, Stop};
 use crate::error::PartitionError;
@@ -16,7 +16,7 @@ use crate::table::{self, SESSION};
 /// Events from many senders, in each sender's order. The replicated bytes are stored verbatim, minus any duplicate or
 /// refused records, any requests for a QoS 2 receipt, and the flags of notices.
 ///
-/// Individual records may be refused, but the command never is.
+/// Individual records may be refused, but the operation never is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AppendEvents {
     /// The number of records.
@@ -57,7 +57,7 @@ impl AppendEvents {
                 let is_notice = record.take_notice_flag();
                 let verdict = if record.epoch() == ConnectionEpoch(0) {
                     admit_without_session(&record, context)?
-                } else if is_notice && context.level >= Level::V0_5 {
+                } else if is_notice && context.rules.distinguishes_notices {
                     admit_notice(&record, at, &mut sessions, context)
                 } else {
                     sessions.admit(record.identity_key(), record.epoch(), record.sequence(), at)
@@ -101,7 +101,7 @@ impl AppendEvents {
 
 fn write_receipt(request: &ReceiptRequest, record: &Record, context: &mut Context<'_>) {
     let key = request.entry_key();
-    if context.level >= Level::V0_5
+    if context.rules.digests_receipts
         && let Some(publish) = Publish::of(record)
     {
         context.put_entry(&key, &PublishDigest::of(&publish));

@@ -5,8 +5,8 @@ use roost_model::identity::is_reserved_status_reason;
 use roost_model::issued::DeviceCertificates;
 use roost_model::kv::Transaction;
 use roost_model::{
-    Authentication, DetachReason, DeviceId, ETag, Grant, Identity, IdentityRecord, Level,
-    Timestamp, identity_key,
+    Authentication, DetachReason, DeviceId, ETag, Grant, Identity, IdentityRecord, Timestamp,
+    identity_key,
 };
 
 use super::delete_identity::{DeleteIdentity, Deleted};
@@ -16,8 +16,8 @@ use crate::context::{Context, Stop};
 use crate::rejection::Rejection;
 use crate::session::EndedSession;
 
-/// Writes a device's [`DeviceCertificates`], unless its identity has changed. From level 10, it ends the sessions of
-/// the certificates that the new record revokes. Its output is `None` if there can be no such session.
+/// Writes a device's [`DeviceCertificates`], unless its identity has changed. It ends the sessions of the certificates
+/// that the new record revokes. Its output is `None` if there can be no such session.
 ///
 /// Fails with [`Rejection::DeviceNotFound`] and [`Rejection::PreconditionFailed`], and as [`CommitEntries`] does.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -39,7 +39,7 @@ pub struct RevokeCertificates {
     pub last_expiry: Timestamp,
 }
 
-/// A [`DeleteIdentity`] in a hub with issuing CAs, which also ends the device's certificates. Since level 10.
+/// A [`DeleteIdentity`] in a hub with issuing CAs, which also ends the device's certificates.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct DeleteWithCertificates {
     pub delete: DeleteIdentity,
@@ -61,7 +61,7 @@ impl RecordCertificate {
         let before: DeviceCertificates = context.entry(&key)?.unwrap_or_default();
         CommitEntries(self.transaction).apply(context)?;
         let after: DeviceCertificates = context.entry(&key)?.unwrap_or_default();
-        if context.level < Level::V0_7
+        if !context.rules.enforces_revocations
             || after.revoked_before == before.revoked_before
             || device.authentication != Authentication::CertificateAuthority
         {
@@ -116,7 +116,7 @@ pub(super) fn record_creation(
     is_restored: bool,
     context: &mut Context<'_>,
 ) -> Result<(), Stop> {
-    if context.level < Level::V0_7 || identity.identity.is_module() {
+    if !context.rules.enforces_revocations || identity.identity.is_module() {
         return Ok(());
     }
     let device = &identity.identity.device;
@@ -124,8 +124,8 @@ pub(super) fn record_creation(
     else {
         return Ok(());
     };
-    // No deletion is recorded below level 10, or for a move. A registration records it itself, unless it presents
-    // one of the certificates.
+    // No deletion was recorded below level 10, and none is for a move. A registration records it itself, unless it
+    // presents one of the certificates.
     let is_registering = identity
         .status_reason
         .as_deref()

@@ -30,7 +30,7 @@ pub struct NewIdentity {
     pub managed_by: Option<String>,
 }
 
-/// Registry size limits. Carried in the command, so that all replicas apply the same ones.
+/// Registry size limits. Carried in the operation, so that all replicas apply the same ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct RegistryLimits {
     /// The maximum number of devices and modules in this partition: the hub's quota minus the number in other
@@ -149,7 +149,7 @@ fn new_record(
     let scopes = if edge {
         Scopes::of_edge(device, generation, None, requested_scope, parents)?
     } else {
-        Scopes::of_leaf(device, requested_scope, context.level)?
+        Scopes::of_leaf(device, requested_scope, context.rules)?
     };
     context.row = row;
     Ok(IdentityRecord {

@@ -3,7 +3,7 @@
 use crate::context::{Context, Stop};
 use crate::table::CHECKPOINT;
 
-/// Deletes a checkpoint. The command is never refused: deleting an unknown checkpoint changes nothing.
+/// Deletes a checkpoint. The operation is never refused: deleting an unknown checkpoint changes nothing.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct DeleteCheckpoint {
     /// The consumer group's name.

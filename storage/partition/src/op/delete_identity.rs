@@ -1,7 +1,7 @@
 //! Removes a device with its modules, or a module.
 
 use roost_model::file::Uploader;
-use roost_model::{DetachReason, Identity, IdentityRecord, Level, Precondition, identity_key};
+use roost_model::{DetachReason, Identity, IdentityRecord, Precondition, identity_key};
 
 use crate::context::{Context, Stop};
 use crate::error::PartitionError;
@@ -45,7 +45,7 @@ impl DeleteIdentity {
             context.row.modules -= 1;
             return Ok(Deleted { record, ended });
         }
-        if context.level >= Level::V0_4 {
+        if context.rules.ends_uploads_with_device {
             FileRows::open(&mut context.tx)?.end_uploads_of(&Uploader {
                 device: record.identity.device.clone(),
                 generation: record.generation,

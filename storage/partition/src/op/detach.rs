@@ -4,7 +4,7 @@ use roost_model::history::{Connection, ConnectionEnd};
 use roost_model::kv::Keyspace;
 use roost_model::plain::is_plain;
 use roost_model::{
-    ConnectionEpoch, DetachReason, Identity, IdentityRecord, Level, SequenceNumber, identity_key,
+    ConnectionEpoch, DetachReason, Identity, IdentityRecord, SequenceNumber, identity_key,
 };
 
 use super::delete_identity::remove;
@@ -30,7 +30,7 @@ pub enum Detached {
         /// The sequence number of the will, if one was stored.
         will: Option<SequenceNumber>,
     },
-    /// The command's session is no longer the current one, so nothing was changed.
+    /// The operation's session is no longer the current one, so nothing was changed.
     NotCurrent,
 }
 
@@ -86,7 +86,7 @@ pub(super) fn end_and_store(
     context.row.modules -= 1;
     let key = entry::key_of_device(Keyspace::History, &record.identity.device);
     let mut history: Vec<Connection> = context.entry(&key)?.unwrap_or_default();
-    if context.level >= Level::V0_4 {
+    if context.rules.copies_client_times {
         copy_times_to_device(&record, &history, context)?;
     }
     if let Some(connection) = history.iter_mut().find(|item| item.epoch == ended.epoch) {

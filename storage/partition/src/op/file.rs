@@ -1,4 +1,4 @@
-//! File upload commands. The log holds names and digests; the content is stored on a majority of replicas before a
+//! File upload operations. The log holds names and digests; the content is stored on a majority of replicas before a
 //! commit is proposed.
 //!
 //! ```text
@@ -22,7 +22,7 @@ use roost_model::credential::DeviceCredential;
 use roost_model::file::{
     BlockRecord, FileNotification, FileRefusal, StoredFile, Upload, UploadId, Uploader,
 };
-use roost_model::{Identity, Level, LockToken, Status};
+use roost_model::{Identity, LockToken, Status};
 
 pub use commit::CommitFile;
 pub use copied::MarkFileCopied;
@@ -37,8 +37,7 @@ use crate::error::PartitionError;
 
 /// A change to files. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
-pub enum FileCommand {
+pub enum FileOperation {
     Start(StartUpload),
     Commit(CommitFile),
     Finish(FinishUpload),
@@ -82,9 +81,8 @@ pub enum FileCommand {
     },
 }
 
-/// The result of a [`FileCommand`]. Variants are encoded by position: append only.
+/// The result of a [`FileOperation`]. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub enum FileOutcome {
     Done,
     Started(Box<Upload>),
@@ -108,7 +106,7 @@ enum FileOpError {
     Failed(PartitionError),
 }
 
-impl FileCommand {
+impl FileOperation {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<FileOutcome, Stop> {
         let outcome = match self {
             Self::Start(op) => op.apply(context),
@@ -152,16 +150,6 @@ impl FileCommand {
                 | Self::Report(_)
                 | Self::Stage { .. }
         )
-    }
-
-    pub(crate) fn level(&self) -> Level {
-        match self {
-            Self::Report(_) | Self::Stage { .. } | Self::Extend { .. } | Self::Bind { .. } => {
-                Level::V0_4
-            }
-            Self::Charge { .. } | Self::EvictStaged { .. } => Level::V0_4,
-            _ => Level::DOCUMENTS,
-        }
     }
 
     pub(crate) fn size_hint(&self) -> usize {

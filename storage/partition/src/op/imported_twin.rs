@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use roost_model::twin::{ChangeNotice, Patch, SectionChange, TwinLimits, TwinUpdate};
-use roost_model::{IdentityRecord, Level, Precondition, Twin, TwinRef};
+use roost_model::{IdentityRecord, Precondition, Twin, TwinRef};
 
 use super::update_twin::map_update_error;
 use crate::context::{Context, Stop};
@@ -30,7 +30,7 @@ pub(super) struct Prepared<'p> {
     desired: Option<Cow<'p, Patch>>,
     reported: Option<Cow<'p, Patch>>,
     replaced: Option<Patch>,
-    /// Whether the event reports a patch. Replicas below level 9 always report a replacement.
+    /// Whether the event reports a patch.
     is_merge: bool,
 }
 
@@ -65,7 +65,7 @@ impl ImportedTwin {
             desired: updated.desired,
             reported: updated.reported,
             replaced: updated.replaced,
-            is_merge: context.level >= Level::V0_6
+            is_merge: context.rules.announces_merges
                 && matches!(self.update.tags, Some(SectionChange::Merge(_))),
         })
     }

@@ -1,7 +1,7 @@
-//! The commands of jobs and configurations.
+//! The operations of jobs and configurations.
 //!
-//! No command evaluates a condition, since all releases would then have to agree on its semantics. The leader evaluates
-//! conditions and logs the resulting identities.
+//! No operation evaluates a condition, since all releases would then have to agree on its semantics. The leader
+//! evaluates conditions and logs the resulting identities.
 
 mod catalog;
 mod deploy;
@@ -11,9 +11,9 @@ mod step;
 
 use bincode::{Decode, Encode};
 use roost_model::job::{Job, JobShare, TransferJob};
-use roost_model::{ErrorCode, Identity, Level};
+use roost_model::{ErrorCode, Identity};
 
-pub use catalog::{CatalogCommand, JobRequest};
+pub use catalog::{CatalogOperation, JobRequest};
 pub use deploy::DeployModules;
 pub use reconcile::{ReconcileTwins, ReconciledTwin};
 pub use share::{AddTargets, DirectShare, DropShare};
@@ -24,22 +24,20 @@ use crate::desired_change::DesiredChange;
 
 /// A change to jobs or to the twins that configurations match. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
-pub enum JobCommand {
-    Catalog(CatalogCommand),
+pub enum JobOperation {
+    Catalog(CatalogOperation),
     Direct(DirectShare),
     AddTargets(AddTargets),
     Step(StepTargets),
     Drop(DropShare),
     Reconcile(ReconcileTwins),
     Deploy(DeployModules),
-    /// Like `Reconcile`, but conditional on each twin's expected versions of desired properties. Since level 7.
+    /// Like `Reconcile`, but conditional on each twin's expected versions of desired properties.
     ReconcileIfUnchanged(ReconcileTwins, Vec<Vec<(Identity, u64)>>),
 }
 
-/// The result of a [`JobCommand`].
+/// The result of a [`JobOperation`].
 #[derive(Debug, Clone, PartialEq)]
-#[non_exhaustive]
 pub enum JobOutcome {
     Done,
     Job(Box<Job>),
@@ -55,7 +53,7 @@ pub enum JobOutcome {
     Refused(ErrorCode, String),
 }
 
-impl JobCommand {
+impl JobOperation {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<JobOutcome, Stop> {
         Ok(match self {
             Self::Catalog(op) => op.apply(context)?,
@@ -74,18 +72,11 @@ impl JobCommand {
         })
     }
 
-    pub(crate) fn level(&self) -> Level {
-        match self {
-            Self::ReconcileIfUnchanged(..) => Level::V0_4,
-            _ => Level::DOCUMENTS,
-        }
-    }
-
     /// Returns the approximate encoded size. Target batches and job specifications are measured in full, so that
     /// telemetry does not share a log entry with many of them.
     pub(crate) fn size_hint(&self) -> usize {
         match self {
-            Self::Catalog(CatalogCommand::Advance(_) | CatalogCommand::Control(..))
+            Self::Catalog(CatalogOperation::Advance(_) | CatalogOperation::Control(..))
             | Self::Drop(_) => 0,
             Self::Direct(op) if op.spec.is_none() => 0,
             _ => roost_model::codec::encode(1, self).len(),

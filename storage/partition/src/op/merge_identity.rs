@@ -5,9 +5,9 @@ use super::put_identity::{IdentityPut, PutIdentity};
 use super::restore_identity::RestoreIdentity;
 use crate::context::{Context, Stop};
 
-/// A write in which an existing identity keeps the stored values of the omitted fields. Since level 8.
+/// A write in which an existing identity keeps the stored values of the omitted fields.
 ///
-/// The values are read when the command is applied, so it needs no entity tag to preserve a concurrent update.
+/// The values are read when the operation is applied, so it needs no entity tag to preserve a concurrent update.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum MergeIdentity {
     Put(PutIdentity, OmittedFields),

@@ -2,11 +2,12 @@
 
 use roost_model::identity::is_reserved_status_reason;
 use roost_model::{
-    Authentication, ETag, EdgeScope, Generation, Identity, IdentityRecord, Level, Status, Timestamp,
+    Authentication, ETag, EdgeScope, Generation, Identity, IdentityRecord, Status, Timestamp,
 };
 
 use super::scopes::Scopes;
 use crate::rejection::Rejection;
+use crate::rules::ApplyRules;
 
 /// The fields of an identity that a line of an import does not name. The default omits none.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
@@ -21,7 +22,7 @@ pub struct OmittedFields {
     pub secondary_thumbprint: bool,
 }
 
-/// The writable fields of an identity, borrowed from a request or a command.
+/// The writable fields of an identity, borrowed from a request or an operation.
 #[derive(Debug)]
 pub struct WritableFields<'a> {
     pub status: &'a mut Status,
@@ -99,7 +100,6 @@ impl WritableFields<'_> {
         &self,
         identity: &Identity,
         stored: Option<&IdentityRecord>,
-        level: Level,
     ) -> Result<IdentityRecord, Rejection> {
         let before = stored.cloned().unwrap_or_else(|| blank_record(identity));
         let requested = self.device_scope.clone();
@@ -108,7 +108,7 @@ impl WritableFields<'_> {
             let parents = self.parent_scopes.clone();
             Scopes::of_edge(&identity.device, before.generation, own, requested, parents)?
         } else {
-            Scopes::of_leaf(&identity.device, requested, level)?
+            Scopes::of_leaf(&identity.device, requested, ApplyRules::FLOOR)?
         };
         let authentication = self.authentication.clone();
         Ok(IdentityRecord {

@@ -50,7 +50,7 @@ impl PutIdentity {
         self.merge(None, OmittedFields::default(), context)
     }
 
-    /// Applies the command. A new identity gets `generation`, or a new one. An existing one keeps the `omitted` fields.
+    /// Applies the operation. A new identity gets `generation`, or a new one. An existing one keeps the `omitted` fields.
     pub(super) fn merge(
         mut self,
         generation: Option<Generation>,

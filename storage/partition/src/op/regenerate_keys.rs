@@ -15,7 +15,7 @@ pub struct RegenerateKeys {
     /// The owner of the keys.
     pub identity: Identity,
     pub which: WhichKey,
-    /// The new keys, generated before the command is proposed. `which` selects those that are used.
+    /// The new keys, generated before the operation is proposed. `which` selects those that are used.
     pub fresh: SymmetricKeys,
 }
 

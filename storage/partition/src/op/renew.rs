@@ -37,7 +37,7 @@ pub struct Renew {
 pub enum Renewed {
     /// The credential was replaced.
     Noted,
-    /// The command's session is no longer the current one, so nothing was changed.
+    /// The operation's session is no longer the current one, so nothing was changed.
     NotCurrent,
 }
 

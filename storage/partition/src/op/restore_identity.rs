@@ -9,7 +9,7 @@
 //! existing identity.
 
 use roost_model::kv::Keyspace;
-use roost_model::{ETag, Generation, Identity, IdentityRecord, Level, Timestamp, identity_key};
+use roost_model::{ETag, Generation, Identity, IdentityRecord, Timestamp, identity_key};
 
 use super::edge::runtime_modules;
 use super::omitted_fields::OmittedFields;
@@ -18,7 +18,7 @@ use crate::context::{Context, Stop};
 use crate::error::PartitionError;
 use crate::table::entry::key_of_identity;
 
-/// A [`PutIdentity`] that keeps an identity's former generation. Since level 8.
+/// A [`PutIdentity`] that keeps an identity's former generation.
 ///
 /// The sessions of the deleted identity stay ended, because they are fenced by their connection epochs, and a
 /// connection that was authenticated before the deletion is fenced by the identity's entity tag. Neither is restored.
@@ -74,7 +74,7 @@ pub(super) fn mark_deployed_module(
     context: &mut Context<'_>,
 ) -> Result<(), PartitionError> {
     let device = Identity::device(module.device.clone());
-    if context.level >= Level::V0_5 && unchanged_since_mark(&device, context)?.is_some() {
+    if context.rules.marks_pending_modules && unchanged_since_mark(&device, context)?.is_some() {
         mark(module, context)?;
     }
     Ok(())

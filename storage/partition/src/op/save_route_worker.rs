@@ -1,11 +1,11 @@
-//! Stores and deletes the progress and dead letters of a route worker (`Lane` in type names).
+//! Stores and deletes the progress and dead letters of a route worker.
 
 use roost_model::SequenceNumber;
 use roost_model::routing::{RouteWorkerId, SetAside};
 
 use crate::context::{Context, Stop};
 use crate::table::PARTITION;
-use crate::table::route_worker::{self, StoredLane};
+use crate::table::route_worker::{self, StoredRouteWorker};
 
 /// Each save deletes up to this many dead letters of trimmed events, plus one for each that it adds.
 const EXPIRED_PER_SAVE: usize = 1000;
@@ -13,25 +13,25 @@ const EXPIRED_PER_SAVE: usize = 1000;
 /// Stores a route worker's progress. Never refused. A record with less progress than the stored one is ignored, so that
 /// a delayed save cannot discard the range of events that was already fixed for an output file.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
-pub struct SaveLane(pub StoredLane);
+pub struct SaveRouteWorker(pub StoredRouteWorker);
 
 /// Deletes a route worker's progress and dead letters. Never refused.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
-pub struct DeleteLane(pub RouteWorkerId);
+pub struct DeleteRouteWorker(pub RouteWorkerId);
 
 /// Adds and removes a route worker's dead letters. Never refused.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
-pub struct SaveLaneDeadLetters {
-    pub lane: RouteWorkerId,
+pub struct SaveRouteDeadLetters {
+    pub worker: RouteWorkerId,
     /// Dead letters to add or update.
     pub added: Vec<SetAside>,
     /// Dead letters that have since been delivered.
     pub removed: Vec<SequenceNumber>,
 }
 
-impl SaveLaneDeadLetters {
+impl SaveRouteDeadLetters {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<(), Stop> {
-        let suffix = |sequence| route_worker::dead_letter_suffix(self.lane, sequence);
+        let suffix = |sequence| route_worker::dead_letter_suffix(self.worker, sequence);
         let from = suffix(SequenceNumber::FIRST);
         let to = suffix(context.row.begin);
         let expired = context
@@ -60,12 +60,15 @@ impl SaveLaneDeadLetters {
     }
 }
 
-impl SaveLane {
+impl SaveRouteWorker {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<(), Stop> {
         let Self(worker) = self;
         let suffix = route_worker::suffix(worker.id);
         let stored = context.tx.get(PARTITION, &suffix)?;
-        let stored = stored.as_deref().map(StoredLane::decode).transpose()?;
+        let stored = stored
+            .as_deref()
+            .map(StoredRouteWorker::decode)
+            .transpose()?;
         if stored.is_none_or(|stored| stored.record.progress() <= worker.record.progress()) {
             context.tx.put(PARTITION, &suffix, worker.encode());
         }
@@ -78,7 +81,7 @@ impl SaveLane {
     }
 }
 
-impl DeleteLane {
+impl DeleteRouteWorker {
     pub(crate) fn apply(self, context: &mut Context<'_>) -> Result<(), Stop> {
         context.tx.delete(PARTITION, &route_worker::suffix(self.0));
         let [from, to] = [0, u64::MAX]

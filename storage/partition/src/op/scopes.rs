@@ -1,9 +1,10 @@
 //! Scopes: the relation of a device to its parent.
 
 use roost_model::limits::MAX_PARENT_SCOPES;
-use roost_model::{DeviceId, EdgeScope, Generation, Level};
+use roost_model::{DeviceId, EdgeScope, Generation};
 
 use crate::rejection::Rejection;
+use crate::rules::ApplyRules;
 
 /// `deviceScope` and `parentScopes` of a device.
 ///
@@ -21,10 +22,10 @@ impl Scopes {
     pub(super) fn of_leaf(
         device: &DeviceId,
         requested: Option<String>,
-        level: Level,
+        rules: ApplyRules,
     ) -> Result<Self, Rejection> {
         if let Some(parent) = &requested
-            && (level < Level::V0_4 || !EdgeScope::is_free_text(parent))
+            && (!rules.allows_free_text_scopes || !EdgeScope::is_free_text(parent))
         {
             check_parent(device, parent)?;
         }
@@ -75,6 +76,8 @@ fn check_parent(device: &DeviceId, parent: &str) -> Result<(), Rejection> {
 
 #[cfg(test)]
 mod tests {
+    use roost_model::Level;
+
     use super::*;
 
     const PARENT: &str = "ms-azure-iot-edge://parent-1";
@@ -101,16 +104,18 @@ mod tests {
 
     #[test]
     fn a_leafs_parent_scope_is_in_both_fields() {
-        let scopes = Scopes::of_leaf(&id("leaf"), Some(PARENT.into()), Level::V0_4).unwrap();
+        let scopes = Scopes::of_leaf(&id("leaf"), Some(PARENT.into()), ApplyRules::FLOOR).unwrap();
         assert_eq!(scopes.own.as_deref(), Some(PARENT));
         assert_eq!(scopes.parents, [PARENT]);
-        let none = Scopes::of_leaf(&id("leaf"), None, Level::V0_4).unwrap();
+        let none = Scopes::of_leaf(&id("leaf"), None, ApplyRules::FLOOR).unwrap();
         assert_eq!((none.own, none.parents.len()), (None, 0));
     }
 
     #[test]
     fn a_leaf_devices_scope_may_be_free_text_from_level_7() {
-        let leaf = |scope: &str, level| Scopes::of_leaf(&id("leaf"), Some(scope.into()), level);
+        let leaf = |scope: &str, level| {
+            Scopes::of_leaf(&id("leaf"), Some(scope.into()), ApplyRules::at(level))
+        };
         assert_eq!(leaf("hall-4", Level::V0_4).unwrap().parents, ["hall-4"]);
         assert!(leaf("hall-4", Level::DOCUMENTS).is_err());
         assert!(leaf("ms-azure-iot-edge://parent", Level::V0_4).is_err());
@@ -120,7 +125,7 @@ mod tests {
     fn no_device_is_its_own_parent() {
         let own = "ms-azure-iot-edge://edge-7";
         assert_eq!(
-            Scopes::of_leaf(&id("parent"), Some(PARENT.into()), Level::V0_4),
+            Scopes::of_leaf(&id("parent"), Some(PARENT.into()), ApplyRules::FLOOR),
             Err(Rejection::InvalidScope)
         );
         assert_eq!(edge(None, None, &[own]), Err(Rejection::InvalidScope));

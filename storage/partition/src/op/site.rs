@@ -1,4 +1,5 @@
-//! The commands of a standby and of a failover. [`crate::site`] applies them, because one of them holds other commands.
+//! The operations of a standby and of a failover. [`crate::site`] applies them, because one of them holds other
+//! operations.
 
 use bincode::{Decode, Encode};
 use roost_model::Timestamp;
@@ -7,15 +8,15 @@ use crate::context::{Context, Stop};
 use crate::log_entry::LogEntry;
 use crate::rejection::OperationError;
 
-/// The maximum encoded size of a [`LogEntry`] without its command.
+/// The maximum encoded size of a [`LogEntry`] without its batch.
 const ENTRY_OVERHEAD: usize = 40;
 
-/// A change of the partition's [mode](crate::SiteMode). A repeat succeeds and changes nothing. A command that does not
-/// fit the mode fails with [`OperationError::WrongSiteMode`].
+/// A change of the partition's [mode](crate::SiteMode). A repeat succeeds and changes nothing. An operation that does
+/// not fit the mode fails with [`OperationError::WrongSiteMode`].
 ///
 /// Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub enum SiteCommand {
+pub enum ChangeSite {
     /// Ends the writes of an earlier epoch, and starts to follow. Keeps only the standby's slot. If the slots have
     /// another timeline, the standby cannot catch up, and the partition stops instead.
     Seal { epoch: u64, timeline: u128 },
@@ -48,8 +49,8 @@ pub enum SiteCommand {
     Fork { epoch: u64 },
 }
 
-impl SiteCommand {
-    /// Skips a command that is replayed from the other site's log. Those of this site's own log do not get here.
+impl ChangeSite {
+    /// Skips an operation that is replayed from the other site's log. Those of this site's own log do not get here.
     pub(crate) fn apply(self, _: &mut Context<'_>) -> Result<(), Stop> {
         Err(OperationError::Skipped.into())
     }

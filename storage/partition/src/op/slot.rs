@@ -1,5 +1,5 @@
 //! Creates, advances and deletes slots. A slot records how far a continuous backup has read the log, so that later
-//! entries are retained. These commands change no other row and no counter.
+//! entries are retained. These operations change no other row and no counter.
 
 use bincode::{Decode, Encode};
 use roost_model::Timestamp;
@@ -16,7 +16,6 @@ pub struct ChangeSlot {
 
 /// An idempotent change to one slot. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub enum SlotChange {
     /// Creates the slot at the end of the log, or takes it over. A timeline identifies one history of the hub, so a new
     /// timeline deletes all other slots.
@@ -46,7 +45,6 @@ pub enum SlotChange {
 
 /// Why a slot cannot be used. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, thiserror::Error)]
-#[non_exhaustive]
 pub enum SlotRefusal {
     #[error("the hub has no slot of this name")]
     NotFound,

@@ -19,7 +19,7 @@ pub struct Subscribe {
 pub enum Subscribed {
     /// The subscriptions were stored.
     Noted,
-    /// The command's session is no longer the current one, so nothing was changed.
+    /// The operation's session is no longer the current one, so nothing was changed.
     NotCurrent,
 }
 

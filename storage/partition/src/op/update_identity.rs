@@ -1,7 +1,7 @@
 //! Replaces the writable fields of an identity.
 
 use roost_model::{
-    Authentication, DetachReason, Grant, Identity, IdentityRecord, Level, Precondition, Status,
+    Authentication, DetachReason, Grant, Identity, IdentityRecord, Precondition, Status,
     identity_key,
 };
 
@@ -13,6 +13,7 @@ use super::scopes::Scopes;
 use crate::context::{Context, Stop};
 use crate::desired_change::DesiredChange;
 use crate::rejection::Rejection;
+use crate::rules::ApplyRules;
 use crate::session::EndedSession;
 
 /// Updates an identity. Disabling a device ends its session and its modules' sessions. Changing the authentication ends
@@ -73,7 +74,7 @@ impl UpdateIdentity {
             context.check_not_moving(&before)?;
         }
         let iot_edge = self.fill(omitted, &before);
-        let scopes = self.scopes(&before, iot_edge, context.level)?;
+        let scopes = self.scopes(&before, iot_edge, context.rules)?;
         let mut record = IdentityRecord {
             etag: context.row.next_etag(),
             status: self.status,
@@ -153,7 +154,7 @@ impl UpdateIdentity {
         &self,
         before: &IdentityRecord,
         iot_edge: bool,
-        level: Level,
+        rules: ApplyRules,
     ) -> Result<Scopes, Rejection> {
         let requested = self.device_scope.clone();
         if self.identity.is_module() {
@@ -162,14 +163,14 @@ impl UpdateIdentity {
                 && requested.is_none()
                 && self.parent_scopes.is_empty();
             return if is_valid {
-                Scopes::of_leaf(&self.identity.device, None, level)
+                Scopes::of_leaf(&self.identity.device, None, rules)
             } else {
                 Err(Rejection::NotForModules)
             };
         }
         let device = &self.identity.device;
         if !iot_edge {
-            return Scopes::of_leaf(device, requested, level);
+            return Scopes::of_leaf(device, requested, rules);
         }
         let existing_scope = before.device_scope.as_deref().filter(|_| before.iot_edge);
         let parents = self.parent_scopes.clone();

@@ -6,7 +6,7 @@ use roost_model::{CodecError, Level, Timestamp, codec};
 
 use super::Operation;
 use crate::hub_events::HubEvents;
-use crate::op::{AppendEvents, FileCommand};
+use crate::op::{AppendEvents, FileOperation};
 
 /// One entry's operations, and the moment at which the leader proposed them.
 #[derive(Debug, Clone, PartialEq, bincode::Encode, bincode::Decode)]
@@ -51,8 +51,8 @@ impl OperationBatch {
     /// Returns the file contents that the operations commit, including those of refused commits.
     pub(crate) fn committed_files(&self) -> impl Iterator<Item = FileContent> {
         self.operations.iter().filter_map(|operation| {
-            if let Operation::FileCommand(op) = operation
-                && let FileCommand::Commit(commit) = &**op
+            if let Operation::FileOperation(op) = operation
+                && let FileOperation::Commit(commit) = &**op
             {
                 Some(commit.content)
             } else {

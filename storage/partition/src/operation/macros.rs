@@ -1,8 +1,8 @@
 //! Expands the table of operations.
 
-/// Defines `Operation` with its encoding, and `Output`. `$it` names the operation in a row's level and size.
+/// Defines `Operation` with its encoding, and `Output`. `$it` names the operation in a row's size.
 macro_rules! operations {
-    (|$it:ident| $($name:ident $tags:tt -> $output:ty, $level:expr $(, $size:expr)?;)*) => {
+    (|$it:ident| $($name:ident $tags:tt -> $output:ty $(, $size:expr)? $(=> $level:expr)?;)*) => {
         $(pub use op::$name;)*
 
         /// A change to a partition.
@@ -19,10 +19,9 @@ macro_rules! operations {
 
         impl Operation {
             /// Returns the minimum cluster level for this operation, which the proposer enforces.
-            #[expect(unused_variables, reason = "most levels are constants")]
             pub fn level(&self) -> Level {
                 match self {
-                    $(Self::$name($it) => $level,)*
+                    $(Self::$name(_) => Level::FLOOR$(.max($level))?,)*
                 }
             }
 

@@ -37,7 +37,7 @@ impl Partition {
             None => staging.discard(&self.rows, &self.row)?,
         }
         staging.clear_unused(&self.rows, &self.row, true)?;
-        store.ingest_with_prefix(&new.start(), staged.files)?;
+        store.ingest(&new.start(), staged.files)?;
         let rows = Rows {
             store: store.clone(),
             prefix: new,

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::vec::IntoIter;
 
 use roost_engine::Batch;
+use roost_model::{Identity, Level, codec};
 
 use super::Partition;
 use crate::change_feed::Change;
@@ -15,13 +16,13 @@ use crate::index::Catalog;
 use crate::operation::{OperationBatch, OperationError, OperationResult};
 use crate::position::{Payload, Position};
 use crate::read_view::ReadView;
+use crate::rules::ApplyRules;
 use crate::site;
 use crate::table::PARTITION;
 use crate::table::membership::{self, Membership};
 use crate::table::partition_row::{self, PartitionRow};
 use crate::table::site::SiteMode;
 use crate::table::tail::Tail;
-use roost_model::{Identity, Level, codec};
 
 /// The result of applying entries, before it is written.
 struct Prepared {
@@ -124,14 +125,16 @@ impl Partition {
                     Vec::new()
                 }
                 Payload::Command(bytes) => {
-                    let batch = OperationBatch::decode_shared(self.settings.newest_level, &bytes)
-                        .map_err(|error| PartitionError::Command { position, error })?;
-                    context.level = codec::version(&bytes).map_or(Level::FIRST, Level);
+                    let batch =
+                        OperationBatch::decode_shared(self.settings.newest_level, &bytes)
+                            .map_err(|error| PartitionError::UnreadableEntry { position, error })?;
+                    context.rules =
+                        ApplyRules::at(codec::version(&bytes).map(Level).unwrap_or_default());
                     site::apply_entry(batch, position.index, &mut context)?
                 }
             });
             context.row.position = Some(position);
-            // A step of a fork reads only stored rows, and later commands do not see its pending writes.
+            // A step of a fork reads only stored rows, and later operations do not see its pending writes.
             if self.site.is_forking() || context.site.is_forking() {
                 break;
             }

@@ -7,12 +7,13 @@ use roost_model::alarm::{AlarmFilter, AlarmId, AlarmRecord, HistoryPosition, Pas
 use roost_model::kv::{Key, Keyspace};
 use roost_model::page::{PageRange, SortedPage};
 use roost_model::routing::Message;
-use roost_model::{DeviceId, Level, Record, SequenceNumber, Timestamp};
+use roost_model::{DeviceId, Record, SequenceNumber, Timestamp};
 
 use super::Reader;
 use crate::announcement::{Emission, encode_alarm};
 use crate::change_feed::{Change, ChangeFeed};
 use crate::error::PartitionError;
+use crate::rules::ApplyRules;
 use crate::table::alarm::{self, AlarmCursor, HistoryHead};
 use crate::table::{PARTITION, entry, identity};
 
@@ -36,7 +37,7 @@ impl Reader {
             sequence: sequence.get(),
         };
         let mut bytes = BytesMut::new();
-        encode_alarm(&mut bytes, emission, Level::NEWEST, alarm, None)?;
+        encode_alarm(&mut bytes, emission, ApplyRules::FLOOR, alarm, None)?;
         Record::try_from(bytes.freeze())
             .and_then(|record| Message::decode(self.partition(), sequence, alarm.since, &record))
             .map_err(|error| PartitionError::row("alarm", error))

@@ -51,7 +51,7 @@ impl Reader {
         self.read(|rows, _| SiteMode::read(rows))
     }
 
-    /// Identifies the last command that the partition has replayed from the other site's log.
+    /// Identifies the last batch that the partition has replayed from the other site's log.
     ///
     /// # Errors
     /// Fails on a database error or a corrupt row.

@@ -32,7 +32,7 @@ impl Reader {
         self.internal_entry(&DeviceCertificates::key(device))
     }
 
-    /// Returns the latest ranges of event numbers that were skipped at level 9 or above.
+    /// Returns the latest ranges of event numbers that forks have recorded as skipped.
     pub fn gaps(&self) -> Result<Gaps, PartitionError> {
         Ok(self.internal_entry(&Gaps::key())?.unwrap_or_default())
     }

@@ -129,15 +129,6 @@ impl Reader {
         })
     }
 
-    /// Returns the first of [`Reader::link_targets`].
-    pub fn link_target(
-        &self,
-        number: u64,
-        generation: Generation,
-    ) -> Result<Option<(JobId, Identity)>, PartitionError> {
-        self.job_row(&job::link_suffix(number, generation))
-    }
-
     /// Returns a job's pending targets after a cursor, in the order in which they start. An empty cursor is the
     /// beginning.
     pub fn pending_targets(

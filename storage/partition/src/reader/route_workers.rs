@@ -1,4 +1,4 @@
-//! The progress of route workers, which released names call lanes.
+//! The progress of route workers.
 
 use std::ops::Range;
 
@@ -8,22 +8,22 @@ use roost_model::routing::{RouteWorkerId, SetAside};
 use super::Reader;
 use crate::error::PartitionError;
 use crate::table::PARTITION;
-use crate::table::route_worker::{self, StoredLane};
+use crate::table::route_worker::{self, StoredRouteWorker};
 
 impl Reader {
     /// Returns the state of every route worker, ordered by id.
     ///
     /// # Errors
     /// Fails on a database error or a corrupt row.
-    pub fn lanes(&self) -> Result<Vec<StoredLane>, PartitionError> {
-        self.read(|rows, _| StoredLane::all(rows))
+    pub fn route_workers(&self) -> Result<Vec<StoredRouteWorker>, PartitionError> {
+        self.read(|rows, _| StoredRouteWorker::all(rows))
     }
 
     /// Returns a route worker's first dead letters in `range`, skipping those whose events were trimmed.
     ///
     /// # Errors
     /// Fails on a database error or a corrupt row.
-    pub fn lane_dead_letters(
+    pub fn route_dead_letters(
         &self,
         id: RouteWorkerId,
         range: Range<SequenceNumber>,

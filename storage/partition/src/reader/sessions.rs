@@ -41,17 +41,6 @@ impl Reader {
         self.sessions_where(|_| true)
     }
 
-    /// Returns the sessions whose connections a node holds, or held. Does not touch the disk.
-    ///
-    /// # Errors
-    /// Fails if a session's key is corrupt.
-    pub fn sessions_of(
-        &self,
-        node: NodeId,
-    ) -> Result<Vec<(Identity, SessionState)>, PartitionError> {
-        self.sessions_where(|state| state.node == node)
-    }
-
     /// Returns the epoch of the identity's session, if one is attached. Does not touch the disk.
     pub fn session_epoch(&self, identity: &Identity) -> Option<ConnectionEpoch> {
         let sessions = self.shared.sessions.read();

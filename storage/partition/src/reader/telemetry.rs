@@ -50,22 +50,11 @@ impl Reader {
     /// Passes the events that match `query` to `visit`, until it breaks or `budget` is exhausted. The event at which it
     /// breaks counts as remaining.
     ///
-    /// # Errors
-    /// Fails on a database error or on corrupt or missing rows.
-    pub fn scan_events(
-        &self,
-        query: &EventQuery,
-        budget: &HistorySettings,
-        visit: impl FnMut(SequenceNumber, Timestamp, Record) -> ControlFlow<()>,
-    ) -> Result<ScanSummary, PartitionError> {
-        self.scan_events_within(query, budget, u64::MAX, visit)
-    }
-
-    /// Like [`Reader::scan_events`], but also ends after `max_misses` windows of the index without a match. The summary
-    /// then has a remaining range, and no [`ScanSummary::within_budget`].
+    /// Also ends after `max_misses` windows of the index without a match. The summary then has a remaining range, and no
+    /// [`ScanSummary::within_budget`].
     ///
     /// # Errors
-    /// As [`Reader::scan_events`].
+    /// Fails on a database error or on corrupt or missing rows.
     pub fn scan_events_within(
         &self,
         query: &EventQuery,

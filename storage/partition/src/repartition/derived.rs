@@ -8,14 +8,14 @@ use bincode::Decode;
 use roost_model::kafka::Commit;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::plain::{Login, Retained, RetainedLimits};
-use roost_model::routing::LaneRecord;
+use roost_model::routing::RouteWorkerRecord;
 use roost_model::{PartitionId, Timestamp};
 
 use crate::error::PartitionError;
 use crate::table::entry::{self, ChildIndex};
 use crate::table::partition_row::PartitionRow;
 use crate::table::queue::{self, RowKind};
-use crate::table::route_worker::{self, StoredLane};
+use crate::table::route_worker::{self, StoredRouteWorker};
 use crate::table::rows::{Row, Rows};
 use crate::table::{IDENTITY, PARTITION, QUEUE, identity};
 
@@ -64,8 +64,8 @@ pub(super) fn partition_row(
 /// Makes every route begin at the first event of each added partition.
 pub(super) fn init_route_workers(sources: &[Rows], added: &[Rows]) -> Result<(), PartitionError> {
     for source in sources {
-        for mut stored in StoredLane::all(source)? {
-            stored.record = LaneRecord::default();
+        for mut stored in StoredRouteWorker::all(source)? {
+            stored.record = RouteWorkerRecord::default();
             for target in added {
                 target.put(
                     PARTITION,

@@ -7,8 +7,9 @@ use super::apply_each;
 use crate::context::Context;
 use crate::error::PartitionError;
 use crate::log_entry::LogEntry;
-use crate::op::{AppendEvents, FileCommand, SiteCommand};
+use crate::op::{AppendEvents, ChangeSite, FileOperation};
 use crate::operation::{Operation, OperationBatch, OperationError};
+use crate::rules::ApplyRules;
 use crate::table::site::SiteMode;
 
 /// Bytes that a log entry names. They are not in the log, so a standby copies them before it replays the entry.
@@ -39,7 +40,7 @@ enum LogEnd {
     Diverged,
 }
 
-/// Applies a [`SiteCommand::Replay`], and returns whether it has succeeded.
+/// Applies a [`ChangeSite::Replay`], and returns whether it has succeeded.
 pub(super) fn apply(
     epoch: u64,
     first_index: u64,
@@ -64,7 +65,7 @@ pub(super) fn apply(
     if context.site.epoch() != epoch || preceding > last_index || !is_consecutive {
         return Ok(false);
     }
-    let Some(plan) = Plan::new(entries, last_index, epoch, context.level) else {
+    let Some(plan) = Plan::new(entries, last_index, epoch, context.rules.level) else {
         return Ok(false);
     };
     if applied.is_none() {
@@ -96,9 +97,9 @@ fn apply_batches(
     batches: Vec<(Level, OperationBatch)>,
     context: &mut Context<'_>,
 ) -> Result<(), PartitionError> {
-    let outer = (context.at, context.level, context.hub.take());
+    let outer = (context.at, context.rules, context.hub.take());
     for (level, batch) in batches {
-        context.level = level;
+        context.rules = ApplyRules::at(level);
         apply_each(batch, context, |operation, context| {
             if matches!(operation, Operation::ChangeSlot(_)) {
                 Ok(Err(OperationError::Skipped))
@@ -107,7 +108,7 @@ fn apply_batches(
             }
         })?;
     }
-    (context.at, context.level, context.hub) = outer;
+    (context.at, context.rules, context.hub) = outer;
     Ok(())
 }
 
@@ -150,20 +151,20 @@ impl LogEnd {
     /// Classifies an operation of a site that accepts writes in the epoch `current`. That site ignores the operations of
     /// earlier epochs, and so does a replay.
     fn of(operation: &Operation, current: u64) -> Option<Self> {
-        let Operation::SiteCommand(command) = operation else {
+        let Operation::ChangeSite(change) = operation else {
             return None;
         };
-        match **command {
-            SiteCommand::Seal { epoch, .. } if current.checked_add(1) == Some(epoch) => {
+        match **change {
+            ChangeSite::Seal { epoch, .. } if current.checked_add(1) == Some(epoch) => {
                 Some(Self::Sealed)
             }
-            SiteCommand::Seal { epoch, .. }
-            | SiteCommand::Promote {
+            ChangeSite::Seal { epoch, .. }
+            | ChangeSite::Promote {
                 epoch,
                 is_forced: true,
                 ..
             } if epoch > current => Some(Self::Diverged),
-            SiteCommand::Stop { epoch } if epoch >= current => Some(Self::Diverged),
+            ChangeSite::Stop { epoch } if epoch >= current => Some(Self::Diverged),
             _ => None,
         }
     }
@@ -173,11 +174,11 @@ impl LogEnd {
 
 impl FileWrite {
     fn of(operation: &Operation) -> Option<Self> {
-        let Operation::FileCommand(command) = operation else {
+        let Operation::FileOperation(change) = operation else {
             return None;
         };
-        match **command {
-            FileCommand::Stage {
+        match **change {
+            FileOperation::Stage {
                 upload,
                 block,
                 size,
@@ -187,7 +188,7 @@ impl FileWrite {
                 block,
                 size,
             }),
-            FileCommand::Commit(ref commit) => Some(Self::Commit(commit.content)),
+            FileOperation::Commit(ref commit) => Some(Self::Commit(commit.content)),
             _ => None,
         }
     }
@@ -226,7 +227,10 @@ impl LogEntry {
         let batch = OperationBatch::decode_shared(level, &self.command)
             .map_err(|error| format!("entry {index} cannot be read: {error}"))?;
         for operation in &batch.operations {
-            require(operation.level())?;
+            // `level` is below the floor in an old log, whose replays must still succeed.
+            if operation.level() > Level::FLOOR {
+                require(operation.level())?;
+            }
             if matches!(operation, Operation::AppendEvents(append) if !is_well_formed(append)) {
                 return Err(format!("entry {index} holds malformed events"));
             }

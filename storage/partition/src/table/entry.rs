@@ -28,15 +28,13 @@
 //! | `PendingModule` | identity key | the [`ETag`] of the module, or of its device, when it was created or restored |
 
 use bincode::{Decode, Encode};
-use roost_model::alarm::{AlarmRecord, ClearReason, PastAlarm};
+use roost_model::alarm::PastAlarm;
 use roost_model::history::{CloseCauses, Connection};
 use roost_model::issued::DeviceCertificates;
 use roost_model::kafka::Commits;
 use roost_model::kv::{Entry, ForkPoint, Key, Keyspace};
 use roost_model::plain::{Login, PublishRules, Retained, RetainedLimits};
-use roost_model::{
-    ConnectionEpoch, DeviceId, ETag, Identity, Level, Timestamp, codec, identity_key,
-};
+use roost_model::{ConnectionEpoch, DeviceId, ETag, Identity, Timestamp, codec, identity_key};
 
 use super::alarm::{self, AlarmCursor, HistoryHead};
 use super::gaps::Gaps;
@@ -148,36 +146,6 @@ pub(crate) fn decode_commits(row: &[u8]) -> Result<Commits, PartitionError> {
 fn decode_value<T: Decode<()>>(bytes: &[u8]) -> Result<T, PartitionError> {
     let decoded = codec::decode(VERSION, bytes).map(|(_, value)| value);
     decoded.map_err(|error| PartitionError::row("entry", error))
-}
-
-/// Implements [`BackupRow::level`](crate::BackupRow::level) for the rows of this table.
-pub(crate) fn level(suffix: &[u8], row: &[u8]) -> Result<Level, PartitionError> {
-    if suffix.first() != Some(&TAG) {
-        return Ok(Level::FIRST);
-    }
-    let key = parse_suffix(suffix)?;
-    let of_keyspace = match key.keyspace {
-        keyspace if keyspace >= Keyspace::EnrollmentVersion => Level::V0_7,
-        keyspace if keyspace >= Keyspace::Certificate => Level::V0_6,
-        keyspace if keyspace >= Keyspace::PendingModule => Level::V0_5,
-        _ => Level::FIRST,
-    };
-    let of_value = match key.keyspace {
-        Keyspace::Enrollment | Keyspace::Registration => {
-            (codec::version(&decode(key, row)?.value) > Some(1)).then_some(Level::V0_6)
-        }
-        Keyspace::Alarm | Keyspace::PendingAlarm => Some(AlarmRecord::level_of(&decode(key, row)?)),
-        Keyspace::PastAlarm => {
-            let past = decode_internal::<PastAlarm>(row)?;
-            let of_reason = (past.reason == ClearReason::Expired).then_some(Level::V0_6);
-            of_reason.max(Some(past.alarm.level()))
-        }
-        Keyspace::Certificate => Some(decode_internal::<DeviceCertificates>(row)?.level()),
-        Keyspace::Partition if key == Gaps::key() => Some(Level::V0_6),
-        _ => None,
-    };
-    let of_value = of_value.filter(|level| *level >= Level::V0_5);
-    Ok(of_keyspace.max(of_value.unwrap_or_default()))
 }
 
 /// Checks that a backup row decodes as the type that the state machine expects.

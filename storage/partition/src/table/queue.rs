@@ -122,7 +122,7 @@ pub(crate) fn decode_message(bytes: &[u8]) -> Result<QueuedMessage, PartitionErr
     into_row(codec::decode(VERSION, bytes))
 }
 
-/// Encodes content for both the command and the stored row.
+/// Encodes content for both the operation and the stored row.
 pub(crate) fn encode_content(content: &Event) -> Vec<u8> {
     codec::encode(VERSION, content)
 }

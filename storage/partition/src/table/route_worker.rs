@@ -1,6 +1,6 @@
 //! Rows of route workers: each endpoint's progress and dead letters in this partition.
 
-use roost_model::routing::{LaneRecord, RouteWorkerId, SetAside};
+use roost_model::routing::{RouteWorkerId, RouteWorkerRecord, SetAside};
 use roost_model::{ETag, SequenceNumber, codec};
 
 use super::PARTITION;
@@ -13,11 +13,11 @@ pub(crate) const DEAD_LETTER_TAG: u8 = 4;
 
 /// The saved state of a route worker.
 #[derive(Debug, Clone, PartialEq, Eq, bincode::Encode, bincode::Decode)]
-pub struct StoredLane {
+pub struct StoredRouteWorker {
     pub id: RouteWorkerId,
     /// The version of the hub's routing when this was saved. A leader with an older version must not resume from here.
     pub routing: ETag,
-    pub record: LaneRecord,
+    pub record: RouteWorkerRecord,
 }
 
 pub(crate) fn suffix(id: RouteWorkerId) -> [u8; 9] {
@@ -43,7 +43,7 @@ pub(crate) fn decode_dead_letter(bytes: &[u8]) -> Result<SetAside, PartitionErro
         .map_err(|error| PartitionError::row("partition", error))
 }
 
-impl StoredLane {
+impl StoredRouteWorker {
     pub(crate) fn encode(&self) -> Vec<u8> {
         codec::encode(VERSION, self)
     }

@@ -1,4 +1,4 @@
-//! The rows with a partition's mode in a pair of sites, and with the last command that it has replayed.
+//! The rows with a partition's mode in a pair of sites, and with the last batch that it has replayed.
 
 use bincode::{Decode, Encode};
 use roost_model::{Timestamp, codec};
@@ -11,21 +11,20 @@ use crate::log_entry::EntryDigest;
 const VERSION: u8 = 1;
 pub(crate) const TAG: u8 = 10;
 pub(crate) const KEY_SUFFIX: [u8; 1] = [TAG];
-/// Stored from level 10.
 pub(crate) const REPLAYED_SUFFIX: [u8; 2] = [TAG, 0];
 
-/// Which commands a partition accepts at this site. `epoch` is the site's epoch in which the mode began.
+/// Which operations a partition accepts at this site. `epoch` is the site's epoch in which the mode began.
 ///
 /// The default has no row. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum SiteMode {
-    /// Accepts all commands.
+    /// Accepts all operations.
     Active {
         epoch: u64,
         /// The index of this epoch's planned promotion in this site's log. The other site replays the entries after it.
         start: Option<u64>,
     },
-    /// Accepts all commands, while the leader ends the former primary's sessions after a planned promotion at `start`.
+    /// Accepts all operations, while the leader ends the former primary's sessions after a planned promotion at `start`.
     Promoting { epoch: u64, start: u64 },
     /// Accepts only the steps of a fork, after a forced promotion.
     Forking { epoch: u64, progress: ForkProgress },
@@ -68,7 +67,7 @@ pub(crate) enum ForkStage {
     Shares,
     Transfers,
     Counters,
-    /// Runs before `Counters`, and only if there are such groups, which need level 9.
+    /// Runs before `Counters`, and only if there are such groups.
     KafkaGroups,
 }
 

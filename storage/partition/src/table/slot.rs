@@ -16,7 +16,6 @@ const LEASE: Duration = Duration::from_secs(30);
 
 /// The slots of one partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct Slots {
     /// Identifies the hub's history. `None` until the first slot is created, and after a restore or rescue.
     pub timeline: Option<u128>,
@@ -25,7 +24,6 @@ pub struct Slots {
 
 /// A subscriber's position in one partition's log.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct Slot {
     /// The last entry that the subscriber has made durable.
     pub index: u64,

@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use roost_engine::Batch;
-use roost_model::{Level, SequenceNumber, StoredBatch};
+use roost_model::{SequenceNumber, StoredBatch};
 
 use super::partition_row::PartitionRow;
 use super::rows::Rows;
 use super::{EVENT, PARTITION, event};
 use crate::error::PartitionError;
 use crate::pack::{self, Batches};
+use crate::rules::ApplyRules;
 
 pub(crate) const TAG: u8 = 11;
 /// The longest time between a pack's first and last event. Retention trims only whole packs, so it can be this late.
@@ -129,7 +130,7 @@ impl<'a> TailWriter<'a> {
     pub(crate) fn append(
         &mut self,
         batch: StoredBatch,
-        level: Level,
+        rules: ApplyRules,
         pack_bytes: usize,
         out: &mut Batch,
     ) -> Result<(), PartitionError> {
@@ -138,7 +139,7 @@ impl<'a> TailWriter<'a> {
             self.spill(out);
         }
         self.tail.push(batch);
-        if level < Level::V0_7 || self.tail.bytes > pack::MAX_BYTES {
+        if !rules.packs_events || self.tail.bytes > pack::MAX_BYTES {
             self.spill(out);
         } else if self.tail.bytes >= pack_bytes {
             let batches = self.take();

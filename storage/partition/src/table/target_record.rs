@@ -10,15 +10,16 @@
 
 use bincode::{Decode, Encode};
 use roost_model::job::{TargetError, TargetFault, TargetRecord};
-use roost_model::{Level, TwinSection, codec};
+use roost_model::{TwinSection, codec};
 
 use crate::error::PartitionError;
 use crate::rejection::Rejection;
+use crate::rules::ApplyRules;
 
 const TEXT_VERSION: u8 = 1;
 const CODED_VERSION: u8 = 2;
 
-/// Why applying a command has failed a target. Variants are encoded by position: append only.
+/// Why applying an operation has failed a target. Variants are encoded by position: append only.
 #[derive(Debug, Clone, Copy, Encode, Decode)]
 pub(crate) enum ApplyFailure {
     NotFound,
@@ -55,10 +56,10 @@ impl ApplyFailure {
 pub(crate) fn encode(
     mut record: TargetRecord,
     failure: Option<ApplyFailure>,
-    level: Level,
+    rules: ApplyRules,
 ) -> Vec<u8> {
     match failure {
-        Some(failure) if level >= Level::V0_5 => {
+        Some(failure) if rules.stores_failure_codes => {
             record.error = None;
             return codec::encode(CODED_VERSION, &(record, failure));
         }
@@ -95,12 +96,12 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<TargetRecord, PartitionError> {
 #[cfg(test)]
 mod tests {
     use roost_model::job::JobKind;
-    use roost_model::{Generation, Timestamp};
+    use roost_model::{Generation, Level, Timestamp};
 
     use super::*;
 
     #[test]
-    fn a_failure_is_stored_as_the_released_text_below_level_8_and_as_a_code_from_then_on() {
+    fn a_failure_is_stored_as_a_text_below_level_8_and_as_a_code_from_then_on() {
         let too_large = |section| ApplyFailure::TwinUpdate(Rejection::TwinTooLarge(section));
         for (failure, fault, text) in [
             (
@@ -129,13 +130,13 @@ mod tests {
                 error: Some(TargetError::new(fault, text)),
                 ..record.clone()
             };
-            let old = encode(record.clone(), Some(failure), Level::V0_4);
+            let old = encode(record.clone(), Some(failure), ApplyRules::at(Level::V0_4));
             assert_eq!(old, codec::encode(1, &shown));
-            let new = encode(record, Some(failure), Level::V0_5);
+            let new = encode(record, Some(failure), ApplyRules::at(Level::V0_5));
             assert!(!String::from_utf8_lossy(&new).contains(text));
             assert_eq!(decode(&old).unwrap(), shown);
             assert_eq!(decode(&new).unwrap(), shown);
-            assert_eq!(encode(shown, None, Level::V0_5), old);
+            assert_eq!(encode(shown, None, ApplyRules::at(Level::V0_5)), old);
         }
     }
 }

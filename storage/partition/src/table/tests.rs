@@ -16,10 +16,6 @@ use crate::table::partition_row::PartitionRow;
 use crate::table::site::{ForkProgress, ForkStage, SiteMode};
 use crate::will::Will;
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 #[test]
 fn the_partition_row_has_a_stable_encoding() {
     let row = PartitionRow {
@@ -48,7 +44,7 @@ fn the_partition_row_has_a_stable_encoding() {
         feedback_next: 17,
     };
     let golden = "010201fb2c010201fb2c01fbe803fc701101000504060708090a0b0c0d0e0f1011";
-    assert_eq!(hex(&row.encode()), golden);
+    assert_eq!(hex::encode(row.encode()), golden);
     assert_eq!(
         PartitionRow::decode(PartitionId(2), &row.encode()).unwrap(),
         row
@@ -80,7 +76,7 @@ fn a_session_row_has_a_stable_encoding() {
     };
     let golden =
         "010708030401000002011001016d01d761d406af2a4a5a014d01000003627965fbe803fbe903fb2c01";
-    assert_eq!(hex(&session::encode(&state)), golden);
+    assert_eq!(hex::encode(session::encode(&state)), golden);
     assert_eq!(session::decode(&session::encode(&state)).unwrap(), state);
 }
 
@@ -91,21 +87,23 @@ fn small_rows_have_a_stable_encoding() {
         sequence: at,
         updated_at: Timestamp(1000),
     };
-    assert_eq!(hex(&checkpoint::encode(&checkpoint)), "0105fbe803");
+    assert_eq!(hex::encode(checkpoint::encode(&checkpoint)), "0105fbe803");
     assert_eq!(
-        hex(&Mark {
-            sequence: at,
-            bytes: 300
-        }
-        .encode()),
+        hex::encode(
+            Mark {
+                sequence: at,
+                bytes: 300
+            }
+            .encode()
+        ),
         "01fb2c01"
     );
-    assert_eq!(hex(&mark::suffix(at)), "020000000000000005");
+    assert_eq!(hex::encode(mark::suffix(at)), "020000000000000005");
     let members = (
         Some(Position { index: 1, term: 2 }),
         Bytes::from_static(&[0xaa]),
     );
-    assert_eq!(hex(&membership::encode(&members)), "0101010201aa");
+    assert_eq!(hex::encode(membership::encode(&members)), "0101010201aa");
     assert_eq!(
         membership::decode(&membership::encode(&members)).unwrap(),
         members
@@ -137,7 +135,7 @@ fn a_sites_mode_has_a_stable_encoding() {
         (following.stopped(epoch), "01040301fbe803"),
         (following, "0103030105fbe8030100"),
     ] {
-        assert_eq!(hex(&mode.to_row()), golden, "{mode:?}");
+        assert_eq!(hex::encode(mode.to_row()), golden, "{mode:?}");
     }
 }
 
@@ -154,7 +152,7 @@ fn the_pointer_reads_back_and_is_zero_before_it_is_written() {
         store.write(batch).unwrap();
         assert_eq!(pointer::read(&store, group).unwrap(), prefix);
         let value = store.get(PARTITION, &group.0.to_be_bytes()).unwrap();
-        assert_eq!(hex(&value.unwrap()), bytes);
+        assert_eq!(hex::encode(value.unwrap()), bytes);
     }
 }
 

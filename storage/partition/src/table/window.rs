@@ -17,7 +17,7 @@
 use std::ops::Range;
 
 use roost_engine::Batch;
-use roost_model::{BatchHeader, Level, Record, SequenceNumber, codec};
+use roost_model::{BatchHeader, Record, SequenceNumber, codec};
 
 use super::rows::Rows;
 use super::topic_postings::{BUCKETS, OpenTopics, Posting, TopicSummary, bucket_of};
@@ -407,8 +407,8 @@ impl OpenWindow {
             .unwrap_or(self.range.end)
     }
 
-    /// Returns the rows that store the window at `level`.
-    pub(crate) fn into_rows(self, level: Level) -> Vec<(KeySuffix, Vec<u8>)> {
+    /// Returns the rows that store the window.
+    pub(crate) fn into_rows(self, with_topics: bool) -> Vec<(KeySuffix, Vec<u8>)> {
         debug_assert!(!self.range.is_empty());
         let first = self.range.start;
         let mut rows = Vec::new();
@@ -424,7 +424,7 @@ impl OpenWindow {
             stored
         };
         let stored = push_buckets(0, &self.buckets);
-        let value = if level >= Level::V0_5 {
+        let value = if with_topics {
             let topics = TopicSummary {
                 buckets: push_buckets(FIRST_TOPIC_BUCKET, &self.topics.buckets),
                 has_telemetry: self.topics.has_telemetry,

@@ -10,8 +10,9 @@ use roost_model::{Level, Precondition, Status, Timestamp};
 use serde_json::Value;
 
 use super::support::{GROUP, PARTITION, Replica, id, merge, one_shot, update, update_twin, will};
+use crate::operation::ChangeAlarms;
 use crate::table::window;
-use crate::{AlarmChange, AlarmMonitor, DeleteIdentity, DetachReason, EntryCommand, UpdateTwin};
+use crate::{AlarmChange, AlarmMonitor, DeleteIdentity, DetachReason, UpdateTwin};
 
 const SILENT_FOR: Duration = Duration::from_secs(10);
 
@@ -47,7 +48,7 @@ impl Leader {
     }
 
     fn apply(&mut self, changes: Vec<AlarmChange>) {
-        self.replica.run(EntryCommand::ChangeAlarms {
+        self.replica.run(ChangeAlarms {
             hub: "hub".to_owned(),
             changes,
         });
@@ -139,8 +140,8 @@ fn a_sessions_last_message_time_is_saved_before_a_fork() {
     leader.replica.send_event("d", "x");
     let sent = leader.replica.now;
     let store = &leader.replica.store;
-    crate::save_last_messages(store, GROUP, PARTITION, Level::V0_4).unwrap();
-    crate::fork(store, GROUP, PARTITION, bytes::Bytes::new(), sent).unwrap();
+    crate::save_last_messages(store, GROUP, PARTITION).unwrap();
+    crate::fork(store, GROUP, PARTITION, bytes::Bytes::new(), sent, 0).unwrap();
     leader.replica.switch_to(GROUP);
     assert_eq!(leader.last_message_at("d"), sent);
 }

@@ -7,7 +7,7 @@ use roost_model::{SequenceNumber, Timestamp};
 use super::history::{entries, run_history};
 use super::support::{PARTITION, Replica, id};
 use crate::table::{CHECKPOINT, FEEDBACK, QUEUE, QUEUE_EXPIRY};
-use crate::{BackupCounts, BackupRow, PartitionBackup, TrimEvents, fork_at_level, schedule_wills};
+use crate::{BackupCounts, BackupRow, PartitionBackup, TrimEvents, fork, schedule_wills};
 
 /// A group of a hub whose events are in a shard, unlike those of the source.
 pub(super) const TARGET: GroupId = GroupId(7 << 16 | 2);
@@ -36,9 +36,16 @@ pub(super) fn restored(
         write(backup.read_events(page).unwrap());
     }
     backup.finish_restore(&target.store, TARGET).unwrap();
-    schedule_wills(&target.store, TARGET, source.now, source.level).unwrap();
-    let (at, level) = (source.now, source.level);
-    fork_at_level(&target.store, TARGET, PARTITION, Bytes::new(), at, 0, level).unwrap();
+    schedule_wills(&target.store, TARGET, source.now).unwrap();
+    fork(
+        &target.store,
+        TARGET,
+        PARTITION,
+        Bytes::new(),
+        source.now,
+        0,
+    )
+    .unwrap();
     target.switch_to(TARGET);
     target.now = source.now;
     target.level = source.level;

@@ -2,17 +2,18 @@ use roost_model::twin::{SectionChange, SectionJson, StoredSection, TwinLimits, T
 use roost_model::{ETag, Limits, Precondition};
 
 use super::support::{Replica, create, edge, id, keys, patch, symmetric};
-use crate::{Command, DeleteIdentity, ImportedTwin, Outcome, PutIdentity, PutMode, Rejection};
+use crate::operation::{IdentityPut, Operation, Output};
+use crate::{DeleteIdentity, ImportedTwin, PutIdentity, PutMode, Rejection};
 
 fn put(name: &str, mode: PutMode) -> PutIdentity {
-    let command = create(name);
+    let operation = create(name);
     PutIdentity {
-        draft: command.draft,
+        draft: operation.draft,
         replace_authentication: false,
         mode,
         precondition: Precondition::None,
         twin: None,
-        limits: command.limits,
+        limits: operation.limits,
     }
 }
 
@@ -23,49 +24,61 @@ fn the_put_mode_controls_creation_and_update() {
         replica.reject(put("dev", PutMode::Update)),
         Rejection::DeviceNotFound
     );
-    let created = replica.run(put("dev", PutMode::CreateOrUpdate));
-    assert!(matches!(created, Outcome::Created(_)));
+    let created = replica.execute(put("dev", PutMode::CreateOrUpdate));
+    assert!(matches!(created, Ok(IdentityPut::Created(_))));
     assert_eq!(
         replica.reject(put("dev", PutMode::Create)),
         Rejection::DeviceAlreadyExists
     );
     for mode in [PutMode::Update, PutMode::CreateOrUpdate] {
-        assert!(matches!(replica.run(put("dev", mode)), Outcome::Updated(_)));
+        assert!(matches!(
+            replica.execute(put("dev", mode)),
+            Ok(IdentityPut::Updated(_))
+        ));
     }
     let module = put("dev/mod", PutMode::Create);
-    assert!(matches!(replica.run(module), Outcome::Created(_)));
+    assert!(matches!(
+        replica.execute(module),
+        Ok(IdentityPut::Created(_))
+    ));
     replica.assert_invariants();
 }
 
 #[test]
 fn a_precondition_applies_only_to_an_existing_identity() {
     let mut replica = Replica::new();
-    let mut command = put("dev", PutMode::CreateOrUpdate);
-    command.precondition = Precondition::Matches(ETag(1000));
-    assert!(matches!(replica.run(command.clone()), Outcome::Created(_)));
+    let mut operation = put("dev", PutMode::CreateOrUpdate);
+    operation.precondition = Precondition::Matches(ETag(1000));
+    assert!(matches!(
+        replica.execute(operation.clone()),
+        Ok(IdentityPut::Created(_))
+    ));
     assert_eq!(
-        replica.reject(command.clone()),
+        replica.reject(operation.clone()),
         Rejection::PreconditionFailed
     );
     let etag = replica.reader().identity(&id("dev")).unwrap().unwrap().etag;
-    command.precondition = Precondition::Matches(etag);
-    assert!(matches!(replica.run(command), Outcome::Updated(_)));
+    operation.precondition = Precondition::Matches(etag);
+    assert!(matches!(
+        replica.execute(operation),
+        Ok(IdentityPut::Updated(_))
+    ));
 }
 
 #[test]
 fn an_existing_identity_keeps_its_keys_unless_they_are_replaced() {
     let mut replica = Replica::new();
     replica.create("dev");
-    let mut command = put("dev", PutMode::CreateOrUpdate);
-    command.draft.authentication = keys(2);
+    let mut operation = put("dev", PutMode::CreateOrUpdate);
+    operation.draft.authentication = keys(2);
     let authentication = |replica: &Replica| {
         let record = replica.reader().identity(&id("dev")).unwrap().unwrap();
         record.authentication
     };
-    replica.run(command.clone());
+    replica.run(operation.clone());
     assert_eq!(authentication(&replica), keys(1));
-    command.replace_authentication = true;
-    let Outcome::Updated(updated) = replica.run(command) else {
+    operation.replace_authentication = true;
+    let Ok(IdentityPut::Updated(updated)) = replica.execute(operation) else {
         panic!("not updated")
     };
     assert_eq!(updated.record.authentication, keys(2));
@@ -83,8 +96,14 @@ fn importing_a_runtime_module_after_its_edge_device_updates_it() {
     let mut agent = put("gate/$edgeAgent", PutMode::CreateOrUpdate);
     agent.draft.managed_by = Some("iotEdge".into());
     let outcomes = replica.propose(vec![device.into(), agent.into()]);
-    assert!(matches!(outcomes[0], Outcome::Created(_)));
-    assert!(matches!(outcomes[1], Outcome::Updated(_)));
+    assert!(matches!(
+        outcomes[0],
+        Ok(Output::PutIdentity(IdentityPut::Created(_)))
+    ));
+    assert!(matches!(
+        outcomes[1],
+        Ok(Output::PutIdentity(IdentityPut::Updated(_)))
+    ));
     assert_eq!(replica.reader().statistics().modules, 2);
     replica.assert_invariants();
 }
@@ -113,17 +132,17 @@ fn reported(replica: &Replica, name: &str) -> String {
 #[test]
 fn a_twin_is_imported_with_its_identity() {
     let mut replica = Replica::new();
-    let created = replica.run(with_twin("dev", PutMode::CreateOrUpdate, r#"{"a":1}"#));
-    assert!(matches!(created, Outcome::Created(_)));
+    let created = replica.execute(with_twin("dev", PutMode::CreateOrUpdate, r#"{"a":1}"#));
+    assert!(matches!(created, Ok(IdentityPut::Created(_))));
     assert_eq!(reported(&replica, "dev"), r#"{"a":1}"#);
-    let Outcome::Updated(updated) =
-        replica.run(with_twin("dev", PutMode::CreateOrUpdate, r#"{"b":2}"#))
+    let Ok(IdentityPut::Updated(updated)) =
+        replica.execute(with_twin("dev", PutMode::CreateOrUpdate, r#"{"b":2}"#))
     else {
         panic!("not updated")
     };
     assert_eq!(reported(&replica, "dev"), r#"{"b":2}"#);
     assert_eq!(updated.desired.unwrap().version, 3);
-    // A command without a twin leaves the stored twin unchanged.
+    // An operation without a twin leaves the stored twin unchanged.
     replica.run(put("dev", PutMode::Update));
     assert_eq!(reported(&replica, "dev"), r#"{"b":2}"#);
     replica.assert_invariants();
@@ -162,11 +181,11 @@ fn a_default_twin_is_not_stored() {
     let rows = |replica: &Replica| replica.partition.dump().len();
     let mut bare = Replica::new();
     bare.run(put("dev", PutMode::Create));
-    let mut command = with_twin("dev", PutMode::Create, "{}");
-    let twin = command.twin.as_mut().unwrap();
+    let mut operation = with_twin("dev", PutMode::Create, "{}");
+    let twin = operation.twin.as_mut().unwrap();
     twin.update.desired = None;
     twin.update.reported = None;
-    replica.run(command);
+    replica.run(operation);
     assert_eq!(rows(&replica), rows(&bare));
 }
 
@@ -217,19 +236,18 @@ fn an_export_that_is_imported_again_gives_the_same_twins() {
     source.patch_desired("gate/$edgeHub", r#"{"routes":{"a":1}}"#);
     source.patch_desired("gate/meter", r#"{"rate":5}"#);
     let names = [EDGE.as_slice(), &["gate/meter"]].concat();
-    let lines = |replica: &Replica| -> Vec<Command> {
+    let lines = |replica: &Replica| -> Vec<Operation> {
         let lines = names.iter().map(|name| line(&source, name).into());
-        let mut lines: Vec<Command> = lines.collect();
-        replica.reader().leave_out_unchanged(&mut lines).unwrap();
+        let mut lines: Vec<Operation> = lines.collect();
+        replica.reader().strip_unchanged_twins(&mut lines).unwrap();
         lines
     };
 
     let mut target = Replica::new();
     for _ in 0..2 {
-        let commands = lines(&target);
-        for outcome in target.propose(commands) {
-            let is_done = matches!(outcome, Outcome::Created(_) | Outcome::Updated(_));
-            assert!(is_done, "{outcome:?}");
+        let operations = lines(&target);
+        for outcome in target.propose(operations) {
+            assert!(outcome.is_ok(), "{outcome:?}");
         }
         for name in &names {
             assert_eq!(exported(&target, name), exported(&source, name), "{name}");
@@ -241,8 +259,8 @@ fn an_export_that_is_imported_again_gives_the_same_twins() {
         twins.map(Result::unwrap).collect()
     };
     let before = twins(&source);
-    let commands = lines(&source);
-    source.propose(commands);
+    let operations = lines(&source);
+    source.propose(operations);
     assert_eq!(twins(&source), before);
     source.assert_invariants();
 }
@@ -257,15 +275,21 @@ fn a_twin_that_an_earlier_line_changes_or_removes_is_written_whole() {
         identity: id("dev"),
         precondition: Precondition::None,
     };
-    let mut commands = vec![delete.into(), line(&replica, "dev").into()];
-    replica.reader().leave_out_unchanged(&mut commands).unwrap();
-    replica.propose(commands);
+    let mut operations = vec![delete.into(), line(&replica, "dev").into()];
+    replica
+        .reader()
+        .strip_unchanged_twins(&mut operations)
+        .unwrap();
+    replica.propose(operations);
     assert_eq!(exported(&replica, "dev"), exported_before);
 
     let other = with_twin("dev", PutMode::Update, r#"{"rate":6}"#);
-    let mut commands = vec![other.into(), line(&replica, "dev").into()];
-    replica.reader().leave_out_unchanged(&mut commands).unwrap();
-    replica.propose(commands);
+    let mut operations = vec![other.into(), line(&replica, "dev").into()];
+    replica
+        .reader()
+        .strip_unchanged_twins(&mut operations)
+        .unwrap();
+    replica.propose(operations);
     let twin = replica.reader().twin(&id("dev")).unwrap();
     assert_eq!(
         serde_json::to_string(&twin.view().desired).unwrap(),

@@ -131,10 +131,7 @@ fn a_device_that_was_deleted_before_the_upgrade_passes_on_no_certificate() {
             .certificates(&id("d").device)
             .unwrap()
             .unwrap();
-        assert_eq!(
-            (stored.is_revoked(&leaf), stored.level()),
-            (is_revoked, level)
-        );
+        assert_eq!(stored.is_revoked(&leaf), is_revoked);
     }
 }
 

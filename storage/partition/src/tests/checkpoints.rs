@@ -1,7 +1,7 @@
 use roost_model::SequenceNumber;
 
 use super::support::Replica;
-use crate::{Checkpoint, DeleteCheckpoint, Outcome, Rejection, SetCheckpoint};
+use crate::{Checkpoint, DeleteCheckpoint, Rejection, SetCheckpoint};
 
 fn set(group: &str, sequence: u64) -> SetCheckpoint {
     SetCheckpoint {
@@ -41,7 +41,7 @@ fn each_group_has_its_own_checkpoint() {
 fn a_checkpoint_can_be_rewound_and_deleted() {
     let mut replica = with_five_events();
     replica.run(set("g", 4));
-    assert!(matches!(replica.run(set("g", 0)), Outcome::Checkpointed(_)));
+    assert!(replica.execute(set("g", 0)).is_ok());
     assert_eq!(
         replica
             .reader()
@@ -53,8 +53,8 @@ fn a_checkpoint_can_be_rewound_and_deleted() {
         0
     );
     let delete = DeleteCheckpoint { group: "g".into() };
-    assert_eq!(replica.run(delete.clone()), Outcome::CheckpointDeleted);
-    assert_eq!(replica.run(delete), Outcome::CheckpointDeleted);
+    assert_eq!(replica.execute(delete.clone()), Ok(()));
+    assert_eq!(replica.execute(delete), Ok(()));
     assert_eq!(replica.reader().checkpoint("g").unwrap(), None);
 }
 

@@ -151,7 +151,7 @@ fn a_hub_with_a_damaged_block_can_be_erased() {
     store.tolerate_damaged_files();
     crate::check_events(&store, group, PARTITION).unwrap_err();
 
-    crate::destroy_unit(&store, HubId(0)).unwrap();
+    crate::destroy_hub(&store, HubId(0)).unwrap();
     assert!(!path.exists());
     assert_eq!(store.damaged_files(), []);
 }
@@ -198,7 +198,7 @@ fn the_log_is_applied_after_a_start_with_damage_among_the_last_events() {
     replica.partition = Partition::open_damaged(store.clone(), GROUP, PARTITION, settings())
         .unwrap()
         .0;
-    replica.partition.apply(source.log.clone()).unwrap();
+    replica.partition.apply_entries(source.log.clone()).unwrap();
     (replica.log, replica.now) = (source.log.clone(), source.now);
     let file = &replica.store.damaged_files()[0];
     assert!(replica.reader().needs_to_open(file));

@@ -1,7 +1,7 @@
 use roost_model::{DeviceId, EdgeScope};
 
 use super::support::{Replica, create, edge, id, update};
-use crate::{Outcome, RegistryLimits, Rejection, Statistics};
+use crate::{RegistryLimits, Rejection, Statistics};
 
 fn modules(replica: &Replica, device: &str) -> Vec<String> {
     let device: DeviceId = device.parse().unwrap();
@@ -14,15 +14,15 @@ fn modules(replica: &Replica, device: &str) -> Vec<String> {
 }
 
 fn new_edge(name: &str) -> crate::CreateIdentity {
-    let mut command = create(name);
-    command.draft.edge = Some(edge());
-    command
+    let mut operation = create(name);
+    operation.draft.edge = Some(edge());
+    operation
 }
 
 #[test]
 fn an_edge_device_comes_with_the_modules_of_its_runtime() {
     let mut replica = Replica::new();
-    assert!(matches!(replica.run(new_edge("gate")), Outcome::Created(_)));
+    assert!(replica.execute(new_edge("gate")).is_ok());
     assert_eq!(modules(&replica, "gate"), ["$edgeAgent", "$edgeHub"]);
     let agent = replica
         .reader()
@@ -67,19 +67,19 @@ fn toggling_the_edge_capability_adds_and_removes_runtime_modules() {
 #[test]
 fn the_modules_of_the_runtime_count_against_the_limit() {
     let mut replica = Replica::new();
-    let mut command = new_edge("gate");
+    let mut operation = new_edge("gate");
     let limits = |identities| RegistryLimits {
         identities,
         ..RegistryLimits::default()
     };
-    command.limits = limits(2);
+    operation.limits = limits(2);
     assert_eq!(
-        replica.reject(command.clone()),
+        replica.reject(operation.clone()),
         Rejection::TooManyIdentities
     );
     assert_eq!(replica.reader().statistics(), Statistics::default());
-    command.limits = limits(3);
-    assert!(matches!(replica.run(command), Outcome::Created(_)));
+    operation.limits = limits(3);
+    assert!(replica.execute(operation).is_ok());
     replica.assert_invariants();
 }
 
@@ -87,19 +87,15 @@ fn the_modules_of_the_runtime_count_against_the_limit() {
 fn an_imported_edge_device_keeps_its_scope() {
     let mut replica = Replica::new();
     let scope = "ms-azure-iot-edge://gate-637";
-    let mut command = new_edge("gate");
-    command.draft.device_scope = Some("ms-azure-iot-edge://other-637".into());
-    assert_eq!(replica.reject(command.clone()), Rejection::InvalidScope);
-    command.draft.device_scope = Some(scope.into());
-    let Outcome::Created(record) = replica.run(command) else {
-        panic!("not created")
-    };
+    let mut operation = new_edge("gate");
+    operation.draft.device_scope = Some("ms-azure-iot-edge://other-637".into());
+    assert_eq!(replica.reject(operation.clone()), Rejection::InvalidScope);
+    operation.draft.device_scope = Some(scope.into());
+    let record = replica.execute(operation).unwrap();
     assert_eq!(record.device_scope.as_deref(), Some(scope));
     let mut child = new_edge("lower");
     child.draft.parent_scopes = vec![scope.into()];
-    let Outcome::Created(record) = replica.run(child) else {
-        panic!("not created")
-    };
+    let record = replica.execute(child).unwrap();
     let own = EdgeScope::parse(record.device_scope.as_deref().unwrap()).unwrap();
     assert_eq!(own.device.as_str(), "lower");
     assert_eq!(record.parent_scopes, [scope]);

@@ -27,7 +27,10 @@ fn send(replica: &mut Replica, seed: u64, events: u64) {
 
 pub(super) fn follower_of(source: &Replica) -> Replica {
     let mut follower = Replica::new();
-    follower.partition.apply(source.log.clone()).unwrap();
+    follower
+        .partition
+        .apply_entries(source.log.clone())
+        .unwrap();
     (follower.level, follower.now) = (source.level, source.now);
     follower
 }
@@ -84,7 +87,7 @@ fn a_returning_replica_gets_only_what_it_missed_and_then_follows_the_log() {
     }
     send(&mut source, 200, 2);
     trim(&mut source, 61);
-    target.partition.apply(source.log.clone()).unwrap();
+    target.partition.apply_entries(source.log.clone()).unwrap();
     target.assert_equals(&source);
     assert_eq!(catch_up(&target, &mut Replica::new()), 16);
 
@@ -181,7 +184,7 @@ fn a_complete_copy_outlasts_the_entries_that_it_includes() {
     send(&mut source, 200, 2);
     let mut import = receive(&target, &missing(&source, &target));
     import.finish().unwrap();
-    target.partition.apply(included).unwrap();
+    target.partition.apply_entries(included).unwrap();
     target.partition.adopt(import).unwrap();
     target.assert_equals(&source);
 }
@@ -193,7 +196,15 @@ fn a_fork_and_a_destroyed_replica_keep_no_staged_events() {
     send(&mut source, 100, 20);
     interrupt(&source, &target);
     for replica in [&mut target, &mut other] {
-        crate::fork(&replica.store, GROUP, PARTITION, Bytes::new(), source.now).unwrap();
+        crate::fork(
+            &replica.store,
+            GROUP,
+            PARTITION,
+            Bytes::new(),
+            source.now,
+            0,
+        )
+        .unwrap();
         replica.switch_to(GROUP);
     }
     target.assert_equals(&other);
@@ -282,7 +293,7 @@ fn repair_a_file_at(level: Level, damaged_offset: fn(usize) -> usize) {
         "{read:?}"
     );
     send(&mut source, 100, 1);
-    target.partition.apply(source.log.clone()).unwrap();
+    target.partition.apply_entries(source.log.clone()).unwrap();
 
     let [file] = &target.store.damaged_files()[..] else {
         panic!("one file is damaged")

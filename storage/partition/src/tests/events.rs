@@ -3,15 +3,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use proptest::prelude::*;
-use roost_model::{BatchHeader, SequenceNumber, Timestamp};
+use roost_model::{BatchHeader, Level, SequenceNumber, Timestamp};
 
 use super::support::{GROUP, PARTITION, Replica, append, id, record, settings};
+use crate::operation::{Operation, OperationBatch};
 use crate::table::rows::Rows;
 use crate::table::{self, EVENT, prefix::Prefix};
-use crate::{
-    AppendEvents, AppendRejection, Command, Envelope, Outcome, Partition, PartitionError,
-    PartitionSettings, Payload,
-};
+use crate::{AppendEvents, AppendRejection, Partition, PartitionError, PartitionSettings, Payload};
 
 fn sequence(number: u64) -> SequenceNumber {
     SequenceNumber(number)
@@ -221,19 +219,22 @@ fn an_append_with_a_wrong_count_stops_the_replica() {
         let epoch = replica.attach("dev").epoch;
         let whole = record("dev", epoch, 1, "1");
         let records = whole.slice(..whole.len() - cut);
-        let command = Command::from(AppendEvents { count, records });
-        let envelope = Envelope {
+        let operation = Operation::from(AppendEvents { count, records });
+        let batch = OperationBatch {
             at: replica.now,
-            commands: vec![command],
+            operations: vec![operation],
             hub: None,
         };
-        let entry = (replica.next_position(), Payload::Command(envelope.encode()));
-        let result = replica.partition.apply(vec![entry.clone()]);
+        let entry = (
+            replica.next_position(),
+            Payload::Command(batch.encode_at(Level::FIRST)),
+        );
+        let result = replica.partition.apply_entries(vec![entry.clone()]);
         assert!(
             matches!(result, Err(PartitionError::Records(_))),
             "{result:?}"
         );
-        let again = replica.partition.apply(vec![entry]);
+        let again = replica.partition.apply_entries(vec![entry]);
         assert!(matches!(again, Err(PartitionError::Stopped)), "{again:?}");
     }
 }
@@ -268,7 +269,7 @@ proptest! {
             replica.now.0 += clock_step;
             let records: Vec<_> =
                 (next..next + count).map(|n| record("dev", epoch, n, "x")).collect();
-            prop_assert!(matches!(replica.run(append(&records)), Outcome::Appended(_)));
+            prop_assert!(replica.execute(append(&records)).is_ok());
             next += count;
             times.extend((0..count).map(|_| replica.reader().bounds().last_enqueued_at));
         }

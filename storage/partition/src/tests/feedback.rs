@@ -34,9 +34,9 @@ fn feedback_covers_only_the_requested_outcomes() {
     for acknowledge in Acknowledge::ALL {
         for how in [Settlement::Complete, Settlement::Reject] {
             let content = roost_model::Event::default();
-            let command =
+            let operation =
                 crate::EnqueueMessage::new(id("dev"), &content, acknowledge, None, limits());
-            replica.enqueue_with(command);
+            replica.enqueue_with(operation);
             let locked = replica.lock("dev", NO_SESSION, 1);
             replica.settle("dev", token(&locked, 0), how).unwrap();
         }

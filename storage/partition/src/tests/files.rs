@@ -13,9 +13,9 @@ use roost_model::{ETag, LockToken, Settlement, Status, Timestamp};
 
 use super::support::{self, Replica};
 use crate::{
-    CommitFile, DeleteFile, ExpireUploads, FileCommand, FileOutcome, FinishUpload,
-    LockFileNotification, MarkFileCopied, NotificationLimits, Outcome, SettleFileNotification,
-    StartUpload, UpdateIdentity,
+    CommitFile, DeleteFile, ExpireUploads, FileOperation, FileOutcome, FinishUpload,
+    LockFileNotification, MarkFileCopied, NotificationLimits, SettleFileNotification, StartUpload,
+    UpdateIdentity,
 };
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -66,11 +66,10 @@ impl Replica {
         replica
     }
 
-    fn change(&mut self, command: FileCommand) -> Result<FileOutcome, FileRefusal> {
-        match self.run(command) {
-            Outcome::File(FileOutcome::Refused(refusal)) => Err(refusal),
-            Outcome::File(outcome) => Ok(outcome),
-            other => panic!("{other:?}"),
+    fn change(&mut self, operation: FileOperation) -> Result<FileOutcome, FileRefusal> {
+        match self.execute(operation).unwrap() {
+            FileOutcome::Refused(refusal) => Err(refusal),
+            outcome => Ok(outcome),
         }
     }
 
@@ -83,18 +82,18 @@ impl Replica {
             ttl: MINUTE,
             max_open: 2,
         };
-        self.change(FileCommand::Start(start)).map(drop)
+        self.change(FileOperation::Start(start)).map(drop)
     }
 
     fn commit_file(&mut self, commit: CommitFile) -> Result<StoredFile, FileRefusal> {
-        match self.change(FileCommand::Commit(commit))? {
+        match self.change(FileOperation::Commit(commit))? {
             FileOutcome::Committed(file) => Ok(*file),
             other => panic!("{other:?}"),
         }
     }
 
     fn finish_upload(&mut self, finish: FinishUpload) -> Result<(), FileRefusal> {
-        self.change(FileCommand::Finish(finish)).map(drop)
+        self.change(FileOperation::Finish(finish)).map(drop)
     }
 
     fn upload_file(&mut self, upload: u8, file: &str, size: u64, awaits_copy: bool) -> StoredFile {
@@ -114,7 +113,7 @@ impl Replica {
             duration: MINUTE,
             max_deliveries: LIMITS.max_deliveries,
         };
-        match self.change(FileCommand::LockNotification(lock)).unwrap() {
+        match self.change(FileOperation::LockNotification(lock)).unwrap() {
             FileOutcome::Locked(token, notification) => Some((token, *notification)),
             _ => None,
         }
@@ -125,7 +124,7 @@ impl Replica {
         token: LockToken,
         how: Settlement,
     ) -> Result<(), FileRefusal> {
-        self.change(FileCommand::SettleNotification(SettleFileNotification {
+        self.change(FileOperation::SettleNotification(SettleFileNotification {
             token,
             how,
         }))
@@ -142,7 +141,7 @@ impl Replica {
             is_abort: false,
             max_deliveries: LIMITS.max_deliveries,
         };
-        self.change(FileCommand::Expire(expire)).unwrap();
+        self.change(FileOperation::Expire(expire)).unwrap();
     }
 
     fn totals(&self) -> FileTotals {
@@ -151,7 +150,7 @@ impl Replica {
 }
 
 #[test]
-fn repeated_commands_give_one_file_and_one_notification() {
+fn repeated_operations_give_one_file_and_one_notification() {
     let mut replica = Replica::with_camera();
     for _ in 0..2 {
         replica.start(1, "cam/a").unwrap();
@@ -318,7 +317,7 @@ fn a_commit_enforces_its_condition_and_the_limits() {
     );
     assert!(reader.files("ca/", Some(&name("z")), 9).unwrap().is_empty());
     let delete = |condition| {
-        FileCommand::Delete(DeleteFile {
+        FileOperation::Delete(DeleteFile {
             name: name("cam/a"),
             condition,
         })
@@ -393,7 +392,7 @@ fn a_notification_waits_for_the_object_store_and_names_the_object() {
         let name = file.name.clone();
         let object = Some(object.clone());
         replica
-            .change(FileCommand::MarkCopied(MarkFileCopied {
+            .change(FileOperation::MarkCopied(MarkFileCopied {
                 name,
                 etag,
                 object,

@@ -2,9 +2,10 @@ use roost_model::twin::TwinLimits;
 use roost_model::{DetachReason, Generation, IdentityRecord, Level, Limits, Precondition};
 
 use super::support::{Replica, attach, create, edge, id, patch, record, update};
+use crate::operation::IdentityPut;
 use crate::{
-    Command, DeleteIdentity, DeployModules, JobCommand, Outcome, PutIdentity, PutMode,
-    RegistryLimits, Rejection, RestoreIdentity,
+    DeleteIdentity, DeployModules, JobOperation, PutIdentity, PutMode, RegistryLimits, Rejection,
+    RestoreIdentity,
 };
 
 const AGENT: &str = "gate/$edgeAgent";
@@ -16,14 +17,14 @@ fn replica() -> Replica {
 }
 
 fn restore(name: &str, generation: u64) -> RestoreIdentity {
-    let command = create(name);
+    let operation = create(name);
     let put = PutIdentity {
-        draft: command.draft,
+        draft: operation.draft,
         replace_authentication: true,
         mode: PutMode::CreateOrUpdate,
         precondition: Precondition::None,
         twin: None,
-        limits: command.limits,
+        limits: operation.limits,
     };
     RestoreIdentity {
         put,
@@ -32,9 +33,9 @@ fn restore(name: &str, generation: u64) -> RestoreIdentity {
 }
 
 fn restore_gateway() -> RestoreIdentity {
-    let mut command = restore("gate", 10);
-    command.put.draft.edge = Some(edge());
-    command
+    let mut operation = restore("gate", 10);
+    operation.put.draft.edge = Some(edge());
+    operation
 }
 
 fn stored(replica: &Replica, name: &str) -> IdentityRecord {
@@ -42,18 +43,18 @@ fn stored(replica: &Replica, name: &str) -> IdentityRecord {
 }
 
 fn delete(replica: &mut Replica, name: &str) {
-    let outcome = replica.run(DeleteIdentity {
+    let outcome = replica.execute(DeleteIdentity {
         identity: id(name),
         precondition: Precondition::None,
     });
-    assert!(matches!(outcome, Outcome::Deleted(_)));
+    assert!(outcome.is_ok());
 }
 
 fn assert_agent_keeps_its_generation(replica: &mut Replica) {
     let before = stored(replica, AGENT).generation;
     assert!(matches!(
-        replica.run(restore(AGENT, 77)),
-        Outcome::Updated(_)
+        replica.execute(restore(AGENT, 77)),
+        Ok(IdentityPut::Updated(_))
     ));
     assert_eq!(stored(replica, AGENT).generation, before);
     replica.assert_invariants();
@@ -62,14 +63,13 @@ fn assert_agent_keeps_its_generation(replica: &mut Replica) {
 #[test]
 fn only_a_new_identity_takes_the_imported_generation() {
     let mut replica = replica();
-    assert_eq!(Command::from(restore("dev", 5)).level(), Level::V0_5);
     assert!(matches!(
-        replica.run(restore("dev", 5)),
-        Outcome::Created(_)
+        replica.execute(restore("dev", 5)),
+        Ok(IdentityPut::Created(_))
     ));
     assert!(matches!(
-        replica.run(restore("dev", 6)),
-        Outcome::Updated(_)
+        replica.execute(restore("dev", 6)),
+        Ok(IdentityPut::Updated(_))
     ));
     assert_eq!(stored(&replica, "dev").generation, Generation(5));
     replica.assert_invariants();
@@ -133,7 +133,7 @@ fn a_deployed_module_takes_its_generation_only_while_its_device_is_being_restore
     let mut replica = replica();
     replica.run(restore_gateway());
     let deploy_and_restore = |replica: &mut Replica, module: &str| {
-        replica.run(JobCommand::Deploy(DeployModules {
+        replica.run(JobOperation::Deploy(DeployModules {
             device: id("gate").device,
             generation: Generation(10),
             modules: vec![(module.parse().unwrap(), patch(r#"{"a":1}"#))],
@@ -144,8 +144,8 @@ fn a_deployed_module_takes_its_generation_only_while_its_device_is_being_restore
         }));
         let name = format!("gate/{module}");
         assert!(matches!(
-            replica.run(restore(&name, 12)),
-            Outcome::Updated(_)
+            replica.execute(restore(&name, 12)),
+            Ok(IdentityPut::Updated(_))
         ));
         stored(replica, &name).generation
     };

@@ -16,9 +16,10 @@ use super::support::{
     Replica, all_hub_events, append, attach, create, id, index_path, keys, one_shot, patch, record,
     report, update, update_twin, will,
 };
+use crate::operation::{Operation, OperationBatch};
 use crate::{
-    BuildIndex, Command, DeleteCheckpoint, DeleteIdentity, Detach, DetachReason, Envelope, Payload,
-    SetCheckpoint, Subscribe, TrimEvents,
+    BuildIndex, DeleteCheckpoint, DeleteIdentity, Detach, DetachReason, Payload, SetCheckpoint,
+    Subscribe, TrimEvents,
 };
 
 const NAMES: [&str; 6] = ["a", "b", "c", "a/m", "a/n", "b/m"];
@@ -28,10 +29,10 @@ const NAMES: [&str; 6] = ["a", "b", "c", "a/m", "a/n", "b/m"];
 pub(super) enum Entry {
     Blank,
     Membership(u8),
-    Commands { clock_step: i8, steps: Vec<Step> },
+    Operations { clock_step: i8, steps: Vec<Step> },
 }
 
-/// An abstract command that can be applied in any state.
+/// An abstract operation that can be applied in any state.
 #[derive(Debug, Clone)]
 pub(super) enum Step {
     Create {
@@ -135,15 +136,15 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 pub(super) fn entries(count: usize) -> impl Strategy<Value = Vec<Entry>> {
-    let commands = (-3i8..20, prop::collection::vec(step(), 1..4))
-        .prop_map(|(clock_step, steps)| Entry::Commands { clock_step, steps });
+    let operations = (-3i8..20, prop::collection::vec(step(), 1..4))
+        .prop_map(|(clock_step, steps)| Entry::Operations { clock_step, steps });
     let entry = prop_oneof![
         1 => Just(Entry::Blank),
         1 => any::<u8>().prop_map(Entry::Membership),
-        30 => commands,
+        30 => operations,
     ];
     // Initial identities, so that most steps find one.
-    let start = Entry::Commands {
+    let start = Entry::Operations {
         clock_step: 1,
         steps: (0..NAMES.len())
             .map(|target| Step::Create {
@@ -152,7 +153,7 @@ pub(super) fn entries(count: usize) -> impl Strategy<Value = Vec<Entry>> {
             })
             .collect(),
     };
-    let attached = Entry::Commands {
+    let attached = Entry::Operations {
         clock_step: 1,
         steps: (0..NAMES.len())
             .map(|target| Step::Attach {
@@ -188,16 +189,16 @@ pub(super) fn extend_history(replica: &mut Replica, entries: &[Entry]) {
         let payload = match entry {
             Entry::Blank => Payload::Blank,
             Entry::Membership(members) => Payload::Membership(Bytes::from(vec![*members])),
-            Entry::Commands { clock_step, steps } => {
+            Entry::Operations { clock_step, steps } => {
                 replica.now.0 = replica.now.0.saturating_add_signed(i64::from(*clock_step));
-                let commands = steps
+                let operations = steps
                     .iter()
-                    .filter_map(|step| command(replica, step))
+                    .filter_map(|step| operation(replica, step))
                     .collect();
                 Payload::Command(
-                    Envelope {
+                    OperationBatch {
                         at: replica.now,
-                        commands,
+                        operations,
                         hub: Some(all_hub_events()),
                     }
                     .encode_at(replica.level),
@@ -208,33 +209,33 @@ pub(super) fn extend_history(replica: &mut Replica, entries: &[Entry]) {
     }
 }
 
-fn command(replica: &Replica, step: &Step) -> Option<Command> {
+fn operation(replica: &Replica, step: &Step) -> Option<Operation> {
     let reader = replica.reader();
     let existing = |target: usize| reader.identity(&id(NAMES[target])).unwrap();
     let next = reader.bounds().next.get();
     Some(match step {
         Step::Create { target, disabled } => {
-            let mut command = create(NAMES[*target]);
+            let mut operation = create(NAMES[*target]);
             if *disabled {
-                command.draft.status = Status::Disabled;
+                operation.draft.status = Status::Disabled;
             }
-            command.into()
+            operation.into()
         }
         Step::Update {
             target,
             disabled,
             key,
         } => {
-            let mut command = update(&existing(*target)?);
-            command.authentication = Some(keys(*key));
+            let mut operation = update(&existing(*target)?);
+            operation.authentication = Some(keys(*key));
             if !NAMES[*target].contains('/') {
-                command.status = if *disabled {
+                operation.status = if *disabled {
                     Status::Disabled
                 } else {
                     Status::Enabled
                 };
             }
-            command.into()
+            operation.into()
         }
         Step::Delete { target } => DeleteIdentity {
             identity: id(NAMES[*target]),
@@ -246,11 +247,11 @@ fn command(replica: &Replica, step: &Step) -> Option<Command> {
             node,
             will: with_will,
         } => {
-            let mut command = attach(&existing(*target)?);
-            command.node = NodeId(*node);
-            command.will = with_will.then(|| will("gone"));
-            command.clean = *node == 3;
-            command.into()
+            let mut operation = attach(&existing(*target)?);
+            operation.node = NodeId(*node);
+            operation.will = with_will.then(|| will("gone"));
+            operation.clean = *node == 3;
+            operation.into()
         }
         Step::Detach { target, why, stale } => {
             let identity = id(NAMES[*target]);
@@ -303,7 +304,7 @@ fn command(replica: &Replica, step: &Step) -> Option<Command> {
             let epoch = reader.session(&id(NAMES[*target]))?.epoch.get() - u64::from(*stale);
             report(NAMES[*target], ConnectionEpoch(epoch), TWIN_PATCHES[*key]).into()
         }
-        Step::Queue(step) => queue_steps::command(replica, &NAMES, step)?,
+        Step::Queue(step) => queue_steps::operation(replica, &NAMES, step)?,
         Step::Index { path, step, evict } => BuildIndex {
             path: index_path(INDEXABLE[*path]),
             most: 3,
@@ -328,20 +329,20 @@ const TWIN_PATCHES: [&str; 4] = [
     r#"{"a":{"deep":true}}"#,
 ];
 
-fn twin_step(name: &str, kind: usize, key: usize) -> Command {
-    let mut command = update_twin(name);
+fn twin_step(name: &str, kind: usize, key: usize) -> Operation {
+    let mut operation = update_twin(name);
     let patch = patch(TWIN_PATCHES[key]);
     match kind {
-        0 => command.desired = Some(SectionChange::Merge(patch)),
-        1 => command.tags = Some(SectionChange::Merge(patch)),
+        0 => operation.desired = Some(SectionChange::Merge(patch)),
+        1 => operation.tags = Some(SectionChange::Merge(patch)),
         2 => {
-            command.replace = true;
-            command.tags = Some(SectionChange::Replace(patch.clone()));
-            command.desired = Some(SectionChange::Replace(patch));
+            operation.replace = true;
+            operation.tags = Some(SectionChange::Replace(patch.clone()));
+            operation.desired = Some(SectionChange::Replace(patch));
         }
-        _ => command.desired = Some(SectionChange::Clear),
+        _ => operation.desired = Some(SectionChange::Clear),
     }
-    command.into()
+    operation.into()
 }
 
 fn reason(number: usize) -> DetachReason {

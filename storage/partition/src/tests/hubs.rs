@@ -6,7 +6,7 @@ use tempfile::TempDir;
 
 use super::support::disk::random_text;
 use super::support::{PARTITION, Replica};
-use crate::{Partition, PartitionError, TrimEvents, destroy_unit, stored_units};
+use crate::{Partition, PartitionError, TrimEvents, destroy_hub, stored_hubs};
 
 const EVENT_BYTES: usize = 100_000;
 
@@ -40,8 +40,8 @@ fn assert_has_its_one_event(node: &mut Replica, hub: u16) {
     node.assert_invariants();
 }
 
-fn stored_hubs(node: &Replica) -> Vec<u16> {
-    stored_units(&node.store)
+fn hub_numbers(node: &Replica) -> Vec<u16> {
+    stored_hubs(&node.store)
         .unwrap()
         .iter()
         .map(|hub| hub.0)
@@ -53,7 +53,7 @@ fn the_first_hub_adds_no_column_family_to_those_of_the_first_release() {
     let mut node = Replica::new();
     fill(&mut node, 0, 1);
     assert_eq!(node.store.shards(), []);
-    assert_eq!(stored_hubs(&node), [0]);
+    assert_eq!(hub_numbers(&node), [0]);
 }
 
 #[test]
@@ -65,12 +65,12 @@ fn a_destroyed_hub_frees_its_space_at_once_and_its_neighbours_keep_their_data() 
     node.store.flush().unwrap();
     assert!(node.disk_bytes() > 10_000_000);
     for _ in 0..2 {
-        destroy_unit(&node.store, HubId(1)).unwrap();
+        destroy_hub(&node.store, HubId(1)).unwrap();
         // The twins alone had 400 KB.
         assert!(node.disk_bytes() < 300_000, "{}", node.disk_bytes());
     }
     let mut node = node.crashed();
-    assert_eq!(stored_hubs(&node), [0, 2]);
+    assert_eq!(hub_numbers(&node), [0, 2]);
     assert_has_its_one_event(&mut node, 0);
     assert_has_its_one_event(&mut node, 2);
     node.switch_to(group(1));
@@ -83,7 +83,7 @@ fn another_hubs_export_delays_freeing_only_the_shared_tables() {
     fill(&mut node, 1, 100);
     fill(&mut node, 2, 1);
     let export = node.partition.export().unwrap();
-    destroy_unit(&node.store, HubId(1)).unwrap();
+    destroy_hub(&node.store, HubId(1)).unwrap();
     assert!(node.disk_bytes() < 1_000_000, "{}", node.disk_bytes());
     drop(export);
     node.await_disk_bytes_below(200_000);
@@ -116,7 +116,7 @@ fn a_reader_that_outlives_its_hub_fails() {
     });
     let reader = node.reader();
     assert_eq!(reader.bounds().begin, SequenceNumber(1));
-    destroy_unit(&node.store, HubId(1)).unwrap();
+    destroy_hub(&node.store, HubId(1)).unwrap();
     let oldest = reader.oldest_enqueued_at();
     assert!(matches!(oldest, Err(PartitionError::EventMissing(_))));
 }
@@ -144,7 +144,7 @@ fn a_snapshot_goes_into_its_hubs_shard() {
     node.adopt(&source.export());
     node.assert_equals(&source);
     node.switch_to(group(0));
-    destroy_unit(&node.store, HubId(3)).unwrap();
+    destroy_hub(&node.store, HubId(3)).unwrap();
     node.await_disk_bytes_below(20_000);
 }
 
@@ -154,9 +154,9 @@ fn a_hub_is_listed_as_stored_if_only_a_shard_or_a_single_row_remains() {
     Partition::destroy(&node.store, group(u16::MAX - 1)).unwrap();
     node.switch_to(group(4));
     let node = node.crashed();
-    assert_eq!(stored_hubs(&node), [4, u16::MAX - 1]);
-    for hub in stored_units(&node.store).unwrap() {
-        destroy_unit(&node.store, hub).unwrap();
+    assert_eq!(hub_numbers(&node), [4, u16::MAX - 1]);
+    for hub in stored_hubs(&node.store).unwrap() {
+        destroy_hub(&node.store, hub).unwrap();
     }
-    assert!(stored_hubs(&node.crashed()).is_empty());
+    assert!(hub_numbers(&node.crashed()).is_empty());
 }

@@ -32,7 +32,7 @@ fn a_view_can_be_taken_in_the_middle_of_an_applied_batch() {
     while !index_waiters.shared.index_waiters.is_awaited() {
         thread::yield_now();
     }
-    let outcomes = other.partition.apply(source.log.clone()).unwrap();
+    let outcomes = other.partition.apply_entries(source.log.clone()).unwrap();
     assert_eq!(outcomes.len(), source.log.len());
     assert_eq!(waiter.join().unwrap(), Some(fingerprints[5]));
     other.assert_equals(&source);

@@ -1,7 +1,7 @@
 use roost_model::Precondition;
 
 use super::support::{Replica, id, index_path, merge, update_twin};
-use crate::{BuildIndex, DeleteIdentity, IndexStep, Outcome, UpdateTwin};
+use crate::{BuildIndex, DeleteIdentity, IndexStep, UpdateTwin};
 
 fn build(path: &str, step: u32) -> BuildIndex {
     BuildIndex {
@@ -12,11 +12,8 @@ fn build(path: &str, step: u32) -> BuildIndex {
     }
 }
 
-fn step(replica: &mut Replica, command: BuildIndex) -> IndexStep {
-    match replica.run(command) {
-        Outcome::IndexStep(step) => step,
-        other => panic!("no step: {other:?}"),
-    }
+fn step(replica: &mut Replica, operation: BuildIndex) -> IndexStep {
+    replica.execute(operation).unwrap()
 }
 
 fn tag(replica: &mut Replica, name: &str, tags: &str) {
@@ -77,13 +74,13 @@ fn a_step_sees_twins_that_the_same_entry_wrote() {
         tags: merge(r#"{"n":1}"#),
         ..update_twin(name)
     };
-    let commands = vec![
+    let operations = vec![
         write("d5").into(),
         build("tags.n", 2).into(),
         write("d6").into(),
         build("tags.n", 2).into(),
     ];
-    replica.propose(commands);
+    replica.propose(operations);
     replica.assert_invariants();
 }
 

@@ -2,10 +2,10 @@ use std::time::Duration;
 
 use roost_model::job::{JobAction, JobCounts, JobId, JobSpec, JobTargets};
 use roost_model::query::Source;
-use roost_model::{Level, SymmetricKey, Timestamp};
+use roost_model::{SymmetricKey, Timestamp};
 
 use super::support::{GROUP, Replica};
-use crate::{CatalogCommand, JobCommand, JobRequest, suspend_jobs};
+use crate::{CatalogOperation, JobOperation, JobRequest, suspend_jobs};
 
 pub(super) fn spec_starting_at(start_at: Timestamp) -> JobSpec {
     JobSpec {
@@ -38,7 +38,7 @@ fn a_job_without_a_start_time_starts_at_the_time_of_its_entry() {
     let mut stored_start = |id: &str, start_at| {
         let id = JobId::parse(id).unwrap();
         let spec = spec_starting_at(start_at);
-        replica.run(JobCommand::Catalog(CatalogCommand::Create {
+        replica.run(JobOperation::Catalog(CatalogOperation::Create {
             id: id.clone(),
             spec: Box::new(spec),
             partitions: 1,
@@ -51,30 +51,28 @@ fn a_job_without_a_start_time_starts_at_the_time_of_its_entry() {
 }
 
 #[test]
-fn a_job_restored_twice_resumes_with_its_remaining_time_if_the_level_allows() {
+fn a_job_restored_twice_resumes_with_its_remaining_time() {
     let at = Timestamp::from_secs;
-    for (level, remaining) in [(Level::V0_4, 40), (Level::DOCUMENTS, 0)] {
-        let mut replica = Replica::new();
-        let id = JobId::parse("update").unwrap();
-        let mut spec = spec_starting_at(at(2000));
-        spec.max_duration = Some(Duration::from_secs(60));
-        replica.run(JobCommand::Catalog(CatalogCommand::Create {
-            id: id.clone(),
-            spec: Box::new(spec),
-            partitions: 1,
-            max_active: 1,
-        }));
-        suspend_jobs(&replica.store, GROUP, &(at(2020)..at(3000)), Level::V0_4).unwrap();
-        suspend_jobs(&replica.store, GROUP, &(at(4000)..at(5000)), level).unwrap();
+    let mut replica = Replica::new();
+    let id = JobId::parse("update").unwrap();
+    let mut spec = spec_starting_at(at(2000));
+    spec.max_duration = Some(Duration::from_secs(60));
+    replica.run(JobOperation::Catalog(CatalogOperation::Create {
+        id: id.clone(),
+        spec: Box::new(spec),
+        partitions: 1,
+        max_active: 1,
+    }));
+    suspend_jobs(&replica.store, GROUP, &(at(2020)..at(3000))).unwrap();
+    suspend_jobs(&replica.store, GROUP, &(at(4000)..at(5000))).unwrap();
 
-        replica.now = at(9000);
-        let resume = JobRequest::Resume(JobCounts::default());
-        replica.run(JobCommand::Catalog(CatalogCommand::Control(
-            id.clone(),
-            resume,
-        )));
-        let spec = replica.reader().job_spec(&id).unwrap().unwrap();
-        assert_eq!(spec.end_at().since(replica.now).as_secs(), remaining);
-        assert!(!replica.reader().is_job_suspended(&id).unwrap());
-    }
+    replica.now = at(9000);
+    let resume = JobRequest::Resume(JobCounts::default());
+    replica.run(JobOperation::Catalog(CatalogOperation::Control(
+        id.clone(),
+        resume,
+    )));
+    let spec = replica.reader().job_spec(&id).unwrap().unwrap();
+    assert_eq!(spec.end_at().since(replica.now).as_secs(), 40);
+    assert!(!replica.reader().is_job_suspended(&id).unwrap());
 }

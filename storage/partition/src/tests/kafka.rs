@@ -10,7 +10,7 @@ use super::repartition::restore_repartitioned;
 use super::support::{PARTITION, Replica, id};
 use crate::operation::CommitEntries;
 use crate::table::entry;
-use crate::{Command, EntryCommand, Gaps, Reader, TrimEvents, begin_stream_at};
+use crate::{Gaps, Reader, TrimEvents, begin_stream_at};
 
 /// Years after a new replica's time.
 const RESTORED_AT: Timestamp = Timestamp::from_secs(1_800_000_000);
@@ -64,26 +64,17 @@ fn trim_all(replica: &mut Replica) {
 }
 
 #[test]
-fn transactions_and_rows_of_groups_need_level_9_and_only_commits_are_decoded() {
+fn of_the_rows_of_groups_only_commits_are_decoded() {
     let row = entry::encode(ETag(1), b"opaque");
-    for (keyspace, tag, level, is_valid) in [
-        (Keyspace::Audit, 15, Level::DOCUMENTS, true),
-        (Keyspace::KafkaMembers, 29, Level::V0_6, true),
-        (Keyspace::KafkaCommits, 30, Level::V0_6, false),
+    for (keyspace, tag, is_valid) in [
+        (Keyspace::Audit, 15, true),
+        (Keyspace::KafkaMembers, 29, true),
+        (Keyspace::KafkaCommits, 30, false),
     ] {
         let key = Key::new(keyspace, "g");
         let suffix = entry::suffix(&key);
         assert_eq!(suffix, [entry::TAG, tag, b'g']);
         assert_eq!(entry::check(&suffix, &row).is_ok(), is_valid);
-        let is_new = entry::level(&suffix, &row).unwrap() == Level::V0_6;
-        assert_eq!(is_new, level == Level::V0_6);
-        for transaction in [
-            Transaction::default().expect(key.clone(), None),
-            Transaction::default().delete(key),
-        ] {
-            let command = Command::from(EntryCommand::Commit(transaction));
-            assert_eq!(command.level(), level);
-        }
     }
 }
 

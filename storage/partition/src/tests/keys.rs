@@ -3,18 +3,15 @@ use roost_model::{
 };
 
 use super::support::{Replica, create, id, keys, symmetric, update};
-use crate::{Outcome, RegenerateKeys, Rejection, Updated, WhichKey};
+use crate::{RegenerateKeys, Rejection, Updated, WhichKey};
 
 fn regenerate(replica: &mut Replica, which: WhichKey) -> Updated {
-    let command = RegenerateKeys {
+    let operation = RegenerateKeys {
         identity: id("dev"),
         which,
         fresh: symmetric(7),
     };
-    match replica.run(command) {
-        Outcome::Updated(updated) => *updated,
-        other => panic!("not regenerated: {other:?}"),
-    }
+    *replica.execute(operation).unwrap()
 }
 
 fn sas_keys(updated: &Updated) -> SymmetricKeys {
@@ -82,9 +79,9 @@ fn a_session_with_a_policy_token_survives_device_key_changes() {
 #[test]
 fn an_identity_without_keys_has_none_to_replace() {
     let mut replica = Replica::new();
-    let mut command = create("dev");
-    command.draft.authentication = Authentication::None;
-    replica.run(command);
+    let mut operation = create("dev");
+    operation.draft.authentication = Authentication::None;
+    replica.run(operation);
     let mut regenerate = RegenerateKeys {
         identity: id("dev"),
         which: WhichKey::Primary,

@@ -1,20 +1,21 @@
 use bytes::Bytes;
 use roost_engine::{Batch, GroupId};
-use roost_model::{PartitionId, Timestamp};
+use roost_model::{Level, PartitionId, Timestamp};
 
 use super::support::{GROUP, PARTITION, Replica, create, id, settings};
+use crate::operation::{OperationBatch, OperationError, OperationResult, Output};
 use crate::table::{self, PARTITION_TABLES, prefix};
-use crate::{Envelope, Outcome, Partition, PartitionError, Payload, Position};
+use crate::{Partition, PartitionError, Payload, Position};
 
-fn command(at: u64) -> Payload {
-    let commands = vec![create(&format!("dev{at}")).into()];
+fn operation(at: u64) -> Payload {
+    let operations = vec![create(&format!("dev{at}")).into()];
     Payload::Command(
-        Envelope {
+        OperationBatch {
             at: Timestamp(at),
-            commands,
+            operations,
             hub: None,
         }
-        .encode(),
+        .encode_at(Level::FIRST),
     )
 }
 
@@ -35,37 +36,46 @@ fn rows_of(replica: &Replica, group: GroupId) -> usize {
 #[test]
 fn entries_that_were_applied_before_are_skipped() {
     let mut replica = Replica::new();
-    let entries: Vec<_> = (0..4).map(|index| (at(index), command(index))).collect();
-    replica.partition.apply(entries[..2].to_vec()).unwrap();
-    let outcomes = replica.partition.apply(entries.clone()).unwrap();
+    let entries: Vec<_> = (0..4).map(|index| (at(index), operation(index))).collect();
+    replica
+        .partition
+        .apply_entries(entries[..2].to_vec())
+        .unwrap();
+    let outcomes = replica.partition.apply_entries(entries.clone()).unwrap();
     assert_eq!(
         outcomes[..2],
-        [vec![Outcome::Skipped], vec![Outcome::Skipped]]
+        [
+            vec![Err(OperationError::Skipped)],
+            vec![Err(OperationError::Skipped)]
+        ]
     );
-    assert!(matches!(outcomes[2][0], Outcome::Created(_)));
+    assert!(matches!(outcomes[2][0], Ok(Output::CreateIdentity(_))));
     let before = replica.partition.dump();
     assert_eq!(
-        replica.partition.apply(entries).unwrap(),
-        vec![vec![Outcome::Skipped]; 4]
+        replica.partition.apply_entries(entries).unwrap(),
+        vec![vec![Err(OperationError::Skipped)]; 4]
     );
     assert_eq!(replica.partition.dump(), before);
     assert_eq!(
-        replica.partition.apply(Vec::new()).unwrap(),
-        Vec::<Vec<Outcome>>::new()
+        replica.partition.apply_entries(Vec::new()).unwrap(),
+        Vec::<Vec<OperationResult>>::new()
     );
 }
 
 #[test]
 fn a_log_may_begin_at_index_one_but_not_later() {
     let mut replica = Replica::new();
-    let gap = replica.partition.apply(vec![(at(2), command(2))]);
+    let gap = replica.partition.apply_entries(vec![(at(2), operation(2))]);
     assert!(
         matches!(gap, Err(PartitionError::Gap { applied: None, .. })),
         "{gap:?}"
     );
     let mut replica = Replica::new();
-    replica.partition.apply(vec![(at(1), command(1))]).unwrap();
-    let gap = replica.partition.apply(vec![(at(3), command(3))]);
+    replica
+        .partition
+        .apply_entries(vec![(at(1), operation(1))])
+        .unwrap();
+    let gap = replica.partition.apply_entries(vec![(at(3), operation(3))]);
     assert!(
         matches!(
             gap,
@@ -85,14 +95,14 @@ fn an_entry_that_cannot_be_read_stops_the_replica_and_writes_nothing() {
     let before = replica.partition.dump();
     let next = replica.next_position();
     let torn = Payload::Command(Bytes::from_static(&[1, 2, 3]));
-    let entries = vec![(next, command(5)), (at(next.index + 1), torn)];
-    let result = replica.partition.apply(entries);
+    let entries = vec![(next, operation(5)), (at(next.index + 1), torn)];
+    let result = replica.partition.apply_entries(entries);
     assert!(
-        matches!(result, Err(PartitionError::Command { .. })),
+        matches!(result, Err(PartitionError::UnreadableEntry { .. })),
         "{result:?}"
     );
     assert_eq!(replica.partition.dump(), before);
-    let stopped = replica.partition.apply(vec![(next, command(5))]);
+    let stopped = replica.partition.apply_entries(vec![(next, operation(5))]);
     assert!(
         matches!(stopped, Err(PartitionError::Stopped)),
         "{stopped:?}"
@@ -100,7 +110,12 @@ fn an_entry_that_cannot_be_read_stops_the_replica_and_writes_nothing() {
     // After reopening, it resumes from the last applied entry.
     let store = replica.store.clone();
     replica.partition = Partition::open(store, GROUP, PARTITION, settings()).unwrap();
-    assert!(replica.partition.apply(vec![(next, command(5))]).is_ok());
+    assert!(
+        replica
+            .partition
+            .apply_entries(vec![(next, operation(5))])
+            .is_ok()
+    );
 }
 
 #[test]
@@ -124,7 +139,7 @@ fn groups_that_share_a_store_do_not_see_each_other() {
     let store = replica.store.clone();
     let mut other = Partition::open(store, neighbour, PartitionId(9), settings()).unwrap();
     assert_eq!(other.reader().identity(&id("dev")).unwrap(), None);
-    other.apply(vec![(at(0), command(0))]).unwrap();
+    other.apply_entries(vec![(at(0), operation(0))]).unwrap();
     assert_eq!(replica.reader().identities(None, 10).unwrap().len(), 1);
     drop(other);
     Partition::destroy(&replica.store, neighbour).unwrap();

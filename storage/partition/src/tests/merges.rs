@@ -2,7 +2,8 @@ use roost_model::identity::MOVING_REASON;
 use roost_model::{Authentication, IdentityRecord, Level, Precondition, Status, Thumbprints};
 
 use super::support::{Replica, create, edge, id};
-use crate::{Command, MergeIdentity, OmittedFields, Outcome, PutIdentity, PutMode};
+use crate::operation::IdentityPut;
+use crate::{MergeIdentity, OmittedFields, PutIdentity, PutMode};
 
 const PARENT: &str = "ms-azure-iot-edge://parent-1";
 const ALL: OmittedFields = OmittedFields {
@@ -17,29 +18,32 @@ const ALL: OmittedFields = OmittedFields {
 };
 
 fn put() -> PutIdentity {
-    let command = create("dev");
+    let operation = create("dev");
     PutIdentity {
-        draft: command.draft,
+        draft: operation.draft,
         replace_authentication: false,
         mode: PutMode::CreateOrUpdate,
         precondition: Precondition::None,
         twin: None,
-        limits: command.limits,
+        limits: operation.limits,
     }
 }
 
 fn replica_with(prepare: impl FnOnce(&mut PutIdentity)) -> Replica {
     let mut replica = Replica::new();
     replica.level = Level::V0_5;
-    let mut command = put();
-    prepare(&mut command);
-    assert!(matches!(replica.run(command), Outcome::Created(_)));
+    let mut operation = put();
+    prepare(&mut operation);
+    assert!(replica.execute(operation).is_ok());
     replica
 }
 
 fn merge(replica: &mut Replica, put: PutIdentity, omitted: OmittedFields) -> IdentityRecord {
-    let outcome = replica.run(MergeIdentity::Put(put, omitted));
-    assert!(matches!(outcome, Outcome::Updated(_)), "{outcome:?}");
+    let outcome = replica.execute(MergeIdentity::Put(put, omitted));
+    assert!(
+        matches!(outcome, Ok(IdentityPut::Updated(_))),
+        "{outcome:?}"
+    );
     replica.assert_invariants();
     replica.reader().identity(&id("dev")).unwrap().unwrap()
 }
@@ -61,8 +65,6 @@ fn omitted_fields_keep_their_stored_values() {
 
     let after = merge(&mut replica, put(), OmittedFields::default());
     assert!(after.is_enabled() && !after.iot_edge && after.parent_scopes.is_empty());
-    let command = Command::from(MergeIdentity::Put(put(), ALL));
-    assert_eq!(command.level(), Level::V0_5);
 }
 
 #[test]

@@ -69,7 +69,7 @@ fn layout(replica: &Replica) -> String {
     sealed + &open
 }
 
-/// Copies a base as the current command does, or else as that of release 0.6.
+/// Copies a base as it is written now, or else as release 0.6 has written it.
 fn copy_base(source: &Replica, accepts_packs: bool) -> Replica {
     let (mut target, reader) = (replica(), source.reader());
     let mut base = PartitionBackup::new(PARTITION);
@@ -139,7 +139,7 @@ fn events_are_packed_from_level_10_unless_they_arrive_slowly() {
                 ControlFlow::Continue(())
             };
             reader
-                .scan_events(&query, &HistorySettings::default(), visit)
+                .scan_events_within(&query, &HistorySettings::default(), u64::MAX, visit)
                 .unwrap();
             assert_eq!(found, Vec::from_iter(at..end.get()));
         }
@@ -214,7 +214,10 @@ fn a_staged_pack_does_not_hide_or_repeat_the_tail() {
         assert_eq!(target.crashed().bodies(), before);
         assert_eq!(target.reader().fingerprint().unwrap(), fingerprint);
     }
-    by_log.partition.apply(source.log[..9].to_vec()).unwrap();
+    by_log
+        .partition
+        .apply_entries(source.log[..9].to_vec())
+        .unwrap();
     assert_eq!(layout(&by_log), "Pttt");
     assert_eq!(catch_up(&source, &mut by_snapshot), 0);
 }
@@ -234,7 +237,7 @@ fn replaying_the_log_on_a_base_yields_the_same_packs() {
     let [mut new, mut old] = [true, false].map(|accepts_packs| copy_base(&source, accepts_packs));
     send(&mut source, 15);
     for target in [&mut new, &mut old] {
-        target.partition.apply(source.log.clone()).unwrap();
+        target.partition.apply_entries(source.log.clone()).unwrap();
     }
     new.assert_equals(&source);
     assert_eq!(layout(&old), "bbbbPPPPt");
@@ -285,7 +288,7 @@ proptest! {
         let [early, later] = cuts.map(|cut| run_history_at(Level::NEWEST, &entries[..cut]));
         let mut target = follower_of(&early);
         catch_up(&later, &mut target);
-        target.partition.apply(source.log.clone()).unwrap();
+        target.partition.apply_entries(source.log.clone()).unwrap();
         target.assert_equals(&source);
         prop_assert_eq!(restored(&mut source, |_, _| {}).bodies(), source.bodies());
     }

@@ -12,11 +12,14 @@ use roost_model::{
 };
 
 use super::support::{GROUP, Replica, SAS, attach, create, edge, id, update};
+use crate::operation::{
+    CommitEntries, IndexChildren, OperationError, RemoveRetained, SetRetainedLimits,
+};
 use crate::table::entry::{self, RefusedRecords};
 use crate::table::prefix::Prefix;
 use crate::{
-    AppendRejection, Connect, DeleteIdentity, DetachReason, EntryCommand, Outcome, Rejection,
-    SetLogin, UpdateIdentity, invariant, table,
+    AppendRejection, Connect, DeleteIdentity, DetachReason, SetLogin, UpdateIdentity, invariant,
+    table,
 };
 
 pub(super) fn connect(
@@ -34,14 +37,15 @@ pub(super) fn connect(
     change(&mut attach);
     let peer = format!("at {}", replica.now.0);
     let limits = Default::default();
-    match replica.run(Connect {
-        attach,
-        peer,
-        limits,
-    }) {
-        Outcome::Connected(attached, _) => attached.epoch,
-        other => panic!("not connected: {other:?}"),
-    }
+    replica
+        .execute(Connect {
+            attach,
+            peer,
+            limits,
+        })
+        .unwrap()
+        .0
+        .epoch
 }
 
 fn retained(topic: &str, payload: &'static str) -> Publish {
@@ -119,7 +123,7 @@ fn topics(replica: &Replica) -> Vec<String> {
 fn a_record_past_the_retained_limit_is_never_acknowledged_and_consumes_its_sequence_number() {
     let mut replica = Replica::new();
     replica.create("dev");
-    replica.run(EntryCommand::SetRetainedLimits(RetainedLimits {
+    replica.run(SetRetainedLimits(RetainedLimits {
         topics: 1,
         bytes: 1000,
     }));
@@ -157,7 +161,7 @@ fn a_missing_publish_that_was_not_refused_violates_the_invariants() {
     const PROGRESS: &str = "a session's sequence number matches its events";
     let mut replica = Replica::new();
     replica.create("dev");
-    replica.run(EntryCommand::SetRetainedLimits(RetainedLimits {
+    replica.run(SetRetainedLimits(RetainedLimits {
         topics: 1,
         bytes: 1000,
     }));
@@ -276,7 +280,7 @@ fn a_deleted_device_leaves_tombstones_that_count_against_no_quota() {
     assert_eq!(after.enqueued_at, before.enqueued_at);
 
     // A new device of that name uses up its quota with `b`, and gains none when `a` is swept.
-    replica.run(EntryCommand::SetRetainedLimits(RetainedLimits {
+    replica.run(SetRetainedLimits(RetainedLimits {
         topics: 1,
         bytes: 1000,
     }));
@@ -284,10 +288,7 @@ fn a_deleted_device_leaves_tombstones_that_count_against_no_quota() {
     let epoch = connect(&mut replica, "dev", |_| {});
     let appended = replica.append(&[record("dev", epoch, 1, retained("b", "x"))]);
     assert_eq!(appended.exceptions, []);
-    replica.run(EntryCommand::RemoveRetained(vec![(
-        after.topic,
-        after.sequence,
-    )]));
+    replica.run(RemoveRetained(vec![(after.topic, after.sequence)]));
     let appended = replica.append(&[record("dev", epoch, 2, retained("c", "x"))]);
     assert_eq!(appended.exceptions, [(0, AppendRejection::RetainedLimit)]);
     assert_eq!(topics(&replica), ["b"]);
@@ -304,14 +305,15 @@ fn a_login_ends_only_the_sessions_whose_password_or_profile_is_gone() {
             primary: Some(hash(primary)),
             secondary: Some(hash(secondary)),
         };
-        match replica.run(SetLogin {
-            device: id("dev").device,
-            precondition: Precondition::None,
-            login,
-        }) {
-            Outcome::Updated(updated) => updated.ended.len(),
-            other => panic!("{other:?}"),
-        }
+        replica
+            .execute(SetLogin {
+                device: id("dev").device,
+                precondition: Precondition::None,
+                login,
+            })
+            .unwrap()
+            .ended
+            .len()
     };
     set(&mut replica, "p", 1, 2);
     for (name, seed) in [("dev/one", 1), ("dev/two", 2)] {
@@ -369,26 +371,24 @@ fn a_transaction_is_atomic_and_cannot_write_internal_keyspaces() {
             .expect(key("a"), None)
             .put(key("a"), "1")
     };
-    let Outcome::EntriesWritten(etag) = replica.run(EntryCommand::Commit(create())) else {
-        panic!("not written");
-    };
+    let etag = replica.execute(CommitEntries(create())).unwrap();
     let swap = || {
         Transaction::default()
             .expect(key("a"), Some(etag))
             .delete(key("a"))
             .put(key("b"), "2")
     };
-    for refused in [
-        create().put(key("c"), "3"),
-        swap().put(Key::new(Keyspace::Login, "dev"), "x"),
+    for (refused, error) in [
+        (create().put(key("c"), "3"), OperationError::EntryChanged),
+        (
+            swap().put(Key::new(Keyspace::Login, "dev"), "x"),
+            OperationError::ReadOnlyKeyspace,
+        ),
     ] {
-        assert_eq!(
-            replica.reject(EntryCommand::Commit(refused)),
-            Rejection::PreconditionFailed
-        );
+        assert_eq!(replica.execute(CommitEntries(refused)), Err(error));
     }
     assert_eq!(keys(&replica, &key("")), ["a"]);
-    replica.run(EntryCommand::Commit(swap()));
+    replica.run(CommitEntries(swap()));
     assert_eq!(keys(&replica, &key("")), ["b"]);
 }
 
@@ -397,9 +397,7 @@ fn the_child_index_includes_existing_devices_and_tracks_parent_changes() {
     let mut replica = Replica::new();
     let mut gateway = create("gateway");
     gateway.draft.edge = Some(edge());
-    let Outcome::Created(gateway) = replica.run(gateway) else {
-        panic!("not created")
-    };
+    let gateway = replica.execute(gateway).unwrap();
     let set_parent = |replica: &mut Replica, name, device_scope| {
         let record = replica.reader().identity(&id(name)).unwrap().unwrap();
         replica.update(UpdateIdentity {
@@ -415,9 +413,9 @@ fn the_child_index_includes_existing_devices_and_tracks_parent_changes() {
     assert_eq!(
         keys(&replica, &children),
         [""; 0],
-        "older releases keep no index"
+        "the index has not been built"
     );
-    replica.run(EntryCommand::IndexChildren);
+    replica.run(IndexChildren);
     set_parent(&mut replica, "late", gateway.device_scope.clone());
     assert_eq!(keys(&replica, &children), ["early", "late"]);
     set_parent(&mut replica, "early", None);

@@ -333,12 +333,12 @@ fn the_group_count_limit_is_enforced() {
         .map(|number| format!("{number:05}{}", &long[..20]))
         .collect();
     for names in names.chunks(500) {
-        let commands = names.iter().map(|name| {
-            let mut command = create(name);
-            command.draft.authentication = Authentication::None;
-            command.into()
+        let operations = names.iter().map(|name| {
+            let mut operation = create(name);
+            operation.draft.authentication = Authentication::None;
+            operation.into()
         });
-        replica.propose(commands.collect());
+        replica.propose(operations.collect());
     }
     let query = Query::parse("SELECT COUNT() FROM devices GROUP BY deviceId").unwrap();
     let program = Program::compile(&query);

@@ -11,9 +11,10 @@ use roost_model::{
 
 use super::support::queues::{LOCK_MILLIS, NO_SESSION, hold, limits, message, token};
 use super::support::{Replica, id};
+use crate::operation::Output;
 use crate::{
-    DeleteDeadLetters, DeleteIdentity, DetachReason, EnqueueMessage, Outcome, QueueLimits,
-    QueueOutcome, QueueStatistics, Rejection, ResubmitDeadLetter, SweepQueues,
+    DeleteDeadLetters, DeleteIdentity, DetachReason, EnqueueMessage, QueueLimits, QueueStatistics,
+    Rejection, ResubmitDeadLetter, SweepQueues,
 };
 
 fn with_device() -> Replica {
@@ -97,11 +98,11 @@ fn message_size_and_ttl_limits_are_enforced() {
     replica.enqueue_with(sized(65_536));
     assert_eq!(replica.reject(sized(65_537)), Rejection::MessageTooLarge);
     let expiring = |replica: &Replica, past: u64| {
-        let mut command = message("dev", "m");
+        let mut operation = message("dev", "m");
         // The entry's time will be one millisecond later.
         let latest = Timestamp(replica.now.0 + 1).saturating_add(limits.max_ttl);
-        command.expires_at = Some(Timestamp(latest.0 + past));
-        command
+        operation.expires_at = Some(Timestamp(latest.0 + past));
+        operation
     };
     let longest = expiring(&replica, 0);
     replica.enqueue_with(longest);
@@ -179,10 +180,10 @@ fn a_rejected_message_becomes_a_dead_letter_and_can_be_sent_again() {
         sequence,
         limits: limits(),
     };
-    let nothing = replica.queue_outcome(resubmit(sequence + 1));
-    assert_eq!(nothing, QueueOutcome::DeadLetters(0));
-    let outcome = replica.queue_outcome(resubmit(sequence));
-    assert_eq!(outcome, QueueOutcome::DeadLetters(1));
+    let nothing = replica.execute(resubmit(sequence + 1));
+    assert_eq!(nothing, Ok(0));
+    let outcome = replica.execute(resubmit(sequence));
+    assert_eq!(outcome, Ok(1));
     replica.assert_invariants();
     assert_eq!(replica.queued_bodies("dev"), ["a"]);
     assert_eq!(replica.dead_letters("dev"), []);
@@ -211,14 +212,11 @@ fn the_oldest_dead_letter_makes_room_for_the_newest() {
         identity: id("dev"),
         sequence,
     };
-    let outcome = replica.queue_outcome(delete(Some(first[0].sequence)));
-    assert_eq!(outcome, QueueOutcome::DeadLetters(1));
-    let rest = replica.queue_outcome(delete(None));
-    assert_eq!(rest, QueueOutcome::DeadLetters(1));
-    assert_eq!(
-        replica.queue_outcome(delete(None)),
-        QueueOutcome::DeadLetters(0)
-    );
+    let outcome = replica.execute(delete(Some(first[0].sequence)));
+    assert_eq!(outcome, Ok(1));
+    let rest = replica.execute(delete(None));
+    assert_eq!(rest, Ok(1));
+    assert_eq!(replica.execute(delete(None)), Ok(0));
     assert_eq!(replica.reader().queue_statistics().dead_letters, 0);
     replica.assert_invariants();
 }
@@ -255,9 +253,9 @@ fn a_sweep_dead_letters_expired_messages_unless_locked() {
     replica.create("other");
     let until = replica.now.0 + 100;
     for (name, body) in [("dev", "held"), ("dev", "a"), ("other", "b")] {
-        let mut command = message(name, body);
-        command.expires_at = Some(Timestamp(until));
-        replica.enqueue_with(command);
+        let mut operation = message(name, body);
+        operation.expires_at = Some(Timestamp(until));
+        replica.enqueue_with(operation);
     }
     let token = replica.receive("dev");
     replica.now.0 = until;
@@ -325,9 +323,9 @@ fn a_purge_skips_locked_messages() {
 fn a_message_is_locked_for_the_waiting_session_in_the_write_that_stores_it() {
     let mut replica = with_device();
     let epoch = replica.attach("dev").epoch;
-    let mut command = message("dev", "a");
-    command.hold = Some(hold(epoch, 9));
-    let enqueued = replica.enqueue_with(command.clone());
+    let mut operation = message("dev", "a");
+    operation.hold = Some(hold(epoch, 9));
+    let enqueued = replica.enqueue_with(operation.clone());
     let lock = enqueued.message.lock.unwrap();
     assert_eq!(lock.token.sequence(), enqueued.sequence);
     let held = replica
@@ -337,7 +335,7 @@ fn a_message_is_locked_for_the_waiting_session_in_the_write_that_stores_it() {
     assert_eq!(held, [(enqueued.sequence, enqueued.message)]);
     // The session was replaced, so the new message is not locked.
     replica.attach("dev");
-    assert_eq!(replica.enqueue_with(command).message.lock, None);
+    assert_eq!(replica.enqueue_with(operation).message.lock, None);
     replica.assert_invariants();
 }
 
@@ -430,7 +428,7 @@ fn a_sweep_may_start_from_a_future_time() {
     // Rows written by the same entry take a different read path.
     let enqueue = message("dev", "a");
     let outcomes = replica.propose(vec![enqueue.into(), sweep.into()]);
-    let Outcome::Queue(QueueOutcome::Swept(swept)) = &outcomes[1] else {
+    let Ok(Output::SweepQueues(swept)) = &outcomes[1] else {
         panic!("not swept: {outcomes:?}");
     };
     assert_eq!((swept.messages, swept.more), (0, false));

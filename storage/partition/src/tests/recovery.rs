@@ -36,7 +36,7 @@ fn replay(log: &[(Position, Payload)], plan: &[(usize, usize, Fault)]) -> Replic
         let next = replica.next_position().index as usize;
         let from = next.saturating_sub(*repeated);
         let batch = log[from..log.len().min(next + count)].to_vec();
-        replica.partition.apply(batch).unwrap();
+        replica.partition.apply_entries(batch).unwrap();
         match fault {
             Fault::None => {}
             Fault::Flush => replica.store.flush().unwrap(),
@@ -73,22 +73,22 @@ proptest! {
 
 #[test]
 fn a_log_with_many_trims_replays_to_the_same_state_after_a_crash_at_any_point() {
-    let commands = |steps| Entry::Commands {
+    let operations = |steps| Entry::Operations {
         clock_step: 1,
         steps,
     };
     let round = |n: u64| {
         let percent = if n.is_multiple_of(5) { 60 } else { 0 };
-        commands(vec![
+        operations(vec![
             Step::Append(vec![(0, Kind::Next); 3]),
             Step::Trim { percent },
         ])
     };
-    let create = commands(vec![Step::Create {
+    let create = operations(vec![Step::Create {
         target: 0,
         disabled: false,
     }]);
-    let attach = commands(vec![Step::Attach {
+    let attach = operations(vec![Step::Attach {
         target: 0,
         node: 1,
         will: true,
@@ -118,7 +118,7 @@ fn unflushed_progress_is_recovered_from_events_and_the_log() {
     let progress = |replica: &Replica| replica.reader().session(&id("dev")).unwrap().last_sequence;
     assert_eq!(progress(&crashed), 2);
     let log = crashed.log.clone();
-    crashed.partition.apply(log).unwrap();
+    crashed.partition.apply_entries(log).unwrap();
     assert_eq!(progress(&crashed), 3);
     crashed.assert_equals(&replica);
 

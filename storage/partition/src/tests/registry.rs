@@ -2,7 +2,8 @@ use roost_model::limits::MAX_STATUS_REASON_CHARS;
 use roost_model::{Authentication, DeviceId, ErrorCode, Precondition, Status, Timestamp};
 
 use super::support::{Replica, create, edge, id, keys, update};
-use crate::{DeleteIdentity, Outcome, RegistryLimits, Rejection};
+use crate::operation::Output;
+use crate::{DeleteIdentity, RegistryLimits, Rejection};
 
 #[test]
 fn a_created_device_reads_back_with_its_generated_fields() {
@@ -27,7 +28,7 @@ fn a_recreated_device_is_of_another_generation() {
         identity: id("dev"),
         precondition: Precondition::None,
     };
-    assert!(matches!(replica.run(delete.clone()), Outcome::Deleted(_)));
+    assert!(replica.execute(delete.clone()).is_ok());
     assert_eq!(replica.reader().identity(&id("dev")).unwrap(), None);
     assert_eq!(replica.reject(delete), Rejection::DeviceNotFound);
     let second = replica.create("dev");
@@ -42,7 +43,7 @@ fn generations_differ_within_one_timestamp() {
     let generations: Vec<_> = outcomes
         .into_iter()
         .map(|outcome| match outcome {
-            Outcome::Created(record) => record.generation,
+            Ok(Output::CreateIdentity(record)) => record.generation,
             other => panic!("not created: {other:?}"),
         })
         .collect();
@@ -72,7 +73,7 @@ fn a_module_requires_its_device_and_is_deleted_with_it() {
 }
 
 #[test]
-fn commands_see_earlier_writes_of_the_same_entry() {
+fn operations_see_earlier_writes_of_the_same_entry() {
     let mut replica = Replica::new();
     let delete = DeleteIdentity {
         identity: id("dev"),
@@ -85,29 +86,26 @@ fn commands_see_earlier_writes_of_the_same_entry() {
         delete.into(),
         create("dev/mod").into(),
     ]);
-    assert!(matches!(outcomes[0], Outcome::Created(_)));
-    assert!(matches!(outcomes[1], Outcome::Created(_)));
-    assert_eq!(
-        outcomes[2],
-        Outcome::Rejected(Rejection::DeviceAlreadyExists)
-    );
-    assert!(matches!(outcomes[3], Outcome::Deleted(_)));
-    assert_eq!(outcomes[4], Outcome::Rejected(Rejection::DeviceNotFound));
+    assert!(matches!(outcomes[0], Ok(Output::CreateIdentity(_))));
+    assert!(matches!(outcomes[1], Ok(Output::CreateIdentity(_))));
+    assert_eq!(outcomes[2], Err(Rejection::DeviceAlreadyExists.into()));
+    assert!(matches!(outcomes[3], Ok(Output::DeleteIdentity(_))));
+    assert_eq!(outcomes[4], Err(Rejection::DeviceNotFound.into()));
     assert_eq!(replica.reader().identities(None, 10).unwrap(), []);
     replica.assert_invariants();
 }
 
 #[test]
-fn the_limits_in_the_command_are_enforced() {
+fn the_limits_in_the_operation_are_enforced() {
     let mut replica = Replica::new();
     let limits = RegistryLimits {
         identities: 3,
         modules_per_device: 1,
     };
     let limited = |name| {
-        let mut command = create(name);
-        command.limits = limits;
-        command
+        let mut operation = create(name);
+        operation.limits = limits;
+        operation
     };
     replica.create("dev");
     replica.run(limited("dev/a"));
@@ -179,11 +177,9 @@ fn an_update_without_authentication_leaves_the_keys() {
 #[test]
 fn an_edge_device_gets_a_scope_once() {
     let mut replica = Replica::new();
-    let mut command = create("edge");
-    command.draft.edge = Some(edge());
-    let Outcome::Created(record) = replica.run(command) else {
-        panic!("not created")
-    };
+    let mut operation = create("edge");
+    operation.draft.edge = Some(edge());
+    let record = replica.execute(operation).unwrap();
     let scope = format!("ms-azure-iot-edge://edge-{}", record.generation);
     assert_eq!(record.device_scope, Some(scope.clone()));
 
@@ -227,11 +223,11 @@ fn a_module_has_no_status_of_its_own() {
 #[test]
 fn a_status_reason_has_128_characters_at_most() {
     let mut replica = Replica::new();
-    let mut command = create("dev");
-    command.draft.status_reason = Some("ä".repeat(MAX_STATUS_REASON_CHARS + 1));
-    assert_eq!(replica.reject(command.clone()), Rejection::ReasonTooLong);
-    command.draft.status_reason = Some("ä".repeat(MAX_STATUS_REASON_CHARS));
-    assert!(matches!(replica.run(command), Outcome::Created(_)));
+    let mut operation = create("dev");
+    operation.draft.status_reason = Some("ä".repeat(MAX_STATUS_REASON_CHARS + 1));
+    assert_eq!(replica.reject(operation.clone()), Rejection::ReasonTooLong);
+    operation.draft.status_reason = Some("ä".repeat(MAX_STATUS_REASON_CHARS));
+    assert!(replica.execute(operation).is_ok());
 }
 
 #[test]
@@ -276,7 +272,7 @@ fn an_mqtt_wildcard_is_refused_in_new_ids_and_allowed_in_existing_ones() {
     let refused = replica.reader().refuses_new_id(&id("a+b")).unwrap();
     assert_eq!(refused, id("a+b").check_new().err());
     assert!(refused.is_some());
-    // An earlier release proposes such an id without the check.
+    // Stored logs hold such ids.
     replica.create("a+b");
     for name in ["a+b", "a+b/mod", "other"] {
         let refused = replica.reader().refuses_new_id(&id(name)).unwrap();

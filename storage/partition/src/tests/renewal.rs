@@ -1,7 +1,7 @@
 use roost_model::{AuthKind, AuthMethod, AuthScope, ConnectionEpoch, Grant, Timestamp};
 
 use super::support::{Replica, id};
-use crate::{Outcome, Rejection, Renew, Renewed};
+use crate::{Rejection, Renew, Renewed};
 
 fn renew(replica: &Replica, epoch: ConnectionEpoch) -> Renew {
     let record = replica.reader().identity(&id("dev")).unwrap().unwrap();
@@ -23,8 +23,8 @@ fn a_renewal_does_not_interrupt_the_session() {
     replica.create("dev");
     let epoch = replica.attach("dev").epoch;
     let before = replica.reader().session(&id("dev")).unwrap();
-    let outcome = replica.run(renew(&replica, epoch));
-    assert_eq!(outcome, Outcome::Renewed(Renewed::Noted));
+    let outcome = replica.execute(renew(&replica, epoch));
+    assert_eq!(outcome, Ok(Renewed::Noted));
     let after = replica.reader().session(&id("dev")).unwrap();
     assert_eq!(after.expires_at, Some(Timestamp(99)));
     assert_eq!(after.auth, AuthMethod::new(AuthScope::Hub, AuthKind::Sas));
@@ -39,8 +39,8 @@ fn a_replaced_session_is_not_renewed() {
     replica.create("dev");
     let old = replica.attach("dev").epoch;
     replica.attach("dev");
-    let outcome = replica.run(renew(&replica, old));
-    assert_eq!(outcome, Outcome::Renewed(Renewed::NotCurrent));
+    let outcome = replica.execute(renew(&replica, old));
+    assert_eq!(outcome, Ok(Renewed::NotCurrent));
 }
 
 #[test]
@@ -50,6 +50,6 @@ fn a_renewal_is_refused_if_the_identity_changed_after_the_credential_check() {
     let epoch = replica.attach("dev").epoch;
     let mut stale = renew(&replica, epoch);
     stale.generation = roost_model::Generation(stale.generation.0 + 1);
-    let outcome = replica.run(stale);
-    assert_eq!(outcome, Outcome::Rejected(Rejection::IdentityChanged));
+    let outcome = replica.execute(stale);
+    assert_eq!(outcome, Err(Rejection::IdentityChanged.into()));
 }

@@ -81,8 +81,8 @@ pub(super) fn restore_repartitioned(sources: &[&Replica], count: u16) -> Reparti
             .export_events(number, |page| write(backup.read_events(page)?))
             .unwrap();
         backup.finish_restore(&host.store, group).unwrap();
-        crate::save_last_messages(&host.store, group, number, sources[0].level).unwrap();
-        fork(&host.store, group, number, Bytes::new(), sources[0].now).unwrap();
+        crate::save_last_messages(&host.store, group, number).unwrap();
+        fork(&host.store, group, number, Bytes::new(), sources[0].now, 0).unwrap();
         let partition = Partition::open(host.store.clone(), group, number, settings()).unwrap();
         assert_eq!(invariant::check_counters(&partition.reader()).unwrap(), []);
         partitions.push(partition);

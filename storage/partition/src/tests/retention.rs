@@ -4,8 +4,9 @@ use roost_model::{SequenceNumber, Timestamp};
 
 use super::support::disk::random_text;
 use super::support::{GROUP, Replica, record};
+use crate::operation::Output;
 use crate::retention::trim_point;
-use crate::{Outcome, Partition, TrimEvents, TrimmedRange};
+use crate::{Partition, TrimEvents, TrimmedRange};
 
 /// Ten batches of three events, one second apart.
 fn ten_batches() -> Replica {
@@ -30,12 +31,13 @@ fn ten_batches() -> Replica {
 }
 
 fn trim(replica: &mut Replica, before: u64) -> u64 {
-    match replica.run(TrimEvents {
-        before: SequenceNumber(before),
-    }) {
-        Outcome::Trimmed(trimmed) => trimmed.begin.get(),
-        other => panic!("not trimmed: {other:?}"),
-    }
+    replica
+        .execute(TrimEvents {
+            before: SequenceNumber(before),
+        })
+        .unwrap()
+        .begin
+        .get()
 }
 
 #[test]
@@ -100,7 +102,7 @@ fn appends_and_trims_can_share_an_entry() {
     let trim = |before| TrimEvents {
         before: SequenceNumber(before),
     };
-    let commands = vec![
+    let operations = vec![
         events(1).into(),
         events(21).into(),
         trim(25).into(),
@@ -108,11 +110,11 @@ fn appends_and_trims_can_share_an_entry() {
         trim(45).into(),
         trim(30).into(),
     ];
-    let outcomes = replica.propose(commands);
+    let outcomes = replica.propose(operations);
     let starts: Vec<_> = outcomes
         .iter()
         .filter_map(|outcome| match outcome {
-            Outcome::Trimmed(trimmed) => Some(trimmed.begin.get()),
+            Ok(Output::TrimEvents(trimmed)) => Some(trimmed.begin.get()),
             _ => None,
         })
         .collect();

@@ -1,24 +1,24 @@
 //! The rows of route workers.
 
-use roost_model::routing::{LaneRecord, RouteWorkerId, Seal, SetAside};
+use roost_model::routing::{RouteWorkerId, RouteWorkerRecord, Seal, SetAside};
 use roost_model::{ETag, SequenceNumber, Timestamp};
 
 use super::support::Replica;
-use crate::{DeleteLane, SaveLane, SaveLaneDeadLetters, StoredLane};
+use crate::{DeleteRouteWorker, SaveRouteDeadLetters, SaveRouteWorker, StoredRouteWorker};
 
-fn worker(id: u64, next: u64, sealed_up_to: Option<u64>) -> StoredLane {
+fn worker(id: u64, next: u64, sealed_up_to: Option<u64>) -> StoredRouteWorker {
     let seal = sealed_up_to.map(|end| Seal {
         first: SequenceNumber(next),
         first_enqueued_at: Timestamp(1),
         end: SequenceNumber(end),
     });
-    StoredLane {
+    StoredRouteWorker {
         id: RouteWorkerId(id),
         routing: ETag(1),
-        record: LaneRecord {
+        record: RouteWorkerRecord {
             next: SequenceNumber(next),
             seal,
-            ..LaneRecord::default()
+            ..RouteWorkerRecord::default()
         },
     }
 }
@@ -34,12 +34,15 @@ fn a_stale_save_reverts_neither_the_offset_nor_the_sealed_event_range() {
         (worker(1, 5, Some(9)), worker(1, 9, None)),
     ];
     for (saved, stored) in steps {
-        replica.run(SaveLane(saved));
-        assert_eq!(replica.reader().lanes().unwrap(), [stored]);
+        replica.run(SaveRouteWorker(saved));
+        assert_eq!(replica.reader().route_workers().unwrap(), [stored]);
     }
-    replica.run(SaveLane(worker(2, 0, None)));
-    replica.run(DeleteLane(RouteWorkerId(1)));
-    assert_eq!(replica.reader().lanes().unwrap(), [worker(2, 0, None)]);
+    replica.run(SaveRouteWorker(worker(2, 0, None)));
+    replica.run(DeleteRouteWorker(RouteWorkerId(1)));
+    assert_eq!(
+        replica.reader().route_workers().unwrap(),
+        [worker(2, 0, None)]
+    );
 }
 
 #[test]
@@ -50,8 +53,8 @@ fn dead_letters_are_kept_until_they_or_their_route_worker_are_deleted() {
         at: Timestamp(1),
         reason: "no".into(),
     };
-    let save = |id, added: &[u64], removed: &[u64]| SaveLaneDeadLetters {
-        lane: RouteWorkerId(id),
+    let save = |id, added: &[u64], removed: &[u64]| SaveRouteDeadLetters {
+        worker: RouteWorkerId(id),
         added: added.iter().copied().map(letter).collect(),
         removed: removed.iter().copied().map(SequenceNumber).collect(),
     };
@@ -59,7 +62,7 @@ fn dead_letters_are_kept_until_they_or_their_route_worker_are_deleted() {
         let range = SequenceNumber(from)..SequenceNumber(u64::MAX);
         replica
             .reader()
-            .lane_dead_letters(RouteWorkerId(id), range, 2)
+            .route_dead_letters(RouteWorkerId(id), range, 2)
             .unwrap()
     };
     replica.run(save(1, &[3, 4, 5, 300], &[]));
@@ -67,7 +70,7 @@ fn dead_letters_are_kept_until_they_or_their_route_worker_are_deleted() {
     replica.run(save(1, &[], &[4]));
     assert_eq!(listed(&replica, 1, 0), [3, 5].map(letter));
     assert_eq!(listed(&replica, 1, 6), [letter(300)]);
-    replica.run(DeleteLane(RouteWorkerId(1)));
+    replica.run(DeleteRouteWorker(RouteWorkerId(1)));
     assert_eq!(
         (listed(&replica, 1, 0), listed(&replica, 2, 0)),
         (vec![], vec![letter(4)])

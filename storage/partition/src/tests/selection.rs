@@ -178,7 +178,10 @@ fn run(steps: Vec<Step>, max_events: usize) {
     }
     if group == GROUP {
         let mut replayed = Replica::new();
-        replayed.partition.apply(replica.log.clone()).unwrap();
+        replayed
+            .partition
+            .apply_entries(replica.log.clone())
+            .unwrap();
         replayed.assert_equals(&replica);
     }
     replica.run(TrimEvents {

@@ -1,7 +1,7 @@
 use roost_model::{NodeId, Precondition, Status, SystemProperty, identity_key};
 
 use super::support::{Replica, attach, id, keys, one_shot, record, update, will};
-use crate::{AppendRejection, DeleteIdentity, Detach, DetachReason, Detached, Outcome, Rejection};
+use crate::{AppendRejection, DeleteIdentity, Detach, DetachReason, Detached, Rejection};
 
 #[test]
 fn the_newest_session_replaces_the_one_before_it() {
@@ -77,7 +77,7 @@ fn an_attach_is_refused_if_the_identity_changed_after_the_credential_check() {
     let mut unknown = attach(&after);
     unknown.identity = id("nobody");
     assert_eq!(replica.reject(unknown), Rejection::DeviceNotFound);
-    assert!(matches!(replica.run(attach(&after)), Outcome::Attached(_)));
+    assert!(replica.execute(attach(&after)).is_ok());
 }
 
 #[test]
@@ -149,9 +149,7 @@ fn deleting_a_device_ends_all_of_its_sessions() {
         identity: id("dev"),
         precondition: Precondition::None,
     };
-    let Outcome::Deleted(deleted) = replica.run(delete) else {
-        panic!("not deleted")
-    };
+    let deleted = replica.execute(delete).unwrap();
     assert_eq!(deleted.ended.len(), 2);
     assert_eq!(replica.reader().sessions().unwrap(), []);
     let late = record("dev", epoch, 1, "late");
@@ -173,14 +171,14 @@ fn a_detach_of_an_older_session_changes_nothing() {
         epoch: old,
         why: DetachReason::Lost,
     };
-    assert_eq!(replica.run(detach), Outcome::Detached(Detached::NotCurrent));
+    assert_eq!(replica.execute(detach), Ok(Detached::NotCurrent));
     assert!(replica.reader().session(&id("dev")).is_some());
     let nobody = Detach {
         identity: id("nobody"),
         epoch: old,
         why: DetachReason::Clean,
     };
-    assert_eq!(replica.run(nobody), Outcome::Detached(Detached::NotCurrent));
+    assert_eq!(replica.execute(nobody), Ok(Detached::NotCurrent));
 }
 
 #[test]
@@ -199,7 +197,7 @@ fn a_will_is_stored_as_telemetry_when_the_connection_is_lost() {
             attach.will = Some(will);
         });
         replica.send_event("dev", "alive");
-        let Outcome::Detached(Detached::Ended { will, .. }) = replica.detach("dev", why) else {
+        let Detached::Ended { will, .. } = replica.detach("dev", why) else {
             panic!("not ended")
         };
         assert_eq!(will.map(|sequence| sequence.get()), Some(1));
@@ -263,7 +261,10 @@ fn sessions_can_be_listed_by_node() {
         replica.create(name);
         replica.attach_with(name, |attach| attach.node = NodeId(node));
     }
-    let on_first_node = replica.reader().sessions_of(NodeId(1)).unwrap();
+    let on_first_node = replica
+        .reader()
+        .sessions_where(|state| state.node == NodeId(1))
+        .unwrap();
     let names: Vec<_> = on_first_node
         .iter()
         .map(|(identity, _)| identity.to_string())

@@ -9,17 +9,17 @@ use roost_model::document::SiteRecord;
 use roost_model::{Identity, Level};
 
 use super::support::{GROUP, PARTITION, Replica};
-use crate::operation::OperationError;
+use crate::operation::{ChangeSlot, Operation, OperationError};
 use crate::table::partition_row::PartitionRow;
 use crate::table::{self, membership, partition_row};
 use crate::{
-    BackupRow, Command, EntryCommand, LogEntry, LogPage, PartitionBackup, Payload, Reader,
-    SessionState, SiteCommand, SiteMode, SlotChange, begin_following,
+    BackupRow, ChangeSite, LogEntry, LogPage, PartitionBackup, Payload, Reader, SessionState,
+    SiteMode, SlotChange, begin_following,
 };
 
 const TIMELINE: u128 = 7;
 
-fn acquire(name: &str) -> Command {
+fn acquire(name: &str) -> Operation {
     let change = SlotChange::Acquire {
         holder: SiteRecord::SLOT_HOLDER.to_owned(),
         timeline: TIMELINE,
@@ -28,28 +28,28 @@ fn acquire(name: &str) -> Command {
         max_slots: 4,
     };
     let name = name.to_owned();
-    EntryCommand::ChangeSlot { name, change }.into()
+    ChangeSlot { name, change }.into()
 }
 
-fn seal(epoch: u64) -> SiteCommand {
-    SiteCommand::Seal {
+fn seal(epoch: u64) -> ChangeSite {
+    ChangeSite::Seal {
         epoch,
         timeline: TIMELINE,
     }
 }
 
-fn promote(epoch: u64, is_forced: bool) -> SiteCommand {
-    SiteCommand::Promote {
+fn promote(epoch: u64, is_forced: bool) -> ChangeSite {
+    ChangeSite::Promote {
         epoch,
         timeline: TIMELINE,
         is_forced,
     }
 }
 
-/// Runs a command at the newest level, and returns whether it has succeeded.
-fn succeeds(replica: &mut Replica, command: SiteCommand) -> bool {
+/// Runs an operation at the newest level, and returns whether it has succeeded.
+fn succeeds(replica: &mut Replica, operation: ChangeSite) -> bool {
     replica.level = Level::NEWEST;
-    match replica.execute(command) {
+    match replica.execute(operation) {
         Ok(()) => true,
         Err(OperationError::WrongSiteMode) => false,
         other => panic!("unexpected: {other:?}"),
@@ -120,17 +120,17 @@ fn log_entries(source: &Replica, first: u64, count: usize) -> Vec<LogEntry> {
     let mut page = LogPage::default();
     let entries = source.log.iter().filter(|(at, _)| at.index >= first);
     for (position, payload) in entries.take(count) {
-        let command = match payload {
+        let operation = match payload {
             Payload::Command(bytes) => bytes.clone(),
             Payload::Blank | Payload::Membership(_) => Bytes::new(),
         };
-        page.push(*position, command).unwrap();
+        page.push(*position, operation).unwrap();
     }
     page.entries
 }
 
 /// Returns the replay of the next `count` entries that `standby` lacks.
-fn next_replay(standby: &Replica, source: &Replica, count: usize) -> SiteCommand {
+fn next_replay(standby: &Replica, source: &Replica, count: usize) -> ChangeSite {
     let SiteMode::Following { epoch, applied, .. } = mode(standby) else {
         panic!("not following: {:?}", mode(standby));
     };
@@ -142,7 +142,7 @@ fn next_replay(standby: &Replica, source: &Replica, count: usize) -> SiteCommand
         other => panic!("not promoted: {other:?}"),
     });
     let entries = log_entries(source, last + 1, count);
-    SiteCommand::Replay {
+    ChangeSite::Replay {
         epoch,
         first_index: last + 1,
         replicated_at: (entries.len() < count).then_some(source.now),
@@ -200,7 +200,7 @@ fn assert_same_data(left: &Replica, right: &Replica) {
 /// Asserts that a replica's whole log, applied in one call, gives the same state.
 fn assert_grouping_is_irrelevant(replica: &Replica) {
     let mut other = Replica::new();
-    let answers = other.partition.apply(replica.log.clone()).unwrap();
+    let answers = other.partition.apply_entries(replica.log.clone()).unwrap();
     assert_eq!(answers.len(), replica.log.len());
     other.assert_equals(replica);
     assert_eq!(memory(&other.reader()), memory(&replica.reader()));

@@ -1,11 +1,9 @@
 use bytes::Bytes;
-use roost_model::Timestamp;
+use roost_model::{Level, Timestamp};
 
 use super::support::Replica;
-use crate::{
-    EntryCommand, Envelope, LogPage, PartitionBackup, Payload, Position, SlotChange, SlotRefusal,
-    Slots,
-};
+use crate::operation::{ChangeSlot, OperationBatch};
+use crate::{LogPage, PartitionBackup, Payload, Position, SlotChange, SlotRefusal, Slots};
 
 const NOW: Timestamp = Timestamp::from_secs(1000);
 
@@ -91,7 +89,7 @@ fn slots_are_in_snapshots_and_not_in_backups() {
     };
     let rows = count_rows();
     let index = reader.position().unwrap().index;
-    replica.run(EntryCommand::ChangeSlot {
+    replica.run(ChangeSlot {
         name: "a".to_owned(),
         change: acquire("one"),
     });
@@ -105,14 +103,15 @@ fn slots_are_in_snapshots_and_not_in_backups() {
 #[test]
 fn a_log_page_has_a_stable_encoding() {
     let position = |index| Position { index, term: 2 };
-    let envelope = Envelope {
+    let batch = OperationBatch {
         at: Timestamp(9),
-        commands: Vec::new(),
+        operations: Vec::new(),
         hub: None,
     };
     let mut page = LogPage::default();
     page.push(position(4), Bytes::new()).unwrap();
-    page.push(position(5), envelope.encode()).unwrap();
+    page.push(position(5), batch.encode_at(Level::FIRST))
+        .unwrap();
     let bytes = [1, 2, 4, 2, 0, 0, 5, 2, 1, 9, 4, 1, 9, 0, 0, 0, 0, 0];
     assert_eq!(page.encode()[..], bytes);
     assert_eq!(LogPage::decode(&bytes).unwrap(), page);

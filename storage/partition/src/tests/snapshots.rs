@@ -78,7 +78,7 @@ fn an_export_shows_the_moment_at_which_it_was_taken() {
     source.partition.flusher().flush().unwrap();
     let mut export = source.partition.export().unwrap();
     let mut same = Replica::new();
-    same.partition.apply(source.log.clone()).unwrap();
+    same.partition.apply_entries(source.log.clone()).unwrap();
     // The source trims and flushes while the export is open.
     source.run(TrimEvents {
         before: roost_model::SequenceNumber(1000),
@@ -159,7 +159,7 @@ fn a_stopped_replica_recovers_by_a_snapshot() {
     assert!(
         replica
             .partition
-            .apply(vec![(replica.next_position(), torn)])
+            .apply_entries(vec![(replica.next_position(), torn)])
             .is_err()
     );
     replica.adopt(&source.export());
@@ -290,16 +290,16 @@ proptest! {
         let reference = run_history(&entries);
         let cut = cut.index(reference.log.len());
         let mut source = Replica::new();
-        source.partition.apply(reference.log[..cut].to_vec()).unwrap();
+        source.partition.apply_entries(reference.log[..cut].to_vec()).unwrap();
         let mut follower = Replica::new();
         let applied = follower_progress.index(cut + 1);
-        follower.partition.apply(reference.log[..applied].to_vec()).unwrap();
+        follower.partition.apply_entries(reference.log[..applied].to_vec()).unwrap();
         follower.adopt(&source.export());
         if crash {
             follower = follower.crashed();
         }
         follower.assert_equals(&source);
-        follower.partition.apply(reference.log[cut..].to_vec()).unwrap();
+        follower.partition.apply_entries(reference.log[cut..].to_vec()).unwrap();
         follower.assert_equals(&reference);
         follower.assert_invariants();
     }

@@ -1,7 +1,7 @@
 use roost_model::{Channel, Channels, ConnectionEpoch};
 
 use super::support::{Replica, id, patch};
-use crate::{DetachReason, Outcome, Subscribe, Subscribed};
+use crate::{DetachReason, Subscribe, Subscribed};
 
 const METHODS: Channels = Channels::NONE.with(Channel::Methods);
 
@@ -24,8 +24,8 @@ fn a_subscribe_replaces_the_sessions_channels() {
     let epoch = replica.attach("dev").epoch;
     assert_eq!(channels(&replica), Channels::NONE);
     for requested in [METHODS, METHODS.with(Channel::DeviceBound), Channels::NONE] {
-        let outcome = replica.run(subscribe("dev", epoch, requested));
-        assert_eq!(outcome, Outcome::Subscribed(Subscribed::Noted));
+        let outcome = replica.execute(subscribe("dev", epoch, requested));
+        assert_eq!(outcome, Ok(Subscribed::Noted));
         assert_eq!(channels(&replica), requested);
     }
     replica.assert_invariants();
@@ -38,8 +38,8 @@ fn a_replaced_session_cannot_subscribe() {
     let old = replica.attach("dev").epoch;
     replica.attach("dev");
     for name in ["dev", "nobody"] {
-        let outcome = replica.run(subscribe(name, old, METHODS));
-        assert_eq!(outcome, Outcome::Subscribed(Subscribed::NotCurrent));
+        let outcome = replica.execute(subscribe(name, old, METHODS));
+        assert_eq!(outcome, Ok(Subscribed::NotCurrent));
     }
     assert_eq!(channels(&replica), Channels::NONE);
 }
@@ -60,7 +60,7 @@ fn persistent_subscriptions_survive_reconnects_and_crashes() {
 
     let mut crashed = replica.crashed();
     let log = crashed.log.clone();
-    crashed.partition.apply(log).unwrap();
+    crashed.partition.apply_entries(log).unwrap();
     crashed.assert_equals(&replica);
     assert_eq!(channels(&crashed), METHODS);
 }

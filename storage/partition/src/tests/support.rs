@@ -1,4 +1,4 @@
-//! Test helpers: a replica in a temporary directory, and command builders.
+//! Test helpers: a replica in a temporary directory, and operation builders.
 
 pub(super) mod disk;
 pub(super) mod queues;
@@ -17,12 +17,14 @@ use roost_model::{
 };
 use tempfile::TempDir;
 
-use crate::operation::{OperationBatch, OperationError, TypedOperation};
+use crate::operation::{
+    Operation, OperationBatch, OperationError, OperationResult, TypedOperation,
+};
 use crate::{
-    Answer, AppendEvents, Appended, Attach, Attached, Cadence, Command, CreateIdentity, Detach,
-    DetachReason, EdgeKeys, Envelope, HubEvents, IndexPath, NewIdentity, Outcome, Partition,
-    PartitionSettings, Payload, Position, Reader, RegistryLimits, Rejection, ReportTwin,
-    TwinUpdated, UpdateIdentity, UpdateTwin, Updated, Will, invariant,
+    AppendEvents, Appended, Attach, Attached, Cadence, CreateIdentity, Detach, DetachReason,
+    Detached, EdgeKeys, HubEvents, IndexPath, NewIdentity, Partition, PartitionSettings, Payload,
+    Position, Reader, RegistryLimits, Rejection, ReportTwin, TwinUpdated, UpdateIdentity,
+    UpdateTwin, Updated, Will, invariant,
 };
 
 pub(super) const GROUP: GroupId = GroupId(3);
@@ -37,7 +39,7 @@ pub(super) struct Replica {
     pub(super) now: Timestamp,
     /// The settings for the hub's own events.
     pub(super) hub: Option<HubEvents>,
-    /// The level at which commands are proposed.
+    /// The level at which operations are proposed.
     pub(super) level: Level,
     /// Last, so that the database is closed before its directory is deleted.
     pub(super) dir: TempDir,
@@ -116,72 +118,53 @@ impl Replica {
     }
 
     /// Appends one entry to the log and applies it.
-    pub(super) fn apply(&mut self, payload: Payload) -> Answer {
+    pub(super) fn apply(&mut self, payload: Payload) -> Vec<OperationResult> {
         let entry = (self.next_position(), payload);
         self.log.push(entry.clone());
-        self.partition.apply(vec![entry]).unwrap().remove(0)
+        self.partition.apply_entries(vec![entry]).unwrap().remove(0)
     }
 
-    pub(super) fn propose(&mut self, commands: Vec<Command>) -> Answer {
+    pub(super) fn propose(&mut self, operations: Vec<Operation>) -> Vec<OperationResult> {
         self.now.0 += 1;
-        let envelope = Envelope {
+        let batch = OperationBatch {
             at: self.now,
-            commands,
+            operations,
             hub: self.hub.clone(),
         };
-        self.apply(Payload::Command(envelope.encode_at(self.level)))
+        self.apply(Payload::Command(batch.encode_at(self.level)))
     }
 
-    pub(super) fn run(&mut self, command: impl Into<Command>) -> Outcome {
-        self.propose(vec![command.into()]).remove(0)
+    /// Applies an operation, whether or not it is refused.
+    pub(super) fn run(&mut self, operation: impl Into<Operation>) {
+        self.propose(vec![operation.into()]);
     }
 
-    /// Like [`Replica::run`], but returns the operation's own output or error.
+    /// Like [`Replica::run`], but returns the operation's output or error.
     pub(super) fn execute<O: TypedOperation>(
         &mut self,
         operation: O,
     ) -> Result<O::Output, OperationError> {
-        self.now.0 += 1;
-        let batch = OperationBatch {
-            at: self.now,
-            operations: vec![operation.into()],
-            hub: self.hub.clone(),
-        };
-        let entry = (
-            self.next_position(),
-            Payload::Command(batch.encode_at(self.level)),
-        );
-        self.log.push(entry.clone());
-        let mut results = self.partition.apply_entries(vec![entry]).unwrap().remove(0);
-        Ok(O::extract_output(results.remove(0)?).unwrap())
+        let output = self.propose(vec![operation.into()]).remove(0)?;
+        Ok(O::extract_output(output).unwrap())
     }
 
-    pub(super) fn reject(&mut self, command: impl Into<Command>) -> Rejection {
-        match self.run(command) {
-            Outcome::Rejected(rejection) => rejection,
+    pub(super) fn reject(&mut self, operation: impl Into<Operation>) -> Rejection {
+        match self.execute(operation.into()) {
+            Err(OperationError::Rejected(rejection)) => rejection,
             other => panic!("not rejected: {other:?}"),
         }
     }
 
     pub(super) fn create(&mut self, name: &str) -> IdentityRecord {
-        match self.run(create(name)) {
-            Outcome::Created(record) => *record,
-            other => panic!("not created: {other:?}"),
-        }
+        *self.execute(create(name)).unwrap()
     }
 
     pub(super) fn update(&mut self, update: UpdateIdentity) -> Updated {
-        match self.run(update) {
-            Outcome::Updated(updated) => *updated,
-            other => panic!("not updated: {other:?}"),
-        }
+        *self.execute(update).unwrap()
     }
 
     pub(super) fn update_twin(&mut self, update: UpdateTwin) -> TwinUpdated {
-        match self.run(update) {
-            Outcome::TwinUpdated(updated) => *updated,
-            other => panic!("not updated: {other:?}"),
-        }
+        *self.execute(update).unwrap()
     }
 
     /// Merges `json` into the desired properties.
@@ -198,31 +181,26 @@ impl Replica {
 
     pub(super) fn attach_with(&mut self, name: &str, change: impl FnOnce(&mut Attach)) -> Attached {
         let record = self.reader().identity(&id(name)).unwrap().unwrap();
-        let mut command = attach(&record);
-        change(&mut command);
-        match self.run(command) {
-            Outcome::Attached(attached) => attached,
-            other => panic!("not attached: {other:?}"),
-        }
+        let mut operation = attach(&record);
+        change(&mut operation);
+        self.execute(operation).unwrap()
     }
 
-    pub(super) fn detach(&mut self, name: &str, why: DetachReason) -> Outcome {
+    pub(super) fn detach(&mut self, name: &str, why: DetachReason) -> Detached {
         let epoch = self
             .reader()
             .session(&id(name))
             .map_or(ConnectionEpoch(0), |s| s.epoch);
-        self.run(Detach {
+        self.execute(Detach {
             identity: id(name),
             epoch,
             why,
         })
+        .unwrap()
     }
 
     pub(super) fn append(&mut self, records: &[Bytes]) -> Appended {
-        match self.run(append(records)) {
-            Outcome::Appended(appended) => appended,
-            other => panic!("not appended: {other:?}"),
-        }
+        self.execute(append(records)).unwrap()
     }
 
     /// Stores the next event of an attached identity.

@@ -173,7 +173,10 @@ fn run(steps: Vec<Step>, budget: &HistorySettings) {
     }
     if group == GROUP {
         let mut replayed = Replica::new();
-        replayed.partition.apply(replica.log.clone()).unwrap();
+        replayed
+            .partition
+            .apply_entries(replica.log.clone())
+            .unwrap();
         replayed.assert_equals(&replica);
     }
     replica.run(TrimEvents {
@@ -191,9 +194,10 @@ proptest! {
         events in 1u32..9,
         bytes in 1u64..2000,
     ) {
-        let mut budget = HistorySettings::default();
-        budget.max_events_per_query = events;
-        budget.max_bytes_per_query = ByteSize::new(bytes);
+        let budget = HistorySettings {
+            max_events_per_query: events,
+            max_bytes_per_query: ByteSize::new(bytes),
+        };
         run(steps, &budget);
     }
 }
@@ -208,11 +212,12 @@ fn only_the_batches_of_the_device_are_read_also_after_a_restore() {
     let device = sender(&replica, 2);
     for copy in [restored(&mut replica, |_, _| {}), replica] {
         let query = query_of(&copy, &device);
-        let scan = copy
-            .reader()
-            .scan_events(&query, &HistorySettings::default(), |_, _, _| {
-                ControlFlow::Continue(())
-            });
+        let scan = copy.reader().scan_events_within(
+            &query,
+            &HistorySettings::default(),
+            u64::MAX,
+            |_, _, _| ControlFlow::Continue(()),
+        );
         assert_eq!(scan.unwrap().bytes, one_shot(&device, "x").len() as u64);
     }
 }

@@ -3,10 +3,10 @@ use roost_model::twin::{Object, SectionChange, TwinLimits, TwinUpdate};
 use roost_model::{ConnectionEpoch, ETag, ErrorCode, Level, Precondition, Status, TwinSection};
 
 use super::support::{Replica, create, id, merge, patch, report, update, update_twin};
+use crate::operation::{CommitEntries, Operation};
 use crate::{
-    Command, DeleteIdentity, DesiredChange, EntryCommand, ImportedTwin, JobCommand, Outcome,
-    PutIdentity, PutMode, ReconcileTwins, ReconciledTwin, Rejection, ReportTwin, UpdateIdentity,
-    UpdateTwin,
+    DeleteIdentity, DesiredChange, ImportedTwin, JobOperation, PutIdentity, PutMode,
+    ReconcileTwins, ReconciledTwin, Rejection, ReportTwin, UpdateIdentity, UpdateTwin,
 };
 
 fn json(replica: &Replica, name: &str, section: TwinSection) -> String {
@@ -99,16 +99,16 @@ fn a_replacement_notification_has_nulls_for_removed_properties() {
 }
 
 #[test]
-fn two_commands_of_one_entry_see_each_other() {
+fn two_operations_of_one_entry_see_each_other() {
     let mut replica = Replica::new();
     replica.create("dev");
-    let command = |json| UpdateTwin {
+    let operation = |json| UpdateTwin {
         desired: merge(json),
         ..update_twin("dev")
     };
     replica.propose(vec![
-        command(r#"{"a":1}"#).into(),
-        command(r#"{"b":2}"#).into(),
+        operation(r#"{"a":1}"#).into(),
+        operation(r#"{"b":2}"#).into(),
     ]);
     assert_eq!(
         json(&replica, "dev", TwinSection::Desired),
@@ -144,16 +144,16 @@ fn a_device_reports_from_its_current_session_only() {
     let sessionless = report("dev", ConnectionEpoch(1), "{}");
     assert_eq!(replica.reject(sessionless), Rejection::Superseded);
     let first = replica.attach("dev").epoch;
-    let reported = replica.run(report("dev", first, r#"{"t":20}"#));
-    assert_eq!(reported, Outcome::TwinReported(2));
+    let reported = replica.execute(report("dev", first, r#"{"t":20}"#));
+    assert_eq!(reported, Ok(2));
     let second = replica.attach("dev").epoch;
     let stale = replica.reject(report("dev", first, r#"{"t":21}"#));
     assert_eq!(
         stale.code(),
         ErrorCode::ConnectionForcefullyClosedOnNewConnection
     );
-    let reported = replica.run(report("dev", second, r#"{"t":22}"#));
-    assert_eq!(reported, Outcome::TwinReported(3));
+    let reported = replica.execute(report("dev", second, r#"{"t":22}"#));
+    assert_eq!(reported, Ok(3));
     assert_eq!(json(&replica, "dev", TwinSection::Reported), r#"{"t":22}"#);
     let twin = replica.reader().twin(&id("dev")).unwrap();
     assert_eq!((twin.view().etag, twin.view().version), (ETag(1), 4));
@@ -168,7 +168,7 @@ fn a_report_checks_its_expected_version() {
         expected: Some(expected),
         ..report("dev", epoch, r#"{"t":1}"#)
     };
-    assert_eq!(replica.run(expecting(1)), Outcome::TwinReported(2));
+    assert_eq!(replica.execute(expecting(1)), Ok(2));
     let refused = replica.reject(expecting(1));
     assert_eq!(refused, Rejection::ReportedVersion(2));
     assert_eq!(refused.code(), ErrorCode::PreconditionFailed);
@@ -184,13 +184,13 @@ fn a_section_that_would_become_too_large_changes_nothing() {
         desired: 18,
         reported: 9,
     };
-    let command = UpdateTwin {
+    let operation = UpdateTwin {
         tags: merge(r#"{"a":1}"#),
         desired: merge(r#"{"a":1,"b":2}"#),
         limits,
         ..update_twin("dev")
     };
-    replica.update_twin(command.clone());
+    replica.update_twin(operation.clone());
     for (tags, desired, section) in [
         (r#"{"b":1}"#, "{}", TwinSection::Tags),
         ("{}", r#"{"c":true}"#, TwinSection::Desired),
@@ -198,7 +198,7 @@ fn a_section_that_would_become_too_large_changes_nothing() {
         let refused = replica.reject(UpdateTwin {
             tags: merge(tags),
             desired: merge(desired),
-            ..command.clone()
+            ..operation.clone()
         });
         assert_eq!(refused, Rejection::TwinTooLarge(section));
         assert_eq!(refused.code(), ErrorCode::MessageTooLarge);
@@ -227,7 +227,7 @@ fn snapshots_include_twins() {
         json(&other, "b", TwinSection::Desired),
         r#"{"o":{"x":[1,2]}}"#
     );
-    assert!(matches!(other.run(create("c")), Outcome::Created(_)));
+    assert!(other.execute(create("c")).is_ok());
 }
 
 #[test]
@@ -243,7 +243,7 @@ fn a_move_lock_refuses_changes_of_twins_and_modules_until_the_device_is_enabled(
     let disabled = replica.update(set_status(Status::Disabled)).record;
     replica.patch_desired("dev", r#"{"a":1}"#);
     let lock = MoveLock::of(&disabled).unwrap();
-    replica.run(EntryCommand::Commit(
+    replica.run(CommitEntries(
         Transaction::default().put(lock.key.clone(), lock.value),
     ));
     // An operator may still change the reason.
@@ -276,7 +276,7 @@ fn a_move_lock_refuses_changes_of_twins_and_modules_until_the_device_is_enabled(
         identity: id(name),
         precondition: Precondition::None,
     };
-    let changes: [Command; 6] = [
+    let changes: [Operation; 6] = [
         tag("dev").into(),
         tag("dev/mod").into(),
         import.into(),
@@ -313,7 +313,7 @@ fn a_reconcile_patch_is_skipped_if_the_desired_version_has_changed() {
             }],
             limits: update_twin("dev").limits,
         };
-        JobCommand::ReconcileIfUnchanged(reconcile, vec![vec![(id("dev"), version)]])
+        JobOperation::ReconcileIfUnchanged(reconcile, vec![vec![(id("dev"), version)]])
     };
     let read = replica.patch_desired("dev", r#"{"a":{"x":1}}"#).twin;
     let written = replica.patch_desired("dev", r#"{"a":{"y":2}}"#).twin;

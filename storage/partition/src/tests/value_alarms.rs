@@ -14,9 +14,10 @@ use roost_model::{Level, Status, Timestamp};
 use serde_json::json;
 
 use self::leader::{Leader, spec};
-use super::support::{PARTITION, id, merge, one_shot, update, update_twin};
+use super::support::{id, merge, one_shot, update, update_twin};
+use crate::op::ValueChange;
 use crate::operation::OperationError;
-use crate::{AcknowledgeAlarm, AlarmDryRun, PartitionBackup, TrimEvents, UpdateTwin};
+use crate::{AcknowledgeAlarm, AlarmDryRun, TrimEvents, UpdateTwin};
 
 const TOO_WARM: &str = "$body.t > 8";
 
@@ -29,13 +30,13 @@ fn set_tags(leader: &mut Leader, name: &str, json: &str) {
 
 /// Returns whether the acknowledgement was accepted.
 fn acknowledge(leader: &mut Leader, since: Timestamp, by: &str) -> bool {
-    let command = AcknowledgeAlarm {
+    let operation = AcknowledgeAlarm {
         device: id("a").device,
         rule: "r".to_owned(),
         since,
         by: by.to_owned(),
     };
-    let result = leader.replica.execute(command);
+    let result = leader.replica.execute(operation);
     assert!(matches!(result, Ok(()) | Err(OperationError::AlarmNotOpen)));
     result.is_ok()
 }
@@ -155,31 +156,35 @@ fn the_first_acknowledgement_of_a_silent_device_stays_and_reaches_the_history() 
 }
 
 #[test]
-fn a_backup_needs_level_8_once_an_alarm_is_acknowledged_or_past() {
-    let needs_level_8 = |leader: &Leader| {
-        let mut backup = PartitionBackup::new(PARTITION);
-        let mut export = leader.replica.reader().backup_rows().unwrap();
-        let mut rows = Vec::new();
-        while let Some(chunk) = export.next_chunk().unwrap() {
-            rows.extend(backup.read_rows(chunk).unwrap());
-        }
-        rows.iter().any(|row| row.level().unwrap() == Level::V0_5)
-    };
-    let mut leader = Leader::new(&["a"]);
-    leader.save(&AlarmRuleSpec {
-        trigger: AlarmTrigger::Silence(Duration::from_secs(10)),
-        target_condition: String::new(),
-        severity: Severity::Warning,
-        options: Default::default(),
-    });
-    leader.wait(11);
-    assert!(!needs_level_8(&leader));
-    let since = leader.open()[0].since;
-    assert!(acknowledge(&mut leader, since, "operator"));
-    assert!(needs_level_8(&leader));
-    leader.send("a", 1);
+fn the_changes_in_logs_of_level_8_cancel_raise_and_clear_alarms() {
+    let mut leader = Leader::new(&["a", "b"]);
+    leader.save(&spec(TOO_WARM, 30, ""));
+    leader.send("a", 9);
+    leader.send("b", 9);
     leader.run();
-    assert!(leader.open().is_empty() && needs_level_8(&leader));
+    assert_eq!(leader.timers(), 2);
+
+    leader.replica.level = Level::V0_5;
+    let (rule, at) = ("r".to_owned(), leader.replica.now);
+    leader.apply_change(ValueChange::CancelTimer {
+        device: id("b").device,
+        rule: rule.clone(),
+    });
+    leader.apply_change(ValueChange::ExpireTimer {
+        device: id("a").device,
+        rule: rule.clone(),
+        severity: Severity::Warning,
+        at,
+    });
+    assert_eq!(leader.timers(), 0);
+    let revision = leader.open()[0].revision().unwrap();
+    leader.apply_change(ValueChange::Clear {
+        device: id("a").device,
+        rule,
+        revision,
+        at,
+    });
+    assert_eq!(leader.summary(), ["a raised", "a conditionCleared"]);
 }
 
 #[test]
@@ -241,7 +246,7 @@ fn a_dry_run_finds_the_alarms_that_the_rule_has_raised() {
     leader.wait(20);
     let (reader, rules) = (leader.replica.reader(), leader.rules.clone());
     let times = start..leader.replica.now;
-    let mut dry_run = AlarmDryRun::new(&reader, &rules, Level::V0_5, times, u64::MAX).unwrap();
+    let mut dry_run = AlarmDryRun::new(&reader, &rules, times, u64::MAX).unwrap();
     while !dry_run.step().unwrap() {}
     let result = dry_run.finish().0;
     assert_eq!((result.raised, result.messages, result.matched), (2, 7, 4));
@@ -265,8 +270,7 @@ fn a_limited_dry_run_reads_the_newest_events_and_says_where_it_began() {
     let run = |max_events| {
         let (reader, rules) = (leader.replica.reader(), leader.rules.clone());
         let times = start..leader.replica.now;
-        let mut dry_run =
-            AlarmDryRun::new(&reader, &rules, Level::V0_5, times, max_events).unwrap();
+        let mut dry_run = AlarmDryRun::new(&reader, &rules, times, max_events).unwrap();
         assert_eq!(dry_run.available(), 4);
         while !dry_run.step().unwrap() {}
         dry_run.finish().0

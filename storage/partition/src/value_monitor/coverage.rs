@@ -230,8 +230,7 @@ impl DeviceCoverage<'_> {
             standing.gap = standing.gap.saturating_add(1);
             let has_stopped = standing.status == Status::HasField
                 && standing.gap == stopped_at(standing.longest_gap)
-                && (standing.regular_gaps == REGULAR_GAPS
-                    || !rules.semantics.requires_regular_fields);
+                && standing.regular_gaps == REGULAR_GAPS;
             if has_stopped && !rule.is_on_silence() {
                 let text = format!(
                     "the device still sends, but no longer {}",

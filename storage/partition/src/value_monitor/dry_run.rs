@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use roost_model::alarm::{AlarmId, AlarmRecord, DryRun, DryRunAlarm, DryRunFindings};
 use roost_model::document::AlarmRules;
-use roost_model::{DeviceId, Level, SequenceNumber, Timestamp};
+use roost_model::{DeviceId, SequenceNumber, Timestamp};
 
 use super::coverage::Coverage;
 use super::evaluator::Evaluator;
@@ -39,7 +39,6 @@ impl AlarmDryRun {
     pub fn new(
         reader: &Reader,
         rules: &AlarmRules,
-        level: Level,
         times: Range<Timestamp>,
         max_events: u64,
     ) -> Result<Self, PartitionError> {
@@ -57,7 +56,7 @@ impl AlarmDryRun {
             result.is_truncated = true;
         }
         Ok(Self {
-            evaluator: Evaluator::new(reader, &Rules::compile(rules, level, times.start)?),
+            evaluator: Evaluator::new(reader, &Rules::compile(rules, times.start)?),
             remaining: first..next,
             available,
             end: times.end,

@@ -107,7 +107,7 @@ impl Evaluator {
         let twin = twin.as_deref().unwrap_or(&Json::Null);
         for (index, rule) in self.rules.select(*undecided) {
             let conditions = &rule.conditions;
-            let is_timed = conditions.has_times() && self.rules.semantics.orders_by_sensor_time;
+            let is_timed = conditions.has_times();
             let mut items = Vec::new();
             conditions.judge(&reading, twin, &mut |item, verdict| {
                 items.push((verdict, conditions.cause(item, twin)))

@@ -278,8 +278,7 @@ impl Evaluator {
         };
         let newest = self.rules.all[index].revision;
         let device = self.senders.device(device_key(&record.device))?;
-        let is_current = (revision == newest
-            || revision < newest && self.rules.semantics.keeps_changed_alarms)
+        let is_current = revision <= newest
             && device.generation == record.generation
             && device.is_target_of(index);
         Ok(is_current.then_some(index))

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_model::alarm::{MessageReader, RuleSemantics, Severity, ValueConditions};
+use roost_model::alarm::{MessageReader, Severity, ValueConditions};
 use roost_model::document::{AlarmRules, RuleOptions};
 use roost_model::query::Program;
-use roost_model::{ETag, Level, Timestamp};
+use roost_model::{ETag, Timestamp};
 
 use super::rule_set::{RuleIndex, RuleSet};
 use crate::error::PartitionError;
@@ -15,7 +15,6 @@ use crate::error::PartitionError;
 #[derive(Debug)]
 pub(super) struct Rules {
     pub(super) all: Box<[Rule]>,
-    pub(super) semantics: RuleSemantics,
     /// The newest revision that the hub had when the rules were read.
     pub(super) last_revision: Timestamp,
 }
@@ -39,12 +38,7 @@ pub(super) struct Rule {
 
 impl Rules {
     /// Compiles a hub's rules on values. None starts later than `now`, even if the clock that saved it was ahead.
-    pub(super) fn compile(
-        rules: &AlarmRules,
-        level: Level,
-        now: Timestamp,
-    ) -> Result<Arc<Self>, PartitionError> {
-        let semantics = RuleSemantics::at(level);
+    pub(super) fn compile(rules: &AlarmRules, now: Timestamp) -> Result<Arc<Self>, PartitionError> {
         let invalid = |error| PartitionError::row("alarm rule", error);
         let mut all = Vec::new();
         for (name, rule) in &rules.by_name {
@@ -60,19 +54,13 @@ impl Rules {
                 hold_for: value.trigger.hold_for.max(rule.silent_for),
                 options: rule.options.clone(),
                 starts_at: value.starts_at.min(now),
-                conditions: ValueConditions::new(
-                    value,
-                    &rule.options,
-                    &rules.measurements,
-                    semantics,
-                )
-                .map_err(invalid)?,
+                conditions: ValueConditions::new(value, &rule.options, &rules.measurements)
+                    .map_err(invalid)?,
                 target: rule.condition().map_err(invalid)?,
             });
         }
         Ok(Arc::new(Self {
             all: all.into(),
-            semantics,
             last_revision: rules.last_created_at,
         }))
     }
@@ -95,10 +83,7 @@ impl Rules {
     }
 
     pub(super) fn message_reader(&self) -> MessageReader {
-        ValueConditions::message_reader(
-            self.all.iter().map(|rule| &rule.conditions),
-            self.semantics,
-        )
+        ValueConditions::message_reader(self.all.iter().map(|rule| &rule.conditions))
     }
 }
 

@@ -116,8 +116,7 @@ impl Senders {
     /// Returns the part of a twin that the rules read.
     pub(super) fn twin(&mut self, key: &[u8]) -> Result<Arc<Json>, PartitionError> {
         let mut twin = self.own_twin(key)?;
-        if self.rules.semantics.inherits_tags
-            && !identity::is_device(key)
+        if !identity::is_device(key)
             && let Some(tags) = self.own_twin(identity::device_part(key))?.get("tags")
         {
             inherit(&mut Arc::make_mut(&mut twin)["tags"], tags);

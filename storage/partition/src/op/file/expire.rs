@@ -26,7 +26,7 @@ impl ExpireUploads {
                 .staged(id)?
                 .filter(|staged| staged.expires_at <= context.at)
             {
-                rows.drop_staged(&staged, context.level)?;
+                rows.drop_staged(&staged, context.rules)?;
             }
             let found = rows.upload(id)?;
             let Some(upload) =

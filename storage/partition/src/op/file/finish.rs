@@ -23,7 +23,7 @@ pub struct FinishUpload {
 }
 
 impl FinishUpload {
-    /// Applies [`FileCommand::Report`](super::FileCommand::Report). SDKs do not repeat a refused report, so the upload
+    /// Applies [`FileOperation::Report`](super::FileOperation::Report). SDKs do not repeat a refused report, so the upload
     /// ends either way.
     pub(super) fn apply_report(
         mut self,

@@ -13,7 +13,7 @@ use crate::table::file::StagedBlocks;
 /// The maximum number of a device's uploads with staged blocks. Beyond it, the oldest is evicted.
 const MAX_STAGED_UPLOADS: usize = 64;
 
-/// Applies [`FileCommand::Stage`](super::FileCommand::Stage).
+/// Applies [`FileOperation::Stage`](super::FileOperation::Stage).
 pub(super) fn stage(
     context: &mut Context<'_>,
     id: UploadId,
@@ -36,7 +36,7 @@ pub(super) fn stage(
             .iter()
             .min_by_key(|other| (other.expires_at, other.staged_at))
     {
-        rows.drop_staged(oldest, context.level)?;
+        rows.drop_staged(oldest, context.rules)?;
     }
     rows.put_staged(&StagedBlocks {
         upload: id,
@@ -49,7 +49,7 @@ pub(super) fn stage(
     Ok(FileOutcome::Done)
 }
 
-/// Applies [`FileCommand::Extend`](super::FileCommand::Extend).
+/// Applies [`FileOperation::Extend`](super::FileOperation::Extend).
 pub(super) fn extend(
     context: &mut Context<'_>,
     id: UploadId,
@@ -64,7 +64,7 @@ pub(super) fn extend(
     Ok(FileOutcome::Started(Box::new(upload)))
 }
 
-/// Applies [`FileCommand::Charge`](super::FileCommand::Charge).
+/// Applies [`FileOperation::Charge`](super::FileOperation::Charge).
 pub(super) fn charge(
     context: &mut Context<'_>,
     id: UploadId,
@@ -76,10 +76,10 @@ pub(super) fn charge(
     Ok(FileOutcome::Done)
 }
 
-/// Applies [`FileCommand::EvictStaged`](super::FileCommand::EvictStaged).
+/// Applies [`FileOperation::EvictStaged`](super::FileOperation::EvictStaged).
 pub(super) fn evict(context: &mut Context<'_>, bytes: u64) -> Result<FileOutcome, FileOpError> {
     let mut rows = FileRows::open(&mut context.tx)?;
-    rows.evict_staged(bytes, context.level)?;
+    rows.evict_staged(bytes, context.rules)?;
     rows.save();
     Ok(FileOutcome::Done)
 }

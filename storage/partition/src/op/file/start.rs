@@ -5,7 +5,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use roost_model::credential::DeviceCredential;
 use roost_model::file::{FileName, FileRefusal, Upload, UploadId, Uploader};
-use roost_model::{DeviceId, Identity, Level};
+use roost_model::{DeviceId, Identity};
 
 use super::{FileOpError, FileOutcome, check_uploader};
 use crate::context::Context;
@@ -54,7 +54,7 @@ impl StartUpload {
             is_finished: false,
         };
         rows.put_upload(&upload)?;
-        if context.level >= Level::V0_4 {
+        if context.rules.charges_uploads {
             rows.charge(&upload, None)?;
         }
         rows.save();
@@ -62,7 +62,7 @@ impl StartUpload {
     }
 }
 
-/// Applies [`FileCommand::Bind`](super::FileCommand::Bind).
+/// Applies [`FileOperation::Bind`](super::FileOperation::Bind).
 pub(super) fn bind(
     context: &mut Context<'_>,
     id: UploadId,

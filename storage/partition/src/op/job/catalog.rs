@@ -12,7 +12,7 @@ use crate::table::job::{self, Kind};
 
 /// An idempotent change to the job catalog. Variants are encoded by position: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub enum CatalogCommand {
+pub enum CatalogOperation {
     /// Refused if another job has the id, or `max_active` jobs are still active. A start time of
     /// [`NEVER`](Timestamp::NEVER) becomes the entry's time.
     Create {
@@ -47,7 +47,7 @@ pub enum JobRequest {
 /// Maximum ended import and export jobs to keep, however recent.
 const MAX_ENDED_TRANSFERS: usize = 1000;
 
-impl CatalogCommand {
+impl CatalogOperation {
     pub(super) fn apply(self, context: &mut Context<'_>) -> Result<JobOutcome, PartitionError> {
         match self {
             Self::Create {

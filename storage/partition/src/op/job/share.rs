@@ -1,4 +1,4 @@
-//! Commands on a share: the part of a job whose targets are in one partition.
+//! Operations on a share: the part of a job whose targets are in one partition.
 
 use bincode::{Decode, Encode};
 use roost_model::job::{Directive, JobCounts, JobId, JobShare, JobSpec, TargetRecord};

@@ -10,13 +10,14 @@ use roost_model::job::{
     JobId, JobShare, MethodResponse, ShareMode, TargetError, TargetRecord, TargetState,
 };
 use roost_model::twin::{SectionChange, TwinLimits};
-use roost_model::{Identity, Level, Patch, Precondition, identity_key};
+use roost_model::{Identity, Patch, Precondition, identity_key};
 
 use super::JobOutcome;
 use crate::context::{Context, Stop};
 use crate::desired_change::DesiredChange;
 use crate::error::PartitionError;
 use crate::op::update_twin::UpdateTwin;
+use crate::rules::ApplyRules;
 use crate::table::job;
 use crate::table::target_record::ApplyFailure;
 
@@ -79,7 +80,7 @@ impl StepTargets {
             let found = context.target_record(&self.id, &identity)?;
             let found = found.filter(|record| record.version == version);
             let Some(before) =
-                found.filter(|record| permits(&share, record, &action, context.level))
+                found.filter(|record| permits(&share, record, &action, context.rules))
             else {
                 taken.push(false);
                 continue;
@@ -134,7 +135,7 @@ impl StepTargets {
         if record.attempts == 0 {
             record.wave = share.directive.wave;
             record.started_at = Some(context.at);
-        } else if context.level >= Level::V0_4 {
+        } else if context.rules.times_each_attempt {
             record.started_at = Some(context.at);
         }
         record.attempts = record.attempts.saturating_add(1);
@@ -143,7 +144,7 @@ impl StepTargets {
         if share.has_links {
             let mut suffix = job::link_suffix(share.number, record.generation);
             let first: Option<(JobId, Identity)> = context.job_row(&suffix)?;
-            if context.level >= Level::V0_4 && first.is_some_and(|(_, first)| first != *identity) {
+            if context.rules.separates_links && first.is_some_and(|(_, first)| first != *identity) {
                 suffix.extend(identity_key(identity));
             }
             context.put_job_row(&suffix, &(&share.id, identity));
@@ -178,11 +179,15 @@ impl StepTargets {
     }
 }
 
-fn permits(share: &JobShare, record: &TargetRecord, action: &StepAction, level: Level) -> bool {
+fn permits(
+    share: &JobShare,
+    record: &TargetRecord,
+    action: &StepAction,
+    rules: ApplyRules,
+) -> bool {
     match (action, record.state) {
-        // A completed target can still fail during the wait between waves.
         (StepAction::Set { state, .. }, TargetState::Completed) => {
-            *state == TargetState::Failed && level >= Level::V0_4
+            *state == TargetState::Failed && rules.fails_completed_targets
         }
         (_, TargetState::Failed | TargetState::Canceled) => false,
         (StepAction::Set { .. }, _) | (StepAction::Undo(_), TargetState::Calling { .. }) => true,

@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use roost_model::queue::Lock;
 use roost_model::{
-    Acknowledge, ConnectionEpoch, DeadLetterReason, Event, Identity, Level, LockToken,
-    QueuedMessage, SystemProperty, Timestamp,
+    Acknowledge, ConnectionEpoch, DeadLetterReason, Event, Identity, LockToken, QueuedMessage,
+    SystemProperty, Timestamp,
 };
 
 use crate::context::queue::Queue;
 use crate::context::{Context, Stop};
 use crate::queue_limits::QueueLimits;
 use crate::rejection::Rejection;
+use crate::rules::ApplyRules;
 use crate::table::QUEUE;
 use crate::table::queue;
 
@@ -96,8 +97,8 @@ impl EnqueueMessage {
         }
     }
 
-    fn is_dead_letter(&self, level: Level) -> bool {
-        level >= Level::V0_4
+    fn is_dead_letter(&self, rules: ApplyRules) -> bool {
+        rules.dead_letters_bypass_queue
             && self.expires_at == Some(Timestamp(0))
             && queue::decode_content(&self.content.clone().into()).is_ok_and(|content| {
                 content
@@ -121,7 +122,7 @@ impl EnqueueMessage {
         };
         let mut queue = Queue::open(context, &self.identity)?;
         let is_full = queue.header.depth >= limits.messages;
-        if is_full && !self.is_dead_letter(context.level) {
+        if is_full && !self.is_dead_letter(context.rules) {
             return Err(Rejection::QueueFull.into());
         }
         let sequence = context.row.next_message();

@@ -8,7 +8,7 @@ use crate::context::queue::Queue;
 use crate::context::{Context, Stop};
 use crate::queue_limits::QueueLimits;
 
-/// Maximum locked or expired messages that one command skips, to bound its work. Later messages become reachable once
+/// Maximum locked or expired messages that one operation skips, to bound its work. Later messages become reachable once
 /// these are gone.
 const MAX_SKIPPED: usize = 256;
 

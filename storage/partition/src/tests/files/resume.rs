@@ -7,7 +7,7 @@ use super::*;
 const RETENTION: Duration = Duration::from_secs(600);
 
 fn stage(replica: &mut Replica, upload: u8) -> Result<FileOutcome, FileRefusal> {
-    replica.change(FileCommand::Stage {
+    replica.change(FileOperation::Stage {
         upload: id(upload),
         block: BlockRecord::new(7, upload.into(), 0),
         size: 5000,
@@ -102,7 +102,7 @@ fn an_extended_upload_is_committed_and_reported_after_its_url_has_expired() {
     for _ in 0..4 {
         replica.wait_and_sweep(MINUTE / 2);
         replica
-            .change(FileCommand::Extend {
+            .change(FileOperation::Extend {
                 upload: id(1),
                 ttl: MINUTE,
                 retention: RETENTION,
@@ -115,7 +115,7 @@ fn an_extended_upload_is_committed_and_reported_after_its_url_has_expired() {
         started.expires_at
     );
     replica.commit_file(commit(1, 5)).unwrap();
-    replica.change(FileCommand::Report(finish(1))).unwrap();
+    replica.change(FileOperation::Report(finish(1))).unwrap();
     assert_eq!(replica.totals().notifications, 1);
 }
 
@@ -127,11 +127,11 @@ fn a_report_without_data_ends_the_upload_and_succeeds_if_the_file_exists() {
     replica.start(3, "cam/absent").unwrap();
     for _ in 0..2 {
         assert_eq!(
-            replica.change(FileCommand::Report(finish(2))),
+            replica.change(FileOperation::Report(finish(2))),
             Ok(FileOutcome::Done)
         );
         assert_eq!(
-            replica.change(FileCommand::Report(finish(3))),
+            replica.change(FileOperation::Report(finish(3))),
             Err(FileRefusal::NothingWritten)
         );
     }
@@ -152,7 +152,7 @@ fn blocks_are_charged_once_and_until_they_are_evicted_or_their_device_is_deleted
         assert_eq!(overhead(&replica).block_bytes, 10_000);
     }
     replica
-        .change(FileCommand::EvictStaged { bytes: u64::MAX })
+        .change(FileOperation::EvictStaged { bytes: u64::MAX })
         .unwrap();
     assert!(!is_kept(&replica, 1) && is_kept(&replica, 2));
     assert_eq!(overhead(&replica).block_bytes, 5000);
@@ -180,6 +180,6 @@ fn the_headers_of_an_empty_file_are_charged_until_it_is_deleted() {
         name: name("cam/a"),
         condition: FileCondition::None,
     };
-    replica.change(FileCommand::Delete(delete)).unwrap();
+    replica.change(FileOperation::Delete(delete)).unwrap();
     assert_eq!(replica.reader().file_overhead().unwrap().total(), 0);
 }

@@ -5,10 +5,11 @@ use std::time::Duration;
 use proptest::prelude::*;
 use roost_model::{Acknowledge, ConnectionEpoch, LockToken, Settlement, Timestamp};
 
+use crate::operation::Operation;
 use crate::tests::support::queues::{NO_SESSION, limits, message};
 use crate::tests::support::{Replica, id};
 use crate::{
-    Command, DeleteDeadLetters, Hold, LockFeedback, LockMessages, PurgeQueue, ResubmitDeadLetter,
+    DeleteDeadLetters, Hold, LockFeedback, LockMessages, PurgeQueue, ResubmitDeadLetter,
     SettleFeedback, SettleMessage, SweepQueues,
 };
 
@@ -78,7 +79,7 @@ pub(super) fn step(names: usize) -> impl Strategy<Value = QueueStep> {
     ]
 }
 
-pub(super) fn command(replica: &Replica, names: &[&str], step: &QueueStep) -> Option<Command> {
+pub(super) fn operation(replica: &Replica, names: &[&str], step: &QueueStep) -> Option<Operation> {
     let reader = replica.reader();
     let session = |target: usize| reader.session(&id(names[target])).map(|state| state.epoch);
     let hold = |receiver: ConnectionEpoch, millis| Hold {
@@ -93,12 +94,12 @@ pub(super) fn command(replica: &Replica, names: &[&str], step: &QueueStep) -> Op
             expires,
             hold: with_hold,
         } => {
-            let mut command = message(names[*target], "m");
-            command = command.acknowledged(Acknowledge::ALL[*acknowledge]);
-            command.expires_at = expires.map(|after| Timestamp(replica.now.0 + after));
+            let mut operation = message(names[*target], "m");
+            operation = operation.acknowledged(Acknowledge::ALL[*acknowledge]);
+            operation.expires_at = expires.map(|after| Timestamp(replica.now.0 + after));
             let receiver = session(*target).filter(|_| *with_hold);
-            command.hold = receiver.map(|receiver| hold(receiver, 50));
-            command.into()
+            operation.hold = receiver.map(|receiver| hold(receiver, 50));
+            operation.into()
         }
         QueueStep::Lock {
             target,

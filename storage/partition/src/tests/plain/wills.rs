@@ -5,9 +5,10 @@ use roost_model::plain::{self, Login, Publish, PublishRules};
 use roost_model::{Level, Precondition, Timestamp, codec};
 
 use super::{connect, record, retained, retained_row};
+use crate::operation::{CommitEntries, PublishDueWills};
 use crate::tests::backups::restored;
 use crate::tests::support::{Replica, id};
-use crate::{DeleteIdentity, DetachReason, EntryCommand, SetLogin};
+use crate::{DeleteIdentity, DetachReason, SetLogin};
 
 const DELAY: Duration = Duration::from_secs(120);
 const LIFETIME: Duration = Duration::from_secs(5);
@@ -46,7 +47,7 @@ fn is_due(replica: &Replica, at: Timestamp) -> bool {
 
 fn advance(replica: &mut Replica, time: Duration) {
     replica.now = replica.now.saturating_add(time);
-    replica.run(EntryCommand::PublishDueWills);
+    replica.run(PublishDueWills);
 }
 
 #[test]
@@ -173,7 +174,7 @@ fn a_will_is_published_only_if_the_current_profile_allows_its_topic() {
                 plain::VERSION,
                 &PublishRules::new(vec![allowed.into()], Vec::new()),
             );
-            replica.run(EntryCommand::Commit(
+            replica.run(CommitEntries(
                 Transaction::default().put(PublishRules::key(profile), rules),
             ));
             set_profile(&mut replica, profile);

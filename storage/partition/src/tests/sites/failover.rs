@@ -1,4 +1,4 @@
-//! Planned failovers, and the commands that each mode accepts.
+//! Planned failovers, and the operations that each mode accepts.
 
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -9,10 +9,11 @@ use super::{
     TIMELINE, acquire, assert_grouping_is_irrelevant, assert_same_data, catch_up, last_index, mode,
     next_replay, pair, promote, seal, slot_names, standby_of, succeeds,
 };
+use crate::operation::{ChangeSlot, OperationError, Output};
 use crate::tests::history::{entries, extend_history, run_history};
 use crate::tests::kafka;
 use crate::tests::support::{GROUP, Replica, all_hub_events, create};
-use crate::{DetachReason, EntryCommand, Outcome, SiteCommand, SiteMode, SlotChange};
+use crate::{ChangeSite, DetachReason, SiteMode, SlotChange};
 
 /// Fails over to `standby`, with writes in the entries of the seal and the promotion, and between them.
 fn fail_over(primary: &mut Replica, standby: &mut Replica, epoch: u64, page_length: usize) {
@@ -23,12 +24,15 @@ fn fail_over(primary: &mut Replica, standby: &mut Replica, epoch: u64, page_leng
     assert!(matches!(
         answer[..],
         [
-            Outcome::Created(_),
-            Outcome::EntriesWritten(_),
-            Outcome::Created(_)
+            Ok(Output::CreateIdentity(_)),
+            Ok(Output::ChangeSite(())),
+            Ok(Output::CreateIdentity(_))
         ]
     ));
-    assert_eq!(primary.propose(vec![write("late")]), [Outcome::Skipped]);
+    assert_eq!(
+        primary.propose(vec![write("late")]),
+        [Err(OperationError::Skipped)]
+    );
     catch_up(standby, primary, page_length);
     assert_same_data(primary, standby);
 
@@ -37,14 +41,14 @@ fn fail_over(primary: &mut Replica, standby: &mut Replica, epoch: u64, page_leng
     let answer = standby.propose(vec![promote(epoch, false).into(), write("early")]);
     assert!(matches!(
         answer[..],
-        [Outcome::EntriesWritten(_), Outcome::Skipped]
+        [Ok(Output::ChangeSite(())), Err(OperationError::Skipped)]
     ));
     let start = Some(last_index(standby));
     assert_eq!(standby.reader().slots().unwrap().lowest_index(), start);
     for (identity, _) in standby.reader().sessions().unwrap() {
         standby.detach(&identity.to_string(), DetachReason::Clean);
     }
-    assert!(succeeds(standby, SiteCommand::FinishPromotion { epoch }));
+    assert!(succeeds(standby, ChangeSite::FinishPromotion { epoch }));
     assert_eq!(mode(standby), SiteMode::Active { epoch, start });
 }
 
@@ -62,9 +66,12 @@ fn a_seal_keeps_only_the_standbys_slot_until_the_first_replay() {
     let (mut primary, mut standby) = pair();
     primary.run(acquire("archive"));
     fail_over(&mut primary, &mut standby, 1, 10);
-    assert_eq!(primary.run(acquire("other")), Outcome::Skipped);
+    assert_eq!(
+        primary.execute(acquire("other")),
+        Err(OperationError::Skipped)
+    );
     assert_eq!(slot_names(&primary), [SiteRecord::SLOT]);
-    let advance = EntryCommand::ChangeSlot {
+    let advance = ChangeSlot {
         name: SiteRecord::SLOT.to_owned(),
         change: SlotChange::Advance {
             holder: SiteRecord::SLOT_HOLDER.to_owned(),
@@ -73,7 +80,7 @@ fn a_seal_keeps_only_the_standbys_slot_until_the_first_replay() {
             replicated_at: None,
         },
     };
-    assert!(matches!(primary.run(advance), Outcome::EntriesWritten(_)));
+    assert!(matches!(primary.execute(advance), Ok(Ok(()))));
     primary.assert_invariants();
     let empty = next_replay(&primary, &standby, 0);
     assert!(succeeds(&mut primary, empty));
@@ -83,7 +90,7 @@ fn a_seal_keeps_only_the_standbys_slot_until_the_first_replay() {
 #[test]
 fn a_partition_with_another_timeline_stops_instead_of_following() {
     let (mut primary, _) = pair();
-    let seal = SiteCommand::Seal {
+    let seal = ChangeSite::Seal {
         epoch: 1,
         timeline: TIMELINE + 1,
     };
@@ -106,26 +113,26 @@ fn a_planned_promotion_needs_the_seal_of_the_previous_epoch() {
     catch_up(&mut standby, &primary, 10);
     for epoch in [0, 2] {
         assert!(!succeeds(&mut standby, promote(epoch, false)));
-        let finish = SiteCommand::FinishPromotion { epoch };
+        let finish = ChangeSite::FinishPromotion { epoch };
         assert!(!succeeds(&mut standby, finish));
     }
     assert!(succeeds(&mut standby, promote(1, false)));
 }
 
 #[test]
-fn a_repeated_command_succeeds_and_a_stale_one_fails_without_any_change() {
+fn a_repeated_operation_succeeds_and_a_stale_one_fails_without_any_change() {
     let (mut primary, mut standby) = pair();
     fail_over(&mut primary, &mut standby, 1, 10);
     let before = (mode(&primary), mode(&standby));
     assert!(succeeds(&mut primary, seal(1)));
-    for (command, is_repeat) in [
+    for (operation, is_repeat) in [
         (promote(1, false), true),
-        (SiteCommand::FinishPromotion { epoch: 1 }, true),
+        (ChangeSite::FinishPromotion { epoch: 1 }, true),
         (seal(1), false),
-        (SiteCommand::Stop { epoch: 0 }, false),
+        (ChangeSite::Stop { epoch: 0 }, false),
         (promote(0, true), false),
     ] {
-        assert_eq!(succeeds(&mut standby, command), is_repeat);
+        assert_eq!(succeeds(&mut standby, operation), is_repeat);
     }
     assert_eq!((mode(&primary), mode(&standby)), before);
     standby.create("new");
@@ -138,16 +145,16 @@ fn a_stopped_standby_keeps_its_replicated_time_and_accepts_only_a_forced_promoti
     let (primary, mut standby) = pair();
     let replay = next_replay(&standby, &primary, 10);
     for epoch in [0, 1] {
-        assert!(succeeds(&mut standby, SiteCommand::Stop { epoch }));
+        assert!(succeeds(&mut standby, ChangeSite::Stop { epoch }));
     }
     let stopped = SiteMode::Stopped {
         epoch: 1,
         replicated_at: Some(primary.now),
     };
     assert_eq!(mode(&standby), stopped);
-    assert_eq!(standby.run(create("new")), Outcome::Skipped);
-    for command in [replay, seal(2), promote(2, false), promote(1, true)] {
-        assert!(!succeeds(&mut standby, command));
+    assert_eq!(standby.execute(create("new")), Err(OperationError::Skipped));
+    for operation in [replay, seal(2), promote(2, false), promote(1, true)] {
+        assert!(!succeeds(&mut standby, operation));
     }
     assert!(succeeds(&mut standby, promote(2, true)));
 }
@@ -158,7 +165,7 @@ fn the_mode_is_in_snapshots_and_not_in_bases() {
     let mut copy = Replica::new();
     copy.adopt(&standby.export());
     copy.assert_equals(&standby);
-    assert_eq!(copy.run(create("new")), Outcome::Skipped);
+    assert_eq!(copy.execute(create("new")), Err(OperationError::Skipped));
 
     fail_over(&mut primary, &mut standby, 1, 10);
     // This checks each row of the base, which fails for a mode.

@@ -12,6 +12,7 @@ use super::{
     assert_grouping_is_irrelevant, assert_same_data, catch_up, last_index, memory, mode,
     next_replay, pair, promote, seal, succeeds,
 };
+use crate::operation::{Operation, OperationError, Output};
 use crate::table::partition_row::PartitionRow;
 use crate::table::rows::Rows;
 use crate::table::{self, entry};
@@ -21,21 +22,20 @@ use crate::tests::kafka;
 use crate::tests::plain::connect;
 use crate::tests::support::{GROUP, PARTITION, Replica, attach, create, id};
 use crate::{
-    CatalogCommand, Command, Gaps, JobCommand, Outcome, SiteCommand, SiteMode, Slots,
-    fork_at_level, save_last_messages,
+    CatalogOperation, ChangeSite, Gaps, JobOperation, SiteMode, Slots, fork, save_last_messages,
 };
 
 const EPOCH: u64 = 2;
-const STEP: SiteCommand = SiteCommand::Fork { epoch: EPOCH };
+const STEP: ChangeSite = ChangeSite::Fork { epoch: EPOCH };
 const FORKED: SiteMode = SiteMode::Active {
     epoch: EPOCH,
     start: None,
 };
 
 fn fork_offline(replica: &mut Replica, at: Timestamp) {
-    save_last_messages(&replica.store, GROUP, PARTITION, Level::NEWEST).unwrap();
+    save_last_messages(&replica.store, GROUP, PARTITION).unwrap();
     let store = &replica.store;
-    fork_at_level(store, GROUP, PARTITION, Bytes::new(), at, 0, Level::NEWEST).unwrap();
+    fork(store, GROUP, PARTITION, Bytes::new(), at, 0).unwrap();
     // Add the one row that only a forced failover writes.
     let rows = Rows::current(&replica.store, GROUP).unwrap();
     let row = PartitionRow::read(&rows, PARTITION).unwrap();
@@ -54,7 +54,10 @@ fn fork_offline(replica: &mut Replica, at: Timestamp) {
 fn finish_fork(replica: &mut Replica, at: Timestamp) -> usize {
     let mut steps = 0;
     while mode(replica) != FORKED {
-        assert_eq!(replica.run(create("early")), Outcome::Skipped);
+        assert_eq!(
+            replica.execute(create("early")),
+            Err(OperationError::Skipped)
+        );
         replica.now = Timestamp(at.0 - 1);
         assert!(succeeds(replica, STEP));
         steps += 1;
@@ -85,7 +88,7 @@ fn a_fork_of_many_devices_takes_more_steps_and_ends_like_an_offline_one() {
     let creates = (0..4100).map(|number| create(&format!("dev{number}")).into());
     let created = replica.propose(creates.collect());
     let attaches = created.iter().map(|outcome| match outcome {
-        Outcome::Created(record) => Command::from(attach(record)),
+        Ok(Output::CreateIdentity(record)) => Operation::from(attach(record)),
         other => panic!("not created: {other:?}"),
     });
     replica.propose(attaches.collect());
@@ -95,7 +98,7 @@ fn a_fork_of_many_devices_takes_more_steps_and_ends_like_an_offline_one() {
         replica.send_event(name, "event");
     }
     let job = JobId::parse("update").unwrap();
-    replica.run(JobCommand::Catalog(CatalogCommand::Create {
+    replica.run(JobOperation::Catalog(CatalogOperation::Create {
         id: job.clone(),
         spec: Box::new(spec_starting_at(Timestamp::NEVER)),
         partitions: 1,
@@ -153,7 +156,7 @@ fn a_repeated_promotion_or_step_does_not_fork_again() {
     let (offline, _) = fork_both_ways(&mut primary);
     assert!(succeeds(&mut primary, promote(EPOCH, true)));
     assert!(succeeds(&mut primary, STEP));
-    assert!(!succeeds(&mut primary, SiteCommand::Fork { epoch: 0 }));
+    assert!(!succeeds(&mut primary, ChangeSite::Fork { epoch: 0 }));
     assert_eq!(mode(&primary), FORKED);
     assert_same_data(&primary, &offline);
 }
@@ -164,10 +167,10 @@ fn a_fork_sees_a_replay_in_the_entry_of_its_promotion() {
     primary.create("new");
     primary.attach("new");
     primary.send_event("new", "last");
-    let mut commands = vec![next_replay(&standby, &primary, 10), promote(EPOCH, true)];
-    commands.extend([STEP; 10]);
+    let mut operations = vec![next_replay(&standby, &primary, 10), promote(EPOCH, true)];
+    operations.extend([STEP; 10]);
     standby.level = Level::NEWEST;
-    standby.propose(commands.into_iter().map(Command::from).collect());
+    standby.propose(operations.into_iter().map(Operation::from).collect());
     let at = Timestamp(primary.now.0 + 1000);
     finish_fork(&mut standby, at);
     fork_offline(&mut primary, at);

@@ -10,15 +10,13 @@ use super::{
     acquire, assert_same_data, catch_up, last_index, log_entries, mode, next_replay, pair, promote,
     seal, slot_names, succeeds,
 };
+use crate::operation::{Operation, OperationBatch, OperationError};
 use crate::tests::files::commit;
 use crate::tests::support::{Replica, append, create, id, record};
-use crate::{
-    AppendEvents, Command, Envelope, FileCommand, FileWrite, LogEntry, Outcome, Position,
-    SiteCommand, SiteMode,
-};
+use crate::{AppendEvents, ChangeSite, FileOperation, FileWrite, LogEntry, Position, SiteMode};
 
-fn replay(first_index: u64, entries: Vec<LogEntry>, replicated_at: Timestamp) -> SiteCommand {
-    SiteCommand::Replay {
+fn replay(first_index: u64, entries: Vec<LogEntry>, replicated_at: Timestamp) -> ChangeSite {
+    ChangeSite::Replay {
         epoch: 0,
         first_index,
         entries,
@@ -36,17 +34,17 @@ fn following(applied: u64, replicated_at: Timestamp) -> SiteMode {
     }
 }
 
-fn encode(command: impl Into<Command>, level: Level) -> Bytes {
-    let envelope = Envelope {
+fn encode(operation: impl Into<Operation>, level: Level) -> Bytes {
+    let batch = OperationBatch {
         at: Timestamp(1),
-        commands: vec![command.into()],
+        operations: vec![operation.into()],
         hub: None,
     };
-    envelope.encode_at(level)
+    batch.encode_at(level)
 }
 
-fn entry(index: u64, command: Bytes) -> LogEntry {
-    LogEntry::new(Position { index, term: 1 }, None, command)
+fn entry(index: u64, operation: Bytes) -> LogEntry {
+    LogEntry::new(Position { index, term: 1 }, None, operation)
 }
 
 fn has_device(replica: &Replica, name: &str) -> bool {
@@ -56,8 +54,11 @@ fn has_device(replica: &Replica, name: &str) -> bool {
 #[test]
 fn a_standby_skips_its_own_writes() {
     let (primary, mut standby) = pair();
-    assert_eq!(standby.run(create("own")), Outcome::Skipped);
-    assert_eq!(standby.run(acquire("archive")), Outcome::Skipped);
+    assert_eq!(standby.execute(create("own")), Err(OperationError::Skipped));
+    assert_eq!(
+        standby.execute(acquire("archive")),
+        Err(OperationError::Skipped)
+    );
     assert_same_data(&primary, &standby);
 }
 
@@ -104,20 +105,20 @@ fn a_gap_or_another_epoch_is_refused() {
     let next = last_index(&primary) + 1;
     let before = mode(&standby);
     let write = |index| entry(index, encode(create("new"), Level::NEWEST));
-    let other_epoch = SiteCommand::Replay {
+    let other_epoch = ChangeSite::Replay {
         epoch: 1,
         first_index: next,
         entries: vec![write(next)],
         replicated_at: None,
     };
-    for command in [
+    for operation in [
         other_epoch,
         replay(next + 1, Vec::new(), Timestamp::MAX),
         replay(next + 1, vec![write(next + 1)], Timestamp::MAX),
         replay(next, vec![write(next), write(next + 2)], Timestamp::MAX),
         replay(u64::MAX, vec![write(u64::MAX), write(0)], Timestamp::MAX),
     ] {
-        assert!(!succeeds(&mut standby, command));
+        assert!(!succeeds(&mut standby, operation));
     }
     assert_eq!(mode(&standby), before);
     assert_same_data(&primary, &standby);
@@ -133,14 +134,14 @@ fn an_entry_that_cannot_be_applied_refuses_the_whole_replay_and_stops_no_replica
         encode(AppendEvents { count, records }, Level::NEWEST)
     };
     let newer = Level(Level::NEWEST.0 + 1);
-    for (command, reason) in [
+    for (operation, reason) in [
         (encode(create("newer"), newer), "needs level"),
         (valid.slice(..valid.len() - 1), "cannot be read"),
         (events(1, b"no record"), "malformed events"),
         (events(0, b"no record"), "malformed events"),
         (events(1, b""), "malformed events"),
     ] {
-        let invalid = entry(next + 1, command);
+        let invalid = entry(next + 1, operation);
         let error = invalid.check_replayable(Level::NEWEST).unwrap_err();
         assert!(error.contains(reason), "{error}");
         let entries = vec![entry(next, valid.clone()), invalid];
@@ -156,13 +157,13 @@ fn an_entry_that_cannot_be_applied_refuses_the_whole_replay_and_stops_no_replica
 fn a_replayable_entry_lists_the_files_and_blocks_that_it_needs() {
     let commit = commit(1, 10);
     let content = commit.content;
-    let committing = entry(1, encode(FileCommand::Commit(commit), Level::FIRST));
+    let committing = entry(1, encode(FileOperation::Commit(commit), Level::FIRST));
     assert_eq!(
         committing.check_replayable(Level::NEWEST),
         Ok(vec![FileWrite::Commit(content)])
     );
     let (upload, block, size) = (content.upload, BlockRecord::new(7, 1, 0), 10);
-    let stage = FileCommand::Stage {
+    let stage = FileOperation::Stage {
         upload,
         block,
         size,
@@ -176,8 +177,8 @@ fn a_replayable_entry_lists_the_files_and_blocks_that_it_needs() {
             size
         }])
     );
-    // The command needs a higher level than its envelope names.
-    assert!(committing.check_replayable(Level::FIRST).is_err());
+    // A replay in an old log succeeds, although no operation has a level below the floor.
+    assert!(committing.check_replayable(Level::FIRST).is_ok());
     let blank = entry(1, Bytes::new());
     assert_eq!(blank.check_replayable(Level::FIRST), Ok(Vec::new()));
 }
@@ -210,12 +211,12 @@ fn a_replay_ends_with_the_seal() {
 
 #[test]
 fn a_replay_halts_before_the_entry_in_which_the_primary_has_diverged() {
-    for command in [SiteCommand::Stop { epoch: 0 }, promote(2, true), seal(2)] {
+    for operation in [ChangeSite::Stop { epoch: 0 }, promote(2, true), seal(2)] {
         let (mut primary, mut standby) = pair();
         let based_at = primary.now;
         primary.create("shipped");
         let last = last_index(&primary);
-        primary.propose(vec![create("unshipped").into(), command.into()]);
+        primary.propose(vec![create("unshipped").into(), operation.into()]);
         for makes_progress in [true, false] {
             let replay = next_replay(&standby, &primary, 10);
             assert_eq!(succeeds(&mut standby, replay), makes_progress);
@@ -227,7 +228,7 @@ fn a_replay_halts_before_the_entry_in_which_the_primary_has_diverged() {
 }
 
 #[test]
-fn a_standby_remembers_the_last_command_that_it_has_replayed() {
+fn a_standby_remembers_the_last_operation_that_it_has_replayed() {
     let (mut primary, mut standby) = pair();
     assert_eq!(standby.reader().last_replayed().unwrap(), None);
     primary.send_event("dev", "after the base");

@@ -9,10 +9,10 @@ use roost_model::{
 };
 
 use super::{Replica, event, id};
+use crate::operation::OperationError;
 use crate::{
-    EnqueueMessage, Enqueued, Hold, LockFeedback, LockMessages, Locked, Outcome, PurgeQueue,
-    Purged, QueueLimits, QueueOutcome, Rejection, SettleFeedback, SettleMessage, SweepQueues,
-    Swept,
+    EnqueueMessage, Enqueued, Hold, LockFeedback, LockMessages, Locked, PurgeQueue, Purged,
+    QueueLimits, Rejection, SettleFeedback, SettleMessage, SweepQueues, Swept,
 };
 
 pub(in crate::tests) const NO_SESSION: ConnectionEpoch = ConnectionEpoch(0);
@@ -50,25 +50,12 @@ pub(in crate::tests) fn token(locked: &Locked, index: usize) -> LockToken {
 }
 
 impl Replica {
-    pub(in crate::tests) fn queue_outcome(
-        &mut self,
-        command: impl Into<crate::Command>,
-    ) -> QueueOutcome {
-        match self.run(command) {
-            Outcome::Queue(outcome) => outcome,
-            other => panic!("not a queue outcome: {other:?}"),
-        }
-    }
-
     pub(in crate::tests) fn enqueue(&mut self, name: &str, body: &str) -> Enqueued {
         self.enqueue_with(message(name, body))
     }
 
-    pub(in crate::tests) fn enqueue_with(&mut self, command: EnqueueMessage) -> Enqueued {
-        match self.queue_outcome(command) {
-            QueueOutcome::Enqueued(enqueued) => enqueued,
-            other => panic!("not enqueued: {other:?}"),
-        }
+    pub(in crate::tests) fn enqueue_with(&mut self, operation: EnqueueMessage) -> Enqueued {
+        self.execute(operation).unwrap()
     }
 
     pub(in crate::tests) fn lock(
@@ -78,16 +65,13 @@ impl Replica {
         limit: u32,
     ) -> Locked {
         let seed = self.now.0;
-        let command = LockMessages {
+        let operation = LockMessages {
             identity: id(name),
             hold: hold(receiver, seed),
             most: limit,
             limits: limits(),
         };
-        match self.queue_outcome(command) {
-            QueueOutcome::Locked(locked) => locked,
-            other => panic!("not locked: {other:?}"),
-        }
+        self.execute(operation).unwrap()
     }
 
     /// Locks the first message without a session. Panics if none is available.
@@ -101,17 +85,13 @@ impl Replica {
         token: LockToken,
         how: Settlement,
     ) -> Result<Fate, Rejection> {
-        let command = SettleMessage {
+        let operation = SettleMessage {
             identity: id(name),
             token,
             how,
             limits: limits(),
         };
-        match self.run(command) {
-            Outcome::Queue(QueueOutcome::Settled(fate)) => Ok(fate),
-            Outcome::Rejected(rejection) => Err(rejection),
-            other => panic!("not settled: {other:?}"),
-        }
+        self.execute(operation).map_err(rejection)
     }
 
     pub(in crate::tests) fn sweep(&mut self) -> Swept {
@@ -119,43 +99,34 @@ impl Replica {
     }
 
     pub(in crate::tests) fn sweep_some(&mut self, limit: u32) -> Swept {
-        let command = SweepQueues {
+        let operation = SweepQueues {
             from: Timestamp::NEVER,
             most: limit,
             limits: limits(),
         };
-        match self.queue_outcome(command) {
-            QueueOutcome::Swept(swept) => swept,
-            other => panic!("not swept: {other:?}"),
-        }
+        self.execute(operation).unwrap()
     }
 
     pub(in crate::tests) fn purge(&mut self, name: &str, limit: u32) -> Purged {
-        let command = PurgeQueue {
+        let operation = PurgeQueue {
             identity: id(name),
             most: limit,
             limits: limits(),
         };
-        match self.queue_outcome(command) {
-            QueueOutcome::Purged(purged) => purged,
-            other => panic!("not purged: {other:?}"),
-        }
+        self.execute(operation).unwrap()
     }
 
     pub(in crate::tests) fn feedback(
         &mut self,
         wait: Duration,
     ) -> Option<(LockToken, Box<FeedbackBatch>)> {
-        let command = LockFeedback {
+        let operation = LockFeedback {
             seed: self.now.0,
             duration: Duration::from_millis(LOCK_MILLIS),
             wait,
             limits: limits(),
         };
-        match self.queue_outcome(command) {
-            QueueOutcome::FeedbackLocked(locked) => locked,
-            other => panic!("no feedback: {other:?}"),
-        }
+        self.execute(operation).unwrap()
     }
 
     /// Drains all pending feedback as message ids and statuses.
@@ -178,16 +149,12 @@ impl Replica {
         token: LockToken,
         how: Settlement,
     ) -> Result<(), Rejection> {
-        let command = SettleFeedback {
+        let operation = SettleFeedback {
             token,
             how,
             limits: limits(),
         };
-        match self.run(command) {
-            Outcome::Queue(QueueOutcome::FeedbackSettled) => Ok(()),
-            Outcome::Rejected(rejection) => Err(rejection),
-            other => panic!("not settled: {other:?}"),
-        }
+        self.execute(operation).map_err(rejection)
     }
 
     /// Returns the bodies of the queued messages, in order.
@@ -211,6 +178,13 @@ impl Replica {
         letters
             .map(|view| (text(&view.content), view.letter.reason.status()))
             .collect()
+    }
+}
+
+fn rejection(error: OperationError) -> Rejection {
+    match error {
+        OperationError::Rejected(rejection) => rejection,
+        other => panic!("not a rejection: {other:?}"),
     }
 }
 

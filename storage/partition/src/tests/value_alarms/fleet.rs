@@ -1,6 +1,5 @@
 //! The table of latest values and open alarms.
 
-use roost_model::Level;
 use roost_model::telemetry::{FleetOrder, FleetQuery, SensorRow};
 
 use super::leader::{Leader, spec};
@@ -45,7 +44,7 @@ fn rows(table: &mut FleetTable, leader: &Leader, set: impl FnOnce(&mut FleetQuer
 
 #[test]
 fn the_table_has_the_newest_value_of_each_device_however_many_events_follow_it() {
-    let mut leader = Leader::at(Level::V0_6, &["a", "b", "c", "d", "e"]);
+    let mut leader = Leader::new(&["a", "b", "c", "d", "e"]);
     leader.save(&spec(TOO_WARM, 0, ""));
     let chatter = |leader: &mut Leader| {
         let record = leader.replica.reader().identity(&id("e")).unwrap().unwrap();
@@ -82,10 +81,7 @@ fn the_table_has_the_newest_value_of_each_device_however_many_events_follow_it()
 #[test]
 fn a_large_table_finds_quiet_devices_and_follows_the_registry() {
     let names = Vec::from_iter((0..1000).map(|number| format!("d{number}")));
-    let mut leader = Leader::at(
-        Level::V0_6,
-        &Vec::from_iter(names.iter().map(String::as_str)),
-    );
+    let mut leader = Leader::new(&Vec::from_iter(names.iter().map(String::as_str)));
     names[..100].iter().for_each(|name| leader.send(name, 1));
     let record = leader
         .replica

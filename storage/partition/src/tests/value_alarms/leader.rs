@@ -9,10 +9,11 @@ use roost_model::kv::{Key, Keyspace};
 use roost_model::{Level, Precondition};
 use serde_json::Value;
 
-use crate::operation::EvaluateAlarms;
+use crate::op::{AlarmEvaluation, ValueChange};
+use crate::operation::{ChangeAlarms, EvaluateAlarms};
 use crate::tests::backups::restored;
 use crate::tests::support::{Replica, id, one_shot};
-use crate::{AlarmMonitor, DeleteIdentity, EntryCommand, ValueMonitor};
+use crate::{AlarmMonitor, DeleteIdentity, ValueMonitor};
 
 /// Has at most one rule, which is named `r`.
 pub(super) struct Leader {
@@ -42,19 +43,15 @@ pub(super) fn spec(raise_when: &str, hold_for_seconds: u64, clear_when: &str) ->
 
 impl Leader {
     pub(super) fn new(identities: &[&str]) -> Self {
-        Self::at(Level::V0_5, identities)
-    }
-
-    pub(super) fn at(level: Level, identities: &[&str]) -> Self {
         let mut replica = Replica::new();
-        replica.level = level;
+        replica.level = Level::FLOOR;
         for name in identities {
             replica.create(name);
         }
         let (reader, rules) = (replica.reader(), AlarmRules::default());
         Self {
             silence: AlarmMonitor::new(&reader, &rules, replica.now).unwrap(),
-            values: ValueMonitor::new(&reader, &rules, level, replica.now).unwrap(),
+            values: ValueMonitor::new(&reader, &rules, replica.now).unwrap(),
             rules,
             mutes: AlarmMutes::default(),
             applied: Vec::new(),
@@ -67,7 +64,7 @@ impl Leader {
     pub(super) fn begin_term(&mut self) -> ValueMonitor {
         let (reader, now) = (self.replica.reader(), self.replica.now);
         self.silence = AlarmMonitor::new(&reader, &self.rules, now).unwrap();
-        let values = ValueMonitor::new(&reader, &self.rules, self.replica.level, now).unwrap();
+        let values = ValueMonitor::new(&reader, &self.rules, now).unwrap();
         std::mem::replace(&mut self.values, values)
     }
 
@@ -110,24 +107,35 @@ impl Leader {
         };
         let hub = "hub".to_owned();
         evaluation.mute(&self.mutes, self.replica.now);
-        let command = EvaluateAlarms { hub, evaluation };
-        assert!(command.level() <= self.replica.level);
-        self.replica.execute(command.clone()).unwrap();
-        self.applied.push(command);
+        let operation = EvaluateAlarms { hub, evaluation };
+        self.replica.execute(operation.clone()).unwrap();
+        self.applied.push(operation);
         true
+    }
+
+    /// Applies a change that no monitor has proposed.
+    pub(super) fn apply_change(&mut self, change: ValueChange) {
+        let from = self.replica.reader().alarm_cursor().unwrap();
+        let evaluation = Box::new(AlarmEvaluation {
+            from,
+            to: from.unwrap(),
+            changes: vec![change],
+        });
+        let hub = "hub".to_owned();
+        self.replica
+            .execute(EvaluateAlarms { hub, evaluation })
+            .unwrap();
     }
 
     /// Like [`Leader::step_values`], for the other monitor.
     pub(super) fn step_silence(&mut self) -> bool {
-        self.silence
-            .configure(self.replica.level, self.mutes.clone(), self.replica.now);
+        self.silence.configure(self.mutes.clone(), self.replica.now);
         let changes = self.silence.step(self.replica.now).unwrap();
         if changes.is_empty() {
             return self.silence.has_backlog();
         }
         let hub = "hub".to_owned();
-        self.replica
-            .run(EntryCommand::ChangeAlarms { hub, changes });
+        self.replica.run(ChangeAlarms { hub, changes });
         true
     }
 

@@ -1,15 +1,15 @@
-//! Measurements in rules and in the fleet's table, and the other rules that begin at level 10.
+//! Measurements in rules and in the fleet's table.
 
 use std::time::Duration;
 
 use bytes::BytesMut;
+use roost_model::ConnectionEpoch;
 use roost_model::alarm::FaultKind;
 use roost_model::document::{AlarmRuleSpec, AlarmTrigger};
 use roost_model::event::{Event, MessageSource, Origin, SystemProperty, encode_record};
 use roost_model::page::{PageRange, SortedPage};
 use roost_model::plain::TOPIC_PROPERTY;
 use roost_model::telemetry::{FleetQuery, Measurement, Source};
-use roost_model::{ConnectionEpoch, Level};
 use serde_json::json;
 
 use super::leader::{Leader, spec};
@@ -53,7 +53,7 @@ fn silence() -> AlarmRuleSpec {
 }
 
 fn leader_with(devices: &[&str]) -> Leader {
-    let mut leader = Leader::at(Level::V0_7, devices);
+    let mut leader = Leader::new(devices);
     leader.replica.now.0 = leader.replica.now.0.max(1_700_000_000_000);
     define(&mut leader, &["t"]);
     leader
@@ -207,8 +207,8 @@ fn rules_and_the_table_find_the_same_sensors_and_fields_in_a_large_partition() {
 }
 
 #[test]
-fn from_level_10_an_unusable_value_ends_no_alarm() {
-    for (raise_when, clear_when, raising, value, still_ends) in [
+fn an_unusable_value_ends_no_alarm() {
+    for (raise_when, clear_when, raising, value, ends) in [
         ("$body.leak = true", "", "true", r#""unavailable""#, false),
         ("$body.leak = true", "", "true", "false", true),
         ("$body.leak = 'ON'", "", r#""ON""#, r#""unknown""#, false),
@@ -229,21 +229,14 @@ fn from_level_10_an_unusable_value_ends_no_alarm() {
             true,
         ),
     ] {
-        for level in [Level::V0_6, Level::V0_7] {
-            let mut leader = Leader::at(level, &["a"]);
-            leader.save(&spec(raise_when, 0, clear_when));
-            for value in [raising, value] {
-                leader.send_body("a", &format!(r#"{{"leak":{value}}}"#));
-                leader.run();
-            }
-            let ends = still_ends || level == Level::V0_6;
-            assert_eq!(
-                leader.open().is_empty(),
-                ends,
-                "{raise_when}, {value}, {level:?}"
-            );
-            assert!(ends || !faults(&leader).is_empty());
+        let mut leader = Leader::new(&["a"]);
+        leader.save(&spec(raise_when, 0, clear_when));
+        for value in [raising, value] {
+            leader.send_body("a", &format!(r#"{{"leak":{value}}}"#));
+            leader.run();
         }
+        assert_eq!(leader.open().is_empty(), ends, "{raise_when}, {value}");
+        assert!(ends || !faults(&leader).is_empty());
     }
 }
 
@@ -255,7 +248,7 @@ fn only_a_field_that_came_regularly_can_stop() {
         (&[0, 0, 0, 8], true),
         (&[9, 9, 9, 9, 9, 30], true),
     ] {
-        let mut leader = Leader::at(Level::V0_7, &["a"]);
+        let mut leader = Leader::new(&["a"]);
         leader.save(&spec("$body.leak = 'ON'", 0, ""));
         for gap in gaps {
             leader.send_body("a", r#"{"leak":"OFF"}"#);
@@ -272,7 +265,7 @@ fn only_a_field_that_came_regularly_can_stop() {
 
 #[test]
 fn a_binary_body_is_a_fault_unless_the_device_also_sends_the_field() {
-    let mut leader = Leader::at(Level::V0_7, &["a", "b", "c"]);
+    let mut leader = Leader::new(&["a", "b", "c"]);
     leader.send_body("a", "\u{1}\u{2}");
     leader.replica.now.0 += 1000;
     leader.save(&spec("$body.t > 8", 0, ""));

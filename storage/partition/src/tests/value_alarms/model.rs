@@ -1,6 +1,6 @@
 //! Compares the alarms of seeded histories with those of a model that has no cursor, no lag and no failover.
 
-use roost_model::{Level, Timestamp};
+use roost_model::Timestamp;
 use serde_json::Value;
 
 use super::leader::{Leader, spec};
@@ -128,7 +128,7 @@ impl History {
             _ => self.rule.clear_below = [None, Some(7), Some(10)][self.below(3) as usize],
         }
         if let Some(reason) = reason {
-            let keeps = reason == "ruleChanged" && self.leader.replica.level >= Level::V0_6;
+            let keeps = reason == "ruleChanged";
             let ended = self
                 .models
                 .iter_mut()
@@ -193,7 +193,7 @@ fn alarms_follow_the_model_through_flapping_gaps_rule_changes_failovers_and_rest
                 clear_below: None,
             },
             models: Default::default(),
-            leader: Leader::at([Level::V0_5, Level::V0_6][seed as usize / 2 % 2], &DEVICES),
+            leader: Leader::new(&DEVICES),
         };
         history.save_rule();
         (0..500).for_each(|_| history.step());

@@ -1,22 +1,22 @@
-//! What rules do from level 9.
+//! Alternatives, sensors, mutes and the other options of rules.
 
 use std::time::Duration;
 
-use roost_model::Level;
-use roost_model::alarm::{Acknowledgement, AlarmAction, AlarmMute, AlarmRefusal};
+use roost_model::alarm::{Acknowledgement, AlarmAction, AlarmMute, AlarmProgress, AlarmRefusal};
 use roost_model::document::{AlarmRuleSpec, AlarmTrigger, RuleOptions};
 use roost_model::page::PageRange;
 use serde_json::{Value, json};
 
 use super::leader::{Leader, spec};
 use super::{TOO_WARM, acknowledge, set_tags};
+use crate::op::{AlarmUpdate, ValueChange};
 use crate::operation::HandleAlarms;
 
 const MINUTE: Duration = Duration::from_secs(60);
 const EITHER: &str = "$body.l1 > 16 OR $body.l2 > 16";
 
 fn start(raise_when: &str, seconds: u64, set: impl FnOnce(&mut AlarmRuleSpec)) -> Leader {
-    let mut leader = Leader::at(Level::V0_6, &["a", "a/m", "b"]);
+    let mut leader = Leader::new(&["a", "a/m", "b"]);
     let mut spec = spec(raise_when, seconds, "");
     set(&mut spec);
     leader.save(&spec);
@@ -82,7 +82,7 @@ fn the_limit_on_sensors_is_reported() {
         spec.options.tests_every_item = true;
     });
     let all = |t| (0..300).map(move |id| json!({"id": id, "t": t}));
-    // These are more changes than one command holds.
+    // These are more changes than one operation holds.
     let items = Vec::from_iter(all(9).chain(all(1)).chain(all(9)));
     assert_eq!(send(&mut leader, json!([items])), RuleOptions::MAX_SENSORS);
     assert_eq!(leader.silence.counts().unwrap()[0].open, 256);
@@ -103,14 +103,23 @@ fn an_alarm_ends_once_each_true_alternative_has_been_false() {
 }
 
 #[test]
-fn the_upgrade_clears_no_alarm_but_the_next_message_can() {
+fn an_alarm_of_level_8_stays_open_until_a_message_ends_it() {
     let mut leader = Leader::new(&["a"]);
     leader.save(&spec(EITHER, 0, ""));
     assert_eq!(send(&mut leader, json!([{"l1": 20}])), 1);
     leader.wait(1);
-    assert_eq!(send(&mut leader, json!([{"l1": 3}, {"l2": 3}])), 1);
+    assert_eq!(send(&mut leader, json!([{"l2": 3}])), 1);
     leader.wait(10);
-    leader.replica.level = Level::V0_6;
+    // Such an alarm does not record which alternatives are true.
+    let alarm = leader.open().remove(0);
+    let progress = AlarmProgress {
+        branches: 0,
+        ..alarm.details.progress
+    };
+    leader.apply_change(ValueChange::Update(
+        alarm.id(),
+        AlarmUpdate::Progress(progress),
+    ));
     leader.begin_term();
     assert_eq!(send(&mut leader, json!([{"l2": 3}])), 1);
     assert_eq!(send(&mut leader, json!([{"l1": 3}])), 0);

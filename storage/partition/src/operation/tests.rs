@@ -1,19 +1,21 @@
 mod queues;
 mod site;
 
+use bytes::Bytes;
 use proptest::prelude::*;
+use roost_model::kv::Transaction;
+use roost_model::plain::RetainedLimits;
 use roost_model::twin::{SectionChange, TwinLimits, TwinUpdate};
 use roost_model::{
-    AuthKind, AuthMethod, AuthScope, Authentication, Channels, ConnectionEpoch, ETag, Event,
-    EventSources, Generation, Grant, Incarnation, Limits, MessageSource, NodeId, Patch,
-    Precondition, SequenceNumber, Status, SymmetricKey, SymmetricKeys,
+    AuthKind, AuthMethod, AuthScope, Authentication, Channels, CodecError, ConnectionEpoch, ETag,
+    Event, EventSources, Generation, Grant, Incarnation, Limits, MessageSource, NodeId, Patch,
+    Precondition, SequenceNumber, Status, SymmetricKey, SymmetricKeys, Timestamp, codec,
 };
 
 use super::*;
 use crate::DetachReason;
 use crate::hub_events::HubEvents;
 use crate::op::{EdgeKeys, ImportedTwin, NewIdentity, PutMode, RegistryLimits, WhichKey};
-use crate::operation::OperationBatch;
 use crate::will::Will;
 
 fn symmetric(byte: u8) -> SymmetricKeys {
@@ -24,8 +26,8 @@ fn symmetric(byte: u8) -> SymmetricKeys {
     }
 }
 
-/// Returns one command of each kind, with every field set.
-fn commands() -> Vec<Command> {
+/// Returns one operation of each kind, with every field set.
+fn operations() -> Vec<Operation> {
     let identity: roost_model::Identity = "d/m".parse().unwrap();
     let draft = NewIdentity {
         identity: identity.clone(),
@@ -167,7 +169,7 @@ fn commands() -> Vec<Command> {
         .into(),
     ]
     .into_iter()
-    .chain(queues::commands())
+    .chain(queues::operations())
     .collect()
 }
 
@@ -212,36 +214,78 @@ fn patch(json: &str) -> Patch {
     Patch::new(serde_json::from_str(json).unwrap(), &Limits::default()).unwrap()
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 #[test]
 fn version_one_has_a_stable_encoding() {
-    let commands = commands();
+    let operations = operations();
     assert_eq!(
-        commands.len(),
+        operations.len(),
         GOLDEN.len(),
-        "every command needs golden bytes"
+        "every operation needs golden bytes"
     );
-    for (command, golden) in commands.into_iter().zip(GOLDEN) {
-        let envelope = Envelope {
+    for (operation, golden) in operations.into_iter().zip(GOLDEN) {
+        let batch = OperationBatch {
             at: Timestamp(1000),
-            commands: vec![command],
+            operations: vec![operation],
             hub: None,
         };
         // `hub: None` is one trailing byte.
         let golden = format!("{golden}00");
-        assert_eq!(hex(&envelope.encode()), golden, "{envelope:?}");
-        assert_eq!(Envelope::decode(&envelope.encode()), Ok(envelope));
+        assert_eq!(
+            hex::encode(batch.encode_at(Level::FIRST)),
+            golden,
+            "{batch:?}"
+        );
+        assert_eq!(
+            OperationBatch::decode(&batch.encode_at(Level::FIRST)),
+            Ok(batch)
+        );
     }
 }
 
 #[test]
-fn the_hubs_event_settings_are_encoded_after_the_commands() {
-    let envelope = Envelope {
+fn operations_on_entries_have_a_stable_encoding() {
+    let topics = vec![("t".into(), SequenceNumber(3))];
+    let limits = RetainedLimits {
+        topics: 1,
+        bytes: 2,
+    };
+    let close = RecordCloseCause {
+        identity: "d/m".parse().unwrap(),
+        epoch: ConnectionEpoch(4),
+        cause: "c".into(),
+    };
+    let alarms = ChangeAlarms {
+        hub: "h".into(),
+        changes: Vec::new(),
+    };
+    let slot = ChangeSlot {
+        name: "s".into(),
+        change: op::SlotChange::Delete,
+    };
+    for (operation, golden) in [
+        (
+            Operation::from(CommitEntries(Transaction::default())),
+            "000000",
+        ),
+        (RemoveRetained(topics).into(), "0101017403"),
+        (SetRetainedLimits(limits).into(), "020102"),
+        (IndexChildren.into(), "03"),
+        (PublishDueWills.into(), "04"),
+        (close.into(), "05016401016d040163"),
+        (alarms.into(), "06016800"),
+        (slot.into(), "07017303"),
+    ] {
+        let bytes = codec::encode(1, &operation);
+        assert_eq!(hex::encode(&bytes), format!("0119{golden}"));
+        assert_eq!(codec::decode(1, &bytes), Ok((1, operation)));
+    }
+}
+
+#[test]
+fn the_hubs_event_settings_are_encoded_after_the_operations() {
+    let batch = OperationBatch {
         at: Timestamp(1),
-        commands: Vec::new(),
+        operations: Vec::new(),
         hub: Some(HubEvents {
             hub: "h".into(),
             sources: EventSources::NONE
@@ -249,53 +293,56 @@ fn the_hubs_event_settings_are_encoded_after_the_commands() {
                 .with(MessageSource::DeviceLifecycle),
         }),
     };
-    assert_eq!(hex(&envelope.encode()), "01010001016806");
-    assert_eq!(Envelope::decode(&envelope.encode()), Ok(envelope));
+    assert_eq!(hex::encode(batch.encode_at(Level::FIRST)), "01010001016806");
+    assert_eq!(
+        OperationBatch::decode(&batch.encode_at(Level::FIRST)),
+        Ok(batch)
+    );
 }
 
 #[test]
-fn an_envelope_of_a_higher_level_is_refused() {
-    let envelope = Envelope {
+fn a_batch_of_a_higher_level_is_refused() {
+    let batch = OperationBatch {
         at: Timestamp(1),
-        commands: commands(),
+        operations: operations(),
         hub: None,
     };
-    let bytes = envelope.encode_at(Level::NEWEST);
-    assert_eq!(Envelope::decode(&bytes), Ok(envelope.clone()));
+    let bytes = batch.encode_at(Level::NEWEST);
+    assert_eq!(OperationBatch::decode(&bytes), Ok(batch.clone()));
     let refused = |bytes: &[u8], level| {
         let decoded = OperationBatch::decode_up_to(level, bytes);
         matches!(decoded, Err(CodecError::UnknownVersion { .. }))
     };
     assert!(refused(&bytes, Level::FIRST));
-    let newer = envelope.encode_at(Level(Level::NEWEST.0 + 1));
+    let newer = batch.encode_at(Level(Level::NEWEST.0 + 1));
     assert!(refused(&newer, Level::NEWEST));
 }
 
 #[test]
-fn a_truncated_envelope_is_refused() {
-    let bytes = Envelope {
+fn a_truncated_batch_is_refused() {
+    let bytes = OperationBatch {
         at: Timestamp(1),
-        commands: commands(),
+        operations: operations(),
         hub: None,
     }
-    .encode();
+    .encode_at(Level::FIRST);
     for end in 0..bytes.len() {
-        assert!(Envelope::decode(&bytes[..end]).is_err(), "{end}");
+        assert!(OperationBatch::decode(&bytes[..end]).is_err(), "{end}");
     }
 }
 
 #[test]
 fn an_entry_of_telemetry_shares_its_records_and_decodes_like_any_other() {
-    let append = Command::from(AppendEvents {
+    let append = Operation::from(AppendEvents {
         count: 300,
         records: vec![0; 300].into(),
     });
-    let envelope = |commands, hub| Envelope {
+    let batch = |operations, hub| OperationBatch {
         at: Timestamp(1 << 40),
-        commands,
+        operations,
         hub,
     };
-    let bytes = envelope(vec![append.clone()], None).encode_at(Level::NEWEST);
+    let bytes = batch(vec![append.clone()], None).encode_at(Level::NEWEST);
     let decoded = OperationBatch::decode_shared(Level::NEWEST, &bytes).unwrap();
     let [Operation::AppendEvents(shared)] = &decoded.operations[..] else {
         panic!("{decoded:?}");
@@ -308,14 +355,14 @@ fn an_entry_of_telemetry_shares_its_records_and_decodes_like_any_other() {
     };
     let mut inputs = vec![
         Bytes::from([&bytes[..], &[0]].concat()),
-        envelope(vec![append.clone()], Some(hub)).encode(),
-        envelope(vec![append.clone(), append], None).encode(),
+        batch(vec![append.clone()], Some(hub)).encode_at(Level::FIRST),
+        batch(vec![append.clone(), append], None).encode_at(Level::FIRST),
     ];
     inputs.extend((0..=bytes.len()).map(|end| bytes.slice(..end)));
     inputs.extend(
-        commands()
+        operations()
             .into_iter()
-            .map(|one| envelope(vec![one], None).encode()),
+            .map(|one| batch(vec![one], None).encode_at(Level::FIRST)),
     );
     for input in inputs {
         for newest in [Level::FIRST, Level::NEWEST] {
@@ -328,21 +375,23 @@ fn an_entry_of_telemetry_shares_its_records_and_decodes_like_any_other() {
 proptest! {
     #[test]
     fn arbitrary_bytes_never_panic(bytes: Vec<u8>) {
-        let _ = Envelope::decode(&bytes);
+        let _ = OperationBatch::decode(&bytes);
     }
 }
 
 #[test]
 fn the_size_hint_includes_the_will() {
-    let commands = commands();
-    let attach = commands.into_iter().find_map(|command| match command {
-        Command::Attach(attach) => Some(attach),
-        _ => None,
-    });
+    let operations = operations();
+    let attach = operations
+        .into_iter()
+        .find_map(|operation| match operation {
+            Operation::Attach(attach) => Some(attach),
+            _ => None,
+        });
     let mut attach = attach.unwrap();
     attach.will = Some(Will(Event {
         body: vec![0; 60_000].into(),
         ..Event::default()
     }));
-    assert!(Command::Attach(attach).size_hint() > 60_000);
+    assert!(Operation::Attach(attach).size_hint() > 60_000);
 }

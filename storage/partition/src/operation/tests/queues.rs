@@ -5,15 +5,15 @@ use roost_model::{
     Acknowledge, ConnectionEpoch, Event, LockToken, Settlement, SystemProperty, Timestamp,
 };
 
-use crate::Command;
 use crate::op::{
     DeleteDeadLetters, EnqueueMessage, Hold, LockFeedback, LockMessages, PurgeQueue,
     ResubmitDeadLetter, SettleFeedback, SettleMessage, SweepQueues,
 };
+use crate::operation::Operation;
 use crate::queue_limits::QueueLimits;
 
-/// Returns one command of each kind, with every field set.
-pub(super) fn commands() -> Vec<Command> {
+/// Returns one operation of each kind, with every field set.
+pub(super) fn operations() -> Vec<Operation> {
     let identity: roost_model::Identity = "d/m".parse().unwrap();
     let seconds = Duration::from_secs;
     let limits = QueueLimits {
