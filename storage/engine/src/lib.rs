@@ -9,8 +9,6 @@
 //!
 //! No crate above this one uses RocksDB directly.
 
-#![doc(hidden)]
-
 mod batch;
 mod error;
 mod failure;

@@ -106,7 +106,6 @@ impl LogStore {
     ///
     /// # Errors
     /// As [`LogStore::open`], for damage outside the write-ahead log.
-    #[doc(hidden)]
     pub fn open_truncated(path: &Path, options: LogOptions) -> Result<LogStore, EngineError> {
         let mut database = options.database()?;
         database.set_track_and_verify_wals_in_manifest(!records::truncate_at_damage(path)?);

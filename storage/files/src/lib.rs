@@ -5,15 +5,13 @@
 //! log decides which contents are files; this crate keeps their bytes on a majority of the partition's replicas.
 //!
 //! ```text
-//!  put_block ─► write ──┬─► server ─► disk      on every voter, this node included; answered at a majority
-//!  put_list  ─► list  ──┘      └─► repair ─► remote      a replica fetches the blocks that it lacks
-//!  read      ─► read ─► local, then remote
+//!  a block   ─► write ──┬─► server ─► disk      on every voter, this node included; answered at a majority
+//!  a list    ─► list  ──┘      └─► repair ─► remote      a replica fetches the blocks that it lacks
+//!  a read    ─► read ─► local, then remote
 //! ```
 //!
 //! [`FileStore`] is the entry point, [`Peers`] is its interface to the cluster, and [`Import`] restores a backup into
 //! the folder of a stopped node. `docs/internals/files.md` describes the layout, the protocol and the bounds.
-
-#![doc(hidden)]
 
 mod archive;
 mod block;

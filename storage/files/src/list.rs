@@ -23,7 +23,6 @@ const ENTRIES_PER_SLOT: usize = 256;
 /// Where to find the blocks that a block list names but that its own upload has not written. All are in the upload's
 /// partition.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct BlockSources {
     /// The uploads with uncommitted blocks for the same file.
     pub staged: StagedUploads,
@@ -40,7 +39,6 @@ pub struct BlockSources {
 
 /// The ids and sizes of the blocks that a list may name.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct BlockList {
     /// The blocks of the file's current content, in file order.
     pub committed: Vec<(BlockId, u64)>,

@@ -28,7 +28,6 @@ const VERSION_LINE: &str = "version 1\n";
 
 /// Identifies the database that determines which uploads in a folder are garbage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Owner {
     pub cluster: u128,
     pub hub: HubId,

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{Sink, SinkExt, Stream, StreamExt};
-use roost_model::{Level, NodeId, PartitionId};
+use roost_model::{NodeId, PartitionId};
 
 /// Maximum size of a message on a [`Pipe`].
 pub const MAX_MESSAGE_BYTES: usize = 256 * 1024;
@@ -24,11 +24,6 @@ pub trait Peers: Send + Sync + 'static {
     /// Opens a pipe whose other end is handed to [`FileStore::serve`](crate::FileStore::serve) of the same hub on
     /// `node`. Never called for the local node. The store applies the timeout.
     fn open(&self, node: NodeId) -> BoxFuture<'static, io::Result<Pipe>>;
-
-    /// Returns the cluster's level, which determines the requests that all nodes understand.
-    fn level(&self) -> Level {
-        Level::DOCUMENTS
-    }
 
     /// Returns whether writes may use most of [`Options::min_free_bytes`](crate::Options::min_free_bytes) now.
     fn may_use_reserve(&self) -> bool {

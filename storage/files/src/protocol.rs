@@ -59,19 +59,19 @@ pub(crate) enum Request {
         block: BlockRef,
         indexes: Range<u64>,
     },
-    /// Like a `Read` of one chunk, but also from a damaged block. Since level 7.
+    /// Like a `Read` of one chunk, but also from a damaged block.
     Salvage {
         key: UploadKey,
         block: BlockRef,
         index: u64,
     },
-    /// Add blocks of other uploads to this one, skipping those that are absent. Since level 7.
+    /// Add blocks of other uploads to this one, skipping those that are absent.
     Link {
         key: UploadKey,
         blocks: Vec<(UploadId, BlockRef)>,
         max_bytes: u64,
     },
-    /// Like `Inventory`, but only for the ids with these hashes. Since level 8.
+    /// Like `Inventory`, but only for the ids with these hashes.
     PartialInventory {
         key: UploadKey,
         id_hashes: BTreeSet<u64>,

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use roost_model::NodeId;
 use roost_model::file::FileContent;
-use roost_model::{Level, NodeId};
 use tokio::time::timeout;
 
 use crate::block::{BlockRef, UploadKey};
@@ -73,9 +73,6 @@ impl Remote {
         block: &BlockRef,
         index: u64,
     ) -> Result<Chunks, ReadError> {
-        if self.shared.peers.level() < Level::V0_4 {
-            return self.chunks(block, index..index + 1).await;
-        }
         let request = Request::Salvage {
             key: self.key,
             block: block.clone(),

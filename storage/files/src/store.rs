@@ -56,26 +56,11 @@ impl FileStore {
         server::serve(self.shared.clone(), from, pipe).await;
     }
 
-    /// Streams a block to all voters, and returns when a majority has synced it.
+    /// Streams a block to all voters, and returns when a majority has synced it. The record identifies this version
+    /// in a block list.
     ///
     /// # Errors
     /// [`WriteError`]. The block may still have been stored, but only if its body was complete and verified.
-    pub async fn put_block(
-        &self,
-        partition: PartitionId,
-        upload: UploadId,
-        id: BlockId,
-        body: impl Stream<Item = io::Result<Bytes>>,
-        expect: Expect,
-    ) -> Result<Block, WriteError> {
-        let staged = self.stage_block(partition, upload, id, body, expect);
-        Ok(Box::pin(staged).await?.0)
-    }
-
-    /// Like [`FileStore::put_block`], but also returns the record that identifies this version in a block list.
-    ///
-    /// # Errors
-    /// [`WriteError`].
     pub async fn stage_block(
         &self,
         partition: PartitionId,
@@ -103,29 +88,8 @@ impl FileStore {
         write::put_whole(&self.shared, key, body, expect).await
     }
 
-    /// Creates a content from the listed blocks, and returns when a majority holds all of it. `committed` is the
-    /// upload's earlier content. The same blocks give the same content.
-    ///
-    /// # Errors
-    /// [`ListError`].
-    pub async fn put_list(
-        &self,
-        partition: PartitionId,
-        upload: UploadId,
-        entries: &[ListEntry],
-        committed: Option<FileContent>,
-        max_bytes: u64,
-    ) -> Result<FileContent, ListError> {
-        let sources = BlockSources {
-            committed: committed.filter(|content| content.upload == upload),
-            ..BlockSources::default()
-        };
-        self.put_list_from(partition, upload, entries, &sources, max_bytes)
-            .await
-    }
-
-    /// Like [`FileStore::put_list`], but the list may name blocks of other uploads if all nodes have level 7. The
-    /// content does not depend on those uploads afterwards.
+    /// Creates a content from the listed blocks, and returns when a majority holds all of it. The same blocks give
+    /// the same content. It may use blocks of other uploads, and does not depend on those uploads afterwards.
     ///
     /// # Errors
     /// [`ListError`].
@@ -315,7 +279,7 @@ impl FileStore {
     }
 }
 
-/// The operations with which a standby site copies uploads. They need level 8.
+/// The operations with which a standby site copies uploads.
 impl FileStore {
     /// Like [`FileStore::import`], but reads only the manifest if the replicas already have all of its blocks.
     ///

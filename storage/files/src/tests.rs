@@ -22,7 +22,7 @@ use roost_model::PartitionId;
 use roost_model::file::{FileContent, UploadId};
 
 use crate::chunk::CHUNK_BYTES;
-use crate::{Block, BlockId, Expect, FileStore, ListEntry, ListError, WriteError};
+use crate::{Block, BlockId, BlockSources, Expect, FileStore, ListEntry, ListError, WriteError};
 
 const PARTITION: PartitionId = PartitionId(3);
 const UNLIMITED: u64 = u64::MAX;
@@ -78,8 +78,9 @@ async fn put_block(
     expect: Expect,
 ) -> Result<Block, WriteError> {
     store
-        .put_block(PARTITION, upload(1), id(name), body(bytes), expect)
+        .stage_block(PARTITION, upload(1), id(name), body(bytes), expect)
         .await
+        .map(|(block, _)| block)
 }
 
 /// Stores a block list with the latest blocks of upload 1.
@@ -89,7 +90,13 @@ async fn put_list(store: &FileStore, names: &[&str]) -> Result<FileContent, List
         .map(|name| ListEntry::Latest(id(name)))
         .collect();
     store
-        .put_list(PARTITION, upload(1), &entries, None, UNLIMITED)
+        .put_list_from(
+            PARTITION,
+            upload(1),
+            &entries,
+            &BlockSources::default(),
+            UNLIMITED,
+        )
         .await
 }
 

@@ -9,8 +9,6 @@
 //! A client may repeat any request after a lost response. A new coordinator starts with empty [`Timers`], which gives
 //! each member a full session timeout.
 
-#![doc(hidden)]
-
 mod assignor;
 mod classic;
 mod consumer;

@@ -145,19 +145,13 @@ fn commit(id: &str, epoch: i32, partition: u16, offset: i64) -> GroupRequest {
 
 #[test]
 fn stored_groups_keep_their_bytes() {
-    let hex = |bytes: Vec<u8>| {
-        bytes
-            .iter()
-            .map(|byte| format!("{byte:02x}"))
-            .collect::<String>()
-    };
     let stored = |request| {
         let mut coordinator = Coordinator::new();
         coordinator.send(request).unwrap();
         let Group {
             members, commits, ..
         } = coordinator.group;
-        hex(members.map_or(commits.to_bytes(), |members| members.to_bytes()))
+        hex::encode(members.map_or(commits.to_bytes(), |members| members.to_bytes()))
     };
     let requests = [
         join("a/1", true),

@@ -28,20 +28,11 @@ impl StateStore {
     }
 
     /// Moves finished files into the database. Durable when this returns, and so is everything that was written before.
-    /// Their rows replace rows of the same keys, and belong to no shard.
+    /// Their rows replace rows of the same keys. All keys begin with `prefix`, which selects each table's shard.
     ///
     /// # Errors
     /// [`EngineError`]. After an error or a crash, the files of only some tables may have been ingested.
-    pub fn ingest(&self, files: Vec<(TableId, Vec<PathBuf>)>) -> Result<(), EngineError> {
-        self.ingest_with_prefix(&[], files)
-    }
-
-    /// Like [`StateStore::ingest`], for files whose keys all begin with `prefix`. The prefix selects each table's
-    /// shard.
-    ///
-    /// # Errors
-    /// As [`StateStore::ingest`].
-    pub fn ingest_with_prefix(
+    pub fn ingest(
         &self,
         prefix: &[u8],
         files: Vec<(TableId, Vec<PathBuf>)>,

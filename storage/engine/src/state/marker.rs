@@ -16,13 +16,9 @@ impl DamagedBlob {
     pub(super) fn parse(text: &str) -> Option<Self> {
         let name = text.rsplit('/').next()?;
         let (_, digits) = name.split_once(".blob@")?;
-        let byte = |at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
         Some(Self {
             name: name.to_owned(),
-            key: (0..digits.len())
-                .step_by(2)
-                .map(byte)
-                .collect::<Option<_>>()?,
+            key: hex::decode(digits).ok()?,
         })
     }
 }

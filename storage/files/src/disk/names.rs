@@ -1,7 +1,5 @@
 //! The names of the files in an upload's folder.
 
-use std::fmt::Write;
-
 use crate::block::{BlockId, BlockRef, Digest};
 
 const BLOCK_SUFFIX: &str = ".block";
@@ -11,8 +9,8 @@ pub(super) const DAMAGED_SUFFIX: &str = ".damaged";
 pub(super) fn block(block: &BlockRef) -> String {
     format!(
         "{}-{}{BLOCK_SUFFIX}",
-        hex(&block.digest),
-        hex(block.id.as_bytes())
+        hex::encode(block.digest),
+        hex::encode(block.id.as_bytes())
     )
 }
 
@@ -22,7 +20,7 @@ pub(super) fn damaged(block: &BlockRef) -> String {
 }
 
 pub(super) fn manifest(digest: &Digest) -> String {
-    format!("{}{MANIFEST_SUFFIX}", hex(digest))
+    format!("{}{MANIFEST_SUFFIX}", hex::encode(digest))
 }
 
 pub(super) fn is_manifest(name: &str) -> bool {
@@ -33,22 +31,8 @@ pub(super) fn is_manifest(name: &str) -> bool {
 pub(super) fn parse_block(name: &str, size: u64) -> Option<BlockRef> {
     let (digest, id) = name.strip_suffix(BLOCK_SUFFIX)?.split_once('-')?;
     Some(BlockRef {
-        id: BlockId::stored(unhex(id)?)?,
-        digest: unhex(digest)?.try_into().ok()?,
+        id: BlockId::stored(hex::decode(id).ok()?)?,
+        digest: hex::decode(digest).ok()?.try_into().ok()?,
         size,
     })
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
-}
-
-fn unhex(text: &str) -> Option<Vec<u8>> {
-    (0..text.len())
-        .step_by(2)
-        .map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok())
-        .collect()
 }

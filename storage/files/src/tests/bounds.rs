@@ -15,7 +15,7 @@ fn spawn_stalled_client(
     let body = body(&data(1, CHUNK_BYTES * 5 / 2)).chain(stream::pending());
     tokio::spawn(async move {
         store
-            .put_block(
+            .stage_block(
                 PARTITION,
                 upload(number),
                 id("a"),
@@ -23,6 +23,7 @@ fn spawn_stalled_client(
                 expect(UNLIMITED, 1),
             )
             .await
+            .map(|(block, _)| block)
     })
 }
 

@@ -2,7 +2,7 @@ use roost_model::file::StagedUploads;
 
 use super::network::{Network, State};
 use super::*;
-use crate::{BlockSources, MAX_LIST_BLOCKS};
+use crate::MAX_LIST_BLOCKS;
 
 #[tokio::test]
 async fn overwriting_a_block_leaves_committed_content_unchanged() {
@@ -23,8 +23,12 @@ async fn overwriting_a_block_leaves_committed_content_unchanged() {
         ListEntry::Uncommitted(id("a")),
         ListEntry::Latest(id("b")),
     ];
+    let sources = BlockSources {
+        committed: Some(first),
+        ..BlockSources::default()
+    };
     let second = store
-        .put_list(PARTITION, upload(1), &entries, Some(first), UNLIMITED)
+        .put_list_from(PARTITION, upload(1), &entries, &sources, UNLIMITED)
         .await;
     assert_reads(&store, second.unwrap(), b"old new tail").await;
     assert_reads(&store, first, b"old tail").await;
@@ -68,7 +72,13 @@ async fn a_block_list_with_unknown_blocks_or_over_the_size_limit_is_rejected() {
         .unwrap();
     let list = async |entries: &[ListEntry]| {
         store
-            .put_list(PARTITION, upload(1), entries, None, 1000)
+            .put_list_from(
+                PARTITION,
+                upload(1),
+                entries,
+                &BlockSources::default(),
+                1000,
+            )
             .await
     };
     let latest = ListEntry::Latest(id("a"));

@@ -159,10 +159,6 @@ impl Peers for TestPeers {
         NodeId(self.me)
     }
 
-    fn level(&self) -> roost_model::Level {
-        roost_model::Level::NEWEST
-    }
-
     fn replicas(&self, _: PartitionId) -> Replicas {
         let network = self.network.upgrade();
         network

@@ -109,7 +109,7 @@ async fn an_md5_mismatch_or_interrupted_body_stores_nothing() {
     assert!(matches!(wrong, Err(WriteError::Md5Mismatch { computed }) if computed == md5));
     let broken = body(&bytes).chain(stream::iter([Err(io::ErrorKind::UnexpectedEof.into())]));
     let broken = store
-        .put_block(PARTITION, upload(1), id("a"), broken, expect(UNLIMITED, 1))
+        .stage_block(PARTITION, upload(1), id("a"), broken, expect(UNLIMITED, 1))
         .await;
     assert!(matches!(broken, Err(WriteError::Body(_))));
     assert!(matches!(

@@ -12,7 +12,7 @@ fn ingest(store: &StateStore, dir: &Path, groups: &[u8], rows: u8) {
             writer.put(LARGE, &[*group, row], &value).unwrap();
         }
     }
-    store.ingest(writer.finish().unwrap()).unwrap();
+    store.ingest(&[], writer.finish().unwrap()).unwrap();
 }
 
 #[test]

@@ -96,7 +96,7 @@ fn child_that_ingests_and_aborts() {
     put(&store, &[(SMALL, "a", "written before")]);
     let mut writer = store.bulk_writer(&dir.join("staging")).unwrap();
     writer.put(LARGE, b"x", b"ingested").unwrap();
-    store.ingest(writer.finish().unwrap()).unwrap();
+    store.ingest(&[], writer.finish().unwrap()).unwrap();
     println!("ingested everything");
     std::process::abort();
 }

@@ -20,7 +20,7 @@ fn ingest(store: &StateStore, dir: &Path, keys: &[&str]) {
     for key in keys {
         writer.put(SMALL, key.as_bytes(), b"row").unwrap();
     }
-    store.ingest(writer.finish().unwrap()).unwrap();
+    store.ingest(&[], writer.finish().unwrap()).unwrap();
 }
 
 #[test]
@@ -38,7 +38,7 @@ fn ingested_files_merge_with_existing_rows() {
         files.iter().map(|(table, _)| *table).collect::<Vec<_>>(),
         [SMALL, LARGE]
     );
-    store.ingest(files).unwrap();
+    store.ingest(&[], files).unwrap();
     assert_eq!(keys(store.scan(SMALL, b"", b"zz")), ["a", "x", "y"]);
     assert_eq!(store.get(SMALL, b"x").unwrap().as_deref(), Some(&b"9"[..]));
     assert_eq!(store.get(LARGE, b"k").unwrap().unwrap().len(), 4096);
@@ -66,7 +66,7 @@ fn a_bulk_writer_begins_a_new_file_when_one_is_full() {
             .collect::<Vec<_>>(),
         [2]
     );
-    store.ingest(files).unwrap();
+    store.ingest(&[], files).unwrap();
     assert_eq!(store.scan(LARGE, b"", &[0xff]).count(), 70);
     let row = store.get(LARGE, &69u64.to_be_bytes()).unwrap().unwrap();
     assert!(row[..] == random_bytes(69, 1 << 20)[..]);
@@ -91,7 +91,7 @@ fn bulk_keys_out_of_order_are_refused_even_across_files() {
         Err(EngineError::Refused(_))
     ));
     writer.put(SMALL, b"z", b"3").unwrap();
-    store.ingest(writer.finish().unwrap()).unwrap();
+    store.ingest(&[], writer.finish().unwrap()).unwrap();
     assert_eq!(keys(store.scan(SMALL, b"", b"zz")), ["y", "z"]);
 }
 
