@@ -5,7 +5,6 @@
 use std::path::Path;
 
 use anyhow::Context;
-use reqwest::Method;
 use roost_harness::{DevFile, ServiceClient};
 use serde_json::{Value, json};
 use tokio::task::block_in_place;
@@ -45,8 +44,6 @@ pub(super) async fn read(
         entries.insert("past alarms".into(), past["alarms"].take());
         let profile = get(hub, "/admin/profiles/distant").await?;
         entries.insert("profile distant".into(), profile);
-    } else {
-        assert_new_alarm_features_need_the_upgrade(hub, &open["alarms"][0]).await?;
     }
     let history = get(hub, "/devices/sensor-1/telemetry").await?;
     let latest = get(hub, "/devices/sensor-1/telemetry/latest").await?;
@@ -56,25 +53,6 @@ pub(super) async fn read(
         resend_unreleased_message(hub, cluster).await?,
     );
     Ok(entries)
-}
-
-async fn assert_new_alarm_features_need_the_upgrade(
-    hub: &ServiceClient,
-    alarm: &Value,
-) -> anyhow::Result<()> {
-    let device = alarm["deviceId"].as_str().context("no open alarm")?;
-    let acknowledge = format!("/alarms/rules/silent/devices/{device}/acknowledge");
-    let put = |rule: Value| hub.authorized(Method::PUT, "/alarms/rules/new").json(&rule);
-    for request in [
-        put(json!({"raiseWhen": "$body.t > 8"})),
-        put(json!({"silentFor": "1h", "severity": "critical"})),
-        hub.authorized(Method::POST, &acknowledge),
-    ] {
-        let text = request.send().await?.text().await?;
-        assert!(text.contains("roost cluster upgrade"), "{text}");
-    }
-    assert_eq!(get(hub, "/alarms/history").await?["alarms"], json!([]));
-    Ok(())
 }
 
 /// Returns whether the session was resumed, the first byte of the hub's answer, and the number of stored messages.

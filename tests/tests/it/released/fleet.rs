@@ -178,7 +178,11 @@ pub(super) async fn get(hub: &ServiceClient, path: &str) -> anyhow::Result<Value
     response.with_context(|| format!("GET {path}"))
 }
 
-async fn query(hub: &ServiceClient, collection: &str, query: &str) -> anyhow::Result<Value> {
+pub(super) async fn query(
+    hub: &ServiceClient,
+    collection: &str,
+    query: &str,
+) -> anyhow::Result<Value> {
     let path = format!("/{collection}/query");
     let body = json!({ "query": query });
     hub.call(Method::POST, &path, Some(&body)).await

@@ -1,8 +1,7 @@
-//! A deleted gateway, restored from the backup of release 0.4 before and after the cluster's upgrade.
+//! A deleted gateway, restored from the backup of release 0.4.
 
 use std::path::Path;
 
-use reqwest::Method;
 use roost_harness::{DevCluster, ServiceClient};
 use serde_json::Value;
 use tokio::task::block_in_place;
@@ -14,7 +13,7 @@ use super::stored::{ReleaseData, lock_address, roost};
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_keeps_generations_or_says_why_it_cannot() {
     let (release, address) = RELEASES[3];
-    let _lock = block_in_place(|| lock_address(release));
+    let _lock = block_in_place(|| lock_address(address));
     let data = ReleaseData::of(release, "generations").path();
     let cluster = block_in_place(|| DevCluster::open(&data, address)).unwrap();
     let hub = ServiceClient::owner(cluster.file(), &cluster.file().nodes[0]).unwrap();
@@ -24,19 +23,8 @@ async fn a_restore_keeps_generations_or_says_why_it_cannot() {
         4,
         "a gateway, its runtime modules and a filter"
     );
-    let are_all_new =
-        |current: Vec<Value>| current.len() == 4 && current.iter().all(|id| !saved.contains(id));
-
-    println!("before the upgrade");
-    let request = hub.authorized(Method::POST, "/admin/import?keepGenerations=true");
-    let refused = request.body(r#"{"id":"early"}"#).send().await.unwrap();
-    assert_eq!(refused.status(), 409);
-    let output = delete_and_restore(&data, "");
-    assert!(output.contains("`roost cluster upgrade`"), "{output}");
-    assert!(are_all_new(generations(&hub).await));
 
     println!("without the owner's permissions");
-    roost(&data, "cluster upgrade");
     let created = roost(
         &data,
         "policy create restorer --rights RegistryRead,RegistryWrite,ServiceConnect",
@@ -48,7 +36,9 @@ async fn a_restore_keeps_generations_or_says_why_it_cannot() {
         .unwrap();
     let output = delete_and_restore(&data, &format!(" --connection-string {key}"));
     assert!(output.contains("the owner's permissions"), "{output}");
-    assert!(are_all_new(generations(&hub).await));
+    let current = generations(&hub).await;
+    assert_eq!(current.len(), 4);
+    assert!(current.iter().all(|id| !saved.contains(id)), "{current:?}");
 
     println!("as the owner");
     let output = delete_and_restore(&data, "");

@@ -34,7 +34,7 @@ async fn a_restore_into_more_partitions_keeps_the_same_data_as_a_plain_restore()
 
 async fn restore(options: &str, partitions: u16) -> Restored {
     let (release, address) = RELEASES[2];
-    let _lock = block_in_place(|| lock_address(release));
+    let _lock = block_in_place(|| lock_address(address));
     let data = ReleaseData::of(release, &format!("{partitions}-partitions")).path();
     fs::remove_dir_all(data.join("node-1")).unwrap();
     roost(

@@ -1,4 +1,5 @@
-//! Reads the data that hubs store since 0.6: alarms for each sensor, an issuing CA and its certificates.
+//! Reads the data that hubs store since 0.6: alarms for each sensor, an issuing CA and its certificates. Since 0.7
+//! they also store measurements.
 //!
 //! The keys of the result match those of the release's `stored.json`. Its mute and its Kafka group expire, so they are
 //! not compared.
@@ -14,6 +15,8 @@ use super::fleet::{Entries, get, keyed_by};
 
 /// An entry that only the data of 0.6 and later has.
 pub(super) const OPEN_ALARMS: &str = "alarms of sensors";
+/// An entry that only the data of 0.7 and later has.
+pub(super) const MEASUREMENT: &str = "measurement";
 
 pub(super) async fn read(
     hub: &ServiceClient,
@@ -36,6 +39,16 @@ pub(super) async fn read(
         entries.insert(format!("certificates of {device}"), json!([issued, status]));
     }
     Ok(entries)
+}
+
+pub(super) async fn read_measurement(hub: &ServiceClient) -> anyhow::Result<Entries> {
+    let measurement = get(hub, "/measurements/pressure").await?;
+    let open = get(hub, "/alarms?rule=overpressure").await?;
+    let open = keyed_by("sensor", &open["alarms"]);
+    Ok(Entries::from_iter([
+        (MEASUREMENT.into(), measurement),
+        ("alarms on a measurement".into(), open.into()),
+    ]))
 }
 
 /// Polls for messages with the certificate that the release issued to `device`, and returns the HTTP status.

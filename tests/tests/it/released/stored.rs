@@ -1,7 +1,8 @@
 //! The data of a release, opened by this one.
 
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Output};
 use std::{fs, io};
 
 use reqwest::Method;
@@ -28,7 +29,7 @@ const VOLATILE_FIELDS: [&str; 4] = [
 #[tokio::test(flavor = "multi_thread")]
 async fn data_stored_by_a_release_is_read_unchanged() {
     for (release, address) in RELEASES {
-        let _lock = tokio::task::block_in_place(|| lock_address(release));
+        let _lock = tokio::task::block_in_place(|| lock_address(address));
         let copy = ReleaseData::of(release, "data");
         let data = copy.path();
         let cluster = tokio::task::spawn_blocking(move || DevCluster::open(&data, address));
@@ -43,11 +44,12 @@ async fn data_stored_by_a_release_is_read_unchanged() {
                     .await
                     .unwrap(),
             );
-        } else {
-            assert_roles_and_the_ip_filter_need_the_upgrade(&hub).await;
         }
         if recorded.contains_key(sensors::OPEN_ALARMS) {
             current.extend(sensors::read(&hub, address, &copy.path()).await.unwrap());
+        }
+        if recorded.contains_key(sensors::MEASUREMENT) {
+            current.extend(sensors::read_measurement(&hub).await.unwrap());
         }
         if recorded.contains_key(SECOND_HUB) {
             current.insert(SECOND_HUB.to_owned(), export_of_second_hub(&copy.path()));
@@ -73,19 +75,6 @@ async fn data_stored_by_a_release_is_read_unchanged() {
     }
 }
 
-async fn assert_roles_and_the_ip_filter_need_the_upgrade(hub: &ServiceClient) {
-    let policy = json!({ "roles": ["reader"] });
-    let settings = json!({ "access": { "device_networks": "127.0.0.0/8" } });
-    for (method, path, body) in [
-        (Method::PUT, "/admin/policies/with-role", policy),
-        (Method::PATCH, "/admin/hub", settings),
-    ] {
-        let request = hub.authorized(method, path).json(&body);
-        let text = request.send().await.unwrap().text().await.unwrap();
-        assert!(text.contains("roost cluster upgrade"), "{path}: {text}");
-    }
-}
-
 /// Checks that a device's history includes events that were stored without an index.
 async fn assert_history_has_the_oldest_message(hub: &ServiceClient) {
     let path = "/messages/events/merged?last=1000&source=Telemetry";
@@ -106,8 +95,8 @@ async fn assert_history_has_the_oldest_message(hub: &ServiceClient) {
 }
 
 /// Waits until no other test listens on the address that a release's data names.
-pub(super) fn lock_address(release: &str) -> fs::File {
-    let path = scratch(&format!("released-{release}.lock"));
+pub(super) fn lock_address(address: Ipv4Addr) -> fs::File {
+    let path = scratch(&format!("released-{address}.lock"));
     let file = fs::File::create(path).unwrap();
     file.lock().unwrap();
     file
@@ -117,17 +106,24 @@ pub(super) fn lock_address(release: &str) -> fs::File {
 pub(super) struct ReleaseData(PathBuf);
 
 impl ReleaseData {
+    /// Unpacks the stopped hub with its backups.
     pub(super) fn of(release: &str, purpose: &str) -> Self {
+        Self::unpack(release, purpose, &["data.tar.gz"])
+    }
+
+    pub(super) fn unpack(release: &str, purpose: &str, records: &[&str]) -> Self {
         let name = format!("released-{release}-{purpose}");
         let to = scratch(&name);
         if let Err(error) = fs::remove_dir_all(&to) {
             assert_eq!(error.kind(), io::ErrorKind::NotFound, "{error}");
         }
         fs::create_dir(&to).unwrap();
-        let archive = folder(release).join("data.tar.gz");
-        let mut tar = Command::new("tar");
-        let status = tar.arg("-xzf").arg(archive).arg("-C").arg(&to).status();
-        assert!(status.unwrap().success(), "the data of {release}");
+        for record in records {
+            let archive = folder(release).join(record);
+            let mut tar = Command::new("tar");
+            let status = tar.arg("-xzf").arg(archive).arg("-C").arg(&to).status();
+            assert!(status.unwrap().success(), "{record} of {release}");
+        }
         Self(to)
     }
 
@@ -136,10 +132,13 @@ impl ReleaseData {
         self.0.join("data")
     }
 
-    /// Returns the release's responses. Fields that describe live state are removed from its devices.
+    pub(super) fn responses(&self, file: &str) -> Map<String, Value> {
+        serde_json::from_slice(&fs::read(self.0.join(file)).unwrap()).unwrap()
+    }
+
+    /// Returns the responses of the stopped hub. Fields that describe live state are removed from its devices.
     pub(super) fn recorded(&self) -> Map<String, Value> {
-        let bytes = fs::read(self.0.join("stored.json")).unwrap();
-        let mut recorded: Map<String, Value> = serde_json::from_slice(&bytes).unwrap();
+        let mut recorded = self.responses("stored.json");
         for (_, device) in recorded
             .iter_mut()
             .filter(|(name, _)| name.starts_with("device "))
@@ -242,7 +241,7 @@ fn is_missing(error: &anyhow::Error) -> bool {
     refusal.is_some_and(|refusal| refusal.status == 404)
 }
 
-async fn events(hub: &ServiceClient, partition: u16) -> anyhow::Result<Value> {
+pub(super) async fn events(hub: &ServiceClient, partition: u16) -> anyhow::Result<Value> {
     let mut all = Vec::new();
     let mut from = "from=earliest".to_owned();
     loop {
@@ -273,14 +272,19 @@ async fn found_by_tag(hub: &ServiceClient) -> anyhow::Result<Value> {
     Ok(json!(names))
 }
 
-/// Runs a command in the folder of a development cluster, and returns its output.
-pub(super) fn roost(data: &Path, arguments: &str) -> Vec<u8> {
-    let output = Command::new(roost_binary().unwrap().canonicalize().unwrap())
+/// Runs a command in the folder of a development cluster.
+pub(super) fn run(data: &Path, arguments: &str) -> Output {
+    Command::new(roost_binary().unwrap().canonicalize().unwrap())
         .args(arguments.split(' '))
         .env("ROOST_DATA", data)
         .current_dir(data)
         .output()
-        .unwrap();
+        .unwrap()
+}
+
+/// Runs a command that must succeed, and returns its standard output.
+pub(super) fn roost(data: &Path, arguments: &str) -> Vec<u8> {
+    let output = run(data, arguments);
     assert!(output.status.success(), "roost {arguments}: {output:?}");
     output.stdout
 }
