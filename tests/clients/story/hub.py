@@ -13,7 +13,6 @@ import re
 import signal
 import ssl
 import subprocess
-import tomllib
 from collections import defaultdict
 from collections.abc import AsyncIterator
 from concurrent.futures import ThreadPoolExecutor
@@ -103,15 +102,9 @@ class Hub:
     def config(self, node: int) -> Path:
         return self.cluster.folder / f"node-{node + 1}.toml"
 
-    def has_kafka_listener(self, node: int) -> bool:
-        return "kafka" in tomllib.loads(self.config(node).read_text())
-
     async def upgrade(self, node: int) -> None:
-        """Restarts a node with the binary under test, and with a Kafka listener, which release 0.5 lacks."""
+        """Restarts a node with the binary under test."""
         await self.stop(node, signal.SIGTERM)
-        if not self.has_kafka_listener(node):
-            with self.config(node).open("a") as file:
-                file.write(f'\n[kafka]\nlisten = ["{self.cluster.nodes[node]}:{KAFKA_PORT}"]\n')
         self.cluster.binary = self.binary
         await self.start(node)
 

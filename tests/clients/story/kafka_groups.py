@@ -5,7 +5,7 @@ from collections import Counter
 
 from adapters import Adapter
 from clients import MARKER_DEVICES, Reader, Row, Shared, repeat, run_all, unique_text
-from hub import CLIENTS_NODE, KAFKA_PORT, Failure
+from hub import KAFKA_PORT, Failure
 
 MEMBERS = 2
 
@@ -49,8 +49,7 @@ class KafkaGroup(Reader):
         topic = hub.event_hub.rpartition("EntityPath=")[2]
         for _ in range(MEMBERS):
             await self.request_open(connection_string=hub.event_hub, topic=topic, settings=settings)
-        if hub.has_kafka_listener(CLIENTS_NODE):
-            await self.check()
+        await self.check()
 
     async def send(self, device: str) -> None:
         text = unique_text(device)

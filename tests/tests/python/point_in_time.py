@@ -1,7 +1,7 @@
 """Continuous backup and point-in-time restore.
 
 Arguments: the `roost` binary, the one that creates the cluster, a folder, the first address, and optionally names of
-stories. If the binaries differ, name one story of an upgrade.
+stories. If the binaries differ, the only story is that of an upgrade.
 """
 
 import contextlib
@@ -19,7 +19,6 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from kafka_readers.transitions import check_only_groups_await_the_upgrade, enable_listener, has_listener
 from kafka_readers.wire import connect as connect_kafka
 from plain.harness import REPOSITORY, TIMEOUT, Hub, background, equal, run_stories, until
 
@@ -385,24 +384,6 @@ def restart(hub, node):
     hub.await_ready(node)
 
 
-def an_archive_begins_after_the_upgrade(hub):
-    """For a release without continuous backups."""
-    hub.rest("PUT", "/devices/sender", {"deviceId": "sender"})
-    send(hub, "before the upgrade")
-    hub.binary = hub.next_binary
-    for node in range(len(hub.nodes)):
-        with follow(hub, f"early-{node}") as follower:
-            until("a refusal", lambda log=follower.log: "cannot use the slot" in log.read_text())
-        equal(follower.ranges(), [])
-        restart(hub, node)
-    finish_upgrade(hub)
-    with follow(hub, "restarted") as follower:
-        follower.wait_for(0)
-        restart_all(hub)
-        follower.compare()
-    equal(len(follower.ranges()), 1)
-
-
 def an_archive_continues_across_the_upgrade(hub):
     """The follower is upgraded first, as the manual says, and continues the earlier release's archive."""
     hub.rest("PUT", "/devices/sender", {"deviceId": "sender"})
@@ -413,20 +394,14 @@ def an_archive_continues_across_the_upgrade(hub):
     hub.binary = hub.next_binary
     with follow(hub, "upgraded", target=earlier.target) as follower:
         catch_up(follower)
-        if has_listener(hub):
-            kafka = connect_kafka(hub)
-            offset = kafka.beginning()
-            equal(kafka.commit("kept", offset), 0)
-            restart_all(hub)
-            kafka = connect_kafka(hub)
-            finish_upgrade(hub)
-            equal(kafka.committed("kept"), {0: offset})
-        else:
-            enable_listener(hub)
-            restart_all(hub)
-            kafka = check_only_groups_await_the_upgrade(hub, b"before the upgrade")
-            finish_upgrade(hub)
-        until("a Kafka commit", lambda: kafka.commit("early", 0) == 0)
+        kafka = connect_kafka(hub)
+        offset = kafka.beginning()
+        equal(kafka.commit("kept", offset), 0)
+        restart_all(hub)
+        kafka = connect_kafka(hub)
+        finish_upgrade(hub)
+        equal(kafka.committed("kept"), {0: offset})
+        until("a Kafka commit", lambda: kafka.commit("later", 0) == 0)
         hub.run("import", "-", "--keep-generations", stdin='{"id": "imported", "generationId": "7"}')
         send(hub, "after the upgrade")
         follower.compare()
@@ -465,7 +440,7 @@ def main():
             hub.run("cluster", "key")
         else:
             hub.next_binary = binary
-            stories = [an_archive_begins_after_the_upgrade, an_archive_continues_across_the_upgrade]
+            stories = [an_archive_continues_across_the_upgrade]
         run_stories(hub, stories, [], chosen)
 
 

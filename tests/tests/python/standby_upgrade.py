@@ -151,7 +151,6 @@ def primary_first(upgrade, home, away):
             upgrade.fail_over_and_back()
         upgrade.finish(home, warns=True)
         upgrade.expect_refusal("higher level")
-        # The earlier release cannot read this setting.
         home.as_owner("hub", "set", "disks.when_full=delete")
         for node in NODES:
             upgrade.restart(away, node)

@@ -300,7 +300,6 @@ async fn a_rule_on_values_loses_no_field_unnoticed() {
         .await
         .unwrap();
 
-    // The first two are what a client of 0.4 can send.
     for (body, code) in [
         (json!({"silentFor": "15m"}), ErrorCode::GenericConflict),
         (
@@ -370,9 +369,9 @@ async fn a_rule_on_values_loses_no_field_unnoticed() {
             .ok_or(warned)
     });
     checked.await.unwrap();
-    let released = json!({"silentFor": "2h", "targetCondition": "tags.knd = 'room'"});
+    let silence = json!({"silentFor": "2h", "targetCondition": "tags.knd = 'room'"});
     owner(1)
-        .call::<Value>(Method::PUT, &path, Some(&released))
+        .call::<Value>(Method::PUT, &path, Some(&silence))
         .await
         .unwrap();
     assert_eq!(fields().await, json!(["2h", null, null, null, "critical"]));

@@ -79,8 +79,7 @@ async fn a_file_that_cannot_be_read_is_named_once_and_changes_nothing() {
     fs::write(&file, "cli-one\ncli-two\ncli-three\n").unwrap();
     assert_refused(&["import", &file], "line 1 is neither a JSON document").await;
     fs::write(&file, "{'id':'cli-1'}\n{'id':'cli-2'}\n").unwrap();
-    let output =
-        "2 × ArgumentInvalid: column 2: JSON has double quotes (\"), not single ones (lines 1, 2)";
+    let output = "2 × ArgumentInvalid: column 2: key must be a string (lines 1, 2)";
     assert_refused(&["import", &file], output).await;
     let place = folder.to_str().unwrap();
     assert_refused(&["import", place], "it is a folder, not a file").await;
@@ -172,8 +171,5 @@ async fn json_is_passed_inline_or_as_a_file() {
     assert!(stdout.contains("\"interval\": 10"), "{stdout}");
     let output = run(&[&update[..], &["-"]].concat(), b"{interval:10}").await;
     let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(
-        stderr.contains("names and strings need double quotes"),
-        "{stderr}"
-    );
+    assert!(stderr.contains("key must be a string"), "{stderr}");
 }

@@ -41,7 +41,9 @@ async fn state(hub: &ServiceClient, id: &str) -> Value {
     ])
 }
 
-pub(crate) async fn assert_omitted_fields_are_kept(hub: &ServiceClient) {
+#[tokio::test]
+async fn an_import_keeps_the_fields_that_a_line_omits() {
+    let hub = &owner(1);
     let edge = json!({"iotEdge": true});
     import(hub, &[json!({"id": "kept-top", "capabilities": edge})]).await;
     let top = get(hub, "/devices/kept-top").await["deviceScope"].take();
@@ -135,7 +137,9 @@ pub(crate) async fn assert_omitted_fields_are_kept(hub: &ServiceClient) {
     );
 }
 
-pub(crate) async fn assert_concurrent_disables_stay(hub: &ServiceClient) {
+#[tokio::test]
+async fn an_import_does_not_undo_a_concurrent_disable() {
+    let hub = &owner(2);
     let ids = Vec::from_iter((0..40).map(|number| format!("kept-race-{number}")));
     let lines = Vec::from_iter(ids.iter().map(|id| json!({"id": id})));
     import(hub, &lines).await;
@@ -153,16 +157,6 @@ pub(crate) async fn assert_concurrent_disables_stay(hub: &ServiceClient) {
     for id in &ids {
         assert_eq!(state(hub, id).await[0], "disabled", "{id}");
     }
-}
-
-#[tokio::test]
-async fn an_import_keeps_the_fields_that_a_line_omits() {
-    assert_omitted_fields_are_kept(&owner(1)).await;
-}
-
-#[tokio::test]
-async fn an_import_does_not_undo_a_concurrent_disable() {
-    assert_concurrent_disables_stay(&owner(2)).await;
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
-"""Checks that the stories of failovers and upgrades make on their own clusters."""
+"""Checks that the stories of failovers make on their own clusters."""
 
-from kafka_readers.wire import LATEST, PORT, Connection, connect
-from plain.harness import accepts, equal
+from kafka_readers.wire import LATEST, Connection, connect
+from plain.harness import equal
 
 
 def check_standby_closes_connections(site):
@@ -49,26 +49,3 @@ class GroupAcrossFailover:
         equal(self.client.commit("strayed", new_offset), 15)
         for offset in (self.positions[0] + 10_000, 2**62):
             equal(self.client.fetch(offset).error, 1)
-
-
-def has_listener(hub):
-    return accepts(hub.nodes[0], PORT)
-
-
-def enable_listener(hub):
-    """Takes effect when the first node restarts."""
-    with open(hub.folder / "node-1.toml", "a") as config:
-        config.write(f'\n[kafka]\nlisten = ["{hub.nodes[0]}:{PORT}"]\n')
-
-
-def check_only_groups_await_the_upgrade(hub, body):
-    """Returns the connection."""
-    assert not accepts(hub.nodes[1], PORT), "an upgrade must open no port"
-    client = connect(hub)
-    assert any(body in client.fetch(0, partition).records for partition, end in client.offsets(LATEST).items() if end)
-    found = client.call("FindCoordinator", group="early", kind=0)
-    assert found.error == 15 and "roost cluster upgrade" in found.message, found
-    equal((client.commit("early", 0), client.join_consumer("early", "first").error, client.groups()), (15, 15, set()))
-    for command in ("kafka group reset early --to latest", "hub set kafka.max_groups=5"):
-        assert "roost cluster upgrade" in hub.run(*command.split(), fails=True)
-    return client
