@@ -130,7 +130,7 @@ fn all_endpoints_are_paused_at_once() {
     let paused = stored
         .document
         .endpoints
-        .iter()
+        .all()
         .map(|(_, item)| item.is_paused);
     assert_eq!(paused.collect::<Vec<_>>(), [Some(true); 2]);
 }
