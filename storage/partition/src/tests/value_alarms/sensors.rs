@@ -199,6 +199,7 @@ fn a_rule_names_the_devices_that_it_cannot_judge() {
     set_tags(&mut leader, "a", r#"{"limit":"8.5"}"#);
     leader.run();
     assert_eq!(unjudged(&leader), "b noField");
+    send(&mut leader, json!([{"t": 1}, {"t": 1}, {"t": 1}, {"t": 1}]));
     send(&mut leader, json!([{}, {}, {}, {}, {}]));
     assert_eq!(unjudged(&leader), "a fieldStopped, b noField");
     leader.send_body("a", r#"{"t":12,"h":ovf}"#);
