@@ -5,7 +5,7 @@ async fn launch(
     use std::{sync::Arc, time::Duration};
 
     use roost_cluster::transport::memory::MemoryNetwork;
-    use roost_cluster::{Cluster, HubSettings, NewUnit, StorageConfig, SystemClock};
+    use roost_cluster::{Cluster, HubDefinition, HubSettings, Storage, StorageConfig, SystemClock};
     use roost_model::{HubConfiguration, HubName, NodeId};
 
     // The in-memory transport opens no socket and reads no certificate.
@@ -22,14 +22,15 @@ async fn launch(
         cache_bytes: 4 << 20,
     };
     let configuration = HubConfiguration::new(HubName::parse("hub.example")?);
-    let hub = NewUnit {
+    let hub = HubDefinition {
         partitions: 1,
         replication: 1,
         settings: HubSettings::new(configuration, Default::default()),
     };
 
-    let cluster =
-        Cluster::launch(settings, &storage, transport, Arc::new(SystemClock), hub).await?;
+    let storage = Storage::open(&storage, NodeId(1))?;
+    let (clock, options) = (Arc::new(SystemClock), Default::default());
+    let cluster = Cluster::launch(storage, settings, transport, clock, hub, options).await?;
     let ready = async {
         while !cluster.readiness().is_ready() {
             tokio::time::sleep(Duration::from_millis(10)).await;

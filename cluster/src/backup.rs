@@ -14,7 +14,7 @@ use bincode::{Decode, Encode};
 use bytes::Bytes;
 use roost_model::document::DocumentKind;
 use roost_model::lineage::HubLineage;
-use roost_model::{Level, NodeId, PartitionId, SequenceNumber, codec};
+use roost_model::{NodeId, PartitionId, SequenceNumber, codec};
 use roost_partition::{Export, PartitionError, Reader, compression, page};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -31,16 +31,15 @@ use crate::slot::SlotError;
 use crate::spawn::spawn_boxed;
 
 const VERSION: u8 = 1;
-/// The request version for the base of a continuous backup: it asks for the rows with their indexes. Since level 7.
+/// The request version for the base of a continuous backup: it asks for the rows with their indexes.
 const BASE_VERSION: u8 = 2;
-/// The request version for a hub's record with its lineage, which commands of release 0.4 cannot read. Since level 8.
-const LINEAGE_VERSION: u8 = 3;
-/// The request version for rows without the index of events. Since level 9.
+/// The request version for a hub's record. At a lower one, a node of 0.7 omits some of its documents.
+const RECORD_VERSION: u8 = 3;
+/// The request version for rows without the index of events.
 const NO_EVENT_INDEX_VERSION: u8 = 4;
-/// The version of a request that holds one of the other versions and its part, and asks for compressed chunks. Since
-/// level 9.
+/// The version of a request that holds one of the other versions and its part, and asks for compressed chunks.
 const COMPRESSED_VERSION: u8 = 5;
-/// The request version for a base without the index of events. Since level 9.
+/// The request version for a base without the index of events.
 const BASE_NO_EVENT_INDEX_VERSION: u8 = 6;
 /// How long a replica may take to confirm that it is up to date.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -51,13 +50,13 @@ const READ_AHEAD: usize = 2;
 /// A part of a backup. The order of variants is the encoding: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum BackupPart {
-    /// A [`HubRecord`] without documents, roles, home and addresses, which earlier releases cannot read.
+    /// Only a node of 0.7 asks for this. It is answered like [`BackupPart::HubWithDocuments`].
     Hub,
     /// A partition's state as of one log entry, without its events.
     Rows(PartitionId),
     /// A partition's retained events in the given range.
     Events(PartitionId, Range<SequenceNumber>),
-    /// A whole [`HubRecord`]. Below level 6 it is the same as [`BackupPart::Hub`].
+    /// A whole [`HubRecord`].
     HubWithDocuments,
 }
 
@@ -67,9 +66,6 @@ pub enum BackupUnavailable {
     /// No replica can confirm that it is up to date.
     #[error("{0} has no leader with a quorum at the moment")]
     NoLeader(String),
-    /// The reachable node runs a release without backup support.
-    #[error("node {0} runs a release without backups: upgrade it first")]
-    OldRelease(NodeId),
 }
 
 /// A local reader of one backup part.
@@ -90,45 +86,30 @@ impl Hub {
         &self,
         part: BackupPart,
     ) -> Result<mpsc::Receiver<Bytes>, BackupUnavailable> {
-        let part = match part {
-            BackupPart::HubWithDocuments if self.shared().meta_state().level < Level::DOCUMENTS => {
-                BackupPart::Hub
+        match part {
+            BackupPart::Hub | BackupPart::HubWithDocuments => {
+                self.backup_any_replica(BackupPart::HubWithDocuments, RECORD_VERSION)
             }
-            part => part,
-        };
-        self.backup_any_replica(part, VERSION).await
+            part => self.backup_any_replica(part, VERSION),
+        }
+        .await
     }
 
     /// Like [`Hub::backup`] of [`BackupPart::Rows`], with the indexes, so that the log can be replayed on the rows.
     ///
     /// # Errors
-    /// Fails if no replica can be read, or the cluster's upgrade is not finished.
+    /// Fails if no replica can be read.
     pub async fn base_rows(
         &self,
         partition: PartitionId,
     ) -> Result<mpsc::Receiver<Bytes>, SlotError> {
-        self.require_slots()?;
         let chunks = self
             .backup_any_replica(BackupPart::Rows(partition), BASE_VERSION)
             .await;
         chunks.map_err(|_| SlotError::NoLeader(partition))
     }
 
-    /// Like [`Hub::backup`] of [`BackupPart::HubWithDocuments`], with the hub's lineage.
-    ///
-    /// # Errors
-    /// Fails if the meta group has no leader, or the cluster is below level 8.
-    pub async fn record_with_lineage(&self) -> Result<mpsc::Receiver<Bytes>, SlotError> {
-        if self.shared().meta_state().level < Level::V0_5 {
-            return Err(SlotError::UpgradeUnfinished);
-        }
-        let chunks = self
-            .backup_any_replica(BackupPart::HubWithDocuments, LINEAGE_VERSION)
-            .await;
-        chunks.map_err(|_| SlotError::NoMetaLeader)
-    }
-
-    /// Like [`Hub::backup`] of [`BackupPart::Rows`], without the index of events from level 9 on.
+    /// Like [`Hub::backup`] of [`BackupPart::Rows`], without the index of events.
     ///
     /// # Errors
     /// Fails if no replica can be read.
@@ -137,12 +118,10 @@ impl Hub {
         partition: PartitionId,
         is_base: bool,
     ) -> Result<mpsc::Receiver<Bytes>, SlotError> {
-        let is_known = self.shared().meta_state().level >= Level::V0_6;
-        let version = match (is_known, is_base) {
-            (true, true) => BASE_NO_EVENT_INDEX_VERSION,
-            (true, false) => NO_EVENT_INDEX_VERSION,
-            (false, true) => return self.base_rows(partition).await,
-            (false, false) => VERSION,
+        let version = if is_base {
+            BASE_NO_EVENT_INDEX_VERSION
+        } else {
+            NO_EVENT_INDEX_VERSION
         };
         let chunks = self
             .backup_any_replica(BackupPart::Rows(partition), version)
@@ -166,7 +145,7 @@ impl Hub {
         convert(chunk, compression::compress, is_bulk).await
     }
 
-    /// Converts a page of events for a command of a release before 0.7, and omits the batches from `end` on.
+    /// Converts the packs in a page of events to plain batches, and omits the batches from `end` on.
     pub async fn unpack_page(chunk: Bytes, end: SequenceNumber) -> Option<Bytes> {
         if page::packed_len(&chunk) == 0 {
             return Some(chunk);
@@ -200,19 +179,12 @@ impl Hub {
                 (format!("partition {id}"), self.other_replicas(*id))
             }
         };
-        let mut reason = BackupUnavailable::NoLeader(group);
         for node in others {
-            match self.shared().network.newest_level(node) {
-                None => {}
-                Some(Level::FIRST) => reason = BackupUnavailable::OldRelease(node),
-                Some(_) => {
-                    if let Some(chunks) = self.backup_remote(node, &part, version).await {
-                        return Ok(chunks);
-                    }
-                }
+            if let Some(chunks) = self.backup_remote(node, &part, version).await {
+                return Ok(chunks);
             }
         }
-        Err(reason)
+        Err(BackupUnavailable::NoLeader(group))
     }
 
     async fn backup_local(&self, part: &BackupPart, version: u8) -> Option<mpsc::Receiver<Bytes>> {
@@ -225,15 +197,7 @@ impl Hub {
         };
         let source = match part {
             BackupPart::Hub | BackupPart::HubWithDocuments => {
-                let mut record = self.hub_record().await?;
-                if version != LINEAGE_VERSION {
-                    Arc::make_mut(&mut record.documents).remove_optional();
-                }
-                if *part == BackupPart::Hub {
-                    (record.documents, record.home, record.addresses) = Default::default();
-                    record.remove_roles();
-                }
-                Source::Hub(record.to_pieces().into_iter())
+                Source::Hub(self.hub_record().await?.to_pieces().into_iter())
             }
             BackupPart::Rows(id) => {
                 let reader = reader(*id).await?;
@@ -275,20 +239,15 @@ impl Hub {
         part: &BackupPart,
         version: u8,
     ) -> Option<mpsc::Receiver<Bytes>> {
-        let is_compressed = self.shared().meta_state().level >= Level::V0_6;
-        let request = if is_compressed {
-            codec::encode(COMPRESSED_VERSION, &(version, part.clone()))
-        } else {
-            codec::encode(version, part)
-        };
+        let request = codec::encode(COMPRESSED_VERSION, &(version, part.clone()));
         let (kind, header) = self.envelope(message_kinds::BACKUP, request.into());
         let stream = self.shared().network.open(node, Lane::Bulk, kind, header);
         let mut stream = stream.await.ok()?;
-        let mut chunk = receive(&mut stream, is_compressed).await?;
+        let mut chunk = receive(&mut stream).await?;
         let (send, chunks) = mpsc::channel(READ_AHEAD);
         spawn_boxed(async move {
             while send.send(chunk).await.is_ok() {
-                let Some(next) = receive(&mut stream, is_compressed).await else {
+                let Some(next) = receive(&mut stream).await else {
                     return;
                 };
                 chunk = next;
@@ -305,7 +264,7 @@ impl Hub {
             .ok()?
             .ok()?;
         let mut record = self.record_in(&shared.meta_state())?;
-        // Omit the grace period that follows a restore: release 0.3 cannot read it, and each restore starts a new one.
+        // Omit the grace period that follows a restore: each restore starts a new one.
         Arc::make_mut(&mut record.documents).set_grace(None);
         Some(record)
     }
@@ -320,7 +279,7 @@ impl Hub {
         Some(HubRecord {
             cluster: meta.cluster?,
             at: self.cluster().clock().now(),
-            unit: meta.units.get(&self.id())?.without_placement(),
+            definition: meta.hubs.get(&self.id())?.without_placement(),
             certificate: meta.certificates.get(&self.id()).cloned(),
             routing: meta.routing.get(&self.id()).cloned(),
             documents,
@@ -332,31 +291,18 @@ impl Hub {
 
 /// Serves [`message_kinds::BACKUP`]. Drops the stream on failure, so that the peer tries another node.
 pub(crate) async fn serve_peer(hub: Hub, header: Bytes, mut stream: Stream) -> Option<()> {
-    let is_compressed = codec::version(&header) == Some(COMPRESSED_VERSION);
-    let (version, part) = if is_compressed {
-        codec::decode::<(u8, BackupPart)>(COMPRESSED_VERSION, &header)
-            .ok()?
-            .1
-    } else {
-        codec::decode::<BackupPart>(LINEAGE_VERSION, &header).ok()?
-    };
+    let (_, (version, part)) =
+        codec::decode::<(u8, BackupPart)>(COMPRESSED_VERSION, &header).ok()?;
     let mut chunks = hub.backup_local(&part, version).await?;
-    while let Some(mut chunk) = chunks.recv().await {
-        if is_compressed {
-            chunk = Hub::compress_chunk(chunk, true).await?;
-        }
+    while let Some(chunk) = chunks.recv().await {
+        let chunk = Hub::compress_chunk(chunk, true).await?;
         stream.send(chunk).await.ok()?;
     }
     stream.finish().await.ok().map(drop)
 }
 
-async fn receive(stream: &mut Stream, is_compressed: bool) -> Option<Bytes> {
-    let chunk = stream.recv().await.ok()??;
-    if is_compressed {
-        convert(chunk, compression::decompress, true).await
-    } else {
-        Some(chunk)
-    }
+async fn receive(stream: &mut Stream) -> Option<Bytes> {
+    convert(stream.recv().await.ok()??, compression::decompress, true).await
 }
 
 /// Compresses or decompresses a chunk on a blocking thread, unless it is the end marker.

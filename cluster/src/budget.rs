@@ -42,7 +42,6 @@ pub struct BackgroundBudget(Arc<Inner>);
 
 /// Where the latency of a device's write was measured. Each source has its own baseline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum LatencySource {
     /// At the node that the device is connected to, from sending a frame to the leader's response.
     Edge,

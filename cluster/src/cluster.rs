@@ -34,7 +34,7 @@ pub use self::options::LaunchOptions;
 use crate::blocking;
 use crate::budget::BackgroundBudget;
 use crate::clock::Clock;
-use crate::config::{ClusterSettings, StorageConfig};
+use crate::config::ClusterSettings;
 use crate::control::{
     addresses, bootstrap, clock_sync, disk_probe, disk_space, divergence, drain, failover, healing,
     hosting, maintenance, membership, missing_files, moves, other_cluster, watchdog,
@@ -44,7 +44,7 @@ use crate::event_files;
 use crate::ids::{FIRST_HUB, META_GROUP};
 use crate::inbound::Inbound;
 use crate::lateness::{Lateness, SAMPLE_INTERVAL};
-use crate::meta::{MetaMachine, MetaState, NewUnit};
+use crate::meta::{HubDefinition, MetaMachine, MetaState};
 use crate::net::rpc::{Network, NetworkOptions};
 use crate::net::transport::Transport;
 use crate::observe::{disks, health, redundancy, scrub};
@@ -79,52 +79,15 @@ pub enum StartError {
 // === impl Cluster ===
 
 impl Cluster {
-    /// Opens the node's storage and starts its replicas. Returns at once; [`Cluster::readiness`]
-    /// reports when the node is ready. `first_hub` is the hub to create if the cluster is new.
+    /// Starts the node's replicas. Returns at once; [`Cluster::readiness`] reports when the node is ready.
+    ///
+    /// `first_hub` is the hub to create if the cluster is new. The services of hubs are called on the caller's runtime.
     pub async fn launch(
-        config: ClusterSettings,
-        storage: &StorageConfig,
-        transport: Arc<dyn Transport>,
-        clock: Arc<dyn Clock>,
-        first_hub: NewUnit,
-    ) -> Result<Cluster, StartError> {
-        let options = LaunchOptions::default();
-        Cluster::launch_with(config, storage, transport, clock, first_hub, options).await
-    }
-
-    /// Like [`Cluster::launch`], with options. The services of hubs are called on the caller's runtime.
-    pub async fn launch_with(
-        config: ClusterSettings,
-        storage: &StorageConfig,
-        transport: Arc<dyn Transport>,
-        clock: Arc<dyn Clock>,
-        first_hub: NewUnit,
-        options: LaunchOptions,
-    ) -> Result<Cluster, StartError> {
-        validate_config(&config)?;
-        let storage = Storage::open(storage, config.me())?;
-        Cluster::launch_on_with(storage, config, transport, clock, first_hub, options).await
-    }
-
-    /// Like [`Cluster::launch`], on storage that is open already.
-    pub async fn launch_on(
         storage: Storage,
         config: ClusterSettings,
         transport: Arc<dyn Transport>,
         clock: Arc<dyn Clock>,
-        first_hub: NewUnit,
-    ) -> Result<Cluster, StartError> {
-        let options = LaunchOptions::default();
-        Cluster::launch_on_with(storage, config, transport, clock, first_hub, options).await
-    }
-
-    /// Like [`Cluster::launch_with`], on storage that is open already.
-    pub async fn launch_on_with(
-        storage: Storage,
-        config: ClusterSettings,
-        transport: Arc<dyn Transport>,
-        clock: Arc<dyn Clock>,
-        first_hub: NewUnit,
+        first_hub: HubDefinition,
         options: LaunchOptions,
     ) -> Result<Cluster, StartError> {
         validate_config(&config)?;
@@ -265,7 +228,7 @@ impl Shared {
         config: ClusterSettings,
         transport: Arc<dyn Transport>,
         clock: Arc<dyn Clock>,
-        first_hub: NewUnit,
+        first_hub: HubDefinition,
         options: LaunchOptions,
     ) -> BoxFuture<'static, Result<Cluster, StartError>> {
         let serving = Handle::current();
@@ -399,7 +362,7 @@ impl Shared {
         missing_files::watch(self);
     }
 
-    fn spawn_tasks(self: &Arc<Shared>, first_hub: NewUnit) {
+    fn spawn_tasks(self: &Arc<Shared>, first_hub: HubDefinition) {
         self.spawn(clock_sync::run(self.clone()));
         self.spawn(bootstrap::run(self.clone(), first_hub));
         self.spawn(

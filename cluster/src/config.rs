@@ -36,7 +36,7 @@ pub struct ClusterSettings {
     /// no running node. Gives an operator time to correct wrong clocks.
     #[serde(default = "default_clock_settle", with = "humantime_serde")]
     pub clock_settle: Duration,
-    /// The highest level that this node supports. The simulation lowers it to emulate older releases.
+    /// The highest level that this node supports. The simulation lowers it to emulate the previous release.
     #[serde(skip, default = "newest_level")]
     pub newest_level: Level,
     /// Assumes that disks never lose synced writes, as real ones can. A replica that lacks acknowledged entries then
@@ -48,7 +48,6 @@ pub struct ClusterSettings {
 /// The `[node]` table of a node's configuration.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-#[non_exhaustive]
 pub struct NodeSettings {
     /// The rack or site of this node. The replicas of a partition are spread over zones.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -10,6 +10,7 @@ pub(crate) mod disk_space;
 pub(crate) mod divergence;
 pub(crate) mod drain;
 pub(crate) mod failover;
+mod floor;
 pub(crate) mod healing;
 pub(crate) mod hosting;
 pub(crate) mod hub_admin;

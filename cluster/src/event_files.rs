@@ -52,7 +52,7 @@ pub(crate) async fn compact(shared: Arc<Shared>) {
 pub(crate) async fn enable_zstd(shared: Arc<Shared>) {
     let mut meta = shared.meta_state.clone();
     while meta
-        .wait_for(|meta| meta.level >= Level::V0_6)
+        .wait_for(|meta| meta.level >= Level::FLOOR)
         .await
         .is_ok()
     {

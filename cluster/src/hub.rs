@@ -1,6 +1,6 @@
 //! The per-hub API for the layer above: local partitions, and messages to the same hub on other nodes.
 //!
-//! Messages of the first hub keep the format of release 0.1. Those of other hubs are wrapped in an envelope,
+//! Messages of the first hub are sent as they are. Those of other hubs are wrapped in an envelope,
 //! `[hub u16][kind u8][message]`, so the layer above needs no hub id in its messages and cannot confuse hubs.
 
 pub(crate) mod handoff;
@@ -55,7 +55,7 @@ impl Cluster {
     /// Returns all hubs, oldest first; none before the cluster is formed.
     pub fn hubs(&self) -> Vec<Hub> {
         let meta = self.shared.meta_state();
-        meta.units.keys().filter_map(|id| self.hub(*id)).collect()
+        meta.hubs.keys().filter_map(|id| self.hub(*id)).collect()
     }
 
     /// Returns the hub that a message is for, with the kind and the bytes inside its envelope.
@@ -175,10 +175,13 @@ impl Hub {
     /// Like [`Hub::open`], on a connection that carries device streams only.
     ///
     /// # Errors
-    /// [`CallError`] when the peer cannot be reached, or its release does not support device streams.
+    /// [`CallError`] when the peer cannot be reached.
     pub async fn open_tunnel(&self, to: NodeId, header: Bytes) -> Result<Stream, CallError> {
         let (kind, header) = self.envelope(message_kinds::SERVICE_STREAM, header);
-        self.shared().network.open_tunnel(to, kind, header).await
+        self.shared()
+            .network
+            .open(to, Lane::Tunnel, kind, header)
+            .await
     }
 
     /// Whether the hub was deleted.

@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::{Buf as _, Bytes};
 use roost_engine::GroupId;
-use roost_model::{Level, NodeId};
+use roost_model::NodeId;
 use tokio::runtime::Handle;
 
 use self::hub_queue::{HubQueue, catch_panic};
@@ -20,7 +20,6 @@ use crate::control::{
 };
 use crate::event_files::skip;
 use crate::hub::reading::barrier;
-use crate::ids::META_GROUP;
 use crate::net::message_kinds;
 use crate::net::peer_call::serve;
 use crate::net::refusal::{MALFORMED, NOT_READY, refused};
@@ -100,9 +99,7 @@ impl Acceptor for Inbound {
             message_kinds::CONFIRM => confirm::handle_claims(&shared.server, from, payload),
             message_kinds::LEAVING => membership::handle_leaving(&shared, from, payload),
             message_kinds::LOST_LINK => failover::handle_lost_link(&shared, payload),
-            message_kinds::CLOCK if shared.config.newest_level > Level::FIRST => {
-                Ok(clock_sync::handle_clock(&shared.clock))
-            }
+            message_kinds::CLOCK => Ok(clock_sync::handle_clock(&shared.clock)),
             message_kinds::CERTIFICATE_EXPIRY => {
                 node_certificate::handle_expiry(&shared, from, payload)
             }
@@ -280,11 +277,6 @@ async fn handle_raft_call(
             NOT_READY,
             "this node belongs to a restored cluster",
         ));
-    }
-    if matches!(kind, message_kinds::VOTE | message_kinds::PRE_VOTE)
-        && payload.starts_with(&META_GROUP.0.to_le_bytes())
-    {
-        bootstrap::check_vote(shared, from).await?;
     }
     let lost = |node| node != shared.me && !shared.network.is_up(node);
     shared.server.call(kind, payload, lost).await

@@ -9,7 +9,6 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `released` | the deprecated functions of 0.1 |
 //! | `cluster` | starts and stops the node's tasks |
 //! | `inbound` | dispatches the calls and streams of peers |
 //! | `recovery` | restores and rescues |
@@ -25,8 +24,6 @@
 //! | `net` | connections, calls and streams between nodes |
 //!
 //! The other modules (ids, zones, clocks, the runtime, metrics) lie below all of these.
-
-#![doc(hidden)]
 
 mod address_daemon;
 mod backup;
@@ -50,7 +47,6 @@ mod net;
 mod observe;
 mod pacer;
 pub mod recovery;
-mod released;
 mod replica;
 mod runtime;
 mod shared;
@@ -83,22 +79,20 @@ pub use drains::ListenerState;
 pub use hub::Hub;
 pub use hub::handoff::Handoff;
 pub use hub::reading::Fitness;
-pub use ids::{FIRST_HUB, FIRST_HUB as FIRST_UNIT, partition_group};
+pub use ids::{FIRST_HUB, partition_group};
 pub use lateness::Lateness;
 pub use meta::MetaError;
 pub use meta::start::Start;
 pub use meta::{
-    AccessCommand, AddressCommand, AddressRecord, Documents, Healing, HubCertificate, HubSettings,
-    InvalidHealingDelay, MetaCommand, MetaOutcome, MetaRejection, MetaState, Move, MovePhase,
-    NewUnit, NodeRecord, PlacementCommand, Reservation, RestoreCommand, RestoredUnit, Topology,
-    TopologyCommand, UnitRecord, Usage,
+    AccessCommand, AddressCommand, AddressRecord, CopyStep, Documents, HubCertificate,
+    HubDefinition, HubSettings, InvalidHealingDelay, MetaCommand, MetaOutcome, MetaRejection,
+    MetaState, Move, MovePhase, NodeRecord, PlacedHub, PlacementCommand, Reservation,
+    RestoreCommand, SiteChange, StagedHub, Topology, TopologyCommand, Usage, check_healing_delay,
 };
 pub use net::service::{Reply, Service};
 pub use net::{rpc, transport};
 pub use observe::comparing::{Comparison, ComparisonError};
 pub use observe::health::Readiness;
-pub use observe::status::ClusterStatus;
-pub use released::ClusterConfig;
 pub use replica::group::{NotLeading, Role};
 pub use replica::partition::PartitionHandle;
 pub use replica::proposer::{Exceptions, ProposeError};
@@ -115,7 +109,7 @@ pub use slot::status::SlotStatus;
 pub use spawn::{SpawnBoxed, spawn_boxed};
 pub use storage_error::StorageError;
 pub use store::{Check, Defect, Store};
-pub use time::{Clocks, TimeSource};
+pub use time::Clocks;
 pub use zone::{InvalidZone, Zone};
 
 /// Registers the units and descriptions of this crate's metrics, which the metrics endpoint shows as HELP lines.

@@ -6,7 +6,6 @@
 mod access;
 mod command;
 mod documents;
-mod entry;
 mod error;
 mod machine;
 mod outcome;
@@ -23,17 +22,17 @@ mod version;
 
 pub use access::AccessCommand;
 pub use command::{
-    AddressCommand, MetaCommand, NewUnit, PlacementCommand, RestoreCommand, RestoredUnit,
+    AddressCommand, HubDefinition, MetaCommand, PlacementCommand, RestoreCommand, StagedHub,
 };
 pub use documents::Documents;
-pub(crate) use entry::MetaEntry;
 pub use error::MetaError;
 pub(crate) use machine::MetaMachine;
 pub(crate) use outcome::UPGRADE_UNFINISHED;
 pub use outcome::{MetaOutcome, MetaRejection};
 pub use records::{AddressRecord, Move, MovePhase, Reservation, Usage};
 pub use settings::{HubCertificate, HubSettings};
-pub(crate) use site_change::{CopiedItem, CopyStep, SiteChange};
-pub use state::{MetaState, NodeRecord, UnitRecord};
-pub use topology::{Healing, InvalidHealingDelay, Topology, TopologyCommand};
+pub(crate) use site_change::CopiedItem;
+pub use site_change::{CopyStep, SiteChange};
+pub use state::{MetaState, NodeRecord, PlacedHub};
+pub use topology::{InvalidHealingDelay, Topology, TopologyCommand, check_healing_delay};
 pub(crate) use version::{VERSION, decode_since, version_of};

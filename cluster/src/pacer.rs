@@ -90,7 +90,7 @@ impl Pacer {
         let mut tables = 0;
         for operation in operations {
             match operation {
-                Operation::AppendEvents(_) | Operation::SiteCommand(_) => {
+                Operation::AppendEvents(_) | Operation::ChangeSite(_) => {
                     events += operation.size_hint()
                 }
                 Operation::UpdateTwin(_)

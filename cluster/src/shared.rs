@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use parking_lot::{Mutex, RwLock};
 use roost_engine::GroupId;
-use roost_model::{HubId, Incarnation, Level, NodeId, Timestamp};
+use roost_model::{HubId, Incarnation, NodeId, Timestamp};
 use roost_partition::Reader;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -169,6 +169,12 @@ impl Shared {
         self.disks.pressure_of_peer(node)
     }
 
+    /// Returns whether `meta` records this node's current start.
+    pub(crate) fn is_admitted(&self, meta: &MetaState) -> bool {
+        let record = meta.nodes.get(&self.me);
+        record.is_some_and(|record| record.start == self.storage.start)
+    }
+
     pub(crate) fn is_withheld(&self) -> bool {
         self.withheld.borrow().is_some()
     }
@@ -201,7 +207,7 @@ impl Shared {
         if id == self.first_hub.id {
             return Some(self.first_hub.clone());
         }
-        self.meta_state().units.get(&id)?;
+        self.meta_state().hubs.get(&id)?;
         if let Some(hub) = self.hubs.read().get(&id) {
             return Some(hub.clone());
         }
@@ -338,11 +344,11 @@ impl Shared {
     }
 }
 
-/// The cluster's identity for handshakes. Release 0.1 sends none.
-pub(crate) fn identity(config: &ClusterSettings, meta: &MetaState) -> Option<ClusterIdentity> {
-    (config.newest_level > Level::FIRST).then_some(ClusterIdentity {
+/// The cluster's identity for handshakes.
+pub(crate) fn identity(config: &ClusterSettings, meta: &MetaState) -> ClusterIdentity {
+    ClusterIdentity {
         cluster: meta.cluster,
         level: meta.level,
         newest_level: config.newest_level,
-    })
+    }
 }

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use crate::control::propose::MetaUnavailable;
 use crate::hub::Hub;
-use crate::meta::{MetaEntry, MetaOutcome, MetaRejection, MetaState, SiteChange};
+use crate::meta::{MetaCommand, MetaOutcome, MetaRejection, MetaState, SiteChange};
 use crate::slot::SlotError;
 
 /// A standby that lags by more is a problem, and a planned failover to it is refused.
@@ -47,7 +47,7 @@ impl Hub {
     /// change, and the reachable nodes were given a few seconds to.
     ///
     /// # Errors
-    /// Fails if `next` is invalid or the cluster is below level 8. A transient error may follow a stored change.
+    /// Fails if `next` is invalid. A transient error may follow a stored change.
     pub async fn replace_site(
         &self,
         expected: &SiteRecord,
@@ -87,8 +87,8 @@ impl Hub {
             .await
             .ok_or(SlotError::NoMetaLeader)?;
         let meta = shared.meta_state();
-        if !meta.units.contains_key(&self.id()) {
-            return Err(MetaRejection::UnknownUnit.into());
+        if !meta.hubs.contains_key(&self.id()) {
+            return Err(MetaRejection::UnknownHub.into());
         }
         Ok(meta)
     }
@@ -98,8 +98,8 @@ impl Hub {
         &self,
         change: SiteChange,
     ) -> Result<Option<MetaOutcome>, SiteError> {
-        let entry = MetaEntry::Site(self.id(), change);
-        match Box::pin(self.shared().propose_meta_entry(entry)).await? {
+        let entry = MetaCommand::Site(self.id(), change);
+        match Box::pin(self.shared().propose_meta(entry)).await? {
             MetaOutcome::Rejected(MetaRejection::PreconditionFailed) => Ok(None),
             MetaOutcome::Rejected(rejection) => {
                 let meta = self.shared().meta_state();
@@ -138,9 +138,7 @@ impl SiteError {
 impl From<SlotError> for SiteError {
     fn from(error: SlotError) -> Self {
         match error {
-            SlotError::Refused(_) | SlotError::Invalid(_) | SlotError::UpgradeUnfinished => {
-                Self::permanent(error)
-            }
+            SlotError::Refused(_) | SlotError::Invalid(_) => Self::permanent(error),
             SlotError::NoLeader(_)
             | SlotError::NoReplica(_)
             | SlotError::NoMetaLeader

@@ -14,14 +14,13 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use futures::future::join_all;
 use roost_model::document::{BackupSettings, Ceilings, Document, DocumentKey, SiteRecord};
-use roost_model::{Level, PartitionId, Timestamp};
+use roost_model::{PartitionId, Timestamp};
 use roost_partition::{SlotChange, SlotRefusal, Slots};
 use tokio::time::{Instant, sleep};
 
 use self::leader::PartitionSlots;
 use self::status::{SlotStatus, is_being_created, summarize};
 use crate::hub::Hub;
-use crate::meta::UPGRADE_UNFINISHED;
 
 const MAX_NAME_BYTES: usize = 64;
 const MAX_HOLDER_BYTES: usize = 128;
@@ -31,14 +30,11 @@ const CONTENTION_DELAY: Duration = Duration::from_millis(50);
 
 /// Why an operation on a slot failed. The order of variants is the encoding: append only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, thiserror::Error)]
-#[non_exhaustive]
 pub enum SlotError {
     #[error(transparent)]
     Refused(#[from] SlotRefusal),
     #[error("{0}")]
     Invalid(String),
-    #[error("{UPGRADE_UNFINISHED}")]
-    UpgradeUnfinished,
     #[error("partition {0} has no leader with a quorum at the moment")]
     NoLeader(PartitionId),
     #[error("no reachable replica of partition {0} can serve the entries at the moment")]
@@ -56,10 +52,8 @@ impl Hub {
     /// # Errors
     /// Fails if a partition has no leader.
     pub async fn slots(&self) -> Result<Vec<SlotStatus>, SlotError> {
-        match self.read_slots().await {
-            Err(SlotError::UpgradeUnfinished) => Ok(Vec::new()),
-            read => Ok(summarize(&read?, self.cluster().clock().now())),
-        }
+        let slots = self.read_slots().await?;
+        Ok(summarize(&slots, self.cluster().clock().now()))
     }
 
     /// Returns one slot.
@@ -209,13 +203,6 @@ impl Hub {
         self.change_slot(name, changes).await.map(drop)
     }
 
-    pub(crate) fn require_slots(&self) -> Result<(), SlotError> {
-        if self.shared().meta_state().level < Level::V0_4 {
-            return Err(SlotError::UpgradeUnfinished);
-        }
-        Ok(())
-    }
-
     fn require_primary(&self) -> Result<(), SlotError> {
         match self.site_role().refusal() {
             Some(reason) => Err(SlotError::NotPrimary(reason.to_owned())),
@@ -224,10 +211,9 @@ impl Hub {
     }
 
     async fn read_slots(&self) -> Result<Vec<PartitionSlots>, SlotError> {
-        self.require_slots()?;
         let meta = self.shared().meta_state();
         let count = meta
-            .units
+            .hubs
             .get(&self.id())
             .map_or(0, |hub| hub.placement.len());
         let mut calls = Vec::new();

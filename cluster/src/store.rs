@@ -58,7 +58,6 @@ pub trait Store: Send + Sync + 'static {
 
 /// How thoroughly a store looks for defects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub enum Check {
     /// Reports known defects, without waiting or using the disk.
     Known,
@@ -70,7 +69,6 @@ pub enum Check {
 
 /// The items that one replica lacks in a store.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct Defect {
     pub hub: HubId,
     pub partition: PartitionId,
@@ -101,7 +99,7 @@ pub(crate) struct StoreHealth {
     pub(crate) defects: Vec<Defect>,
 }
 
-/// The fields of a report since level 10.
+/// The optional fields of a report.
 #[derive(Debug, Clone, Copy, Encode, Decode)]
 pub(crate) enum HealthField {
     /// Writes are being delayed, and this many bytes await compaction.

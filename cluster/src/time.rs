@@ -18,29 +18,15 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use roost_admin::TimeSource;
 use roost_engine::SeededBug;
 use roost_model::{NodeId, Timestamp};
-use serde::Serialize;
 use tokio::sync::watch;
 
 use crate::clock::Clock;
 
 /// Sentinel offset that selects the machine's own clock.
 const USE_OWN_CLOCK: i64 = i64::MIN;
-
-/// The source of a node's time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub enum TimeSource {
-    /// Not known yet: too few nodes have reported their clocks.
-    None,
-    /// Its own clock, because most of the other nodes run a release that does not report theirs.
-    Own,
-    /// A majority of the voters' clocks.
-    Agreed,
-    /// The last agreed time plus the time elapsed since, because no majority is reachable.
-    Held,
-}
 
 /// A node's view of the cluster's clocks.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,33 +3,29 @@
 //! A record is one chunk of the backup. A record too large for a frame is split into fragments, each
 //! `[0][FIRST, MIDDLE or LAST][bytes]`; no record begins with version 0.
 //!
-//! `roost backup` of release 0.3 decodes the record that it saves, and fails on roles and on newer kinds of documents.
-//! A record that contains either is therefore nested: it becomes the only document of an outer record that has neither.
-//! Release 0.3 saves such a record intact, and refuses to restore it because of the document's version. For the
-//! same reason, a routing that release 0.4 cannot decode is moved into a document.
+//! Releases 0.4 to 0.7 nested a record that had roles or newer documents, as the only document of an outer record, and
+//! moved some routings into a document. Both forms are still read.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use bincode::Decode;
 use bincode::de::Decoder;
 use bincode::error::DecodeError;
+use bincode::{Decode, Encode};
 use bytes::Bytes;
 use roost_model::codec::{self, CodecError, Version};
 use roost_model::document::{
-    Ceilings, ContinuousBackup, DocumentKey, DocumentKind, FormerPartitions, StoredDocument,
+    Ceilings, ContinuousBackup, DocumentKey, DocumentKind, FormerPartitions,
 };
 use roost_model::limits::{
     MAX_AUTHORITIES, MAX_CONSUMER_GROUP_CHARS, MAX_PARTITIONS, MAX_REPLICATION,
 };
 use roost_model::lineage::HubLineage;
 use roost_model::routing::HubRouting;
-use roost_model::{
-    CertificateAuthority, ETag, Level, NodeId, Permissions, SequenceNumber, Timestamp,
-};
+use roost_model::{CertificateAuthority, Level, NodeId, Permissions, SequenceNumber, Timestamp};
 
-use crate::meta::{self, Documents, HubCertificate, NewUnit};
+use crate::meta::{self, Documents, HubCertificate, HubDefinition};
 
 /// Maximum chunk size. Leaves room for the RPC frame headers.
 const CHUNK_BYTES: usize = 15 << 20;
@@ -42,14 +38,14 @@ const LAST: u8 = 2;
 const NESTED_VERSION: u8 = u8::MAX;
 
 /// A hub's record in the meta group, without its placement.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Encode)]
 pub struct HubRecord {
     /// The identity of the cluster that it was read from.
     pub cluster: u128,
     /// When it was read, in that cluster's time. In the backup of a standby, the replicated time.
     pub at: Timestamp,
     /// Partitions, replicas, settings, policies, CAs and consumer groups.
-    pub unit: NewUnit,
+    pub definition: HubDefinition,
     /// The hub's own certificate with its key.
     pub certificate: Option<HubCertificate>,
     /// Its routes and endpoints, with their secrets.
@@ -79,32 +75,9 @@ pub struct InvalidHubRecord {
 // === impl HubRecord ===
 
 impl HubRecord {
-    /// Encodes the record in the oldest meta state version that can represent it.
+    /// Encodes the record so that the previous release can read it too.
     pub fn to_bytes(&self) -> Bytes {
-        if let Some(routing) = &self.routing
-            && routing.document.level() > Level::V0_4
-        {
-            let document = StoredDocument {
-                etag: ETag::default(),
-                bytes: codec::encode(NESTED_VERSION, routing).into(),
-            };
-            let mut record = self.clone();
-            record.routing = None;
-            Arc::make_mut(&mut record.documents).insert(routing_key(), document);
-            return record.to_bytes();
-        }
-        let bytes = self.encode_fields();
-        if !self.needs_nesting() {
-            return bytes;
-        }
-        let nested = StoredDocument {
-            etag: ETag::default(),
-            bytes: std::iter::once(NESTED_VERSION).chain(bytes).collect(),
-        };
-        let mut outer = self.clone();
-        outer.remove_roles();
-        outer.documents = Arc::new(Documents::single(nested_key(), nested));
-        outer.encode_fields()
+        codec::encode(meta::version_of(Level::FLOOR), self).into()
     }
 
     /// Changes the number of partitions, and records where the event stream of each former partition ends.
@@ -115,11 +88,10 @@ impl HubRecord {
             .unwrap_or_default();
         former.push(ends);
         Arc::make_mut(&mut self.documents).set(&former);
-        self.unit.partitions = count;
+        self.definition.partitions = count;
     }
 
-    /// Returns the id and ancestry of the hub. Backups that were taken below level 8, or by a command of an earlier
-    /// release, have none.
+    /// Returns the id and ancestry of the hub. Backups from before release 0.5 have none.
     pub fn lineage(&self) -> Option<HubLineage> {
         self.documents.lineage()
     }
@@ -127,43 +99,6 @@ impl HubRecord {
     /// Makes the hub that is restored from this record expect a backup slot.
     pub fn expect_slot(&mut self) {
         Arc::make_mut(&mut self.documents).set(&ContinuousBackup);
-    }
-
-    fn needs_nesting(&self) -> bool {
-        let policies = self.unit.settings.policies.values();
-        policies
-            .map(|policy| policy.permissions.level())
-            .chain(self.documents.iter().map(|(key, _)| key.kind.level()))
-            .any(|level| level > Level::DOCUMENTS)
-    }
-
-    /// Removes all roles, and the policies that have only roles.
-    pub(super) fn remove_roles(&mut self) {
-        self.unit.settings.policies.retain(|_, policy| {
-            policy.permissions = policy.permissions.rights();
-            !policy.permissions.is_empty()
-        });
-    }
-
-    fn encode_fields(&self) -> Bytes {
-        let fields = (self.cluster, self.at, &self.unit);
-        let later = (&self.documents, &self.home, &self.addresses);
-        let has_level_6_fields = self.documents.iter().next().is_some()
-            || !self.home.is_empty()
-            || !self.addresses.is_empty();
-        match (&self.certificate, &self.routing) {
-            both if has_level_6_fields => {
-                // The layout is the same, but release 0.4 then reports a later release instead of an unknown kind.
-                let kinds = self.documents.iter().map(|(key, _)| key.kind.level());
-                let level = kinds.max().filter(|level| *level > Level::V0_4);
-                let version = meta::version_of(level.unwrap_or(Level::DOCUMENTS));
-                codec::encode(version, &(fields, both, later))
-            }
-            (None, None) => codec::encode(meta::version_of(Level::UPGRADES), &fields),
-            (own, None) => codec::encode(meta::version_of(Level::HUBS), &(fields, own)),
-            both => codec::encode(meta::version_of(Level::ROUTES), &(fields, both)),
-        }
-        .into()
     }
 
     /// # Errors
@@ -209,11 +144,11 @@ impl HubRecord {
     /// # Errors
     /// Names the first invalid part.
     pub fn validate(&self) -> Result<(), InvalidHubRecord> {
-        let NewUnit {
+        let HubDefinition {
             partitions,
             replication,
             settings,
-        } = &self.unit;
+        } = &self.definition;
         let is_in_range = (1..=MAX_PARTITIONS).contains(partitions)
             && (1..=MAX_REPLICATION).contains(replication);
         require(
@@ -285,7 +220,7 @@ fn nested_key() -> DocumentKey {
     DocumentKey::of::<Ceilings>("record")
 }
 
-/// Returns the document key of a routing of level 8.
+/// Returns the document key of a routing that was moved into a document.
 fn routing_key() -> DocumentKey {
     DocumentKey::of::<Ceilings>("routing")
 }
@@ -306,7 +241,7 @@ impl Decode<Version> for HubRecord {
         Ok(HubRecord {
             cluster: Decode::decode(decoder)?,
             at: Decode::decode(decoder)?,
-            unit: Decode::decode(decoder)?,
+            definition: Decode::decode(decoder)?,
             certificate: meta::decode_since(Level::HUBS, decoder)?,
             routing: meta::decode_since(Level::ROUTES, decoder)?,
             documents: meta::decode_since(Level::DOCUMENTS, decoder)?,
@@ -346,8 +281,8 @@ impl HubRecordReader {
 
 #[cfg(test)]
 mod tests {
-    use roost_model::Role;
-    use roost_model::document::{AccessSettings, SiteRecord, SiteRole};
+    use roost_model::document::{SiteRecord, SiteRole, StoredDocument};
+    use roost_model::{ETag, Role};
 
     use super::*;
     use crate::meta::samples::{new_hub, nodes};
@@ -361,7 +296,7 @@ mod tests {
         HubRecord {
             cluster: 7,
             at: Timestamp(1),
-            unit: hub,
+            definition: hub,
             certificate: None,
             routing: None,
             documents: Arc::default(),
@@ -374,7 +309,7 @@ mod tests {
     fn a_large_record_is_split_into_chunks_that_fit_a_frame() {
         let mut large = record();
         large
-            .unit
+            .definition
             .settings
             .consumer_groups
             .insert("g".repeat(2 * CHUNK_BYTES));
@@ -392,52 +327,41 @@ mod tests {
         assert!(read == [large]);
     }
 
-    #[test]
-    fn a_record_without_anything_new_keeps_the_version_of_earlier_releases() {
-        assert_eq!(codec::version(&record().to_pieces()[0]), Some(4));
+    /// Stores `bytes` as a document of `outer`, and returns what is read from that.
+    fn read_nested(mut outer: HubRecord, key: DocumentKey, bytes: &[u8]) -> HubRecord {
+        let document = StoredDocument {
+            etag: ETag::default(),
+            bytes: bytes.into(),
+        };
+        Arc::make_mut(&mut outer.documents).insert(key, document);
+        let bytes = codec::encode(meta::version_of(Level::DOCUMENTS), &outer);
+        HubRecord::from_bytes(&bytes).unwrap()
     }
 
     #[test]
-    fn release_0_3_can_save_a_later_record_but_not_restore_it() {
-        let mut with_role = record();
-        let policies = &mut with_role.unit.settings.policies;
+    fn a_nested_record_replaces_the_outer_one() {
+        let mut inner = record();
+        let policies = &mut inner.definition.settings.policies;
         let mut policy = policies.values().next().unwrap().clone();
         policy.permissions = Role::Reader.into();
         policies.insert("grafana".to_owned(), policy);
-
-        let mut with_document = record();
-        let document = StoredDocument {
-            etag: ETag(3),
-            bytes: vec![1_u8, 2].into(),
-        };
-        let key = DocumentKey::of::<AccessSettings>("");
-        with_document.documents = Arc::new(Documents::single(key, document));
-
-        for later in [with_role, with_document] {
-            let bytes = later.to_bytes();
-            let version = meta::version_of(Level::DOCUMENTS);
-            let outer: HubRecord = codec::decode_versioned(version, &bytes).unwrap();
-            assert!(!outer.needs_nesting());
-            let error = outer.validate().unwrap_err().to_string();
-            assert!(error.contains("version 255"), "{error}");
-            assert_eq!(HubRecord::from_bytes(&bytes).unwrap(), later);
-        }
+        let nested = [&[NESTED_VERSION], &inner.to_bytes()[..]].concat();
+        assert_eq!(read_nested(record(), nested_key(), &nested), inner);
     }
 
     #[test]
-    fn release_0_4_can_save_a_record_with_an_alertmanager_but_not_restore_it() {
+    fn a_routing_is_read_from_its_document() {
         let text = r#"{"endpoints":{"alertmanager":[{"name":"a","url":"http://a:9093"}]}}"#;
         let routing =
             HubRouting::default().revise(serde_json::from_str(text).unwrap(), Timestamp(1));
-        let mut later = record();
-        later.routing = Some(Arc::new(routing.unwrap()));
-        let bytes = later.to_bytes();
-        let saved: HubRecord =
-            codec::decode_versioned(meta::version_of(Level::V0_4), &bytes).unwrap();
-        assert_eq!(saved.routing, None);
-        let error = saved.validate().unwrap_err().to_string();
-        assert!(error.contains("version 255"), "{error}");
-        assert_eq!(HubRecord::from_bytes(&bytes).unwrap(), later);
+        let routing = Arc::new(routing.unwrap());
+        let nested = codec::encode(NESTED_VERSION, &routing);
+        let expected = HubRecord {
+            routing: Some(routing),
+            ..record()
+        };
+        assert_eq!(read_nested(record(), routing_key(), &nested), expected);
+        assert_eq!(HubRecord::from_bytes(&expected.to_bytes()), Ok(expected));
     }
 
     #[test]
@@ -452,9 +376,9 @@ mod tests {
     #[test]
     fn validation_names_the_invalid_part() {
         assert_eq!(record().validate(), Ok(()));
-        let error = |change: fn(&mut NewUnit)| {
+        let error = |change: fn(&mut HubDefinition)| {
             let mut record = record();
-            change(&mut record.unit);
+            change(&mut record.definition);
             record.validate().unwrap_err().to_string()
         };
         assert!(

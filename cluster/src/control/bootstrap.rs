@@ -3,6 +3,9 @@
 //! Nodes may start in any order. The meta group is initialized once a majority of the static peers is reachable and
 //! no peer that answers belongs to a cluster; doing it twice with the same peers is harmless. A member that has lost
 //! its data exits: a replica that lost acknowledged writes must rejoin under a new id.
+//!
+//! A new cluster starts at the first level, and an old one at the level that it has stored. Either is raised to
+//! [the floor](crate::control::floor) before this node serves.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,9 +18,12 @@ use roost_model::{Level, NodeId, codec};
 
 use crate::blocking;
 use crate::clock::Clock as _;
+use crate::control::floor;
 use crate::control::upgrade::UpgradeError;
 use crate::meta::start::Start;
-use crate::meta::{MetaCommand, MetaOutcome, MetaRejection, NewUnit, TopologyCommand, version_of};
+use crate::meta::{
+    HubDefinition, MetaCommand, MetaOutcome, MetaRejection, TopologyCommand, version_of,
+};
 use crate::net::refusal::{NOT_READY, refused};
 use crate::net::rpc::Refused;
 use crate::replica::group::Role;
@@ -28,14 +34,17 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum attempts to raise a new cluster to the newest level.
 const LEVEL_ATTEMPTS: usize = 60;
 
-pub(crate) async fn run(shared: Arc<Shared>, first_hub: NewUnit) {
+pub(crate) async fn run(shared: Arc<Shared>, first_hub: HubDefinition) {
     let admission = async {
         if !shared.meta_initialized().await {
             initialize(&shared).await;
         }
         form(&shared, first_hub).await;
-        announce(&shared).await;
+        if announce(&shared).await {
+            floor::raise(&shared).await;
+        }
     };
+    shared.spawn(floor::exit_beside_old_release(shared.clone()));
     let outdated = start_check(&shared).map(|check| check.outdated.clone());
     let outdated = outdated.unwrap_or_default();
     if outdated.run_until_cancelled(admission).await.is_none() {
@@ -122,8 +131,7 @@ pub(crate) async fn handle_probe(shared: &Shared, caller: NodeId) -> Bytes {
         initialized: meta.is_formed() || shared.meta_initialized().await,
         caller: meta.nodes.get(&caller).map(|record| record.start),
     };
-    // Use the oldest version: the caller may run any release.
-    codec::encode(version_of(Level::FIRST), &response).into()
+    codec::encode(version_of(Level::FLOOR), &response).into()
 }
 
 /// Responds to a [`StartsRequest`].
@@ -135,15 +143,6 @@ pub(crate) async fn handle_starts(
     let check = start_check(shared).ok_or_else(|| refused(NOT_READY, "the node is starting"))?;
     let start = check.handle_request(caller, request).await;
     start.map_err(|error| refused(NOT_READY, error))
-}
-
-/// Fails if this node must not vote for `candidate` in the meta group.
-pub(crate) async fn check_vote(shared: &Shared, candidate: NodeId) -> Result<(), Refused> {
-    let Some(check) = start_check(shared) else {
-        return Ok(());
-    };
-    let checked = check.check_for_older(candidate, true).await;
-    checked.map_err(|error| refused(NOT_READY, error))
 }
 
 fn start_check(shared: &Shared) -> Option<&StartCheck> {
@@ -165,7 +164,7 @@ async fn initialize_meta(shared: &Shared, peers: &BTreeSet<NodeId>) {
 }
 
 /// Waits until the cluster is formed, proposing its initial nodes and hub if this node leads.
-async fn form(shared: &Arc<Shared>, hub: NewUnit) {
+async fn form(shared: &Arc<Shared>, hub: HubDefinition) {
     let Some(group) = shared.meta_group() else {
         return;
     };
@@ -183,11 +182,14 @@ async fn form(shared: &Arc<Shared>, hub: NewUnit) {
                 nodes: nodes
                     .map(|peer| (NodeId(peer.id), peer.address.clone()))
                     .collect(),
-                unit: Box::new(hub.clone()),
+                definition: Box::new(hub.clone()),
             };
             match shared.propose_meta(command).await {
                 Err(error) => tracing::warn!(%error, "cannot form the cluster yet"),
-                Ok(MetaOutcome::Done) => shared.spawn(raise_to_newest_level(shared.clone())),
+                Ok(MetaOutcome::Done) => {
+                    shared.spawn(raise_to_newest_level(shared.clone()));
+                    shared.spawn(enable_healing(shared.clone()));
+                }
                 Ok(_) => {}
             }
         }
@@ -203,17 +205,18 @@ async fn form(shared: &Arc<Shared>, hub: NewUnit) {
 async fn raise_to_newest_level(shared: Arc<Shared>) {
     for _ in 0..LEVEL_ATTEMPTS {
         match shared.finish_upgrade().await {
-            Ok(level) if level >= Level::DOCUMENTS => return enable_healing(&shared).await,
             Ok(_) => return,
             Err(UpgradeError::Older(_)) => break,
             Err(_) => tokio::time::sleep(PROBE_INTERVAL * 5).await,
         }
     }
-    tracing::warn!("the cluster starts at the level of release 0.1; see `roost cluster upgrade`");
+    tracing::warn!(
+        "the cluster starts at the previous release's level; see `roost cluster upgrade`"
+    );
 }
 
 /// Enables self-healing in a new cluster. In an upgraded cluster, the operator must enable it.
-async fn enable_healing(shared: &Shared) {
+async fn enable_healing(shared: Arc<Shared>) {
     let command = MetaCommand::Topology(TopologyCommand::InitializeHealing);
     while shared.propose_meta(command.clone()).await != Ok(MetaOutcome::Done) {
         tokio::time::sleep(PROBE_INTERVAL * 5).await;
@@ -221,13 +224,14 @@ async fn enable_healing(shared: &Shared) {
 }
 
 /// Announces this node's new incarnation (its start count), and records on disk that the cluster has admitted it.
-async fn announce(shared: &Shared) {
+/// Returns false if the cluster refuses the node.
+async fn announce(shared: &Shared) -> bool {
     // Partitions open only after admission, so waiting here keeps them from using a wrong time.
     shared.clock.known().await;
     // The sender is part of `shared`, so this cannot fail.
     let _ = shared.withheld.subscribe().wait_for(Option::is_none).await;
     if !request_admission(shared).await {
-        return;
+        return false;
     }
     let start = shared.storage.start;
     let state = shared.storage.state.clone();
@@ -235,6 +239,7 @@ async fn announce(shared: &Shared) {
     if let Ok(Err(error)) = persisted {
         shared.fail(error.to_string());
     }
+    true
 }
 
 async fn request_admission(shared: &Shared) -> bool {
@@ -248,7 +253,9 @@ async fn request_admission(shared: &Shared) -> bool {
         match shared.propose_meta(command.clone()).await {
             Ok(MetaOutcome::Done | MetaOutcome::Revised(_)) => return true,
             // A repeated announcement whose first response was lost.
-            Ok(MetaOutcome::Rejected(MetaRejection::StaleIncarnation(_))) if announced(shared) => {
+            Ok(MetaOutcome::Rejected(MetaRejection::StaleIncarnation(_)))
+                if shared.is_admitted(&shared.meta_state()) =>
+            {
                 return true;
             }
             Ok(MetaOutcome::Rejected(MetaRejection::UnknownNode(_))) => {
@@ -267,10 +274,8 @@ async fn request_admission(shared: &Shared) -> bool {
     }
 }
 
-/// Returns whether the meta state records this node's current incarnation.
+/// Returns whether this node may serve: the cluster has admitted its current start, and has reached the floor.
 pub(crate) fn announced(shared: &Shared) -> bool {
     let meta = shared.meta_state();
-    meta.nodes
-        .get(&shared.me)
-        .is_some_and(|record| record.start == shared.storage.start)
+    shared.is_admitted(&meta) && meta.level >= Level::FLOOR
 }

@@ -13,7 +13,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use roost_model::{Incarnation, Level, NodeId};
+use roost_admin::TimeSource;
+use roost_model::{Incarnation, NodeId};
 
 use self::dates::FutureTimestamps;
 use self::peer::PeerClock;
@@ -24,7 +25,7 @@ use crate::clock::Clock as _;
 use crate::metrics;
 use crate::net::message_kinds;
 use crate::shared::Shared;
-use crate::time::{ClusterClock, TimeSource, millis};
+use crate::time::{ClusterClock, millis};
 
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval while the time is unknown; the node does not serve until then.
@@ -58,17 +59,10 @@ struct VoterClocks {
     voters: BTreeSet<NodeId>,
     /// Each voter's wall clock minus this machine's uptime, in milliseconds.
     readings: Vec<i64>,
-    /// Number of reachable voters on release 0.1, which does not report its clock.
-    legacy: usize,
 }
 
 pub(crate) async fn run(shared: Arc<Shared>) {
     let clock = &shared.clock;
-    if shared.config.newest_level == Level::FIRST {
-        // Emulate release 0.1, which uses only its own clock.
-        clock.settle_for(Duration::ZERO);
-        return clock.set_source(TimeSource::Own);
-    }
     let mut sync = ClockSync {
         peers: BTreeMap::new(),
         anchor: (0, Duration::ZERO),
@@ -115,9 +109,8 @@ impl ClockSync {
     async fn poll(&mut self, shared: &Shared) {
         let links = shared.network.links().borrow().clone();
         self.peers.retain(|node, _| links.contains_key(node));
-        let reports_clock = |node: &NodeId| shared.network.newest_level(*node) > Some(Level::FIRST);
-        let targets = links.into_iter().filter(|(node, _)| reports_clock(node));
-        let mut responses: FuturesUnordered<_> = targets
+        let mut responses: FuturesUnordered<_> = links
+            .into_iter()
             .map(|(node, incarnation)| poll(shared, node, incarnation))
             .collect();
         while let Some(response) = responses.next().await {
@@ -149,11 +142,10 @@ impl ClockSync {
         metrics::clock_readings(voter_clocks.readings.len());
         let voters = voter_clocks.voters.len();
         let readings = voter_clocks.readings.len();
-        let current = match clock.view().source {
-            TimeSource::Own => Some(clock.own_offset()),
-            _ => clock.offset(),
-        };
-        let source = match (agreement::range(voters, voter_clocks.readings), current) {
+        let source = match (
+            agreement::range(voters, voter_clocks.readings),
+            clock.offset(),
+        ) {
             (Some(range), Some(current)) => {
                 let offset = agreement::clamp(current, &range);
                 clock.set_offset(offset);
@@ -168,14 +160,7 @@ impl ClockSync {
                 self.anchor = (offset, clock.uptime());
                 TimeSource::Agreed
             }
-            (None, _) if clock.offset().is_some() => TimeSource::Held,
-            (None, _) if (readings + voter_clocks.legacy) * 2 > voters => {
-                if clock.view().source == TimeSource::None {
-                    clock.settle_for(shared.config.clock_settle);
-                }
-                TimeSource::Own
-            }
-            (None, Some(_)) => TimeSource::Own,
+            (None, Some(_)) => TimeSource::Held,
             (None, None) => TimeSource::None,
         };
         clock.set_source(source);
@@ -222,10 +207,8 @@ impl ClockSync {
                 self.peers.get(node)?.offset(now)
             }
         };
-        let legacy = |node: &&NodeId| shared.network.newest_level(**node) == Some(Level::FIRST);
         VoterClocks {
             readings: voters.iter().filter_map(offset).collect(),
-            legacy: voters.iter().filter(legacy).count(),
             voters,
         }
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use roost_model::{Level, NodeId};
+use roost_model::NodeId;
 use tokio::time::{Instant, sleep};
 
 use crate::blocking;
@@ -34,7 +34,6 @@ pub(crate) struct DiskNotice(DiskPressure);
 
 impl PeerCall for DiskNotice {
     const KIND: u8 = message_kinds::DISK_NOTICE;
-    const LEVEL: Level = Level::V0_6;
     const TIMEOUT: Duration = MAX_INTERVAL;
     type Response = ();
 }

@@ -136,6 +136,5 @@ pub(crate) async fn handle_request(
     let guard = guard.ok_or_else(|| refused(NO_SUCH_GROUP, "no replica of this group here"))?;
     guard
         .handle_request(peer, &request)
-        .await
         .map_err(|error| refused(STOPPED, error))
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use futures::future::join_all;
-use roost_model::{Level, NodeId};
+use roost_model::NodeId;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -50,7 +50,6 @@ pub(crate) enum DrainCall {
 
 impl PeerCall for DrainCall {
     const KIND: u8 = message_kinds::DRAIN;
-    const LEVEL: Level = Level::V0_5;
     const TIMEOUT: Duration = Duration::from_secs(2);
     type Response = DrainProgress;
 }
@@ -71,7 +70,7 @@ impl Cluster {
     /// Returns what a node still has to give up.
     ///
     /// # Errors
-    /// Fails if the node is unknown or does not respond, or an upgrade is unfinished.
+    /// Fails if the node is unknown or does not respond.
     pub async fn drain_progress(&self, node: NodeId) -> Result<DrainProgress, HubAdminError> {
         send(self.shared(), node, DrainCall::Query).await
     }
@@ -192,9 +191,6 @@ async fn send(
     call: DrainCall,
 ) -> Result<DrainProgress, HubAdminError> {
     let meta = shared.meta_state();
-    if meta.level < DrainCall::LEVEL {
-        return Err(HubAdminError::UpgradeUnfinished);
-    }
     if !meta.nodes.contains_key(&node) {
         return Err(MetaRejection::UnknownNode(node).into());
     }

@@ -15,7 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use roost_model::{HubId, Level, NodeId, PartitionId};
+use roost_admin::Healing;
+use roost_model::{HubId, NodeId, PartitionId};
 use tokio::time::{Instant, sleep};
 
 use crate::control::bootstrap::announced;
@@ -24,7 +25,7 @@ use crate::control::hub_admin::HubAdminError;
 use crate::control::membership::leads;
 use crate::control::usage::NodeUsage;
 use crate::ids::list_nodes;
-use crate::meta::{Healing, MetaCommand, MetaOutcome, MetaState, TopologyCommand};
+use crate::meta::{MetaCommand, MetaOutcome, MetaState, TopologyCommand, check_healing_delay};
 use crate::metrics;
 use crate::replica::group::Group;
 use crate::shared::{Cluster, Shared};
@@ -54,13 +55,13 @@ impl Cluster {
     /// Updates the given self-healing fields and returns the resulting setting.
     ///
     /// # Errors
-    /// [`HubAdminError`], for example if an upgrade is unfinished or [`Healing::check_delay`] rejects the delay.
+    /// [`HubAdminError`], for example if [`check_healing_delay`] rejects the delay.
     pub async fn set_healing(
         &self,
         enabled: Option<bool>,
         after: Option<Duration>,
     ) -> Result<Healing, HubAdminError> {
-        if let Some(Err(error)) = after.map(Healing::check_delay) {
+        if let Some(Err(error)) = after.map(check_healing_delay) {
             return Err(HubAdminError::Impossible(error.to_string()));
         }
         self.change_hubs(MetaCommand::Topology(TopologyCommand::SetHealing {
@@ -72,13 +73,13 @@ impl Cluster {
     }
 }
 
-/// Records this node's zone in the meta state, as soon as the cluster's level allows.
+/// Records this node's zone in the meta state.
 pub(crate) async fn report_zone(shared: Arc<Shared>) {
     let mut states = shared.meta_state.clone();
     let me = shared.me;
     loop {
         let meta = states.borrow_and_update().clone();
-        if meta.level >= Level::DOCUMENTS && announced(&shared) {
+        if announced(&shared) {
             let is_recorded = meta.topology.zones.get(&me) == shared.zone.as_ref();
             if is_recorded && !meta.topology.joining.contains(&me) {
                 return;

@@ -22,7 +22,7 @@ use openraft::RaftState;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use roost_engine::GroupId;
 use roost_model::document::SiteRole;
-use roost_model::{HubId, Level, NodeId, PartitionId, SequenceNumber};
+use roost_model::{HubId, NodeId, PartitionId, SequenceNumber};
 use roost_partition::{HeldEvents, Partition, PartitionSettings};
 use tokio::sync::watch;
 
@@ -32,7 +32,7 @@ use crate::control::bootstrap;
 use crate::control::divergence;
 use crate::control::membership::leads;
 use crate::ids::{FIRST_HUB, partition_group, partition_of_group};
-use crate::meta::{MetaState, UnitRecord};
+use crate::meta::{MetaState, PlacedHub};
 use crate::net::message_kinds;
 use crate::net::refusal::{NO_SUCH_GROUP, refused};
 use crate::net::rpc::Refused;
@@ -77,8 +77,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         } else if bootstrap::announced(&shared) {
             shared
                 .last_hub_at_start
-                .get_or_init(|| shared.meta_state().last_unit);
-            for (id, record) in &state.units {
+                .get_or_init(|| shared.meta_state().last_hub);
+            for (id, record) in &state.hubs {
                 let Some(hub) = shared.hosted_hub(*id) else {
                     continue;
                 };
@@ -109,7 +109,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 /// Stops the replicas of all partitions, and keeps their data.
 async fn stop_all_replicas(shared: &Shared) {
     let stops = shared.partitions().into_iter().map(async |partition| {
-        if let Some(hub) = shared.hosted_hub(partition.unit()) {
+        if let Some(hub) = shared.hosted_hub(partition.hub_id()) {
             stop_replica(shared, &hub, &partition).await;
         }
     });
@@ -135,7 +135,7 @@ async fn reconcile(
     shared: &Arc<Shared>,
     meta: &MetaState,
     hub: &HostedHub,
-    record: &UnitRecord,
+    record: &PlacedHub,
 ) -> Result<Presence, String> {
     let stored = LazyLock::new(|| shared.storage.log.groups());
     let mut presence = Presence::Absent;
@@ -364,7 +364,7 @@ async fn is_member(group: &Group, node: NodeId) -> bool {
 async fn is_released(shared: &Shared, partition: &PartitionHandle) -> bool {
     let request = Bytes::copy_from_slice(&partition.inner.group.id.0.to_le_bytes());
     let meta = shared.meta_state();
-    for node in meta.replicas(partition.unit(), partition.id()) {
+    for node in meta.replicas(partition.hub_id(), partition.id()) {
         let call = shared.network.call(
             *node,
             message_kinds::RELEASED,
@@ -385,9 +385,6 @@ pub(crate) async fn handle_held_events(
     let replica = partition_of_group(GroupId(group))
         .and_then(|(hub, id)| shared.hosted_hub(hub)?.replica(id));
     let replica = replica.ok_or_else(|| refused(NO_SUCH_GROUP, "no replica of this group here"))?;
-    if shared.meta_state().level < Level::V0_6 {
-        return Ok(None);
-    }
     let held = blocking::run(move || replica.reader().held_events()).await;
     // Events that cannot be read are sent again.
     Ok(Some(held.ok().and_then(Result::ok).unwrap_or_default()))

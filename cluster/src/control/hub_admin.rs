@@ -13,8 +13,8 @@ use tokio::time::{sleep, timeout};
 use crate::control::propose::{APPLY_TIMEOUT, MetaUnavailable};
 use crate::ids::partition_group;
 use crate::meta::{
-    HubCertificate, MetaCommand, MetaError, MetaOutcome, MetaRejection, NewUnit, PlacementCommand,
-    UPGRADE_UNFINISHED,
+    HubCertificate, HubDefinition, MetaCommand, MetaError, MetaOutcome, MetaRejection,
+    PlacementCommand, UPGRADE_UNFINISHED,
 };
 use crate::net::message_kinds;
 use crate::net::refusal::{MALFORMED, NOT_READY, refused};
@@ -61,7 +61,7 @@ impl Cluster {
     ///
     /// # Errors
     /// [`HubAdminError`], for example if another hub has one of its names or the cluster has no key of its own.
-    pub async fn create_hub(&self, hub: NewUnit) -> Result<HubId, HubAdminError> {
+    pub async fn create_hub(&self, hub: HubDefinition) -> Result<HubId, HubAdminError> {
         self.create_hub_on(hub, BTreeSet::new()).await
     }
 
@@ -71,7 +71,7 @@ impl Cluster {
     /// As [`Cluster::create_hub`], and for unknown or too few nodes.
     pub async fn create_hub_on(
         &self,
-        new_hub: NewUnit,
+        new_hub: HubDefinition,
         home: BTreeSet<NodeId>,
     ) -> Result<HubId, HubAdminError> {
         let name = new_hub.settings.configuration.name.clone();
@@ -80,19 +80,13 @@ impl Cluster {
         self.shared
             .meta_state()
             .check_majorities(&new_hub, &home, is_up)?;
-        let new_hub = Box::new(new_hub);
-        self.change_hubs(if self.shared.meta_state().level >= Level::DOCUMENTS {
-            let first_event = roost_partition::first_event_at(self.clock().now());
-            MetaCommand::Placement(PlacementCommand::CreateNumberedUnit {
-                unit: new_hub,
+        self.change_hubs(MetaCommand::Placement(
+            PlacementCommand::CreateNumberedHub {
+                definition: Box::new(new_hub),
                 home,
-                first_event,
-            })
-        } else if home.is_empty() {
-            MetaCommand::CreateUnit(new_hub)
-        } else {
-            MetaCommand::Placement(PlacementCommand::CreateUnitOn(new_hub, home))
-        })
+                first_event: roost_partition::first_event_at(self.clock().now()),
+            },
+        ))
         .await?;
         let lagging = || {
             MetaUnavailable(
@@ -115,7 +109,7 @@ impl Cluster {
     /// # Errors
     /// [`HubAdminError`], for example for the first hub.
     pub async fn delete_hub(&self, id: HubId) -> Result<(), HubAdminError> {
-        self.change_hubs(MetaCommand::DeleteUnit(id)).await
+        self.change_hubs(MetaCommand::DeleteHub(id)).await
     }
 
     /// Sets or replaces the key that cluster commands need.

@@ -52,7 +52,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             .iter()
             .filter(|partition| leads(&partition.inner.group));
         let reconciliations = led.clone().map(async |partition| {
-            let hub = partition.unit();
+            let hub = partition.hub_id();
             let id = partition.id();
             let voters = meta.replicas(hub, id);
             let members = meta.members(hub, id);
@@ -63,7 +63,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             .map(|partition| {
                 (
                     &partition.inner.group,
-                    meta.replicas(partition.unit(), partition.id()),
+                    meta.replicas(partition.hub_id(), partition.id()),
                 )
             })
             .collect();

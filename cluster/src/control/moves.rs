@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost_engine::GroupId;
-use roost_model::{HubId, Level, NodeId, PartitionId};
+use roost_model::{HubId, NodeId, PartitionId};
 
 pub use self::progress::MoveProgress;
 use crate::control::hub_admin::HubAdminError;
@@ -52,7 +52,6 @@ impl Cluster {
         rate: u64,
     ) -> Result<(), HubAdminError> {
         let shared = self.shared();
-        self.require_level(Level::MOVES).await?;
         shared.record_usage().await;
         let mut planned = MetaState::clone(&shared.meta_state());
         if planned.would_only_confine(hub, &to) {
@@ -60,11 +59,7 @@ impl Cluster {
                 .change_hubs(MetaCommand::Placement(PlacementCommand::SetHome(hub, to)))
                 .await;
         }
-        let command = MetaCommand::Placement(PlacementCommand::BeginMove {
-            unit: hub,
-            to,
-            rate,
-        });
+        let command = MetaCommand::Placement(PlacementCommand::BeginMove { hub, to, rate });
         planned.try_apply(command.clone())?;
         if !shared.await_leaders(hub, LEADERS_TIMEOUT).await {
             return Err(HubAdminError::Impossible(format!(
@@ -166,9 +161,9 @@ async fn advance(shared: &Arc<Shared>, slots: &mut MoveWait) {
     let meta = shared.meta_state();
     let Some(moving) = &meta.moving else { return };
     let is_done = match moving.phase {
-        MovePhase::Addresses => shared.migrate_addresses(moving.unit).await,
+        MovePhase::Addresses => shared.migrate_addresses(moving.hub).await,
         _ => {
-            let usage = shared.query_usage(Some(moving.unit)).await;
+            let usage = shared.query_usage(Some(moving.hub)).await;
             let progress = progress::estimate(&meta, moving, &usage);
             progress.partitions_done == progress.partitions
         }
@@ -178,7 +173,7 @@ async fn advance(shared: &Arc<Shared>, slots: &mut MoveWait) {
     }
     if let Some(reason) = describe_incomplete(shared, &meta, moving).await {
         return tracing::debug!(
-            hub = meta.hub_label(moving.unit),
+            hub = meta.hub_label(moving.hub),
             reason,
             "the move waits for files"
         );
@@ -187,7 +182,7 @@ async fn advance(shared: &Arc<Shared>, slots: &mut MoveWait) {
         shared: shared.clone(),
     };
     if moving.phase == MovePhase::Switching
-        && let Some(hub) = cluster.hub(moving.unit)
+        && let Some(hub) = cluster.hub(moving.hub)
         && !slots.is_over(&hub).await
     {
         return;
@@ -205,7 +200,7 @@ async fn advance(shared: &Arc<Shared>, slots: &mut MoveWait) {
             MovePhase::Switching => "the new nodes lead and vote; moving the floating IPs",
             MovePhase::Addresses => "the hub has moved; the old nodes drop its data",
         };
-        tracing::info!(hub = meta.hub_label(moving.unit), "{step}");
+        tracing::info!(hub = meta.hub_label(moving.hub), "{step}");
     }
 }
 
@@ -213,12 +208,12 @@ async fn advance(shared: &Arc<Shared>, slots: &mut MoveWait) {
 async fn describe_incomplete(shared: &Shared, meta: &MetaState, moving: &Move) -> Option<String> {
     let nodes = match moving.phase {
         MovePhase::Copying => &moving.learners,
-        MovePhase::Switching => &meta.units.get(&moving.unit)?.placement,
+        MovePhase::Switching => &meta.hubs.get(&moving.hub)?.placement,
         MovePhase::Addresses => return None,
     };
     let partitions = (0..).map(PartitionId).zip(nodes);
     let replicas = partitions.flat_map(|(id, nodes)| nodes.iter().map(move |node| (id, *node)));
-    let service = shared.hosted_hub(moving.unit)?.service()?;
+    let service = shared.hosted_hub(moving.hub)?.service()?;
     service.describe_incomplete(replicas.collect()).await
 }
 
@@ -233,7 +228,7 @@ mod tests {
         let mut meta = with_spare_nodes();
         let hub = HubId(1);
         let begin = PlacementCommand::BeginMove {
-            unit: hub,
+            hub,
             to: nodes(&[3, 4, 5]),
             rate: 1,
         };

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 use futures::future::join_all;
-use roost_model::{Level, NodeId, Timestamp};
+use roost_model::{NodeId, Timestamp};
 
 use crate::net::message_kinds::CERTIFICATE_EXPIRY;
 use crate::net::transport::TransportError;
@@ -33,9 +33,7 @@ impl Cluster {
             return;
         };
         let payload = Bytes::copy_from_slice(&not_after.0.to_le_bytes());
-        let peers = certificates.keys().filter(|node| {
-            **node != self.me() && network.newest_level(**node) >= Some(Level::V0_7)
-        });
+        let peers = certificates.keys().filter(|node| **node != self.me());
         join_all(
             peers
                 .map(|node| network.call(*node, CERTIFICATE_EXPIRY, payload.clone(), CALL_TIMEOUT)),

@@ -23,7 +23,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use roost_model::NodeId;
-use roost_model::lineage::Lineage;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -68,10 +67,6 @@ impl Shared {
     /// Applies the origin of a restored or rescued node. Must precede the first dial.
     pub(crate) fn adopt_origin(&self, origin: Option<&Origin>) {
         let Some(origin) = origin else {
-            let meta = self.meta_state();
-            if let Some(id) = meta.cluster.filter(|_| meta.is_recovered()) {
-                self.network.set_lineage(Lineage::with_unknown_parent(id));
-            }
             return;
         };
         self.network.set_lineage(origin.lineage.clone());
@@ -158,7 +153,7 @@ pub(crate) async fn run(shared: Arc<Shared>, origin: Option<Origin>) {
 }
 
 /// Waits until the first handshake with each member has succeeded or failed.
-async fn contact_members(shared: &Shared) {
+pub(super) async fn contact_members(shared: &Shared) {
     let meta = shared.meta_state();
     let configured = shared.config.peers.iter().map(|peer| NodeId(peer.id));
     let nodes: BTreeSet<NodeId> = meta.nodes.keys().copied().chain(configured).collect();
@@ -215,9 +210,7 @@ fn update_withheld(shared: &Shared, foreign: &BTreeMap<NodeId, ForeignNode>) {
     let meta = shared.meta_state();
     // A removed node of the former cluster is told to exit instead, unless this node has yielded.
     let is_rival = |(id, node): (&NodeId, &ForeignNode)| {
-        let is_former = node
-            .cluster
-            .is_some_and(|cluster| shared.network.descends_from(cluster));
+        let is_former = shared.network.descends_from(node.cluster);
         shared.network.has_yielded()
             || !(meta.retired.contains(id) && is_former && node.standing == Standing::Unknown)
     };
@@ -273,9 +266,7 @@ fn report(
 fn by_cluster(foreign: &BTreeMap<NodeId, ForeignNode>) -> BTreeMap<String, Vec<NodeId>> {
     let mut clusters = BTreeMap::<String, Vec<NodeId>>::new();
     for (id, node) in foreign {
-        let cluster = node
-            .cluster
-            .map_or("unknown".to_owned(), |id| format!("{id:032x}"));
+        let cluster = format!("{:032x}", node.cluster);
         clusters.entry(cluster).or_default().push(*id);
     }
     clusters

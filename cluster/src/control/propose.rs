@@ -7,7 +7,7 @@ use openraft::errors::{ClientWriteError, RaftError};
 use roost_model::{NodeId, codec};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::meta::{MetaCommand, MetaEntry, MetaOutcome, MetaRejection, MetaState};
+use crate::meta::{MetaCommand, MetaOutcome, MetaRejection, MetaState};
 use crate::net::message_kinds;
 use crate::net::refusal::{MALFORMED, NOT_LEADER, NOT_READY, UNCERTAIN, refused};
 use crate::net::rpc::{CallError, Refused};
@@ -59,31 +59,16 @@ impl Shared {
         matches!(result, Ok(Ok(_)))
     }
 
-    pub(crate) fn propose_meta(
+    /// Checks a command's level and size, and proposes it. All meta proposals go through here.
+    pub(crate) async fn propose_meta(
         &self,
         command: MetaCommand,
-    ) -> impl Future<Output = Result<MetaOutcome, MetaUnavailable>> {
-        self.propose_meta_entry(command.into())
-    }
-
-    /// Checks an entry's level and size, and proposes it. All meta proposals go through here.
-    pub(crate) async fn propose_meta_entry(
-        &self,
-        entry: MetaEntry,
     ) -> Result<MetaOutcome, MetaUnavailable> {
         // The level may have been raised a moment ago, through another node.
-        if !self
-            .await_meta(|meta| entry.is_allowed_at(meta.level))
-            .await
-        {
+        if !self.await_meta(|meta| meta.level >= command.level()).await {
             return Ok(MetaOutcome::Rejected(MetaRejection::UpgradeUnfinished));
         }
-        if let MetaEntry::Command(command) = &entry
-            && let Err(refusal) = self.meta_state().check_growth_before_upgrade(command)
-        {
-            return Ok(MetaOutcome::Rejected(refusal));
-        }
-        let payload = entry.encode();
+        let payload = command.to_bytes();
         if payload.len() > MAX_PROPOSAL_BYTES {
             return Ok(MetaOutcome::Rejected(MetaRejection::CommandTooLarge(
                 payload.len(),
@@ -160,9 +145,9 @@ impl Shared {
             return Err(refused(NOT_READY, reason));
         }
         // Validate the command first, because a node exits when it cannot apply a log entry.
-        let entry = MetaEntry::decode(self.config.newest_level, &payload)
+        let command = MetaCommand::from_bytes(self.config.newest_level, &payload)
             .map_err(|error| refused(MALFORMED, error))?;
-        if !entry.is_allowed_at(self.meta_state().level) {
+        if command.level() > self.meta_state().level {
             return Err(refused(NOT_READY, "the cluster's upgrade is not finished"));
         }
         match group.raft.client_write(Proposal::Plain(payload)).await {

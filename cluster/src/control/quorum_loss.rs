@@ -62,7 +62,7 @@ fn is_initializing(
     running: &BTreeSet<u64>,
 ) -> bool {
     let initial = meta
-        .units
+        .hubs
         .get(&hub_id)
         .and_then(|hub| hub.initial.get(usize::from(partition.get())));
     let placed = meta.replicas(hub_id, partition);

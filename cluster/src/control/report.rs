@@ -8,7 +8,7 @@ use bincode::{Decode, Encode};
 use futures::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use roost_engine::GroupId;
-use roost_model::{Level, NodeId};
+use roost_model::NodeId;
 use roost_partition::Position;
 
 use crate::net::message_kinds;
@@ -24,7 +24,6 @@ pub(crate) struct ReportRequest;
 
 impl PeerCall for ReportRequest {
     const KIND: u8 = message_kinds::REPORT;
-    const LEVEL: Level = Level::DOCUMENTS;
     const TIMEOUT: Duration = Duration::from_secs(2);
     type Response = NodeReport;
 }
@@ -86,7 +85,7 @@ impl Reports {
 }
 
 impl Shared {
-    /// Collects a report from each node, except those that are down or run an earlier release.
+    /// Collects a report from each node, except those that are down.
     pub(crate) async fn query_reports(&self) -> Reports {
         let nodes = Vec::from_iter(self.meta_state().nodes.keys().copied());
         let responses = join_all(nodes.iter().map(|node| self.query_report(*node))).await;
@@ -98,7 +97,7 @@ impl Shared {
         )
     }
 
-    pub(crate) async fn query_report(&self, node: NodeId) -> Option<NodeReport> {
+    async fn query_report(&self, node: NodeId) -> Option<NodeReport> {
         if node == self.me {
             handle_request(self, ReportRequest).await.ok()
         } else {

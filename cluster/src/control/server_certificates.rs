@@ -5,14 +5,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use roost_model::{Level, NodeId, Timestamp, codec};
+use roost_model::{NodeId, Timestamp, codec};
 
 use crate::net::message_kinds::SERVER_CERTIFICATES;
 use crate::shared::{Cluster, Shared};
 
 const VERSION: u8 = 1;
-/// Nodes whose release does not support this level are not queried.
-const MIN_LEVEL: Level = Level::HUBS;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 // === impl Cluster ===
@@ -23,8 +21,7 @@ impl Cluster {
         *self.shared().server_certificates.lock() = certificates;
     }
 
-    /// The certificates that the other nodes have published. Leaves out nodes of earlier releases, and those that do
-    /// not answer within two seconds.
+    /// The certificates that the other nodes have published. Leaves out those that do not answer within two seconds.
     pub async fn peer_server_certificates(&self) -> BTreeMap<NodeId, Vec<(String, Timestamp)>> {
         let shared = self.shared();
         let meta = shared.meta_state();
@@ -38,7 +35,7 @@ impl Cluster {
 
 async fn query_expiries(shared: &Shared, node: NodeId) -> Option<Vec<(String, Timestamp)>> {
     let network = &shared.network;
-    if node == shared.me || network.newest_level(node)? < MIN_LEVEL {
+    if node == shared.me {
         return None;
     }
     let call = network.call(node, SERVER_CERTIFICATES, Bytes::new(), QUERY_TIMEOUT);

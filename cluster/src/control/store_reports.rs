@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use futures::future::{BoxFuture, join_all};
-use roost_model::{HubId, Level, NodeId, PartitionId};
+use roost_model::{HubId, NodeId, PartitionId};
 use tokio::time::timeout;
 
 use crate::control::disk_probe::TABLES;
 use crate::net::message_kinds;
-use crate::net::peer_call::{self, PeerCall, PeerCallError};
+use crate::net::peer_call::{self, PeerCall};
 use crate::net::rpc::Refused;
 use crate::shared::{Cluster, Shared};
 use crate::store::{Check, Defect, HealthField, Space, StoreHealth};
@@ -24,7 +24,6 @@ pub(crate) struct CheckStores(Check);
 
 impl PeerCall for CheckStores {
     const KIND: u8 = message_kinds::STORES;
-    const LEVEL: Level = Level::V0_4;
     /// A verification grows with the files. Other checks have [`REPORT_TIMEOUT`].
     const TIMEOUT: Duration = Duration::MAX;
     type Response = Vec<StoreHealth>;
@@ -150,54 +149,9 @@ impl Shared {
         } else {
             REPORT_TIMEOUT
         };
-        match timeout(
-            limit,
-            peer_call::call_peer(&self.network, node, &CheckStores(check)),
-        )
-        .await
-        .ok()?
-        {
-            Err(PeerCallError::OlderRelease) => Some(self.infer_stores(node, check).await),
-            result => result.ok(),
-        }
-    }
-
-    /// Builds the report of a node below [`Level::V0_4`] from the calls that it supports.
-    async fn infer_stores(&self, node: NodeId, check: Check) -> Vec<StoreHealth> {
-        if check == Check::Known {
-            return Vec::new();
-        }
-        let log = self.query_report(node).await.map(|report| StoreHealth {
-            name: "log".to_owned(),
-            is_database: true,
-            is_on_log_disk: true,
-            space: Space::of_database(report.free_bytes, report.disk_bytes),
-            free_bytes: report.free_bytes,
-            ..StoreHealth::default()
-        });
-        let mut checks = Vec::new();
-        for (hub, partition, nodes) in self.meta_state().placements() {
-            if nodes.contains(&node)
-                && [Check::Current, Check::Verify(hub, partition)].contains(&check)
-            {
-                checks.push(async move {
-                    self.hosted_hub(hub)?
-                        .service()?
-                        .describe_incomplete(vec![(partition, node)])
-                        .await?;
-                    Some(Defect {
-                        is_catching_up: true,
-                        ..Defect::new(hub, partition)
-                    })
-                });
-            }
-        }
-        let files = StoreHealth {
-            name: "files".to_owned(),
-            defects: join_all(checks).await.into_iter().flatten().collect(),
-            ..StoreHealth::default()
-        };
-        log.into_iter().chain([files]).collect()
+        let request = CheckStores(check);
+        let call = peer_call::call_peer(&self.network, node, &request);
+        timeout(limit, call).await.ok()?.ok()
     }
 }
 
@@ -205,11 +159,5 @@ pub(crate) async fn handle_request(
     shared: &Shared,
     CheckStores(check): CheckStores,
 ) -> Result<Vec<StoreHealth>, Refused> {
-    let mut stores = shared.stores.health(check).await;
-    if shared.meta_state().level < Level::V0_7 {
-        stores
-            .iter_mut()
-            .for_each(|store| store.extension.0.clear());
-    }
-    Ok(stores)
+    Ok(shared.stores.health(check).await)
 }

@@ -1,9 +1,9 @@
 //! Finishes an upgrade, which enables the features of the new release.
 //!
 //! ```text
-//!  all nodes run the old release   level 1
-//!  one after the other is replaced level 1, and each may roll back
-//!  `roost cluster upgrade`         every node is up and supports level 2? ─► level 2, and none may roll back
+//!  all nodes run the old release   level 10
+//!  one after the other is replaced level 10, and each may roll back
+//!  `roost cluster upgrade`         every node is up and supports level 11? ─► level 11, and none may roll back
 //! ```
 
 use std::collections::BTreeSet;
@@ -150,23 +150,23 @@ mod tests {
 
     fn check(levels: [Option<u8>; 4]) -> Result<BTreeSet<NodeId>, String> {
         let level_of = |node: NodeId| levels[node.get() as usize - 1].map(Level);
-        require_level(&meta(), Level(2), level_of).map_err(|error| error.to_string())
+        require_level(&meta(), Level::NEWEST, level_of).map_err(|error| error.to_string())
     }
 
     #[test]
     fn an_upgrade_needs_every_started_node_to_support_the_level() {
         let all = [1, 2, 3, 4].map(NodeId).into();
-        assert_eq!(check([Some(2), Some(2), Some(3), None]), Ok(all));
+        assert_eq!(check([Some(11), Some(11), Some(12), None]), Ok(all));
         assert_eq!(
-            check([Some(2), Some(1), Some(2), None]).unwrap_err(),
+            check([Some(11), Some(10), Some(11), None]).unwrap_err(),
             "node 2 runs an older release: upgrade it first"
         );
         assert_eq!(
-            check([Some(2), Some(1), None, Some(1)]).unwrap_err(),
+            check([Some(11), Some(10), None, Some(10)]).unwrap_err(),
             "nodes 2, 4 run an older release: upgrade them first"
         );
         assert_eq!(
-            check([Some(2), Some(2), None, None]).unwrap_err(),
+            check([Some(11), Some(11), None, None]).unwrap_err(),
             "node 3 cannot be reached, so it is unknown which release it runs: bring it back, or remove it"
         );
     }

@@ -7,7 +7,7 @@ use bincode::{Decode, Encode};
 use bytes::Bytes;
 use futures::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use roost_model::{HubId, Level, NodeId, Timestamp, codec};
+use roost_model::{HubId, NodeId, Timestamp, codec};
 use roost_partition::{PartitionError, Reader};
 
 use crate::blocking;
@@ -22,7 +22,7 @@ use crate::shared::Shared;
 use crate::store::Check;
 
 const VERSION: u8 = 1;
-/// The version of a request that names a [`SizeKind`]. Since level 9.
+/// The version of a request that names a [`SizeKind`].
 const SIZE_KIND_VERSION: u8 = 2;
 /// An allowance for a replica's rows that are not flushed yet.
 const UNFLUSHED_BYTES: u64 = 64 << 20;
@@ -84,15 +84,9 @@ impl Shared {
         self.query_usage_by(hub, SizeKind::Uncompressed).await
     }
 
-    /// Like [`Shared::query_usage`], but from level 9 with the disk space that replicas take.
+    /// Like [`Shared::query_usage`], but with the disk space that replicas take.
     pub(crate) async fn query_disk_usage(&self, hub: Option<HubId>) -> BTreeMap<NodeId, NodeUsage> {
-        let is_known = self.meta_state().level >= Level::V0_6;
-        let kind = if is_known {
-            SizeKind::OnDisk
-        } else {
-            SizeKind::Uncompressed
-        };
-        self.query_usage_by(hub, kind).await
+        self.query_usage_by(hub, SizeKind::OnDisk).await
     }
 
     async fn query_usage_by(
@@ -120,9 +114,6 @@ impl Shared {
 
     /// Updates the usage in the meta state. Call it before a placement decision.
     pub(crate) async fn record_usage(&self) {
-        if self.meta_state().level < Level::MOVES {
-            return;
-        }
         let (nodes, stores) = tokio::join!(self.query_usage(None), self.query_stores(Check::Known));
         let mut usage = summarize(&nodes, self.placement_reserve_bytes);
         usage.full.extend(stores.unwritable_nodes());
@@ -183,7 +174,7 @@ async fn measure(
     kind: SizeKind,
 ) -> std::io::Result<NodeUsage> {
     let mut partitions = shared.partitions();
-    partitions.retain(|partition| hub.is_none_or(|hub| hub == partition.unit()));
+    partitions.retain(|partition| hub.is_none_or(|hub| hub == partition.hub_id()));
     let mut replicas = Vec::new();
     for partition in partitions {
         replicas.push(measure_replica(shared, &partition, kind).await?);
@@ -215,7 +206,7 @@ async fn measure_replica(
         .map_err(std::io::Error::other::<PartitionError>)?;
     let group = &partition.inner.group;
     Ok(ReplicaUsage {
-        hub: partition.unit(),
+        hub: partition.hub_id(),
         partition: partition.id().get(),
         bytes: bytes as f64,
         received_bytes: shared

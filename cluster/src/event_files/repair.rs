@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost_engine::DamagedFile;
-use roost_model::{Level, NodeId, PartitionId};
+use roost_model::{NodeId, PartitionId};
 use roost_partition::{EventRepair, Reader, WriteSessions};
 use tokio::time::{sleep, timeout};
 
@@ -31,7 +31,7 @@ pub(super) async fn repair_all(shared: &Arc<Shared>) {
         };
         let replica = hub.partition(id);
         if let Some(replica) = &replica {
-            write_sessions(shared, replica, &file).await;
+            write_sessions(replica, &file).await;
         }
         // An open replica knows whether it shares the history of its peers.
         let reader = match replica {
@@ -68,11 +68,10 @@ pub(super) fn owner(shared: &Arc<Shared>, file: &DamagedFile) -> Option<(Hub, Pa
     Some((Cluster { shared }.hub(hub)?, id))
 }
 
-/// Lets a replica that leads be opened without a damaged file. Does nothing before level 10.
-pub(super) async fn write_sessions(shared: &Shared, replica: &PartitionHandle, file: &DamagedFile) {
+/// Lets a replica that leads be opened without a damaged file.
+pub(super) async fn write_sessions(replica: &PartitionHandle, file: &DamagedFile) {
     let role = *replica.role().borrow();
     if let Role::Leader { term, .. } = role
-        && shared.meta_state().level >= Level::V0_7
         && replica.reader().needs_to_open(file)
     {
         let proposal = replica.propose_operation(term, WriteSessions.into());

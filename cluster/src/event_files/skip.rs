@@ -10,14 +10,13 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use roost_admin::storage::DamagedEvents;
 use roost_engine::DamagedFile;
+use roost_model::Timestamp;
 use roost_model::document::SiteRole;
-use roost_model::{Level, Timestamp};
 use roost_partition::LostEvents;
 
 use super::repair;
 use crate::blocking;
 use crate::control::hub_admin::HubAdminError;
-use crate::meta::UPGRADE_UNFINISHED;
 use crate::net::message_kinds;
 use crate::net::peer_call::{self, PeerCall};
 use crate::net::rpc::Refused;
@@ -33,7 +32,6 @@ pub(crate) enum DamageRequest {
 
 impl PeerCall for DamageRequest {
     const KIND: u8 = message_kinds::DAMAGED_EVENTS;
-    const LEVEL: Level = Level::V0_7;
     /// The work grows with the damaged files. The call fails as soon as the node stops or its link breaks.
     const TIMEOUT: Duration = Duration::MAX;
     type Response = Result<Vec<DamagedEvents>, String>;
@@ -148,16 +146,10 @@ async fn skip(
     file: &DamagedFile,
     confirmed: &[DamagedEvents],
 ) -> io::Result<Vec<DamagedEvents>> {
-    repair::write_sessions(shared, replica, file).await;
+    repair::write_sessions(replica, file).await;
     let reader = replica.reader().clone();
     if reader.needs_to_open(file) {
-        return Err(io::Error::other(
-            if shared.meta_state().level < Level::V0_7 {
-                UPGRADE_UNFINISHED
-            } else {
-                "its partition accepts no writes now"
-            },
-        ));
+        return Err(io::Error::other("its partition accepts no writes now"));
     }
     let mut repair = repair::begin(shared, reader.clone(), file).await?;
     let salvaged = blocking::run(move || reader.salvage_into(&mut repair).map(|it| (it, repair)));
@@ -183,7 +175,7 @@ fn contains(outer: &DamagedEvents, inner: &DamagedEvents) -> bool {
 
 fn describe(shared: &Shared, replica: &PartitionHandle, lost: &[LostEvents]) -> Vec<DamagedEvents> {
     let described = lost.iter().map(|lost| DamagedEvents {
-        hub: shared.meta_state().hub_label(replica.unit()),
+        hub: shared.meta_state().hub_label(replica.hub_id()),
         partition: replica.id().get(),
         first_sequence_number: lost.events.start.get(),
         last_sequence_number: lost.events.end.get() - 1,

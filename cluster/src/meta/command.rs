@@ -5,7 +5,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use bincode::{Decode, Encode};
-use roost_model::codec::Version;
+use bytes::Bytes;
+use roost_model::codec::{self, CodecError, Version};
 use roost_model::document::{DocumentKey, StoredDocument};
 use roost_model::routing::HubRouting;
 use roost_model::{
@@ -15,10 +16,12 @@ use roost_model::{
 use super::access::AccessCommand;
 use super::records::{MovePhase, Reservation, Usage};
 use super::settings::{HubCertificate, HubSettings};
+use super::site_change::SiteChange;
 use super::topology::TopologyCommand;
+use super::version::version_of;
 use crate::meta::start::Start;
 
-/// A replicated change of the cluster's state.
+/// A replicated change of the cluster's state. The order of variants is the encoding: append only.
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 #[bincode(decode_context = "Version")]
 pub enum MetaCommand {
@@ -26,7 +29,7 @@ pub enum MetaCommand {
     Form {
         cluster: u128,
         nodes: Vec<(NodeId, String)>,
-        unit: Box<NewUnit>,
+        definition: Box<HubDefinition>,
     },
     /// A node has started.
     Announce {
@@ -45,45 +48,45 @@ pub enum MetaCommand {
     },
     /// Adds a consumer group to a hub.
     CreateConsumerGroup {
-        unit: HubId,
+        hub: HubId,
         name: String,
         /// How many groups the hub may have, the default one included.
         limit: u32,
     },
     /// Removes a consumer group from a hub.
-    DeleteConsumerGroup { unit: HubId, name: String },
+    DeleteConsumerGroup { hub: HubId, name: String },
     /// Changes a hub's policies or certificate authorities.
-    Access { unit: HubId, change: AccessCommand },
+    Access { hub: HubId, change: AccessCommand },
     /// Replaces a hub's configuration, which the proposer has checked.
     Configure {
-        unit: HubId,
+        hub: HubId,
         configuration: Box<HubConfiguration>,
         /// The version that the change is based on.
         read: ETag,
     },
-    /// Finishes an upgrade by raising the cluster's level. Added in level 2.
+    /// Finishes an upgrade by raising the cluster's level.
     Raise {
         level: Level,
         /// The nodes confirmed to support the level.
         asked: BTreeSet<NodeId>,
     },
-    /// Adds a hub. This command and those below were added in level 3.
-    CreateUnit(Box<NewUnit>),
+    /// Adds a hub whose events are numbered from zero.
+    CreateHub(Box<HubDefinition>),
     /// Deletes a hub with all its data.
-    DeleteUnit(HubId),
+    DeleteHub(HubId),
     /// Sets or replaces the key that cluster commands need.
     SetClusterKey(SharedAccessPolicy),
     /// Sets, replaces or removes a hub's own certificate.
     SetCertificate(HubId, Option<HubCertificate>),
-    /// Changes the placement of hubs. This command and the next were added in level 4.
+    /// Changes the placement of hubs.
     Placement(PlacementCommand),
     /// Changes a floating IP.
     Address(IpAddr, AddressCommand),
-    /// Replaces a hub's routing by its next version, which the proposer has checked. Added in level 5.
+    /// Replaces a hub's routing by its next version, which the proposer has checked.
     SetRouting(HubId, Arc<HubRouting>),
-    /// Creates, replaces or deletes a document of a hub. This command and those below were added in level 6.
+    /// Creates, replaces or deletes a document of a hub.
     Document {
-        unit: HubId,
+        hub: HubId,
         key: DocumentKey,
         /// The new content, or `None` to delete the document.
         bytes: Option<Arc<[u8]>>,
@@ -94,6 +97,8 @@ pub enum MetaCommand {
     Restore(RestoreCommand),
     /// Changes zones or self-healing.
     Topology(TopologyCommand),
+    /// Changes the role of this site of a hub, or its copy of the primary's settings.
+    Site(HubId, SiteChange),
 }
 
 /// A step in the restore of a hub.
@@ -105,7 +110,7 @@ pub enum RestoreCommand {
     /// Stores a document for the hub that is being restored under a reserved id.
     Stage(HubId, DocumentKey, StoredDocument),
     /// Turns a reservation into a hub.
-    Commit(HubId, Box<RestoredUnit>),
+    Commit(HubId, Box<StagedHub>),
     /// Cancels a reservation and discards its rows. A no-op after the commit.
     Release(HubId),
 }
@@ -113,8 +118,8 @@ pub enum RestoreCommand {
 /// A hub whose partitions a node has written already.
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 #[bincode(decode_context = "Version")]
-pub struct RestoredUnit {
-    pub(crate) unit: NewUnit,
+pub struct StagedHub {
+    pub(crate) definition: HubDefinition,
     pub(crate) certificate: Option<HubCertificate>,
     pub(crate) routing: Option<Arc<HubRouting>>,
     pub(crate) home: BTreeSet<NodeId>,
@@ -129,10 +134,10 @@ pub enum PlacementCommand {
     /// Updates the load and disk usage on which placement is based.
     Weigh(Usage),
     /// Adds a hub that is confined to the given nodes.
-    CreateUnitOn(Box<NewUnit>, BTreeSet<NodeId>),
+    CreateHubOn(Box<HubDefinition>, BTreeSet<NodeId>),
     /// Starts copying a hub to the nodes in `to`. If `to` is empty, any node may be used.
     BeginMove {
-        unit: HubId,
+        hub: HubId,
         to: BTreeSet<NodeId>,
         /// Bytes per second for each new node.
         rate: u64,
@@ -141,9 +146,9 @@ pub enum PlacementCommand {
     EndPhase { id: u64, phase: MovePhase },
     /// Aborts a hub's move before the switching phase.
     AbortMove(HubId),
-    /// Adds a hub whose events are numbered from `first_event`. This command and those below were added in level 6.
-    CreateNumberedUnit {
-        unit: Box<NewUnit>,
+    /// Adds a hub whose events are numbered from `first_event`.
+    CreateNumberedHub {
+        definition: Box<HubDefinition>,
         /// The nodes to which the hub is confined; empty if it may use all nodes.
         home: BTreeSet<NodeId>,
         first_event: SequenceNumber,
@@ -158,90 +163,46 @@ pub enum PlacementCommand {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum AddressCommand {
     /// Adds the address to a hub.
-    Add { unit: HubId, holder: NodeId },
+    Add { hub: HubId, holder: NodeId },
     /// Removes the address from a hub.
-    Remove { unit: HubId },
+    Remove { hub: HubId },
     /// Assigns another holder if the address is still at `epoch`.
     Move { epoch: u64, to: NodeId },
 }
 
 impl MetaCommand {
-    /// Returns the level that introduced the command.
+    /// Returns the lowest level of a cluster that may log the command.
+    ///
+    /// Below the floor, only the commands that lead to it are allowed. The state is stored in the layout of its level,
+    /// which would drop what the others change.
     pub(crate) fn level(&self) -> Level {
         match self {
-            MetaCommand::Access {
-                change: AccessCommand::PutPolicy { policy, .. },
-                ..
-            } => policy.permissions.level(),
-            MetaCommand::Restore(RestoreCommand::Commit(_, hub)) => {
-                let routing = hub.routing.iter().map(|routing| routing.document.level());
-                routing.fold(hub.unit.policy_level().max(Level::DOCUMENTS), Level::max)
+            Self::Form { .. } | Self::Announce { .. } | Self::Join { .. } | Self::Raise { .. } => {
+                Level::FIRST
             }
-            MetaCommand::Form { .. }
-            | MetaCommand::Announce { .. }
-            | MetaCommand::Join { .. }
-            | MetaCommand::Remove { .. }
-            | MetaCommand::CreateConsumerGroup { .. }
-            | MetaCommand::DeleteConsumerGroup { .. }
-            | MetaCommand::Access {
-                change:
-                    AccessCommand::DeletePolicy { .. }
-                    | AccessCommand::ReplacePolicyKey { .. }
-                    | AccessCommand::PutAuthority { .. }
-                    | AccessCommand::DeleteAuthority { .. }
-                    | AccessCommand::AskForProof { .. }
-                    | AccessCommand::VerifyAuthority { .. }
-                    | AccessCommand::PutRevocationList { .. },
-                ..
+            Self::Document { key, .. } | Self::Restore(RestoreCommand::Stage(_, key, _)) => {
+                key.kind.level()
             }
-            | MetaCommand::Configure { .. } => Level::FIRST,
-            MetaCommand::Raise { .. } => Level::UPGRADES,
-            MetaCommand::CreateUnit(_)
-            | MetaCommand::DeleteUnit(_)
-            | MetaCommand::SetClusterKey(_)
-            | MetaCommand::SetCertificate(..) => Level::HUBS,
-            MetaCommand::Placement(
-                PlacementCommand::Weigh(_)
-                | PlacementCommand::CreateUnitOn(..)
-                | PlacementCommand::BeginMove { .. }
-                | PlacementCommand::EndPhase { .. }
-                | PlacementCommand::AbortMove(_),
-            )
-            | MetaCommand::Address(
-                _,
-                AddressCommand::Add { .. }
-                | AddressCommand::Remove { .. }
-                | AddressCommand::Move { .. },
-            ) => Level::MOVES,
-            MetaCommand::SetRouting(_, routing) => routing.document.level(),
-            MetaCommand::Placement(
-                PlacementCommand::CreateNumberedUnit { .. }
-                | PlacementCommand::SetHome(..)
-                | PlacementCommand::SetRate(..),
-            )
-            | MetaCommand::Restore(RestoreCommand::Reserve(_) | RestoreCommand::Release(_))
-            | MetaCommand::Topology(
-                TopologyCommand::SetZone(..)
-                | TopologyCommand::InitializeHealing
-                | TopologyCommand::SetHealing { .. }
-                | TopologyCommand::Evacuate { .. }
-                | TopologyCommand::Readmit(_),
-            ) => Level::DOCUMENTS,
-            MetaCommand::Document { key, .. }
-            | MetaCommand::Restore(RestoreCommand::Stage(_, key, _)) => key.kind.level(),
+            Self::Site(_, change) => change.level(),
+            _ => Level::FLOOR,
         }
     }
 
-    /// Returns whether a cluster at `level` may log the command. `Raise` is exempt: its proposer checks all nodes.
-    pub(crate) fn is_allowed_at(&self, level: Level) -> bool {
-        matches!(self, MetaCommand::Raise { .. }) || self.level() <= level
+    /// Encodes the command so that every release that supports its level can read it.
+    pub(crate) fn to_bytes(&self) -> Bytes {
+        codec::encode(version_of(self.level()), self).into()
+    }
+
+    /// Decodes a command, rejecting versions above level `newest`.
+    pub(crate) fn from_bytes(newest: Level, bytes: &[u8]) -> Result<Self, CodecError> {
+        codec::decode_versioned(version_of(newest), bytes)
     }
 }
 
 /// The size and settings of a new hub.
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 #[bincode(decode_context = "Version")]
-pub struct NewUnit {
+pub struct HubDefinition {
     /// Partitions of the hub, 1–128, fixed at creation.
     pub partitions: u16,
     /// Wanted replicas of each partition; fewer nodes mean fewer replicas.
@@ -250,13 +211,52 @@ pub struct NewUnit {
     pub settings: HubSettings,
 }
 
-impl NewUnit {
-    /// Returns the cluster level that is needed to store the hub's policies.
-    pub(crate) fn policy_level(&self) -> Level {
-        let policies = self.settings.policies.values();
-        policies
-            .map(|policy| policy.permissions.level())
-            .max()
-            .unwrap_or_default()
+#[cfg(test)]
+mod tests {
+    use roost_model::document::{SiteRecord, SiteRole};
+
+    use super::*;
+    use crate::meta::site_change::{CopiedItem, CopyStep};
+
+    #[test]
+    fn site_changes_keep_their_bytes() {
+        let replace = SiteChange::Replace {
+            expected: Box::default(),
+            next: Box::new(SiteRecord::default().in_epoch(3, SiteRole::Standby)),
+            at: Timestamp(9),
+        };
+        let copy = SiteChange::Copy(CopyStep {
+            epoch: 3,
+            revision: 4,
+            settings_revision: 5,
+            items: vec![CopiedItem::Routing(None), CopiedItem::Certificate(None)],
+            is_last: true,
+        });
+        let expected: [&[u8]; 2] = [
+            &[10, 19, 7, 0, 0, 0, 0, 0, 0, 0, 3, 1, 0, 0, 0, 0, 9],
+            &[10, 19, 7, 1, 3, 4, 5, 2, 1, 0, 2, 0, 1],
+        ];
+        for (change, bytes) in [replace, copy].into_iter().zip(expected) {
+            let command = MetaCommand::Site(HubId(7), change);
+            assert_eq!(codec::encode(bytes[0], &command), bytes);
+            assert_eq!(MetaCommand::from_bytes(Level::FLOOR, bytes), Ok(command));
+        }
+    }
+
+    #[test]
+    fn the_oldest_release_can_read_a_start_and_only_the_floor_a_change_of_settings() {
+        let announce = MetaCommand::Announce {
+            node: NodeId(1),
+            start: Start::default(),
+            address: String::new(),
+            at: Timestamp(0),
+        };
+        let read = |level, command: &MetaCommand| {
+            MetaCommand::from_bytes(level, &command.to_bytes()).is_ok()
+        };
+        assert!(read(Level::FIRST, &announce));
+        let change = MetaCommand::DeleteHub(HubId(1));
+        assert_eq!(change.level(), Level::FLOOR);
+        assert!(read(Level::FLOOR, &change));
     }
 }

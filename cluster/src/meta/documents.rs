@@ -19,20 +19,6 @@ const OVERHEAD_BYTES: usize = 128;
 pub struct Documents(pub(super) BTreeMap<DocumentKey, StoredDocument>);
 
 impl Documents {
-    /// The kinds from level 8 on that a hub works without. They are left out for commands and clusters that cannot
-    /// read them.
-    pub(crate) const OPTIONAL_KINDS: [DocumentKind; 4] = [
-        DocumentKind::BackupOrigin,
-        DocumentKind::HubLineage,
-        DocumentKind::ContinuousBackup,
-        DocumentKind::KnownUsers,
-    ];
-
-    /// Returns a set of one document, regardless of the budget.
-    pub(crate) fn single(key: DocumentKey, document: StoredDocument) -> Self {
-        Self(BTreeMap::from([(key, document)]))
-    }
-
     /// Stores a document, regardless of the budget.
     pub(crate) fn insert(&mut self, key: DocumentKey, document: StoredDocument) {
         self.0.insert(key, document);
@@ -71,13 +57,6 @@ impl Documents {
     /// Removes all documents of one kind.
     pub fn remove_kind(&mut self, kind: DocumentKind) {
         self.0.retain(|key, _| key.kind != kind);
-    }
-
-    /// Removes the documents of [`Self::OPTIONAL_KINDS`].
-    pub(crate) fn remove_optional(&mut self) {
-        for kind in Self::OPTIONAL_KINDS {
-            self.remove_kind(kind);
-        }
     }
 
     /// Returns the stored lineage.

@@ -4,8 +4,7 @@ use roost_model::document::SiteRole;
 
 use super::outcome::MetaRejection;
 
-/// Why a change of an existing hub was refused. [`MetaRejection`] is released and exhaustive, so later causes are
-/// variants of this type.
+/// Why a change of an existing hub was refused. Adds the causes that have no tag in [`MetaRejection`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MetaError {
     #[error(transparent)]
@@ -21,7 +20,7 @@ pub enum MetaError {
 }
 
 impl MetaError {
-    /// Returns the form in which the leader sends the error. Nodes of level 8 send the two causes that concern sites
+    /// Returns the form in which the leader sends the error. The two causes that concern sites are sent
     /// under tags that a change of an existing hub cannot otherwise get. A new cause needs a tag of its own.
     pub(super) fn into_wire(self) -> MetaRejection {
         match self {

@@ -16,7 +16,7 @@ use roost_model::codec::{self, Version};
 use roost_partition::{Applied, Payload, Position};
 use tokio::sync::watch;
 
-use super::entry::MetaEntry;
+use super::command::MetaCommand;
 use super::outcome::MetaOutcome;
 use super::state::{Head, MetaState};
 use super::version::version_of;
@@ -104,7 +104,7 @@ impl MetaMachine {
                     None
                 }
                 Payload::Command(bytes) => {
-                    let entry = MetaEntry::decode(self.newest_level, &bytes);
+                    let entry = MetaCommand::from_bytes(self.newest_level, &bytes);
                     Some(state.apply(entry.map_err(io::Error::other)?))
                 }
             };

@@ -46,7 +46,7 @@ pub enum MetaRejection {
     LastNode(NodeId),
     /// No such hub.
     #[error("the cluster has no such hub")]
-    UnknownUnit,
+    UnknownHub,
     /// The consumer group exists already.
     #[error("the consumer group exists already")]
     ConsumerGroupExists,
@@ -100,7 +100,7 @@ pub enum MetaRejection {
     TooManyPartitions(usize),
     /// Hub ids are never reused, and none is left.
     #[error("this cluster has run out of hub ids; those of deleted hubs are not reused")]
-    UnitIdsUsedUp,
+    HubIdsUsedUp,
     /// The number of partitions or of replicas is out of range.
     #[error(
         "invalid hub size: it must have 1 to {MAX_PARTITIONS} partitions, and at least one replica of each"
@@ -176,11 +176,8 @@ pub enum MetaRejection {
          and a hub may store {MAX_HUB_SETTINGS_BYTES}: delete some of them first"
     )]
     SettingsTooLarge(usize),
-    /// An earlier release could not read the meta state any more. The proposer checks this.
-    #[error(
-        "the settings of all hubs together would be too large for the previous release to read: when all nodes run \
-         this release, run `roost cluster upgrade`"
-    )]
+    /// No longer returned. The variant keeps the tags of those below it.
+    #[error("the settings of all hubs together are too large")]
     TooLargeBeforeUpgrade,
     /// One document is too large.
     #[error("the document is too large: {0} bytes, limit {MAX_DOCUMENT_BYTES}")]

@@ -1,6 +1,6 @@
 //! Assigns partition replicas to nodes, deterministically.
 //!
-//! Earlier releases apply the same commands, so without zones and evacuated nodes the plan must match theirs exactly.
+//! Old log entries are replayed, so without zones and evacuated nodes the plan must match theirs exactly.
 
 use std::collections::{BTreeMap, BTreeSet};
 

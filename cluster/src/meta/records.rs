@@ -13,7 +13,7 @@ pub struct Move {
     /// id and are rejected.
     pub id: u64,
     /// The hub.
-    pub unit: HubId,
+    pub hub: HubId,
     /// The nodes that the hub is moving to; empty if it may use all nodes.
     pub to: BTreeSet<NodeId>,
     /// Maximum bytes per second that each new node receives.
@@ -48,7 +48,7 @@ pub struct Usage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct AddressRecord {
     /// The hub.
-    pub unit: HubId,
+    pub hub: HubId,
     /// The node.
     pub holder: NodeId,
     /// The revision of the meta state that named this holder.

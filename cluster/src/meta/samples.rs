@@ -6,16 +6,15 @@ use roost_model::document::{Ceilings, DocumentKey, PeerSite, SiteRole};
 use roost_model::{ETag, HubConfiguration, HubId, HubName, Level, NodeId, Timestamp};
 
 use super::{
-    HubSettings, MetaCommand, MetaEntry, MetaOutcome, MetaState, NewUnit, SiteChange,
-    TopologyCommand,
+    HubDefinition, HubSettings, MetaCommand, MetaOutcome, MetaState, SiteChange, TopologyCommand,
 };
 use crate::control::hub_admin::new_cluster_key;
 
 /// A hub with three replicas and one random key.
-pub(crate) fn new_hub(name: &str, partitions: u16) -> Box<NewUnit> {
+pub(crate) fn new_hub(name: &str, partitions: u16) -> Box<HubDefinition> {
     let configuration = HubConfiguration::new(HubName::parse(name).unwrap());
     let policies = [("owner".to_owned(), new_cluster_key())];
-    Box::new(NewUnit {
+    Box::new(HubDefinition {
         partitions,
         replication: 3,
         settings: HubSettings::new(configuration, policies.into()),
@@ -37,9 +36,9 @@ pub(crate) fn with_hubs(partitions: &[u16]) -> MetaState {
                 nodes: [1, 2, 3]
                     .map(|id| (NodeId(id), format!("node{id}:7600")))
                     .into(),
-                unit: hub,
+                definition: hub,
             },
-            _ => MetaCommand::CreateUnit(hub),
+            _ => MetaCommand::CreateHub(hub),
         };
         state.try_apply(command).unwrap();
     }
@@ -50,7 +49,7 @@ pub(crate) fn with_hubs(partitions: &[u16]) -> MetaState {
 pub(crate) fn with_spare_nodes() -> MetaState {
     let mut state = with_hubs(&[2, 2]);
     state.homes = state
-        .units
+        .hubs
         .keys()
         .map(|id| (*id, nodes(&[1, 2, 3])))
         .collect();
@@ -75,7 +74,7 @@ pub(crate) fn in_zones(zones: &[&str], partitions: u16) -> MetaState {
     let form = MetaCommand::Form {
         cluster: 7,
         nodes: nodes.collect(),
-        unit: new_hub("hub0.local", partitions),
+        definition: new_hub("hub0.local", partitions),
     };
     let healing = MetaCommand::Topology(TopologyCommand::InitializeHealing);
     let zones = (1..).zip(zones).map(|(node, zone)| set_zone(node, zone));
@@ -92,7 +91,7 @@ pub(crate) fn set_role(state: &mut MetaState, hub: HubId, epoch: u64, role: Site
     next.peer = Some(PeerSite::default());
     let at = Timestamp(epoch);
     let change = SiteChange::Replace { expected, next, at };
-    let outcome = state.apply(MetaEntry::Site(hub, change));
+    let outcome = state.apply(MetaCommand::Site(hub, change));
     assert_eq!(outcome, MetaOutcome::Revised(state.revision));
 }
 
@@ -121,7 +120,7 @@ pub(crate) fn put_document(
     read: Option<ETag>,
 ) -> MetaCommand {
     MetaCommand::Document {
-        unit: hub,
+        hub,
         key: DocumentKey::of::<Ceilings>(id),
         bytes: bytes.map(|bytes| vec![1; bytes].into()),
         read,

@@ -8,13 +8,13 @@ use roost_model::document::{DocumentKey, SiteRecord, SiteRole, StoredDocument};
 use roost_model::routing::HubRouting;
 use roost_model::{HubId, Level, Timestamp};
 
-use super::command::RestoredUnit;
+use super::command::StagedHub;
 use super::settings::{HubCertificate, HubSettings};
 
 /// A change of this site's role, or of its copy of the primary's settings.
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 #[bincode(decode_context = "Version")]
-pub(crate) enum SiteChange {
+pub enum SiteChange {
     /// Replaces the site's record if it equals `expected`.
     Replace {
         expected: Box<SiteRecord>,
@@ -31,14 +31,14 @@ pub(crate) enum SiteChange {
     /// Makes the hub a standby with the settings of `copy` and the documents of `staged`.
     CommitReplacement {
         staged: HubId,
-        copy: Box<RestoredUnit>,
+        copy: Box<StagedHub>,
     },
 }
 
 /// One step of copying the primary's settings. It fences the steps of all lower revisions.
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 #[bincode(decode_context = "Version")]
-pub(crate) struct CopyStep {
+pub struct CopyStep {
     /// The epoch in which this site must be the standby.
     pub(crate) epoch: u64,
     /// The revision of the primary's record that is being copied.
@@ -63,27 +63,13 @@ pub(crate) enum CopiedItem {
 impl SiteChange {
     /// Returns the level that a cluster needs to log the change.
     pub(super) fn level(&self) -> Level {
-        match self {
-            Self::Replace { .. }
-            | Self::BeginReplacement { .. }
-            | Self::CommitReplacement { .. } => Level::V0_5,
-            Self::Copy(step) => CopiedItem::level_of(&step.items),
-        }
-    }
-}
-
-impl CopiedItem {
-    /// Returns the level that a cluster needs to copy the items.
-    pub(crate) fn level_of(items: &[Self]) -> Level {
-        let levels = items.iter().filter_map(|item| match item {
-            Self::Settings(settings) => {
-                let policies = settings.policies.values();
-                policies.map(|policy| policy.permissions.level()).max()
-            }
-            Self::Routing(Some(routing)) => Some(routing.document.level()),
-            Self::Document(key, Some(stored)) => Some(key.kind.level_of(stored)),
-            Self::Routing(None) | Self::Certificate(_) | Self::Document(_, None) => None,
+        let Self::Copy(step) = self else {
+            return Level::FLOOR;
+        };
+        let levels = step.items.iter().filter_map(|item| match item {
+            CopiedItem::Document(key, Some(_)) => Some(key.kind.level()),
+            _ => None,
         });
-        levels.fold(Level::V0_5, Level::max)
+        levels.fold(Level::FLOOR, Level::max)
     }
 }

@@ -111,7 +111,6 @@ impl Decode<Version> for Start {
 bincode::impl_borrow_decode_with_context!(Start, Version);
 
 /// Decodes the layout with marks, as calls between nodes carry it.
-#[doc(hidden)]
 impl Decode<()> for Start {
     fn decode<D: Decoder<Context = ()>>(decoder: &mut D) -> Result<Start, DecodeError> {
         Decode::decode(&mut decoder.with_context(FIRST_VERSION_WITH_MARKS))

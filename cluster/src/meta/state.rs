@@ -24,9 +24,9 @@ use roost_model::{
 };
 
 pub(super) use self::layout::Head;
-use super::command::{MetaCommand, NewUnit};
+use super::command::{HubDefinition, MetaCommand};
 use super::documents::Documents;
-use super::entry::MetaEntry;
+
 use super::outcome::{MetaOutcome, MetaRejection};
 use super::records::{AddressRecord, Move, Reservation, Usage};
 use super::settings::{HubCertificate, HubSettings};
@@ -44,11 +44,11 @@ pub struct MetaState {
     /// The ids of removed nodes, which are never reused.
     pub retired: BTreeSet<NodeId>,
     /// The hubs, by id.
-    pub units: BTreeMap<HubId, UnitRecord>,
+    pub hubs: BTreeMap<HubId, PlacedHub>,
     /// The level that all nodes understand: nothing above it is proposed, stored or sent.
     pub level: Level,
     /// The highest hub id ever assigned. Ids are not reused.
-    pub last_unit: HubId,
+    pub last_hub: HubId,
     /// Counts the changes of the list of hubs, of their certificates, moves, addresses and site records, and of the
     /// cluster key.
     pub revision: u64,
@@ -91,7 +91,7 @@ pub struct NodeRecord {
 /// A hub's settings and the placement of its partitions.
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 #[bincode(decode_context = "Version")]
-pub struct UnitRecord {
+pub struct PlacedHub {
     /// Wanted replicas of each partition.
     pub replication: u8,
     /// For each partition the nodes that hold a replica, the preferred leader first.
@@ -112,28 +112,24 @@ impl MetaState {
 
     /// Returns whether the cluster or one of its hubs was restored or rescued, which leaves no initial placement.
     pub(crate) fn is_recovered(&self) -> bool {
-        self.units.values().any(|hub| hub.initial.is_empty())
+        self.hubs.values().any(|hub| hub.initial.is_empty())
     }
 
     /// The replicas of a partition, the preferred leader first.
     pub fn replicas(&self, hub: HubId, partition: PartitionId) -> &[NodeId] {
-        self.units
+        self.hubs
             .get(&hub)
             .and_then(|hub| hub.placement.get(usize::from(partition.get())))
             .map_or(&[], Vec::as_slice)
     }
 
-    /// Applies an entry; deterministic, and the same on every node.
-    pub(crate) fn apply(&mut self, entry: impl Into<MetaEntry>) -> MetaOutcome {
-        let entry = entry.into();
-        if let Err(error) = self.check_site_allows(&entry) {
+    /// Applies a command; deterministic, and the same on every node.
+    pub(crate) fn apply(&mut self, command: MetaCommand) -> MetaOutcome {
+        if let Err(error) = self.check_site_allows(&command) {
             return MetaOutcome::Rejected(error.into_wire());
         }
-        let result = match entry {
-            MetaEntry::Command(command) => self.try_apply(command),
-            MetaEntry::Site(hub, change) => self.change_site(hub, change),
-        };
-        result.unwrap_or_else(MetaOutcome::Rejected)
+        self.try_apply(command)
+            .unwrap_or_else(MetaOutcome::Rejected)
     }
 
     fn dispatch(&mut self, command: MetaCommand) -> Result<MetaOutcome, MetaRejection> {
@@ -144,8 +140,8 @@ impl MetaState {
             MetaCommand::Form {
                 cluster,
                 nodes,
-                unit: hub,
-            } => self.form(cluster, nodes, *hub)?,
+                definition,
+            } => self.form(cluster, nodes, *definition)?,
             MetaCommand::Announce {
                 node,
                 start,
@@ -154,24 +150,20 @@ impl MetaState {
             } => self.announce(node, start, address, at)?,
             MetaCommand::Join { node, address } => self.join(node, address)?,
             MetaCommand::Remove { node, after } => self.remove(node, after)?,
-            MetaCommand::CreateConsumerGroup {
-                unit: hub,
-                name,
-                limit,
-            } => {
+            MetaCommand::CreateConsumerGroup { hub, name, limit } => {
                 let revision = self.settings_mut(hub)?.create_consumer_group(name, limit)?;
                 return Ok(MetaOutcome::Revised(revision));
             }
-            MetaCommand::DeleteConsumerGroup { unit: hub, name } => {
+            MetaCommand::DeleteConsumerGroup { hub, name } => {
                 let revision = self.settings_mut(hub)?.delete_consumer_group(&name)?;
                 return Ok(MetaOutcome::Revised(revision));
             }
-            MetaCommand::Access { unit: hub, change } => {
+            MetaCommand::Access { hub, change } => {
                 let revision = self.settings_mut(hub)?.change_access(change)?;
                 return Ok(MetaOutcome::Revised(revision));
             }
             MetaCommand::Configure {
-                unit: hub,
+                hub,
                 configuration,
                 read,
             } => {
@@ -183,8 +175,8 @@ impl MetaState {
                 return Ok(MetaOutcome::Revised(revision));
             }
             MetaCommand::Raise { level, asked } => self.raise(level, &asked)?,
-            MetaCommand::CreateUnit(hub) => return self.create_hub(*hub, BTreeSet::new()),
-            MetaCommand::DeleteUnit(hub) => return self.delete_hub(hub),
+            MetaCommand::CreateHub(hub) => return self.create_hub(*hub, BTreeSet::new()),
+            MetaCommand::DeleteHub(hub) => return self.delete_hub(hub),
             MetaCommand::SetClusterKey(key) => return Ok(self.set_cluster_key(key)),
             MetaCommand::SetCertificate(hub, certificate) => {
                 return self.change_certificate(hub, certificate);
@@ -193,7 +185,7 @@ impl MetaState {
             MetaCommand::Address(ip, change) => return self.change_address(ip, change),
             MetaCommand::SetRouting(hub, routing) => return self.set_routing(hub, routing),
             MetaCommand::Document {
-                unit: hub,
+                hub,
                 key,
                 bytes,
                 read,
@@ -202,6 +194,7 @@ impl MetaState {
             }
             MetaCommand::Restore(step) => return self.change_restore(step),
             MetaCommand::Topology(change) => return self.change_topology(change),
+            MetaCommand::Site(hub, change) => return self.change_site(hub, change),
         }
         Ok(MetaOutcome::Done)
     }
@@ -210,7 +203,7 @@ impl MetaState {
         &mut self,
         cluster: u128,
         nodes: Vec<(NodeId, String)>,
-        hub: NewUnit,
+        hub: HubDefinition,
     ) -> Result<(), MetaRejection> {
         if self.is_formed() {
             return Err(MetaRejection::AlreadyFormed);
@@ -297,19 +290,19 @@ impl MetaState {
     }
 
     fn settings_mut(&mut self, hub: HubId) -> Result<&mut HubSettings, MetaRejection> {
-        self.units
+        self.hubs
             .get_mut(&hub)
             .map(|hub| &mut hub.settings)
-            .ok_or(MetaRejection::UnknownUnit)
+            .ok_or(MetaRejection::UnknownHub)
     }
 }
 
-// === impl UnitRecord ===
+// === impl PlacedHub ===
 
-impl UnitRecord {
+impl PlacedHub {
     /// Returns the parameters for recreating the hub in another cluster.
-    pub(crate) fn without_placement(&self) -> NewUnit {
-        NewUnit {
+    pub(crate) fn without_placement(&self) -> HubDefinition {
+        HubDefinition {
             // Cannot truncate: the placement was created from a `u16` count.
             partitions: self.placement.len() as u16,
             replication: self.replication,

@@ -4,17 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
+use roost_admin::Healing;
 use roost_model::NodeId;
-use serde::{Deserialize, Serialize};
 
 use crate::zone::Zone;
 
-/// The default healing delay, which is longer than most machines take to reboot.
-const DEFAULT_DELAY_SECONDS: u64 = 600;
 const MIN_DELAY: Duration = Duration::from_secs(5);
 const MAX_DELAY: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// The zones of the nodes, and the nodes that placement avoids. Stored since level 6.
+/// The zones of the nodes, and the nodes that placement avoids.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Topology {
     pub(crate) zones: BTreeMap<NodeId, Zone>,
@@ -24,17 +22,6 @@ pub struct Topology {
     pub(crate) evacuated: BTreeSet<NodeId>,
     /// `None` in an upgraded cluster until an operator sets it.
     pub(crate) healing: Option<Healing>,
-}
-
-/// The setting for self-healing.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Healing {
-    /// Whether the replicas of a node that stays down are recreated on other nodes.
-    pub enabled: bool,
-    /// How long the node must be down before its replicas are recreated, and how long it must be back before it gets
-    /// replicas again.
-    pub after_seconds: u64,
 }
 
 /// A healing delay out of its range.
@@ -109,38 +96,14 @@ impl Topology {
     }
 }
 
-// === impl Healing ===
-
-impl Healing {
-    /// The setting of a new cluster.
-    pub(crate) const ON: Healing = Healing {
-        enabled: true,
-        after_seconds: DEFAULT_DELAY_SECONDS,
-    };
-
-    /// Checks a value for [`Healing::after_seconds`].
-    ///
-    /// # Errors
-    /// Fails if it is below 5 seconds or above 30 days.
-    pub fn check_delay(delay: Duration) -> Result<(), InvalidHealingDelay> {
-        if (MIN_DELAY..=MAX_DELAY).contains(&delay) {
-            Ok(())
-        } else {
-            Err(InvalidHealingDelay(delay))
-        }
-    }
-
-    pub(crate) fn delay(self) -> Duration {
-        Duration::from_secs(self.after_seconds)
-    }
-}
-
-impl Default for Healing {
-    /// The setting of a cluster that an earlier release has formed.
-    fn default() -> Healing {
-        Healing {
-            enabled: false,
-            ..Healing::ON
-        }
+/// Checks a value for [`Healing::after_seconds`].
+///
+/// # Errors
+/// Fails if it is below 5 seconds or above 30 days.
+pub fn check_healing_delay(delay: Duration) -> Result<(), InvalidHealingDelay> {
+    if (MIN_DELAY..=MAX_DELAY).contains(&delay) {
+        Ok(())
+    } else {
+        Err(InvalidHealingDelay(delay))
     }
 }

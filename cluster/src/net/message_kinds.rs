@@ -1,6 +1,6 @@
 //! The registry of message kinds between nodes. Numbers are never reused.
 //!
-//! A new call implements [`PeerCall`](crate::net::peer_call::PeerCall), which names its level.
+//! A new call implements [`PeerCall`](crate::net::peer_call::PeerCall).
 
 /// Call: a vote request of a group.
 pub(crate) const VOTE: u8 = 1;
@@ -28,17 +28,17 @@ pub(crate) const COMMIT_INDEXES: u8 = 11;
 pub(crate) const CHECKSUM: u8 = 12;
 /// Call: the caller is stopping, and must not be handed leaderships any more.
 pub(crate) const LEAVING: u8 = 13;
-/// Call: reads the peer's clocks. Since level 2.
+/// Call: reads the peer's clocks.
 pub(crate) const CLOCK: u8 = 14;
-/// Call: answered when the peer has applied a revision of the meta state. Since level 3.
+/// Call: answered when the peer has applied a revision of the meta state.
 pub(crate) const AWAIT_REVISION: u8 = 15;
 /// Call: a message for a hub's `Service`.
 pub(crate) const SERVICE_CALL: u8 = 16;
-/// Call: fetches the peer's server certificates. Since level 3.
+/// Call: fetches the peer's server certificates.
 pub(crate) const SERVER_CERTIFICATES: u8 = 18;
-/// Call: fetches the peer's disk usage and replica load. Since level 4.
+/// Call: fetches the peer's disk usage and replica load.
 pub(crate) const USAGE: u8 = 19;
-/// Call: a request about floating IPs. Since level 4.
+/// Call: a request about floating IPs.
 pub(crate) const ADDRESSES: u8 = 20;
 /// Call: compares the peer's log of a group with the caller's.
 pub(crate) const HISTORY: u8 = 21;
@@ -54,49 +54,49 @@ pub(crate) const STORES: u8 = 25;
 pub(crate) const SLOT: u8 = 26;
 /// Call: fetches the backup slots of all partitions that the peer leads.
 pub(crate) const LED_SLOTS: u8 = 27;
-/// Call: drains the peer or reads its progress, or tells it that the caller is drained. Since level 8.
+/// Call: drains the peer or reads its progress, or tells it that the caller is drained.
 pub(crate) const DRAIN: u8 = 40;
-/// Call: fetches the site modes of partitions that the peer leads. Since level 8.
+/// Call: fetches the site modes of partitions that the peer leads.
 pub(crate) const SITE_MODES: u8 = 41;
-/// Call: tells the peer to erase its replicas of a hub whose data is being replaced. Since level 8.
+/// Call: tells the peer to erase its replicas of a hub whose data is being replaced.
 pub(crate) const ERASE_REPLICAS: u8 = 42;
-/// Call: tells the peer how full the caller's disk is. Since level 9.
+/// Call: tells the peer how full the caller's disk is.
 pub(crate) const DISK_NOTICE: u8 = 43;
-/// Call: fetches the use of the peer's disk. Since level 9.
+/// Call: fetches the use of the peer's disk.
 pub(crate) const DISK_REPORT: u8 = 44;
-/// Call: asks which events the peer's replica has, before a snapshot. Since level 9.
+/// Call: asks which events the peer's replica has, before a snapshot.
 pub(crate) const HELD_EVENTS: u8 = 45;
-/// Call: like [`ERASE_REPLICAS`], but the peer keeps and describes its events. Since level 9.
+/// Call: like [`ERASE_REPLICAS`], but the peer keeps and describes its events.
 pub(crate) const ERASE_EXCEPT_EVENTS: u8 = 50;
-/// Call: fetches what the peer knows about a standby's replay. Since level 9.
+/// Call: fetches what the peer knows about a standby's replay.
 pub(crate) const REPLAY_PROGRESS: u8 = 51;
-/// Call: asks whether the peer would start again, and with which certificates. Since level 9.
+/// Call: asks whether the peer would start again, and with which certificates.
 pub(crate) const RESTART_REPORT: u8 = 55;
-/// Call: lists the damaged events that only the peer has, or gives them up. Since level 10.
+/// Call: lists the damaged events that only the peer has, or gives them up.
 pub(crate) const DAMAGED_EVENTS: u8 = 56;
-/// Call: tells the peer when the caller's node certificate expires. Only to releases that support level 10.
+/// Call: tells the peer when the caller's node certificate expires.
 pub(crate) const CERTIFICATE_EXPIRY: u8 = 57;
-/// Call: fetches what a voter knows about its own starts and the caller's. Only to releases that support level 10.
+/// Call: fetches what a voter knows about its own starts and the caller's.
 pub(crate) const STARTS: u8 = 58;
 
 /// Stream: append requests of a group and their responses, in order.
 pub(crate) const APPEND_STREAM: u8 = 1;
 /// Stream: a group's snapshot.
 pub(crate) const SNAPSHOT: u8 = 2;
-/// Stream: a part of a backup, from the peer to the caller. Since level 2.
+/// Stream: a part of a backup, from the peer to the caller.
 pub(crate) const BACKUP: u8 = 3;
-/// Stream: the connections to an address that the caller holds. Since level 4.
+/// Stream: the connections to an address that the caller holds.
 pub(crate) const CONNECTIONS: u8 = 4;
-/// Stream: a page of a partition's log for a subscriber. Since level 7.
+/// Stream: a page of a partition's log for a subscriber.
 pub(crate) const LOG_PAGE: u8 = 5;
-/// Stream: the events that a new standby lacks, from the peer to the caller. Since level 9.
+/// Stream: the events that a new standby lacks, from the peer to the caller.
 pub(crate) const MISSING_EVENTS: u8 = 8;
-/// Stream: events that the peer stages for a new standby. Since level 9.
+/// Stream: events that the peer stages for a new standby.
 pub(crate) const STAGE_EVENTS: u8 = 9;
 /// Stream: a stream for a hub's `Service`.
 pub(crate) const SERVICE_STREAM: u8 = 16;
 
-/// Call or stream: wraps another kind for a hub other than the first. Since level 3.
+/// Call or stream: wraps another kind for a hub other than the first.
 pub(crate) const HUB_ENVELOPE: u8 = 17;
 
 /// Returns whether elections, leases or reads depend on the call, so that it takes priority over client traffic.

@@ -1,5 +1,4 @@
-//! Typed calls between nodes. Each names its level, and [`call_peer`] sends it only to a node whose release supports
-//! it.
+//! Typed calls between nodes. [`call_peer`] sends each only to a node whose release supports it.
 
 use std::time::Duration;
 
@@ -16,8 +15,8 @@ const VERSION: u8 = 1;
 pub(crate) trait PeerCall: Encode + Decode<()> {
     /// Its number in [`crate::net::message_kinds`].
     const KIND: u8;
-    /// The level that introduced the call.
-    const LEVEL: Level;
+    /// The level that introduced the call, if that is above the floor.
+    const LEVEL: Level = Level::FLOOR;
     const TIMEOUT: Duration;
     type Response: Encode + Decode<()>;
 }

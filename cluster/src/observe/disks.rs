@@ -11,7 +11,7 @@ use roost_admin::storage::{CopyStatus, DiskStatus, EventStorage, StorageStatus};
 use roost_engine::{GroupId, recent_sync_micros};
 use roost_model::document::{DiskSettings, DocumentKey, SiteRole, WhenFull};
 use roost_model::duration::to_rough_text;
-use roost_model::{HubId, Level, NodeId};
+use roost_model::{HubId, NodeId};
 use roost_partition::EventUsage;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -42,7 +42,6 @@ pub(crate) struct DiskRequest(Option<u32>);
 
 impl PeerCall for DiskRequest {
     const KIND: u8 = message_kinds::DISK_REPORT;
-    const LEVEL: Level = Level::V0_6;
     const TIMEOUT: Duration = Duration::from_secs(2);
     type Response = DiskReport;
 }
@@ -101,7 +100,7 @@ impl Cluster {
         }
         status.events = describe_events(&meta, &replicas);
         problems.extend(
-            meta.units
+            meta.hubs
                 .keys()
                 .filter_map(|hub| describe_hub(shared, &meta, *hub)),
         );
@@ -149,7 +148,7 @@ pub(crate) async fn handle_request(
     partitions.retain(|partition| group.is_none_or(|group| group == partition.inner.group.id.0));
     let snapshots = Vec::from_iter(partitions.iter().filter_map(|partition| {
         let progress = shared.server.received(partition.inner.group.id)?;
-        Some((partition.unit(), partition.id().get(), progress))
+        Some((partition.hub_id(), partition.id().get(), progress))
     }));
     let mut damaged = shared.storage.state.damaged_files();
     damaged.dedup_by(|next, previous| next.path == previous.path);
@@ -217,7 +216,7 @@ impl DiskReport {
             let hub = hub_of(*group).filter(|hub| !deletes_when_full(meta, *hub))?;
             Some((
                 *usage,
-                &meta.units.get(&hub)?.settings.configuration.retention,
+                &meta.hubs.get(&hub)?.settings.configuration.retention,
             ))
         });
         forecast::time_until_full(self.space.headroom(), &Vec::from_iter(replicas))
@@ -321,7 +320,7 @@ fn describe_hub(shared: &Shared, meta: &MetaState, id: HubId) -> Option<Problem>
 }
 
 fn describe_events(meta: &MetaState, replicas: &BTreeMap<u32, EventUsage>) -> Vec<EventStorage> {
-    let hubs = meta.units.iter().map(|(id, record)| {
+    let hubs = meta.hubs.iter().map(|(id, record)| {
         let own = replicas
             .iter()
             .filter(|(group, _)| hub_of(**group) == Some(*id));

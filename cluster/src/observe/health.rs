@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use roost_admin::TimeSource;
 use roost_model::{HubId, NodeId, PartitionId, Timestamp};
 use tokio::time::Instant;
 
@@ -16,12 +17,11 @@ use crate::control::hub_admin::FIRST_ELECTION_TIMEOUT;
 use crate::control::membership::{is_up_and_caught_up, leads};
 use crate::control::other_cluster::list_foreign;
 use crate::ids::partition_group;
-use crate::meta::UnitRecord;
+use crate::meta::PlacedHub;
 use crate::metrics;
 use crate::replica::group::Group;
 use crate::replica::hosted_hub::HostedHub;
 use crate::shared::{Cluster, Shared};
-use crate::time::TimeSource;
 
 /// How often the health metrics are updated while no link changes.
 const COUNT_INTERVAL: Duration = Duration::from_millis(500);
@@ -131,7 +131,7 @@ impl Cluster {
         // A hub with few replicas can lose its majority while other hubs keep theirs. Stay ready for those hubs.
         let is_available = |group: Group| {
             shared.has_recent_leader(&group)
-                || (meta.units.len() > 1 && !shared.reaches_majority(&group))
+                || (meta.hubs.len() > 1 && !shared.reaches_majority(&group))
         };
         for (hub, partition, replicas) in meta.placements() {
             let id = partition_group(hub, partition);
@@ -252,7 +252,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             warned = Some(Instant::now());
         }
         let before = std::mem::replace(&mut meta, shared.meta_state());
-        for (id, record) in &before.units {
+        for (id, record) in &before.hubs {
             let name = &record.settings.configuration.name;
             if meta.hub_name(*id) != Some(name) {
                 metrics::forget_hub(name, record.placement.len() as u16);
@@ -263,7 +263,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         metrics::nodes_down(meta.nodes.keys().filter(is_down).count());
         metrics::background_share(shared.budget.share());
         metrics::lateness(shared.network.lateness().recent(), shared.lateness.recent());
-        for (id, record) in &meta.units {
+        for (id, record) in &meta.hubs {
             if let Some(hub) = shared.hosted_hub(*id) {
                 measure_hub(&shared, &hub, record);
                 let name = &record.settings.configuration.name;
@@ -277,7 +277,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     }
 }
 
-fn measure_hub(shared: &Shared, hosted: &HostedHub, record: &UnitRecord) {
+fn measure_hub(shared: &Shared, hosted: &HostedHub, record: &PlacedHub) {
     let mut led = hosted.replicas();
     led.retain(|partition| {
         let group = &partition.inner.group;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_model::{HubId, Level, NodeId};
+use roost_model::{HubId, NodeId};
 
 use crate::ids::list_nodes;
 use crate::meta::MetaState;
@@ -30,12 +30,7 @@ pub(crate) struct Findings {
 impl Findings {
     /// Collects the findings from this node's view of the cluster.
     pub(crate) fn at(shared: &Shared, meta: &MetaState) -> Findings {
-        let mut findings = Findings::of(meta, |node| shared.reaches(node));
-        if shared.zone.is_some() && meta.is_formed() && meta.level < Level::DOCUMENTS {
-            let note = "zones are ignored until `roost cluster upgrade` has finished the upgrade";
-            findings.notes.push(note.to_owned());
-        }
-        findings
+        Findings::of(meta, |node| shared.reaches(node))
     }
 
     fn of(meta: &MetaState, is_up: impl Fn(NodeId) -> bool) -> Findings {
@@ -45,7 +40,7 @@ impl Findings {
         }
         if !meta.topology.zones.is_empty() {
             findings.check_names(meta);
-            for hub in meta.units.keys() {
+            for hub in meta.hubs.keys() {
                 findings.check_spread(meta, *hub);
             }
         }
@@ -115,7 +110,7 @@ impl Findings {
     }
 
     fn check_spread(&mut self, meta: &MetaState, id: HubId) {
-        let (topology, Some(hub)) = (&meta.topology, meta.units.get(&id)) else {
+        let (topology, Some(hub)) = (&meta.topology, meta.hubs.get(&id)) else {
             return;
         };
         let shares_zone = |replicas: &&Vec<NodeId>| {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use futures::future::join_all;
-use roost_model::{Level, NodeId};
+use roost_model::NodeId;
 use tokio::time::timeout;
 
 use crate::blocking;
@@ -27,7 +27,6 @@ pub(crate) struct RestartRequest;
 
 impl PeerCall for RestartRequest {
     const KIND: u8 = message_kinds::RESTART_REPORT;
-    const LEVEL: Level = Level::V0_6;
     const TIMEOUT: Duration = Duration::from_secs(2);
     type Response = RestartReport;
 }
@@ -44,7 +43,7 @@ impl Cluster {
     }
 
     /// Returns why each node would not come back from a restart, or `None` if it would. Omits the nodes that do not
-    /// respond or run an earlier release.
+    /// respond.
     pub async fn survey_restarts(&self) -> BTreeMap<NodeId, Option<String>> {
         let shared = self.shared();
         let meta = shared.meta_state();

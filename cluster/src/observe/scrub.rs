@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use futures::future::join_all;
-use roost_model::{HubId, Level, NodeId, PartitionId};
+use roost_model::{HubId, NodeId, PartitionId};
 use roost_partition::{RowCursor, SliceChecksum};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -51,7 +51,6 @@ pub(crate) struct ReadSlice {
 
 impl PeerCall for ReadSlice {
     const KIND: u8 = message_kinds::SCRUB;
-    const LEVEL: Level = Level::DOCUMENTS;
     const TIMEOUT: Duration = Duration::from_secs(10);
     type Response = Option<SliceChecksum>;
 }
@@ -99,7 +98,7 @@ async fn compare_slice(shared: &Shared, partition: &PartitionHandle) -> Option<(
     sleep(APPLY_RATE_WINDOW).await;
     let now = applied()?;
     let request = ReadSlice {
-        hub: partition.unit(),
+        hub: partition.hub_id(),
         partition: partition.id(),
         index: now + now.saturating_sub(before),
         from: partition.inner.scrub.lock().cursor.clone(),
@@ -153,7 +152,7 @@ fn record(
     let next = by_checksum.pop_first().and_then(|(slice, _)| slice.next);
     if next.is_none() {
         state.finished = Some(Instant::now());
-        metrics::scrub_pass_finished(meta.hub_label(partition.unit()));
+        metrics::scrub_pass_finished(meta.hub_label(partition.hub_id()));
     }
     let slices = partition.reader().event_bytes() / SLICE_BYTES as u64;
     state.advance(next.unwrap_or_default(), MIN_EVENT_SLICES.max(slices / 8));

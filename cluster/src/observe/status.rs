@@ -3,91 +3,38 @@
 use std::collections::BTreeSet;
 
 use openraft::async_runtime::watch::WatchReceiver as _;
-use roost_admin::monitor::{Problem, ProblemSeverity};
-use roost_admin::{HubStatus, NodeStatus, PartitionStatus};
+use roost_admin::{ClusterStatus, HubReport, HubStatus, NodeStatus, PartitionStatus};
 use roost_engine::GroupId;
 use roost_model::{HubId, NodeId, PartitionId};
-use serde::Serialize;
 
 use crate::hub::Hub;
 use crate::ids::{META_GROUP, partition_group};
-use crate::meta::{Healing, MetaState, UnitRecord};
-use crate::time::TimeSource;
+use crate::meta::{MetaState, PlacedHub};
 
-/// The cluster as one node sees it. [`roost_admin::ClusterStatus`] is the form that also reads older releases.
-#[derive(Debug, Clone, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ClusterStatus {
-    /// The cluster's name.
-    pub name: String,
-    /// The responding node.
-    pub answered_by: u64,
-    /// The meta group's leader, if known.
-    pub meta_leader: Option<u64>,
-    /// All nodes.
-    pub nodes: Vec<NodeStatus>,
-    /// All hubs, the oldest first.
-    pub hubs: Vec<HubStatus>,
-    /// The hub whose partitions are listed.
-    pub hub: String,
-    /// All partitions of that hub.
-    pub partitions: Vec<PartitionStatus>,
-    /// The cluster's time, according to the responding node.
-    pub time: String,
-    /// See [`TimeSource`].
-    pub clock: TimeSource,
-    /// The level at which the cluster works.
-    pub level: u8,
-    /// The highest level that the responding node's release supports.
-    pub newest_level: u8,
-    /// The setting for self-healing.
-    pub healing: Healing,
-    /// Empty when every node is up and every partition of every hub has all its replicas.
-    pub problems: Vec<String>,
-    /// Warnings that are not yet failures.
-    pub notes: Vec<String>,
-}
-
-// === impl ClusterStatus ===
-
-impl ClusterStatus {
-    /// Appends the text of each finding to the problems or the notes.
-    #[must_use]
-    pub fn with_findings(mut self, findings: &[Problem]) -> Self {
-        for finding in findings {
-            match finding.severity {
-                ProblemSeverity::Error => self.problems.push(finding.title.clone()),
-                _ => self.notes.push(finding.title.clone()),
-            }
-        }
-        self
+/// Fills in the leader fields and counts.
+pub(crate) fn set_leaders(
+    status: &mut ClusterStatus,
+    meta: &MetaState,
+    shown: HubId,
+    leader: impl Fn(GroupId) -> Option<u64>,
+) {
+    status.meta_leader = leader(META_GROUP);
+    let leader_of = |hub_id, number| leader(partition_group(hub_id, PartitionId(number)));
+    for partition in &mut status.partitions {
+        partition.leader = leader_of(shown, partition.id);
     }
-
-    /// Fills in the leader fields and counts.
-    pub(crate) fn set_leaders(
-        &mut self,
-        meta: &MetaState,
-        shown: HubId,
-        leader: impl Fn(GroupId) -> Option<u64>,
-    ) {
-        self.meta_leader = leader(META_GROUP);
-        let leader_of = |hub_id, number| leader(partition_group(hub_id, PartitionId(number)));
-        for partition in &mut self.partitions {
-            partition.leader = leader_of(shown, partition.id);
-        }
-        for hub in &mut self.hubs {
-            hub.led = (0..hub.partitions)
-                .filter_map(|number| leader_of(HubId(hub.id), number))
-                .count() as u16;
-        }
-        let leaders: Vec<u64> = meta.partition_groups().filter_map(leader).collect();
-        for node in &mut self.nodes {
-            node.leads = leaders.iter().filter(|leader| **leader == node.id).count();
-        }
+    for HubReport { status: hub, .. } in &mut status.hubs {
+        hub.led = (0..hub.partitions)
+            .filter_map(|number| leader_of(HubId(hub.id), number))
+            .count() as u16;
+    }
+    let leaders: Vec<u64> = meta.partition_groups().filter_map(leader).collect();
+    for node in &mut status.nodes {
+        node.leads = leaders.iter().filter(|leader| **leader == node.id).count();
     }
 }
 
-fn hub_status(meta: &MetaState, id: HubId, hub: &UnitRecord) -> HubStatus {
+fn hub_report(meta: &MetaState, id: HubId, hub: &PlacedHub) -> HubReport {
     let configuration = &hub.settings.configuration;
     let nodes: BTreeSet<u64> = hub
         .placement
@@ -95,7 +42,7 @@ fn hub_status(meta: &MetaState, id: HubId, hub: &UnitRecord) -> HubStatus {
         .flatten()
         .map(|node| node.get())
         .collect();
-    HubStatus {
+    let status = HubStatus {
         id: id.0,
         name: configuration.name.to_string(),
         aliases: configuration
@@ -119,6 +66,12 @@ fn hub_status(meta: &MetaState, id: HubId, hub: &UnitRecord) -> HubStatus {
             .map(|(ip, record)| (ip, record.holder.get()))
             .collect(),
         moving: meta.move_of(id).map(|moving| moving.phase),
+    };
+    let site = meta.site(id);
+    HubReport {
+        status,
+        site_role: site.role.into(),
+        has_other_site: site.peer.is_some(),
     }
 }
 
@@ -157,9 +110,9 @@ impl Hub {
             meta_leader: None,
             nodes: nodes.collect(),
             hubs: meta
-                .units
+                .hubs
                 .iter()
-                .map(|(id, hub)| hub_status(&meta, *id, hub))
+                .map(|(id, hub)| hub_report(&meta, *id, hub))
                 .collect(),
             hub: self.label(),
             partitions: partitions.collect(),
@@ -172,7 +125,7 @@ impl Hub {
             notes: Vec::new(),
         };
         let leader = |group| Some(shared.live_leader(&shared.group(group)?)?.get());
-        status.set_leaders(&meta, self.id(), leader);
+        set_leaders(&mut status, &meta, self.id(), leader);
         status
     }
 

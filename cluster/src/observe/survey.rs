@@ -5,6 +5,7 @@ mod sites;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use roost_admin::ClusterStatus;
 use roost_admin::monitor::{Problem, ProblemKind};
 use roost_engine::GroupId;
 use roost_model::{HubId, NodeId, PartitionId};
@@ -17,7 +18,7 @@ use crate::ids::partition_group;
 use crate::meta::MetaState;
 use crate::observe::finding::Finding;
 use crate::observe::redundancy::Findings;
-use crate::observe::status::ClusterStatus;
+use crate::observe::status::set_leaders;
 use crate::site;
 use crate::slot;
 use crate::slot::status::SlotStatus;
@@ -88,7 +89,9 @@ impl Hub {
         // Read the state again, since the queries may have been slow.
         let meta = shared.meta_state();
         let mut status = self.status();
-        status.set_leaders(&meta, self.id(), |group| leaders.get(&group.0).copied());
+        set_leaders(&mut status, &meta, self.id(), |group| {
+            leaders.get(&group.0).copied()
+        });
         for partition in &mut status.partitions {
             let group = partition_group(self.id(), PartitionId(partition.id));
             let voters = led.get(&group.0).map(all_voters).unwrap_or_default();
@@ -228,7 +231,8 @@ fn notes(status: &ClusterStatus) -> Vec<String> {
          `roost cluster upgrade`"
             .to_owned()
     });
-    let moving = status.hubs.iter().filter(|hub| hub.moving.is_some());
+    let hubs = status.hubs.iter().map(|hub| &hub.status);
+    let moving = hubs.filter(|hub| hub.moving.is_some());
     let moving = moving.map(|hub| {
         format!(
             "{0} is moving: `roost hub move {0}` shows its progress",
@@ -257,12 +261,11 @@ fn list(mut partitions: impl ExactSizeIterator<Item = u16>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use roost_admin::{NodeStatus, PartitionStatus};
+    use roost_admin::{NodeStatus, PartitionStatus, TimeSource};
 
     use super::*;
     use crate::ids::FIRST_HUB;
     use crate::meta::samples::with_hubs;
-    use crate::time::TimeSource;
 
     /// A healthy cluster with three nodes and one partition.
     pub(super) fn status() -> ClusterStatus {
@@ -353,7 +356,7 @@ mod tests {
         assert_eq!(texts(&broken, &with_hubs(&[1]), &BTreeMap::new()), expected);
 
         let mut moving = with_hubs(&[1]);
-        moving.units.get_mut(&FIRST_HUB).unwrap().placement[0] = [1, 2, 4].map(NodeId).into();
+        moving.hubs.get_mut(&FIRST_HUB).unwrap().placement[0] = [1, 2, 4].map(NodeId).into();
         let expected = [
             "replicas are being created: partition 0",
             "node 3 is behind: partition 0",

@@ -90,17 +90,9 @@ impl ClusterBuilder {
         let mut positions = vec![(META_GROUP, first)];
         for (hub, id, _) in hubs.placements() {
             let group = partition_group(hub, id);
-            roost_partition::save_last_messages(&self.state, group, id, Level::NEWEST)?;
-            roost_partition::schedule_wills(&self.state, group, now, Level::NEWEST)?;
-            let position = roost_partition::fork_at_level(
-                &self.state,
-                group,
-                id,
-                members.clone(),
-                now,
-                0,
-                Level::NEWEST,
-            )?;
+            roost_partition::save_last_messages(&self.state, group, id)?;
+            roost_partition::schedule_wills(&self.state, group, now)?;
+            let position = roost_partition::fork(&self.state, group, id, members.clone(), now, 0)?;
             positions.push((group, position));
         }
         let parent = hubs.cluster;
@@ -133,7 +125,6 @@ fn meta_state(hubs: MetaState, cluster_nodes: ClusterNodes) -> MetaState {
             .map(|(node, address)| (node, NodeRecord::new(address)))
             .collect(),
         retired: cluster_nodes.retired,
-        // Release 0.1 cannot read a forked partition.
         level: Level::NEWEST,
         // These refer to nodes of the former cluster. Addresses stay, and get new holders.
         restores: Default::default(),
@@ -144,8 +135,8 @@ fn meta_state(hubs: MetaState, cluster_nodes: ClusterNodes) -> MetaState {
     };
     state
         .documents
-        .retain(|hub, _| state.units.contains_key(hub));
-    for hub in state.units.values_mut() {
+        .retain(|hub, _| state.hubs.contains_key(hub));
+    for hub in state.hubs.values_mut() {
         hub.placement.iter_mut().for_each(Vec::clear);
         // Leave no initial members: the Raft groups already exist, so no node may initialize an empty one.
         hub.initial.clear();

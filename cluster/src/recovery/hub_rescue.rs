@@ -15,7 +15,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use openraft::storage::RaftLogStorage as _;
 pub use roost_admin::RescuedPartition;
-use roost_model::{HubId, Level, NodeId, PartitionId};
+use roost_model::{HubId, NodeId, PartitionId};
 use roost_partition::Position;
 use serde::{Deserialize, Serialize};
 
@@ -45,7 +45,6 @@ const LEADERS_TIMEOUT: Duration = Duration::from_secs(20);
 /// The plan or result of a hub's rescue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct HubRescue {
     /// The nodes that are down and may hold replicas of these partitions. A rescue retires them.
     pub lost: BTreeSet<u64>,
@@ -67,7 +66,6 @@ pub(crate) struct ForkReplica {
 
 impl PeerCall for ForkReplica {
     const KIND: u8 = message_kinds::FORK;
-    const LEVEL: Level = Level::DOCUMENTS;
     /// A fork's duration grows with the log and the twins. The call fails when the node dies or its disk hangs.
     const TIMEOUT: Duration = Duration::MAX;
     type Response = ();
@@ -148,7 +146,6 @@ impl HubRescue {
 
 async fn survey(cluster: &Cluster, hub: HubId) -> Result<(HubRescue, Reports), HubAdminError> {
     let shared = cluster.shared();
-    cluster.require_level(Level::DOCUMENTS).await?;
     let nodes = shared.meta_state().nodes.keys().copied().collect();
     let (leaders, reports) = tokio::join!(shared.query_leaders(&nodes), shared.query_reports());
     let led = BTreeSet::from_iter(leaders.iter().flat_map(|(_, led)| led).map(|led| led.group));
@@ -249,7 +246,7 @@ async fn fork(shared: &Shared, request: ForkReplica) -> Result<(), RecoveryError
         voters,
     } = request;
     let _hosting = shared.hosting.write().await;
-    let hosted = shared.hosted_hub(hub).ok_or(MetaRejection::UnknownUnit)?;
+    let hosted = shared.hosted_hub(hub).ok_or(MetaRejection::UnknownHub)?;
     if let Some(replica) = hosted.replica(id) {
         hosting::stop_replica(shared, &hosted, &replica).await;
     }
@@ -271,17 +268,10 @@ async fn fork(shared: &Shared, request: ForkReplica) -> Result<(), RecoveryError
             Ok(partition.apply_entries(entries).map(drop)?)
         })?;
         drop(partition);
-        roost_partition::save_last_messages(&survivor.state, group, id, meta.level)?;
-        roost_partition::schedule_wills(&survivor.state, group, now, meta.level)?;
-        let fork = roost_partition::fork_at_level(
-            &survivor.state,
-            group,
-            id,
-            voters_bytes(voters),
-            now,
-            term,
-            meta.level,
-        )?;
+        roost_partition::save_last_messages(&survivor.state, group, id)?;
+        roost_partition::schedule_wills(&survivor.state, group, now)?;
+        let fork =
+            roost_partition::fork(&survivor.state, group, id, voters_bytes(voters), now, term)?;
         Ok::<_, RecoveryError>(fork)
     });
     let fork = forked.await??;

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use roost_engine::StateStore;
 use roost_model::document::{DocumentKind, RestoreGrace};
-use roost_model::{HubId, Level, NodeId, PartitionId, Timestamp};
+use roost_model::{HubId, NodeId, PartitionId, Timestamp};
 use roost_partition::{
     BackupRow, Partition, PartitionBackup, Position, Reader, invariant, suspend_jobs,
 };
@@ -36,9 +36,7 @@ use crate::blocking;
 use crate::control::hosting;
 use crate::control::hub_admin::{FIRST_ELECTION_TIMEOUT, HubAdminError};
 use crate::ids::partition_group;
-use crate::meta::{
-    Documents, MetaCommand, MetaRejection, Reservation, RestoreCommand, RestoredUnit,
-};
+use crate::meta::{Documents, MetaCommand, MetaRejection, Reservation, RestoreCommand, StagedHub};
 use crate::replica::raft::encoding::voters_bytes;
 use crate::shared::{Cluster, Shared};
 pub(crate) use event_writer::receive_events;
@@ -63,22 +61,11 @@ pub struct HubRestore {
 }
 
 impl HubRestore {
-    /// Returns the lowest level of a cluster that can take the hub.
-    pub fn required_level(hub: &HubRecord) -> Level {
-        hub.documents
-            .iter()
-            .filter(|(key, _)| !Documents::OPTIONAL_KINDS.contains(&key.kind))
-            .map(|(key, stored)| key.kind.level_of(stored))
-            .chain(hub.routing.iter().map(|routing| routing.document.level()))
-            .fold(Level::DOCUMENTS.max(hub.unit.policy_level()), Level::max)
-    }
-
     /// Checks that the cluster can host the hub, and reserves an id for it.
     ///
     /// # Errors
     /// [`HubAdminError`], for example if another hub has one of its names or no cluster key has been created.
     pub async fn begin(cluster: &Cluster, hub: &HubRecord) -> Result<HubRestore, HubAdminError> {
-        cluster.require_level(Self::required_level(hub)).await?;
         plan(cluster.shared(), hub)?;
         Self::reserve(cluster, hub.at).await
     }
@@ -106,25 +93,17 @@ impl HubRestore {
     }
 
     /// Returns the id of the restored hub.
-    pub fn unit(&self) -> HubId {
+    pub fn hub_id(&self) -> HubId {
         self.hub
     }
 
     /// Writes rows of a partition. Blocks on disk I/O.
     ///
     /// # Errors
-    /// A row is damaged or needs a higher level than the cluster's, the disk is nearly full, or the database fails.
+    /// A row is damaged, the disk is nearly full, or the database fails.
     pub fn write(&self, partition: PartitionId, rows: &[BackupRow]) -> Result<(), RecoveryError> {
         let shared = self.cluster.shared();
         check_room(shared, 0)?;
-        let level = shared.meta_state().level;
-        if level < Level::NEWEST {
-            for row in rows {
-                if row.level()? > level {
-                    return Err(HubAdminError::UpgradeUnfinished.into());
-                }
-            }
-        }
         let group = partition_group(self.hub, partition);
         Ok(self.writer.write(&shared.storage.state, group, rows)?)
     }
@@ -165,13 +144,11 @@ impl HubRestore {
                 .await??;
         start_logs(shared, hub_id, forks).await?;
         let grace = RestoreGrace::starting_at(shared.time.now());
-        let level = shared.meta_state().level;
         let id = shared.meta_state().hub_id(hub_id);
         let documents = Arc::make_mut(&mut hub.documents);
-        documents.set_grace((level >= Level::V0_4).then_some(grace));
-        match id.filter(|_| level >= Level::V0_5) {
-            Some(id) => documents.inherit_lineage(id),
-            None => documents.remove_optional(),
+        documents.set_grace(Some(grace));
+        if let Some(id) = id {
+            documents.inherit_lineage(id);
         }
         self.stage_documents(&hub.documents).await?;
         let commit = RestoreCommand::Commit(hub_id, Box::new(restored));
@@ -210,17 +187,17 @@ impl Drop for HubRestore {
 }
 
 /// Places the hub, and checks that the cluster can take it.
-fn plan(shared: &Shared, hub: &HubRecord) -> Result<RestoredUnit, HubAdminError> {
+fn plan(shared: &Shared, hub: &HubRecord) -> Result<StagedHub, HubAdminError> {
     let meta = shared.meta_state();
-    let restored = RestoredUnit {
-        unit: hub.unit.clone(),
+    let restored = StagedHub {
+        definition: hub.definition.clone(),
         certificate: hub.certificate.clone(),
         routing: hub.routing.clone(),
         home: hub.home.clone(),
-        placement: meta.first_placement(&hub.unit, &hub.home),
+        placement: meta.first_placement(&hub.definition, &hub.home),
     };
     meta.check_restored(&restored)?;
-    meta.check_majorities(&hub.unit, &hub.home, |node| shared.reaches(node))?;
+    meta.check_majorities(&hub.definition, &hub.home, |node| shared.reaches(node))?;
     Ok(restored)
 }
 
@@ -234,7 +211,6 @@ fn fork_all(
 ) -> Result<Vec<Position>, RecoveryError> {
     let state = &shared.storage.state;
     let now = shared.time.now();
-    let level = shared.meta_state().level;
     let mut forks = Vec::new();
     for (id, nodes) in (0..).map(PartitionId).zip(placement) {
         let group = partition_group(hub, id);
@@ -242,11 +218,11 @@ fn fork_all(
         partition
             .ok_or_else(|| RecoveryError::Inconsistent(id, "it is missing".to_owned()))?
             .finish_restore(state, group)?;
-        suspend_jobs(state, group, &(backed_up_at..now), level)?;
-        roost_partition::save_last_messages(state, group, id, level)?;
-        roost_partition::schedule_wills(state, group, now, level)?;
+        suspend_jobs(state, group, &(backed_up_at..now))?;
+        roost_partition::save_last_messages(state, group, id)?;
+        roost_partition::schedule_wills(state, group, now)?;
         let voters = first_voters(shared, nodes);
-        let fork = roost_partition::fork_at_level(state, group, id, voters, now, 0, level)?;
+        let fork = roost_partition::fork(state, group, id, voters, now, 0)?;
         forks.push(fork);
         open_checked(state, hub, id)?;
     }

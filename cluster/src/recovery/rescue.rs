@@ -151,14 +151,14 @@ impl Rescue {
     /// The hubs that would be rescued.
     pub fn hubs(&self) -> impl Iterator<Item = &HubName> {
         self.state
-            .units
+            .hubs
             .values()
             .map(|hub| &hub.settings.configuration.name)
     }
 
     /// Returns the hubs that have a copy at another site.
     pub fn hubs_with_other_site(&self) -> impl Iterator<Item = &HubName> {
-        let hubs = self.state.units.iter();
+        let hubs = self.state.hubs.iter();
         hubs.filter(|(id, _)| self.state.site(**id).peer.is_some())
             .map(|(_, hub)| &hub.settings.configuration.name)
     }
@@ -231,7 +231,7 @@ impl Rescue {
                 modes.entry(hub).or_default().push(mode);
             }
         }
-        for hub in Vec::from_iter(self.state.units.keys().copied()) {
+        for hub in Vec::from_iter(self.state.hubs.keys().copied()) {
             let modes = modes.remove(&hub).unwrap_or_default();
             self.state.rescue_site(hub, &modes)?;
         }

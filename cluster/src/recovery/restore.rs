@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
+use roost_admin::Healing;
 use roost_model::document::{DocumentKind, RestoreGrace};
-use roost_model::{HubId, Level, NodeId, PartitionId, Timestamp};
+use roost_model::{HubId, NodeId, PartitionId, Timestamp};
 use roost_partition::{BackupRow, Partition, PartitionBackup, suspend_jobs};
 
 use super::RecoveryError;
@@ -15,7 +16,7 @@ use crate::backup::HubRecord;
 use crate::config::ClusterSettings;
 use crate::control::hub_admin::new_cluster_key;
 use crate::ids::partition_group;
-use crate::meta::{AddressCommand, Healing, MetaCommand, MetaRejection, MetaState, Topology};
+use crate::meta::{AddressCommand, MetaCommand, MetaRejection, MetaState, Topology};
 use crate::replica::storage::{LOG, STATE, switch};
 
 /// A restore in progress. Its methods block on the disk; dropped before its commit, it leaves nothing behind.
@@ -96,22 +97,22 @@ impl Restore {
             ..MetaState::default()
         };
         for (mut hub, partitions) in hubs {
-            let replication = hub.unit.replication;
-            let new_hub = Box::new(hub.unit);
+            let replication = hub.definition.replication;
+            let new_hub = Box::new(hub.definition);
             let name = &new_hub.settings.configuration.name;
             if state.hub_named(name.as_str()).is_some() {
                 return Err(MetaRejection::NameTaken(name.to_string()).into());
             }
             state.try_apply(if state.is_formed() {
-                MetaCommand::CreateUnit(new_hub)
+                MetaCommand::CreateHub(new_hub)
             } else {
                 MetaCommand::Form {
                     cluster: hub.cluster,
                     nodes: cluster_nodes.nodes.clone(),
-                    unit: new_hub,
+                    definition: new_hub,
                 }
             })?;
-            let id = state.last_unit;
+            let id = state.last_hub;
             state.try_apply(MetaCommand::SetCertificate(id, hub.certificate))?;
             state
                 .routing
@@ -132,13 +133,13 @@ impl Restore {
                     .unwrap_or(cluster_nodes.me);
                 state.try_apply(MetaCommand::Address(
                     ip,
-                    AddressCommand::Add { unit: id, holder },
+                    AddressCommand::Add { hub: id, holder },
                 ))?;
             }
             for (number, partition) in (0..).zip(partitions.as_ref()) {
                 let group = partition_group(id, PartitionId(number));
                 partition.finish_restore(&self.builder.state, group)?;
-                suspend_jobs(&self.builder.state, group, &(hub.at..now), Level::NEWEST)?;
+                suspend_jobs(&self.builder.state, group, &(hub.at..now))?;
             }
         }
         self.builder.commit(state, cluster_nodes, now).await

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 
 use super::RecoveryError;
 use crate::ids::{META_GROUP, partition_group};
-use crate::meta::{MetaEntry, MetaMachine, MetaState};
+use crate::meta::{MetaCommand, MetaMachine, MetaState};
 use crate::replica::raft::encoding::{get_membership, position};
 use crate::replica::raft::log_store::LogStore;
 use crate::replica::raft::state_machine::payload;
@@ -137,7 +137,7 @@ impl Survivor {
         self.replay(META_GROUP, machine.applied().position, |entries| {
             for (_, payload) in entries {
                 if let Payload::Command(bytes) = payload {
-                    let entry = MetaEntry::decode(Level::NEWEST, &bytes);
+                    let entry = MetaCommand::from_bytes(Level::NEWEST, &bytes);
                     state.apply(entry.map_err(io::Error::other)?);
                 }
             }

@@ -11,7 +11,7 @@ use openraft::errors::Fatal;
 use openraft::raft::linearizable_read::LinearizerOption;
 use openraft::{Config, RaftState, ServerState};
 use roost_engine::{GroupId, SeededBug};
-use roost_model::{Level, NodeId};
+use roost_model::NodeId;
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -150,12 +150,12 @@ impl Group {
             flushed.clone(),
         );
         let machine_dropped = state_machine.dropped.clone();
-        let (network, newest) = (host.network, host.config.newest_level);
-        let start_check = (id == META_GROUP && newest >= Level::V0_7).then(|| {
+        let network = host.network;
+        let start_check = (id == META_GROUP).then(|| {
             let (me, meta) = (host.config.me(), host.meta.clone());
             StartCheck::new(me, storage.start, network.clone(), meta, log.clone())
         });
-        let guard = HistoryGuard::new(id, network.clone(), log.clone(), newest, start_check);
+        let guard = HistoryGuard::new(id, network.clone(), log.clone(), start_check);
         let deferral = Arc::<Deferral>::default();
         let peers = PeerFactory {
             deferral: deferral.clone(),

@@ -79,7 +79,7 @@ impl PartitionHandle {
     }
 
     /// Returns the id of the partition's hub.
-    pub fn unit(&self) -> HubId {
+    pub fn hub_id(&self) -> HubId {
         self.inner.hub
     }
 

@@ -181,10 +181,10 @@ fn check(
     cluster_level: impl FnOnce() -> Level,
 ) -> Result<(), ProposeError> {
     let needed = operations.iter().map(Operation::level).max();
-    if needed.is_some_and(|needed| needed > Level::FIRST && needed > cluster_level()) {
+    if needed.is_some_and(|needed| needed > Level::FLOOR && needed > cluster_level()) {
         return Err(ProposeError::UpgradeUnfinished);
     }
-    let is_for_site = |operation: &Operation| matches!(operation, Operation::SiteCommand(_));
+    let is_for_site = |operation: &Operation| matches!(operation, Operation::ChangeSite(_));
     match records + operations.iter().map(Operation::size_hint).sum::<usize>() {
         ..=MAX_PROPOSAL_BYTES => Ok(()),
         bytes if bytes <= MAX_REPLAY_BYTES && operations.iter().any(is_for_site) => Ok(()),
@@ -269,7 +269,7 @@ async fn submit(
     let (responder, receiver) = OneshotResponder::<TypeConfig, _>::new_pair();
     let mut write = target
         .raft
-        .write(Proposal::compress(bytes, meta.level))
+        .write(Proposal::compress(bytes))
         .responder(responder);
     if !SeededBug::UnfencedProposal.is_in() {
         write = write.with_leader(log_id(entry.term, 0).leader_id);
@@ -311,7 +311,7 @@ fn hub_events(meta: &MetaState, hub_id: HubId, operations: &[Operation]) -> Opti
     if operations.iter().all(telemetry) {
         return None;
     }
-    let hub = &meta.units.get(&hub_id)?.settings.configuration;
+    let hub = &meta.hubs.get(&hub_id)?.settings.configuration;
     let routing = meta.routing.get(&hub_id);
     let sources = routing.map_or(hub.events, |routing| routing.event_sources(hub.events));
     (!sources.is_empty()).then(|| HubEvents::new(&hub.name, sources))
@@ -330,7 +330,7 @@ fn propose_error(error: ClientWriteError<TypeConfig>) -> ProposeError {
 mod tests {
     use bytes::Bytes;
     use roost_model::routing::RouteWorkerId;
-    use roost_partition::{DeleteLane, LogEntry, Position, SiteCommand};
+    use roost_partition::{ChangeSite, DeleteRouteWorker, LogEntry, Position};
 
     use super::*;
 
@@ -354,13 +354,11 @@ mod tests {
     }
 
     #[test]
-    fn a_command_above_the_level_of_the_cluster_or_too_long_for_a_frame_is_refused() {
-        let operations = [Operation::from(DeleteLane(RouteWorkerId::default()))];
-        let early = check(&operations, 0, || Level::MOVES);
-        assert_eq!(early, Err(ProposeError::UpgradeUnfinished));
-        assert_eq!(check(&operations, 0, || Level::ROUTES), Ok(()));
-        assert_eq!(check(&[], MAX_PROPOSAL_BYTES, || Level::FIRST), Ok(()));
-        let long = check(&[], MAX_PROPOSAL_BYTES + 1, || Level::FIRST);
+    fn a_proposal_that_is_too_long_for_a_frame_is_refused() {
+        let operations = [Operation::from(DeleteRouteWorker(RouteWorkerId::default()))];
+        assert_eq!(check(&operations, 0, || Level::FLOOR), Ok(()));
+        assert_eq!(check(&[], MAX_PROPOSAL_BYTES, || Level::FLOOR), Ok(()));
+        let long = check(&[], MAX_PROPOSAL_BYTES + 1, || Level::FLOOR);
         assert_eq!(long, Err(ProposeError::TooLarge(MAX_PROPOSAL_BYTES + 1)));
     }
 
@@ -368,13 +366,13 @@ mod tests {
     fn a_replay_may_wrap_an_entry_of_the_largest_size() {
         let replay = |bytes: usize| {
             let position = Position { index: 1, term: 1 };
-            let operation = SiteCommand::Replay {
+            let operation = ChangeSite::Replay {
                 epoch: 0,
                 first_index: 1,
                 entries: vec![LogEntry::new(position, None, vec![0; bytes].into())],
                 replicated_at: None,
             };
-            check(&[operation.into()], 0, || Level::V0_5)
+            check(&[operation.into()], 0, || Level::FLOOR)
         };
         assert_eq!(replay(MAX_PROPOSAL_BYTES + (1 << 20)), Ok(()));
         let long = replay(MAX_REPLAY_BYTES + 1);

@@ -28,7 +28,7 @@ impl Hub {
     pub async fn record_for_standby(&self) -> Result<(u64, HubRecord), SiteError> {
         let meta = self.current_meta().await?;
         let found = meta.standby_revision(self.id()).zip(self.record_in(&meta));
-        found.ok_or_else(|| MetaRejection::UnknownUnit.into())
+        found.ok_or_else(|| MetaRejection::UnknownHub.into())
     }
 
     /// Makes the settings, routing, certificate and documents of a standby equal to the primary's, apart from what is
@@ -49,16 +49,13 @@ impl Hub {
             return Ok(());
         }
         self.check_is_same_hub(&meta, &record)?;
-        let settings_revision = record.unit.settings.revision;
+        let settings_revision = record.definition.settings.revision;
         let source = blocking::run(move || record.validate().map(|()| into_items(record)))
             .await
             .map_err(SiteError::transient)?
             .map_err(|error| {
                 SiteError::permanent(format!("the primary's record cannot be copied: {error}"))
             })?;
-        if CopiedItem::level_of(&source) > meta.level {
-            return Err(MetaRejection::UpgradeUnfinished.into());
-        }
         let fence = CopyStep {
             epoch,
             revision,
@@ -98,10 +95,10 @@ impl Hub {
     }
 
     fn check_is_same_hub(&self, meta: &MetaState, record: &HubRecord) -> Result<(), SiteError> {
-        let own = meta.units.get(&self.id());
-        let own = own.ok_or(MetaRejection::UnknownUnit)?;
+        let own = meta.hubs.get(&self.id());
+        let own = own.ok_or(MetaRejection::UnknownHub)?;
         let (name, partitions) = (&own.settings.configuration.name, own.placement.len());
-        let source = &record.unit;
+        let source = &record.definition;
         let source_name = &source.settings.configuration.name;
         if name == source_name && partitions == usize::from(source.partitions) {
             return Ok(());
@@ -129,7 +126,7 @@ fn is_copied(site: &SiteRecord, epoch: u64, revision: u64) -> Result<bool, SiteE
 
 fn into_items(record: HubRecord) -> Vec<CopiedItem> {
     let mut items = vec![
-        CopiedItem::Settings(Box::new(record.unit.settings)),
+        CopiedItem::Settings(Box::new(record.definition.settings)),
         CopiedItem::Routing(record.routing),
         CopiedItem::Certificate(record.certificate),
     ];

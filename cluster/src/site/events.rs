@@ -1,10 +1,10 @@
-//! Reads the events that a new standby lacks, from any up-to-date replica of the primary. Since level 9.
+//! Reads the events that a new standby lacks, from any up-to-date replica of the primary.
 
 use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
-use roost_model::{Level, PartitionId, codec};
+use roost_model::{PartitionId, codec};
 use roost_partition::{HeldEvents, PartitionError, Reader};
 use tokio::sync::mpsc;
 
@@ -27,15 +27,12 @@ impl Hub {
     /// call. The last chunk is empty.
     ///
     /// # Errors
-    /// `held` is malformed, no replica can be read, or the cluster is below level 9.
+    /// `held` is malformed, or no replica can be read.
     pub async fn missing_events(
         &self,
         id: PartitionId,
         held: &[u8],
     ) -> Result<mpsc::Receiver<Bytes>, SlotError> {
-        if self.shared().meta_state().level < Level::V0_6 {
-            return Err(SlotError::UpgradeUnfinished);
-        }
         let (_, held) = codec::decode::<HeldEvents>(VERSION, held).map_err(|error| {
             SlotError::Invalid(format!(
                 "the body does not describe a standby's events: {error}"

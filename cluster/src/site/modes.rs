@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use futures::future::join_all;
-use roost_model::{HubId, Level, NodeId, PartitionId};
+use roost_model::{HubId, NodeId, PartitionId};
 use roost_partition::SiteMode;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -36,7 +36,6 @@ type Report = Vec<(HubId, PartitionId, SiteMode)>;
 
 impl PeerCall for ModesRequest {
     const KIND: u8 = message_kinds::SITE_MODES;
-    const LEVEL: Level = Level::V0_5;
     const TIMEOUT: Duration = Duration::from_secs(2);
     type Response = Report;
 }
@@ -48,11 +47,8 @@ impl Hub {
     /// Fails if a partition has no leader, or the hub was deleted.
     pub async fn site_modes(&self) -> Result<Vec<SiteMode>, SiteError> {
         let meta = self.shared().meta_state();
-        let hub = meta.units.get(&self.id());
-        let count = hub.ok_or(MetaRejection::UnknownUnit)?.placement.len();
-        if meta.level < Level::V0_5 {
-            return Ok(vec![SiteMode::default(); count]);
-        }
+        let hub = meta.hubs.get(&self.id());
+        let count = hub.ok_or(MetaRejection::UnknownHub)?.placement.len();
         let deadline = Instant::now() + LEADER_TIMEOUT;
         let mut missing = Vec::from_iter((0..).map(PartitionId).take(count));
         let mut modes = Modes::new();
@@ -108,7 +104,7 @@ pub(super) fn read_local(replica: &PartitionHandle) -> Option<SiteMode> {
 pub(crate) async fn handle_request(shared: &Shared, call: ModesRequest) -> Result<Report, Refused> {
     let mut reads = Vec::new();
     for replica in shared.partitions() {
-        if replica.is_elected() && call.0.contains(&replica.unit()) {
+        if replica.is_elected() && call.0.contains(&replica.hub_id()) {
             reads.push(read_after_barrier(replica));
         }
     }
@@ -118,7 +114,7 @@ pub(crate) async fn handle_request(shared: &Shared, call: ModesRequest) -> Resul
 async fn read_after_barrier(replica: PartitionHandle) -> Option<(HubId, PartitionId, SiteMode)> {
     let barrier = timeout(BARRIER_TIMEOUT, replica.read_barrier()).await;
     barrier.ok()?.ok()?;
-    Some((replica.unit(), replica.id(), read_local(&replica)?))
+    Some((replica.hub_id(), replica.id(), read_local(&replica)?))
 }
 
 async fn query(

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use roost_model::Level;
 use roost_model::document::{Document, DocumentKey, DocumentKind, InvalidDocument, SiteRole};
 use roost_partition::SiteMode;
 
@@ -41,7 +40,7 @@ impl Document for BackupOrigin {
 }
 
 impl Hub {
-    /// Returns the hub's record for a backup, with a [`BackupOrigin`] from level 9. A standby's record is dated at its
+    /// Returns the hub's record for a backup, with a [`BackupOrigin`]. A standby's record is dated at its
     /// replicated time.
     ///
     /// # Errors
@@ -64,9 +63,7 @@ impl Hub {
         record.at = replicated_at.unwrap_or(record.at);
         let documents = Arc::make_mut(&mut record.documents);
         documents.set_grace(None);
-        if self.shared().meta_state().level >= Level::V0_6 {
-            documents.set(&origin);
-        }
+        documents.set(&origin);
         Ok(record)
     }
 }

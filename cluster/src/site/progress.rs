@@ -8,7 +8,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use futures::future::join_all;
 use roost_model::document::SiteRole;
-use roost_model::{HubId, Level, PartitionId};
+use roost_model::{HubId, PartitionId};
 use roost_partition::SiteMode;
 use tokio::time::Instant;
 
@@ -35,7 +35,6 @@ pub(crate) struct ProgressReport {
 
 impl PeerCall for ProgressRequest {
     const KIND: u8 = message_kinds::REPLAY_PROGRESS;
-    const LEVEL: Level = Level::V0_6;
     const TIMEOUT: Duration = Duration::from_secs(1);
     type Response = Option<ProgressReport>;
 }
@@ -81,7 +80,7 @@ impl Hub {
             && with_progress(shared, self.id(), |progress| progress.has_handed_over) == Some(true)
     }
 
-    /// Fetches the other nodes' records, and returns why replay fails. A leader of release 0.5 reports nothing.
+    /// Fetches the other nodes' records, and returns why replay fails.
     pub async fn refresh_replay_progress(&self) -> BTreeMap<PartitionId, String> {
         Box::pin(refresh(self.shared(), self.id())).await
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use roost_model::{HubId, Level, NodeId, PartitionId};
+use roost_model::{HubId, NodeId, PartitionId};
 use roost_partition::operation::{ChangeSlot, TypedOperation};
 use roost_partition::{SlotChange, SlotRefusal, Slots};
 use tokio::time::{sleep, timeout};
@@ -47,7 +47,6 @@ pub(crate) enum SlotResponse {
 
 impl PeerCall for SlotCall {
     const KIND: u8 = message_kinds::SLOT;
-    const LEVEL: Level = Level::V0_4;
     const TIMEOUT: Duration = Duration::from_secs(2);
     type Response = SlotResponse;
 }

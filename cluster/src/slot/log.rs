@@ -38,7 +38,7 @@ struct LogRequest {
     wait: Duration,
 }
 
-/// The fields of a request for entries since level 10.
+/// The optional fields of a request for entries.
 #[derive(Debug, Clone, Copy, Encode, Decode)]
 pub enum LogField {
     /// The last command that the subscriber has, which precedes the requested entries.
@@ -85,7 +85,6 @@ impl Hub {
         wait: Duration,
         extension: Extension<LogField>,
     ) -> Result<LogPage, SlotError> {
-        self.require_slots()?;
         let shared = self.shared();
         let request = LogRequest {
             partition,
@@ -280,7 +279,7 @@ mod tests {
     use super::*;
 
     fn page(index: u64, content: u8) -> LogPage {
-        let command = codec::encode(Level::V0_7.0, &content).into();
+        let command = codec::encode(Level::FLOOR.0, &content).into();
         let mut page = LogPage::default();
         page.entries
             .push(LogEntry::new(Position { index, term: 1 }, None, command));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost_model::document::{ContinuousBackup, Document as _, DocumentKey, SiteRecord, SiteRole};
-use roost_model::{HubId, Level, codec};
+use roost_model::{HubId, codec};
 use tokio::time::timeout;
 
 use super::SlotError;
@@ -50,11 +50,8 @@ impl Hub {
 
     async fn store_expectation(&self, bytes: Option<Arc<[u8]>>) -> Result<(), SlotError> {
         let meta = self.shared().meta_state();
-        if meta.level < Level::V0_5 {
-            return Ok(());
-        }
         let command = MetaCommand::Document {
-            unit: self.id(),
+            hub: self.id(),
             key: key(),
             bytes,
             read: meta.document(self.id(), &key()).map(|stored| stored.etag),

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::SlotError;
 use crate::hub::Hub;
 
 /// A cluster moves one hub at a time, so one hub's subscriber must not delay a move indefinitely.
@@ -21,9 +20,8 @@ pub(crate) struct MoveWait {
 impl MoveWait {
     /// Returns whether all slots have passed the entries that existed at the first call, or the wait has timed out.
     pub(crate) async fn is_over(&mut self, hub: &Hub) -> bool {
-        let partitions = match hub.read_slots().await {
-            Ok(partitions) => partitions,
-            Err(error) => return error == SlotError::UpgradeUnfinished,
+        let Ok(partitions) = hub.read_slots().await else {
+            return false;
         };
         if self.started.is_none() {
             self.ends = partitions.iter().map(|state| state.applied).collect();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use futures::future::join_all;
 use roost_model::document::SiteRecord;
-use roost_model::{HubId, Level, NodeId, Timestamp, duration};
+use roost_model::{HubId, NodeId, Timestamp, duration};
 
 use super::leader::PartitionSlots;
 use crate::hub::Hub;
@@ -20,7 +20,6 @@ const CREATION_PERIOD: Duration = Duration::from_secs(10);
 
 /// A slot across the partitions of its hub.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct SlotStatus {
     pub name: String,
     pub timeline: u128,
@@ -44,7 +43,6 @@ type Report = Vec<(HubId, PartitionSlots)>;
 
 impl PeerCall for SlotsRequest {
     const KIND: u8 = message_kinds::LED_SLOTS;
-    const LEVEL: Level = Level::V0_4;
     const TIMEOUT: Duration = Duration::from_secs(1);
     type Response = Report;
 }
@@ -96,9 +94,6 @@ pub(crate) async fn collect(
     hub_id: Option<HubId>,
 ) -> BTreeMap<HubId, Vec<SlotStatus>> {
     let meta = shared.meta_state();
-    if meta.level < Level::V0_4 {
-        return BTreeMap::new();
-    }
     let mut calls = Vec::new();
     for node in meta.nodes.keys() {
         calls.push(fetch_report(shared, *node, SlotsRequest(hub_id)));
@@ -127,9 +122,9 @@ async fn fetch_report(shared: &Shared, node: NodeId, call: SlotsRequest) -> Repo
 pub(crate) async fn handle_request(shared: &Shared, call: SlotsRequest) -> Result<Report, Refused> {
     let replicas = shared.partitions().into_iter();
     let led = replicas
-        .filter(|replica| replica.is_elected() && call.0.is_none_or(|hub| hub == replica.unit()));
+        .filter(|replica| replica.is_elected() && call.0.is_none_or(|hub| hub == replica.hub_id()));
     Ok(led
-        .filter_map(|replica| Some((replica.unit(), PartitionSlots::of(&replica)?)))
+        .filter_map(|replica| Some((replica.hub_id(), PartitionSlots::of(&replica)?)))
         .collect())
 }
 
@@ -193,10 +188,14 @@ mod tests {
     #[test]
     fn a_slot_has_the_oldest_time_of_its_partitions_and_is_lost_if_one_is_forked() {
         let mut partitions = [0, 1].map(|number: u16| {
-            let mut slot = Slot::default();
-            slot.replicated_at = Some(Timestamp::from_secs(95 - u64::from(number)));
-            let mut slots = Slots::default();
-            slots.timeline = Some(7);
+            let slot = Slot {
+                replicated_at: Some(Timestamp::from_secs(95 - u64::from(number))),
+                ..Slot::default()
+            };
+            let mut slots = Slots {
+                timeline: Some(7),
+                ..Slots::default()
+            };
             slots.by_name.insert("a".to_owned(), slot);
             PartitionSlots {
                 partition: PartitionId(number),

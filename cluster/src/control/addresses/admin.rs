@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 pub use roost_admin::AddressStatus;
-use roost_model::{HubId, Level, NodeId};
+use roost_model::{HubId, NodeId};
 use tokio::time::{sleep, timeout};
 
 use crate::control::hub_admin::HubAdminError;
@@ -23,7 +23,7 @@ impl Cluster {
         let states = self.shared.query_holder_states(&meta).await;
         let status = |(ip, record): (&IpAddr, &AddressRecord)| AddressStatus {
             address: *ip,
-            hub: meta.hub_label(record.unit),
+            hub: meta.hub_label(record.hub),
             node: record.holder.get(),
             held: states.get(ip).is_some_and(AddressState::is_held),
             problem: match states.get(ip) {
@@ -40,7 +40,6 @@ impl Cluster {
     /// # Errors
     /// [`HubAdminError`], for example if none of its nodes may hold the address, or another machine answers for it.
     pub async fn add_address(&self, hub: HubId, ip: IpAddr) -> Result<(), HubAdminError> {
-        self.require_level(Level::MOVES).await?;
         let meta = self.shared.meta_state();
         meta.check_new_address(ip, hub)?;
         let eligible = self
@@ -49,7 +48,7 @@ impl Cluster {
             .await?;
         let holder = meta
             .best_holder(ip, hub, &eligible)
-            .ok_or(MetaRejection::UnknownUnit)?;
+            .ok_or(MetaRejection::UnknownHub)?;
         let problem = match self.shared.request_probe(holder, ip).await {
             Ok(None) => None,
             Ok(Some(conflicting_host)) => Some(format!(
@@ -64,7 +63,7 @@ impl Cluster {
         }
         self.change_hubs(MetaCommand::Address(
             ip,
-            AddressCommand::Add { unit: hub, holder },
+            AddressCommand::Add { hub, holder },
         ))
         .await?;
         self.wait_until_held(ip).await;
@@ -76,11 +75,8 @@ impl Cluster {
     /// # Errors
     /// [`HubAdminError`], for example if the hub does not have it.
     pub async fn remove_address(&self, hub: HubId, ip: IpAddr) -> Result<(), HubAdminError> {
-        self.change_hubs(MetaCommand::Address(
-            ip,
-            AddressCommand::Remove { unit: hub },
-        ))
-        .await
+        self.change_hubs(MetaCommand::Address(ip, AddressCommand::Remove { hub }))
+            .await
     }
 
     /// Moves an address to `to`, or by default to the most suitable other node of its hub.
@@ -94,7 +90,7 @@ impl Cluster {
         to: Option<NodeId>,
     ) -> Result<(), HubAdminError> {
         let meta = self.shared.meta_state();
-        let record = meta.addresses.get(&ip).filter(|record| record.unit == hub);
+        let record = meta.addresses.get(&ip).filter(|record| record.hub == hub);
         let record = *record.ok_or(MetaRejection::UnknownAddress(ip))?;
         let mut nodes = meta.nodes_of(hub);
         nodes.retain(|node| *node != record.holder && to.is_none_or(|to| to == *node));
@@ -119,7 +115,7 @@ impl Cluster {
     pub async fn spread_addresses(&self) -> Result<(), HubAdminError> {
         let meta = self.shared.meta_state();
         for (ip, record) in &meta.addresses {
-            let nodes = meta.nodes_of(record.unit);
+            let nodes = meta.nodes_of(record.hub);
             self.shared
                 .move_to_best(*ip, *record, &nodes, "rebalanced by an operator")
                 .await?;

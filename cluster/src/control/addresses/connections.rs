@@ -47,7 +47,7 @@ pub(super) async fn publish(shared: &Shared, daemon: &dyn AddressKeeper, ip: IpA
         let home = meta
             .addresses
             .get(&ip)
-            .map(|record| meta.nodes_of(record.unit))
+            .map(|record| meta.nodes_of(record.hub))
             .unwrap_or_default();
         let mut peers = shared.network.links().borrow().clone();
         peers.retain(|peer, incarnation| {

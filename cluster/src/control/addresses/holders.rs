@@ -149,7 +149,7 @@ impl Shared {
         let eligible = self.eligible_holders(ip, nodes).await?;
         let meta = self.meta_state();
         let Some(to) = meta
-            .best_holder(ip, record.unit, &eligible)
+            .best_holder(ip, record.hub, &eligible)
             .filter(|to| *to != record.holder)
         else {
             return Ok(());
@@ -163,7 +163,7 @@ impl Shared {
         if let MetaOutcome::Rejected(rejection) = moved {
             return Err(rejection.into());
         }
-        let hub = meta.hub_label(record.unit);
+        let hub = meta.hub_label(record.hub);
         let from = record.holder;
         tracing::info!(hub, address = %ip, "a floating IP moves from node {from} to node {to}: {cause}");
         Ok(())

@@ -52,7 +52,7 @@ pub(super) fn begin(
         hub: meta
             .addresses
             .get(&ip)
-            .map(|record| meta.hub_label(record.unit))
+            .map(|record| meta.hub_label(record.hub))
             .unwrap_or_default(),
         lease: lease.clone(),
     };

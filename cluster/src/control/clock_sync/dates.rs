@@ -27,7 +27,7 @@ impl FutureTimestamps {
         let now = shared.clock.now();
         let meta = shared.meta_state();
         for partition in shared.partitions() {
-            let Some(hub) = meta.hub_name(partition.unit()) else {
+            let Some(hub) = meta.hub_name(partition.hub_id()) else {
                 continue;
             };
             let newest = partition.reader().bounds().last_enqueued_at;

@@ -67,14 +67,14 @@ fn erase_deleted_hubs(storage: &Storage, meta: &MetaState) -> io::Result<()> {
     let groups = storage.log.groups();
     let hub_of = |group| partition_of_group(group).map(|(hub, _)| hub);
     let mut hubs: BTreeSet<HubId> = groups.iter().copied().filter_map(hub_of).collect();
-    hubs.extend(roost_partition::stored_units(&storage.state).map_err(io::Error::other)?);
+    hubs.extend(roost_partition::stored_hubs(&storage.state).map_err(io::Error::other)?);
     for hub in hubs.into_iter().filter(|hub| meta.is_deleted(*hub)) {
         // Erase the state before the logs, because its flush also makes the deletion in the meta state durable.
-        roost_partition::destroy_unit(&storage.state, hub).map_err(io::Error::other)?;
+        roost_partition::destroy_hub(&storage.state, hub).map_err(io::Error::other)?;
         let mut own = groups.clone();
         own.retain(|group| hub_of(*group) == Some(hub));
         storage.log.remove_groups(&own).map_err(io::Error::other)?;
-        tracing::info!(unit = %hub, "the data of a deleted hub is erased");
+        tracing::info!(%hub, "the data of a deleted hub is erased");
     }
     Ok(())
 }
@@ -82,7 +82,7 @@ fn erase_deleted_hubs(storage: &Storage, meta: &MetaState) -> io::Result<()> {
 /// Returns the hubs that may have data on this node.
 pub(super) async fn stored_hubs(shared: &Shared) -> BTreeSet<HubId> {
     let state = shared.storage.state.clone();
-    let stored = blocking::run(move || roost_partition::stored_units(&state)).await;
+    let stored = blocking::run(move || roost_partition::stored_hubs(&state)).await;
     // Errors are ignored here: another task exits the node if a database cannot be read.
     stored.into_iter().flatten().flatten().collect()
 }
@@ -92,7 +92,7 @@ pub(super) async fn stored_hubs(shared: &Shared) -> BTreeSet<HubId> {
 pub(super) async fn erase_moved_hub(shared: &Arc<Shared>, hub_id: HubId) -> bool {
     let state = shared.storage.state.clone();
     let erased = blocking::run(move || {
-        roost_partition::destroy_unit(&state, hub_id).map_err(io::Error::other)
+        roost_partition::destroy_hub(&state, hub_id).map_err(io::Error::other)
     });
     let hub = shared.meta_state().hub_label(hub_id);
     if let Err(error) = erased.await.flatten() {

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use openraft::storage::RaftLogStorage as _;
 use roost_engine::GroupId;
-use roost_model::{HubId, Level, NodeId, PartitionId};
+use roost_model::{HubId, NodeId, PartitionId};
 use roost_partition::{HeldEvents, Partition, PartitionError, PartitionSettings, check_events};
 
 use super::{log_of, stop_replicas};
@@ -40,7 +40,6 @@ pub(crate) struct EraseReplicas {
 
 impl PeerCall for EraseReplicas {
     const KIND: u8 = message_kinds::ERASE_REPLICAS;
-    const LEVEL: Level = Level::V0_5;
     /// Erasing grows with the data. The call fails as soon as the node stops or its link breaks.
     const TIMEOUT: Duration = Duration::MAX;
     type Response = u64;
@@ -56,7 +55,6 @@ struct EraseExceptEvents {
 
 impl PeerCall for EraseExceptEvents {
     const KIND: u8 = message_kinds::ERASE_EXCEPT_EVENTS;
-    const LEVEL: Level = Level::V0_6;
     const TIMEOUT: Duration = EraseReplicas::TIMEOUT;
     type Response = Erased;
 }
@@ -158,7 +156,7 @@ impl EraseReplicas {
         let storage = shared.storage.clone();
         let old_count = shared
             .meta_state()
-            .units
+            .hubs
             .get(&self.hub)
             .map_or(0, |own| own.placement.len());
         let destroyed = blocking::run(move || {
@@ -224,7 +222,7 @@ fn destroy_rows(
     let state = &storage.state;
     let mut held = BTreeMap::new();
     if keeps.is_empty() {
-        return roost_partition::destroy_unit(state, hub).map(|()| held);
+        return roost_partition::destroy_hub(state, hub).map(|()| held);
     }
     for index in 0..old_count.max(keeps.len()) {
         let id = PartitionId(index as u16);

@@ -26,7 +26,7 @@ pub(super) fn estimate(meta: &MetaState, moving: &Move, reports: &Reports) -> Mo
         let wanted = if is_copying {
             learners
         } else {
-            meta.replicas(moving.unit, PartitionId(number))
+            meta.replicas(moving.hub, PartitionId(number))
         };
         let wanted: BTreeSet<NodeId> = wanted.iter().copied().collect();
         let down = wanted.iter().filter(|node| !reports.contains_key(node));
@@ -47,8 +47,8 @@ pub(super) fn estimate(meta: &MetaState, moving: &Move, reports: &Reports) -> Mo
         Vec::new()
     };
     if moving.phase == MovePhase::Addresses {
-        let home = meta.nodes_of(moving.unit);
-        let unmoved = meta.addresses_of(moving.unit);
+        let home = meta.nodes_of(moving.hub);
+        let unmoved = meta.addresses_of(moving.hub);
         let unmoved = unmoved.filter(|(_, record)| !home.contains(&record.holder));
         waiting_for.extend(unmoved.map(|(ip, _)| format!("a new node to take {ip}")));
     }
@@ -69,7 +69,7 @@ pub(super) fn estimate(meta: &MetaState, moving: &Move, reports: &Reports) -> Mo
 pub(super) fn copies(meta: &MetaState, moving: &Move, reports: &Reports) -> Vec<NewReplica> {
     let mut copies = Vec::new();
     for (number, learners) in (0..).zip(&moving.learners) {
-        let present = meta.replicas(moving.unit, PartitionId(number));
+        let present = meta.replicas(moving.hub, PartitionId(number));
         let bytes = replicas(number, reports)
             .map(|(_, replica)| replica.bytes)
             .fold(0.0, f64::max);

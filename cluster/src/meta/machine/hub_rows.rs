@@ -39,7 +39,7 @@ pub(super) fn read(store: &StateStore, group: GroupId, state: &mut MetaState) ->
         let (key, value) = row.map_err(io::Error::other)?;
         let key = codec::decode(KEY_VERSION, &key[size_of::<u32>()..]);
         match key.map_err(io::Error::other)?.1 {
-            Key::Hub(hub) => drop(state.units.insert(hub, decode(&value)?)),
+            Key::Hub(hub) => drop(state.hubs.insert(hub, decode(&value)?)),
             Key::Routing(hub) => drop(state.routing.insert(hub, decode(&value)?)),
             Key::Document(hub, key) => {
                 let documents = Arc::make_mut(state.documents.entry(hub).or_default());
@@ -69,7 +69,7 @@ pub(super) fn write(
         group,
         version: version_of(after.level),
     };
-    rows.update(&before.units, &after.units, |hub| Key::Hub(*hub));
+    rows.update(&before.hubs, &after.hubs, |hub| Key::Hub(*hub));
     rows.update(&before.routing, &after.routing, |hub| Key::Routing(*hub));
     let removed = before
         .documents
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
     use crate::ids::META_GROUP;
     use crate::meta::samples::{new_hub, put_document, with_hubs};
-    use crate::meta::{CopiedItem, CopyStep, MetaCommand, MetaEntry, MetaMachine, SiteChange};
+    use crate::meta::{CopiedItem, CopyStep, MetaCommand, MetaMachine, SiteChange};
 
     fn store() -> (StateStore, tempfile::TempDir) {
         let folder = tempfile::tempdir().unwrap();
@@ -165,11 +165,11 @@ mod tests {
         open(store)
     }
 
-    fn apply(machine: &mut MetaMachine, change: impl Into<MetaEntry>) {
+    fn apply(machine: &mut MetaMachine, change: MetaCommand) {
         let index = machine.applied().position.unwrap().index + 1;
         let entry = (
             Position { index, term: 1 },
-            Payload::Command(change.into().encode()),
+            Payload::Command(change.to_bytes()),
         );
         machine.apply(vec![entry]).unwrap();
     }
@@ -193,7 +193,7 @@ mod tests {
             (put_document(HubId(0), "a", Some(3), None), 3),
             (put_document(HubId(1), "a", Some(3), None), 4),
             (put_document(HubId(0), "a", None, Some(ETag(1))), 3),
-            (MetaCommand::DeleteUnit(HubId(1)), 1),
+            (MetaCommand::DeleteHub(HubId(1)), 1),
         ] {
             apply(&mut machine, command.clone());
             assert_eq!(rows(&store), expected, "{command:?}");
@@ -226,7 +226,7 @@ mod tests {
             is_last: true,
         });
         for (change, expected) in [(replace, 2), (copy, 4)] {
-            apply(&mut machine, MetaEntry::Site(HubId(0), change));
+            apply(&mut machine, MetaCommand::Site(HubId(0), change));
             assert_eq!(rows(&store), expected);
             assert_eq!(*open(&store).1.borrow(), *state.borrow());
         }
@@ -237,7 +237,7 @@ mod tests {
         for level in [Level::FIRST, Level::ROUTES, Level::DOCUMENTS] {
             let mut large = with_hubs(&[1]);
             let groups = &mut large
-                .units
+                .hubs
                 .get_mut(&HubId(0))
                 .unwrap()
                 .settings

@@ -11,7 +11,7 @@ use roost_model::{
 use super::*;
 use crate::meta::VERSION;
 use crate::meta::start::Start;
-use crate::meta::{HubSettings, MetaCommand, NewUnit, NodeRecord, UnitRecord};
+use crate::meta::{HubDefinition, HubSettings, MetaCommand, NodeRecord, PlacedHub};
 
 /// Settings that every version can encode.
 fn settings() -> HubSettings {
@@ -88,7 +88,7 @@ fn row(settings: HubSettings) -> Row {
         },
         announced_at: Timestamp(4),
     };
-    let hub = UnitRecord {
+    let hub = PlacedHub {
         replication: 3,
         placement: vec![vec![NodeId(1)]],
         initial: vec![vec![NodeId(1)]],
@@ -101,7 +101,7 @@ fn row(settings: HubSettings) -> Row {
             cluster: Some(7),
             nodes: BTreeMap::from([(NodeId(1), node)]),
             retired: BTreeSet::from([NodeId(2)]),
-            units: BTreeMap::from([(HubId(0), hub)]),
+            hubs: BTreeMap::from([(HubId(0), hub)]),
             ..MetaState::default()
         },
     }
@@ -136,7 +136,7 @@ fn form(settings: HubSettings) -> MetaCommand {
     MetaCommand::Form {
         cluster: 7,
         nodes: vec![(NodeId(1), "a:1".into())],
-        unit: Box::new(NewUnit {
+        definition: Box::new(HubDefinition {
             partitions: 4,
             replication: 3,
             settings,
@@ -153,7 +153,7 @@ fn form_bytes(version: u8, settings: Vec<u8>) -> Vec<u8> {
 
 fn configure(configuration: HubConfiguration) -> MetaCommand {
     MetaCommand::Configure {
-        unit: HubId(0),
+        hub: HubId(0),
         configuration: Box::new(configuration),
         read: ETag(4),
     }
@@ -173,7 +173,7 @@ fn version_1_is_read_with_default_limits() {
     assert_eq!(read_command(&bytes), form(settings()));
     // The encoding of consumer group commands is unchanged.
     let group = MetaCommand::DeleteConsumerGroup {
-        unit: HubId(0),
+        hub: HubId(0),
         name: "g".into(),
     };
     assert_eq!(read_command(b"\x01\x05\x00\x01g"), group);
@@ -188,7 +188,7 @@ fn rows_and_commands_keep_their_bytes() {
         bytes
     );
     let bytes = form_bytes(3, settings_of_version_2(&limits));
-    assert_eq!(MetaEntry::from(form(settings())).encode(), bytes);
+    assert_eq!(form(settings()).to_bytes(), bytes);
 
     let mut customized = settings();
     customized.configuration.limits.max_twin_depth = 12;

@@ -27,7 +27,7 @@ impl MetaState {
     /// The addresses of one hub.
     pub(crate) fn addresses_of(&self, hub: HubId) -> impl Iterator<Item = (IpAddr, AddressRecord)> {
         let all = self.addresses.iter().map(|(ip, record)| (*ip, *record));
-        all.filter(move |(_, record)| record.unit == hub)
+        all.filter(move |(_, record)| record.hub == hub)
     }
 
     /// Returns the addresses assigned to `node`, each with its epoch.
@@ -52,7 +52,7 @@ impl MetaState {
         eligible.iter().copied().min_by_key(|node| {
             let others = self.addresses.iter();
             let others = others.filter(|(other, record)| **other != ip && record.holder == *node);
-            let of_hub = others.clone().filter(|(_, record)| record.unit == hub);
+            let of_hub = others.clone().filter(|(_, record)| record.hub == hub);
             HolderRank {
                 is_outside_hub: !home.contains(node),
                 addresses_of_hub: of_hub.count(),
@@ -69,14 +69,14 @@ impl MetaState {
     ) -> Result<MetaOutcome, MetaRejection> {
         let current = self.addresses.get(&ip).copied();
         match change {
-            AddressCommand::Add { unit: hub, holder } => {
+            AddressCommand::Add { hub, holder } => {
                 self.check_new_address(ip, hub)?;
                 self.check_is_node(holder)?;
                 self.set_alias(hub, ip, true)?;
                 self.assign_holder(ip, hub, holder);
             }
-            AddressCommand::Remove { unit: hub } => {
-                if current.is_none_or(|record| record.unit != hub) {
+            AddressCommand::Remove { hub } => {
+                if current.is_none_or(|record| record.hub != hub) {
                     return Err(MetaRejection::UnknownAddress(ip));
                 }
                 self.set_alias(hub, ip, false)?;
@@ -88,7 +88,7 @@ impl MetaState {
                     return Err(MetaRejection::AddressHasMoved(ip));
                 }
                 self.check_is_node(to)?;
-                self.assign_holder(ip, record.unit, to);
+                self.assign_holder(ip, record.hub, to);
             }
         }
         Ok(self.next_revision())
@@ -96,14 +96,14 @@ impl MetaState {
 
     /// Refuses an address that the hub cannot get, whichever node would hold it.
     pub(crate) fn check_new_address(&self, ip: IpAddr, hub_id: HubId) -> Result<(), MetaRejection> {
-        self.hub_name(hub_id).ok_or(MetaRejection::UnknownUnit)?;
+        self.hub_name(hub_id).ok_or(MetaRejection::UnknownHub)?;
         if !is_usable(ip) {
             return Err(MetaRejection::InvalidAddress(ip));
         }
         if let Some(name) = self
             .addresses
             .get(&ip)
-            .and_then(|record| self.hub_name(record.unit))
+            .and_then(|record| self.hub_name(record.hub))
         {
             return Err(MetaRejection::AddressTaken(ip, name.to_string()));
         }
@@ -147,14 +147,8 @@ impl MetaState {
 
     fn assign_holder(&mut self, ip: IpAddr, hub: HubId, holder: NodeId) {
         let epoch = self.revision + 1;
-        self.addresses.insert(
-            ip,
-            AddressRecord {
-                unit: hub,
-                holder,
-                epoch,
-            },
-        );
+        self.addresses
+            .insert(ip, AddressRecord { hub, holder, epoch });
     }
 
     fn set_alias(&mut self, hub: HubId, ip: IpAddr, is_wanted: bool) -> Result<(), MetaRejection> {

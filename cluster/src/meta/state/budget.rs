@@ -1,50 +1,19 @@
 //! The size budget for a hub's settings. Only growth is refused, so a hub that is over budget can stay so or shrink.
 
 use roost_model::limits::MAX_HUB_SETTINGS_BYTES;
-use roost_model::{HubId, Level, codec};
+use roost_model::{HubId, Level};
 
 use super::MetaState;
 use crate::meta::access::AccessCommand;
 use crate::meta::command::MetaCommand;
 use crate::meta::outcome::{MetaOutcome, MetaRejection};
-use crate::meta::version::version_of;
 
 impl MetaState {
-    /// Applies a command within its hub's budget. Earlier releases have no budget, and all replicas must decide alike,
-    /// so below level 6 the proposer calls [`MetaState::check_growth_before_upgrade`] instead.
+    /// Applies a command within its hub's budget. Entries that were logged below level 6 have none.
     pub(crate) fn try_apply(&mut self, command: MetaCommand) -> Result<MetaOutcome, MetaRejection> {
         match growing_hub(&command).filter(|_| self.level >= Level::DOCUMENTS) {
             Some(hub) => self.apply_within_budget(hub, command),
             None => self.dispatch(command),
-        }
-    }
-
-    /// Until the upgrade to level 6 is finished, refuses growth past the budget or past the size that earlier releases
-    /// can read.
-    pub(crate) fn check_growth_before_upgrade(
-        &self,
-        command: &MetaCommand,
-    ) -> Result<(), MetaRejection> {
-        let Some(hub) = growing_hub(command).filter(|_| self.level < Level::DOCUMENTS) else {
-            return Ok(());
-        };
-        let mut after = self.clone();
-        // Other refusals are left to the leader, whose state may be newer.
-        if let Err(refusal @ MetaRejection::SettingsTooLarge(_)) =
-            after.apply_within_budget(hub, command.clone())
-        {
-            return Err(refusal);
-        }
-        let is_readable = || {
-            codec::is_within_fixed_limit::<MetaState>(&codec::encode(
-                version_of(self.level),
-                &after,
-            ))
-        };
-        if after.settings_bytes(hub) <= self.settings_bytes(hub) || is_readable() {
-            Ok(())
-        } else {
-            Err(MetaRejection::TooLargeBeforeUpgrade)
         }
     }
 
@@ -53,7 +22,7 @@ impl MetaState {
         hub_id: HubId,
         command: MetaCommand,
     ) -> Result<MetaOutcome, MetaRejection> {
-        let Some(before) = self.units.get(&hub_id).map(|hub| hub.settings.clone()) else {
+        let Some(before) = self.hubs.get(&hub_id).map(|hub| hub.settings.clone()) else {
             return self.dispatch(command);
         };
         let outcome = self.dispatch(command)?;
@@ -66,7 +35,7 @@ impl MetaState {
     }
 
     fn settings_bytes(&self, hub_id: HubId) -> usize {
-        let hub = self.units.get(&hub_id);
+        let hub = self.hubs.get(&hub_id);
         hub.map_or(0, |hub| hub.settings.budgeted_bytes())
     }
 }
@@ -74,9 +43,9 @@ impl MetaState {
 /// Returns the hub whose budgeted settings the command may enlarge.
 fn growing_hub(command: &MetaCommand) -> Option<HubId> {
     match command {
-        MetaCommand::CreateConsumerGroup { unit: hub, .. }
+        MetaCommand::CreateConsumerGroup { hub, .. }
         | MetaCommand::Access {
-            unit: hub,
+            hub,
             change:
                 AccessCommand::PutPolicy { .. }
                 | AccessCommand::PutAuthority { .. }
@@ -94,7 +63,7 @@ mod tests {
     /// Adds a megabyte to a hub's settings.
     fn grow(hub: u16, name: char) -> MetaCommand {
         MetaCommand::CreateConsumerGroup {
-            unit: HubId(hub),
+            hub: HubId(hub),
             name: name.to_string().repeat(1_000_000),
             limit: u32::MAX,
         }
@@ -113,20 +82,16 @@ mod tests {
     }
 
     #[test]
-    fn only_the_proposer_enforces_the_budget_until_the_upgrade_is_finished() {
+    fn old_entries_have_no_budget_and_a_hub_above_it_can_shrink() {
         let mut state = with_hubs(&[1, 1]);
         state.level = Level::ROUTES;
         assert!(('a'..='p').all(|name| state.try_apply(grow(0, name)).is_ok()));
-        let refused = state.check_growth_before_upgrade(&grow(0, 'q'));
-        assert!(matches!(refused, Err(MetaRejection::SettingsTooLarge(_))));
-        let refused = state.check_growth_before_upgrade(&grow(1, 'a'));
-        assert_eq!(refused, Err(MetaRejection::TooLargeBeforeUpgrade));
 
         state.level = Level::DOCUMENTS;
         assert!(state.try_apply(grow(1, 'a')).is_ok());
         let hub = HubId(0);
         let name = "a".repeat(1_000_000);
-        let shrink = MetaCommand::DeleteConsumerGroup { unit: hub, name };
+        let shrink = MetaCommand::DeleteConsumerGroup { hub, name };
         assert!(state.try_apply(shrink).is_ok());
     }
 }

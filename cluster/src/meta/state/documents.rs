@@ -66,7 +66,7 @@ impl MetaState {
         let stored = self.document(hub_id, &DocumentKey::of::<Ceilings>(""));
         let ceilings = stored.and_then(|stored| stored.read::<Ceilings>().ok());
         let exceeded = ceilings
-            .zip(self.units.get(&hub_id))
+            .zip(self.hubs.get(&hub_id))
             .and_then(|(ceilings, hub)| ceilings.exceeded_by(&hub.settings.configuration, after));
         match exceeded {
             Some((setting, ceiling)) => Err(MetaRejection::AboveCeiling { setting, ceiling }),
@@ -106,9 +106,8 @@ mod tests {
         assert_eq!(put("a", None, Some(1)), Ok(MetaOutcome::Revised(3)));
         let ids = state.documents[&hub].of_kind(DocumentKind::Ceilings);
         assert_eq!(Vec::from_iter(ids.map(|(id, _)| id)), ["b"]);
-        assert!(!put_document(hub, "a", None, None).is_allowed_at(Level::ROUTES));
 
-        state.try_apply(MetaCommand::DeleteUnit(hub)).unwrap();
+        state.try_apply(MetaCommand::DeleteHub(hub)).unwrap();
         assert!(state.documents.is_empty());
     }
 

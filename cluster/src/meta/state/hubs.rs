@@ -9,9 +9,9 @@ use roost_model::{
     HubConfiguration, HubId, HubName, NodeId, PartitionId, SequenceNumber, SharedAccessPolicy,
 };
 
-use super::{MetaState, UnitRecord};
+use super::{MetaState, PlacedHub};
 use crate::ids::{FIRST_HUB, LAST_HUB, partition_group, partition_of_group};
-use crate::meta::command::NewUnit;
+use crate::meta::command::HubDefinition;
 use crate::meta::outcome::{MetaOutcome, MetaRejection};
 use crate::meta::settings::HubCertificate;
 
@@ -23,14 +23,14 @@ const MAX_CLUSTER_PARTITIONS: usize = 1024;
 impl MetaState {
     /// Returns the hub with this name or alias, ignoring case and any port.
     pub fn hub_named(&self, host: &str) -> Option<HubId> {
-        let is_named = |hub: &UnitRecord| hub.settings.hosts().any(|name| name.matches(host));
-        let mut hubs = self.units.iter();
+        let is_named = |hub: &PlacedHub| hub.settings.hosts().any(|name| name.matches(host));
+        let mut hubs = self.hubs.iter();
         hubs.find_map(|(id, hub)| is_named(hub).then_some(*id))
     }
 
     /// The name of a hub.
     pub fn hub_name(&self, hub: HubId) -> Option<&HubName> {
-        Some(&self.units.get(&hub)?.settings.configuration.name)
+        Some(&self.hubs.get(&hub)?.settings.configuration.name)
     }
 
     /// Returns a hub's name for logs and metrics, or an empty string if it does not exist.
@@ -44,15 +44,15 @@ impl MetaState {
     /// also lacks newer hubs whose data must be kept.
     pub fn is_deleted(&self, hub: HubId) -> bool {
         hub != FIRST_HUB
-            && hub <= self.last_unit
-            && !self.units.contains_key(&hub)
+            && hub <= self.last_hub
+            && !self.hubs.contains_key(&hub)
             && !self.restores.contains_key(&hub)
     }
 
     /// The partitions of all hubs with the nodes that should hold them. A hub whose data is being replaced is left out:
     /// it has no replicas, and must keep no node from being ready or from being removed.
     pub(crate) fn placements(&self) -> impl Iterator<Item = (HubId, PartitionId, &[NodeId])> {
-        let hubs = self.units.iter();
+        let hubs = self.hubs.iter();
         let open = hubs.filter(move |(id, _)| self.site_role(**id) != SiteRole::Replacing);
         open.flat_map(|(id, hub)| {
             let numbered = (0..).zip(&hub.placement);
@@ -61,7 +61,7 @@ impl MetaState {
     }
 
     pub(super) fn total_partitions(&self) -> usize {
-        self.units.values().map(|hub| hub.placement.len()).sum()
+        self.hubs.values().map(|hub| hub.placement.len()).sum()
     }
 
     /// The groups of all hubs' partitions.
@@ -80,18 +80,18 @@ impl MetaState {
 
     /// Returns a suffix such as ` of b.example`, or an empty string if there is only one hub.
     pub(crate) fn hub_suffix(&self, hub: HubId) -> String {
-        let name = self.hub_name(hub).filter(|_| self.units.len() > 1);
+        let name = self.hub_name(hub).filter(|_| self.hubs.len() > 1);
         name.map(|name| format!(" of {name}")).unwrap_or_default()
     }
 
     pub(super) fn create_hub(
         &mut self,
-        hub: NewUnit,
+        hub: HubDefinition,
         home: BTreeSet<NodeId>,
     ) -> Result<MetaOutcome, MetaRejection> {
         // A new hub's policy keys are random, so equal settings mean that this command is a retry.
-        let is_repeated = |known: &UnitRecord| known.settings == hub.settings;
-        if self.cluster_key.is_some() && self.units.values().any(is_repeated) {
+        let is_repeated = |known: &PlacedHub| known.settings == hub.settings;
+        if self.cluster_key.is_some() && self.hubs.values().any(is_repeated) {
             return Ok(MetaOutcome::Revised(self.revision));
         }
         self.check_new_hub(&hub, &home)?;
@@ -101,14 +101,14 @@ impl MetaState {
 
     pub(super) fn create_numbered_hub(
         &mut self,
-        hub: NewUnit,
+        hub: HubDefinition,
         home: BTreeSet<NodeId>,
         first_event: SequenceNumber,
     ) -> Result<MetaOutcome, MetaRejection> {
-        let last = self.last_unit;
+        let last = self.last_hub;
         let outcome = self.create_hub(hub, home)?;
-        if self.last_unit != last {
-            self.first_events.insert(self.last_unit, first_event);
+        if self.last_hub != last {
+            self.first_events.insert(self.last_hub, first_event);
         }
         Ok(outcome)
     }
@@ -116,7 +116,7 @@ impl MetaState {
     /// Refuses a new hub whose names are taken, or for which the cluster has no room.
     pub(super) fn check_new_hub(
         &self,
-        hub: &NewUnit,
+        hub: &HubDefinition,
         home: &BTreeSet<NodeId>,
     ) -> Result<(), MetaRejection> {
         if self.cluster_key.is_none() {
@@ -127,7 +127,7 @@ impl MetaState {
             return Err(MetaRejection::InvalidShape);
         }
         let partitions = self.total_partitions() + usize::from(hub.partitions);
-        Self::check_capacity(self.units.len() + 1, partitions)?;
+        Self::check_capacity(self.hubs.len() + 1, partitions)?;
         self.check_home(home, hub.replication)
     }
 
@@ -146,8 +146,8 @@ impl MetaState {
     }
 
     pub(super) fn next_hub_id(&self) -> Result<HubId, MetaRejection> {
-        match self.last_unit {
-            LAST_HUB => Err(MetaRejection::UnitIdsUsedUp),
+        match self.last_hub {
+            LAST_HUB => Err(MetaRejection::HubIdsUsedUp),
             HubId(last) => Ok(HubId(last + 1)),
         }
     }
@@ -156,7 +156,7 @@ impl MetaState {
     /// never be changed.
     pub(crate) fn check_majorities(
         &self,
-        hub: &NewUnit,
+        hub: &HubDefinition,
         home: &BTreeSet<NodeId>,
         is_up: impl Fn(NodeId) -> bool,
     ) -> Result<(), MetaRejection> {
@@ -171,7 +171,7 @@ impl MetaState {
 
     pub(crate) fn first_placement(
         &self,
-        hub: &NewUnit,
+        hub: &HubDefinition,
         home: &BTreeSet<NodeId>,
     ) -> Vec<Vec<NodeId>> {
         let unplaced = vec![Vec::new(); usize::from(hub.partitions)];
@@ -179,36 +179,36 @@ impl MetaState {
             .plan(&unplaced, home, hub.replication, 1)
     }
 
-    pub(super) fn insert_hub(&mut self, id: HubId, hub: NewUnit, home: BTreeSet<NodeId>) {
+    pub(super) fn insert_hub(&mut self, id: HubId, hub: HubDefinition, home: BTreeSet<NodeId>) {
         let placement = self.first_placement(&hub, &home);
         self.set_home(id, home);
-        let record = UnitRecord {
+        let record = PlacedHub {
             replication: hub.replication,
             initial: placement.clone(),
             placement,
             settings: hub.settings,
         };
-        self.units.insert(id, record);
-        self.last_unit = id;
+        self.hubs.insert(id, record);
+        self.last_hub = id;
     }
 
     pub(super) fn delete_hub(&mut self, hub: HubId) -> Result<MetaOutcome, MetaRejection> {
         if hub == FIRST_HUB {
             return Err(MetaRejection::FirstHub);
         }
-        if hub > self.last_unit {
-            return Err(MetaRejection::UnknownUnit);
+        if hub > self.last_hub {
+            return Err(MetaRejection::UnknownHub);
         }
         self.record_deletion(hub);
-        self.units.remove(&hub);
+        self.hubs.remove(&hub);
         self.certificates.remove(&hub);
         self.routing.remove(&hub);
         self.documents.remove(&hub);
         self.first_events.remove(&hub);
         self.homes.remove(&hub);
         self.usage.weights.remove(&hub);
-        self.moving.take_if(|moving| moving.unit == hub);
-        self.addresses.retain(|_, address| address.unit != hub);
+        self.moving.take_if(|moving| moving.hub == hub);
+        self.addresses.retain(|_, address| address.hub != hub);
         Ok(self.next_revision())
     }
 

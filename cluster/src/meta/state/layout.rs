@@ -38,12 +38,12 @@ impl MetaState {
         self.cluster.encode(encoder)?;
         self.nodes.encode(encoder)?;
         self.retired.encode(encoder)?;
-        hubs.units.encode(encoder)?;
+        hubs.hubs.encode(encoder)?;
         if self.level > Level::FIRST {
             self.level.encode(encoder)?;
         }
         if self.level >= Level::HUBS {
-            self.last_unit.encode(encoder)?;
+            self.last_hub.encode(encoder)?;
             self.revision.encode(encoder)?;
             self.cluster_key.encode(encoder)?;
             self.certificates.encode(encoder)?;
@@ -73,9 +73,9 @@ impl Decode<Version> for MetaState {
             cluster: Decode::decode(decoder)?,
             nodes: Decode::decode(decoder)?,
             retired: Decode::decode(decoder)?,
-            units: Decode::decode(decoder)?,
+            hubs: Decode::decode(decoder)?,
             level: decode_since(Level::UPGRADES, decoder)?,
-            last_unit: decode_since(Level::HUBS, decoder)?,
+            last_hub: decode_since(Level::HUBS, decoder)?,
             revision: decode_since(Level::HUBS, decoder)?,
             cluster_key: decode_since(Level::HUBS, decoder)?,
             certificates: decode_since(Level::HUBS, decoder)?,

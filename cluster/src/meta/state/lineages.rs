@@ -10,7 +10,7 @@ use super::MetaState;
 impl MetaState {
     /// Returns a hub's id and ancestry, at any level. Returns `None` if the hub does not exist.
     pub fn hub_lineage(&self, hub: HubId) -> Option<HubLineage> {
-        let record = self.units.get(&hub)?;
+        let record = self.hubs.get(&hub)?;
         let id = self.hub_id(hub)?;
         let stored = self.documents.get(&hub).and_then(|all| all.lineage());
         Some(match stored {
@@ -23,13 +23,12 @@ impl MetaState {
 
     /// Returns the id of a hub, which may still be reserved. Returns `None` before the cluster is formed.
     pub(crate) fn hub_id(&self, hub: HubId) -> Option<GlobalHubId> {
-        self.cluster
-            .map(|cluster| GlobalHubId { cluster, unit: hub })
+        self.cluster.map(|cluster| GlobalHubId { cluster, hub })
     }
 
     /// Stores the lineage of every hub, so that it outlasts the cluster's id.
     pub(crate) fn store_lineages(&mut self) {
-        for hub in Vec::from_iter(self.units.keys().copied()) {
+        for hub in Vec::from_iter(self.hubs.keys().copied()) {
             if let Some(lineage) = self.hub_lineage(hub) {
                 Arc::make_mut(self.documents.entry(hub).or_default()).set(&lineage);
             }
@@ -38,7 +37,7 @@ impl MetaState {
 
     /// Makes every hub a child of its stored lineage. The cluster must have its new id.
     pub(crate) fn inherit_lineages(&mut self) {
-        for hub in Vec::from_iter(self.units.keys().copied()) {
+        for hub in Vec::from_iter(self.hubs.keys().copied()) {
             if let Some(id) = self.hub_id(hub) {
                 Arc::make_mut(self.documents.entry(hub).or_default()).inherit_lineage(id);
             }
@@ -61,10 +60,10 @@ mod tests {
     #[test]
     fn a_hub_that_is_created_again_is_unrelated_to_the_deleted_one() {
         let mut state = with_hubs(&[1]);
-        let create = || MetaCommand::CreateUnit(new_hub("again", 1));
+        let create = || MetaCommand::CreateHub(new_hub("again", 1));
         state.try_apply(create()).unwrap();
         let deleted = state.hub_lineage(HubId(1)).unwrap();
-        state.try_apply(MetaCommand::DeleteUnit(HubId(1))).unwrap();
+        state.try_apply(MetaCommand::DeleteHub(HubId(1))).unwrap();
         state.try_apply(create()).unwrap();
         assert_eq!(relation(&state, 2, &deleted), Relation::Unrelated);
     }
@@ -86,7 +85,7 @@ mod tests {
     fn a_hub_that_an_earlier_release_restored_has_an_unknown_parent() {
         let mut state = with_hubs(&[1, 1]);
         let other = state.hub_lineage(HubId(1)).unwrap();
-        state.units.get_mut(&HubId(0)).unwrap().initial.clear();
+        state.hubs.get_mut(&HubId(0)).unwrap().initial.clear();
         assert_eq!(relation(&state, 0, &other), Relation::Unknown);
     }
 }

@@ -13,7 +13,7 @@ use crate::meta::records::{Move, MovePhase};
 impl MetaState {
     /// Returns the hub's ongoing move, if any.
     pub fn move_of(&self, hub: HubId) -> Option<&Move> {
-        self.moving.as_ref().filter(|moving| moving.unit == hub)
+        self.moving.as_ref().filter(|moving| moving.hub == hub)
     }
 
     /// The nodes that get a partition's log: its replicas, then those that a move copies it to or from.
@@ -29,7 +29,7 @@ impl MetaState {
 
     /// Returns a hub's nodes: the nodes to which it is confined, and any substitutes for removed ones.
     pub(crate) fn nodes_of(&self, hub: HubId) -> BTreeSet<NodeId> {
-        let placed = self.units.get(&hub).map(|hub| &hub.placement);
+        let placed = self.hubs.get(&hub).map(|hub| &hub.placement);
         let placed: BTreeSet<_> = placed.into_iter().flatten().flatten().collect();
         let home = self.homes.get(&hub);
         let hosts_hub =
@@ -40,7 +40,7 @@ impl MetaState {
     /// Returns whether a move to `to` would only change the hub's home, because it is already on exactly these nodes.
     pub(crate) fn would_only_confine(&self, hub_id: HubId, to: &BTreeSet<NodeId>) -> bool {
         let is_valid_home = self
-            .units
+            .hubs
             .get(&hub_id)
             .is_some_and(|hub| self.check_home(to, hub.replication).is_ok());
         is_valid_home
@@ -55,12 +55,8 @@ impl MetaState {
     ) -> Result<MetaOutcome, MetaRejection> {
         match change {
             PlacementCommand::Weigh(usage) => self.usage = usage,
-            PlacementCommand::CreateUnitOn(hub, home) => return self.create_hub(*hub, home),
-            PlacementCommand::BeginMove {
-                unit: hub,
-                to,
-                rate,
-            } => self.begin_move(hub, to, rate)?,
+            PlacementCommand::CreateHubOn(hub, home) => return self.create_hub(*hub, home),
+            PlacementCommand::BeginMove { hub, to, rate } => self.begin_move(hub, to, rate)?,
             PlacementCommand::EndPhase { id, phase } => self.end_phase(id, phase)?,
             PlacementCommand::AbortMove(hub) => {
                 match self.move_of(hub).ok_or(MetaRejection::NotMoving)?.phase {
@@ -68,8 +64,8 @@ impl MetaState {
                     _ => return Err(MetaRejection::MoveHasSwitched),
                 }
             }
-            PlacementCommand::CreateNumberedUnit {
-                unit: hub,
+            PlacementCommand::CreateNumberedHub {
+                definition: hub,
                 home,
                 first_event,
             } => {
@@ -77,7 +73,7 @@ impl MetaState {
             }
             PlacementCommand::SetHome(hub, home) => self.confine(hub, home)?,
             PlacementCommand::SetRate(hub, rate) => {
-                let moving = self.moving.as_mut().filter(|moving| moving.unit == hub);
+                let moving = self.moving.as_mut().filter(|moving| moving.hub == hub);
                 moving.ok_or(MetaRejection::NotMoving)?.rate = rate;
             }
         }
@@ -90,11 +86,11 @@ impl MetaState {
         to: BTreeSet<NodeId>,
         rate: u64,
     ) -> Result<(), MetaRejection> {
-        let record = self.units.get(&hub).ok_or(MetaRejection::UnknownUnit)?;
+        let record = self.hubs.get(&hub).ok_or(MetaRejection::UnknownHub)?;
         if let Some(name) = self
             .moving
             .as_ref()
-            .and_then(|other| self.hub_name(other.unit))
+            .and_then(|other| self.hub_name(other.hub))
         {
             return Err(MetaRejection::AnotherMove(name.to_string()));
         }
@@ -111,7 +107,7 @@ impl MetaState {
         let weight = self.usage.weight(hub);
         self.moving = Some(Move {
             id: self.revision + 1,
-            unit: hub,
+            hub,
             learners: others.plan(&record.placement, &to, record.replication, weight),
             to,
             rate,
@@ -137,10 +133,10 @@ impl MetaState {
         let mut moving = current.ok_or(MetaRejection::NotMoving)?;
         moving.phase = match phase {
             MovePhase::Copying => {
-                if let Some(record) = self.units.get_mut(&moving.unit) {
+                if let Some(record) = self.hubs.get_mut(&moving.hub) {
                     std::mem::swap(&mut record.placement, &mut moving.learners);
                 }
-                self.set_home(moving.unit, moving.to.clone());
+                self.set_home(moving.hub, moving.to.clone());
                 MovePhase::Switching
             }
             MovePhase::Switching => MovePhase::Addresses,
@@ -177,7 +173,7 @@ impl MetaState {
     /// Returns the load on each node from all hubs except `hub`.
     pub(super) fn load_without(&self, hub: Option<HubId>) -> Load {
         let mut load = self.empty_load();
-        for (id, other) in self.units.iter().filter(|(id, _)| Some(**id) != hub) {
+        for (id, other) in self.hubs.iter().filter(|(id, _)| Some(**id) != hub) {
             load.add(&other.placement, self.usage.weight(*id));
         }
         load
@@ -193,13 +189,13 @@ impl MetaState {
     pub(crate) fn place(&mut self) {
         let mut load = self.empty_load();
         let anywhere = BTreeSet::new();
-        let mut hubs = Vec::from_iter(&mut self.units);
+        let mut hubs = Vec::from_iter(&mut self.hubs);
         hubs.sort_by_key(|(id, _)| !self.homes.contains_key(id));
         for (id, hub) in hubs {
             let home = self.homes.get(id).unwrap_or(&anywhere);
             let weight = self.usage.weight(*id);
             hub.placement = load.plan(&hub.placement, home, hub.replication, weight);
-            match self.moving.as_mut().filter(|moving| moving.unit == *id) {
+            match self.moving.as_mut().filter(|moving| moving.hub == *id) {
                 Some(moving) if moving.phase == MovePhase::Copying => {
                     moving.learners =
                         load.plan(&moving.learners, &moving.to, hub.replication, weight);

@@ -5,8 +5,8 @@
 use roost_model::limits::MAX_HUB_SETTINGS_BYTES;
 use roost_model::{HubId, NodeId};
 
-use super::{MetaState, UnitRecord};
-use crate::meta::command::{RestoreCommand, RestoredUnit};
+use super::{MetaState, PlacedHub};
+use crate::meta::command::{RestoreCommand, StagedHub};
 use crate::meta::outcome::{MetaOutcome, MetaRejection};
 use crate::meta::records::Reservation;
 
@@ -18,13 +18,13 @@ impl MetaState {
     }
 
     /// Refuses a restored hub that the cluster cannot take.
-    pub(crate) fn check_restored(&self, hub: &RestoredUnit) -> Result<(), MetaRejection> {
-        self.check_new_hub(&hub.unit, &hub.home)?;
+    pub(crate) fn check_restored(&self, hub: &StagedHub) -> Result<(), MetaRejection> {
+        self.check_new_hub(&hub.definition, &hub.home)?;
         let mut placed = hub.placement.iter().flatten();
         if let Some(unknown) = placed.find(|node| !self.nodes.contains_key(node)) {
             return Err(MetaRejection::UnknownNode(*unknown));
         }
-        match hub.unit.settings.budgeted_bytes() {
+        match hub.definition.settings.budgeted_bytes() {
             ..=MAX_HUB_SETTINGS_BYTES => Ok(()),
             bytes => Err(MetaRejection::SettingsTooLarge(bytes)),
         }
@@ -42,7 +42,7 @@ impl MetaState {
                 return Ok(MetaOutcome::Done);
             }
             // A retried commit is a no-op.
-            RestoreCommand::Commit(hub_id, _) if self.units.contains_key(&hub_id) => {}
+            RestoreCommand::Commit(hub_id, _) if self.hubs.contains_key(&hub_id) => {}
             RestoreCommand::Commit(hub_id, hub) => self.commit_restore(hub_id, *hub)?,
             RestoreCommand::Release(hub_id) => self.release(hub_id),
         }
@@ -67,13 +67,13 @@ impl MetaState {
             return Err(MetaRejection::RestoreAbandoned);
         }
         if self.reserved_for(restore).is_none() {
-            self.last_unit = self.next_hub_id()?;
-            self.restores.insert(self.last_unit, restore);
+            self.last_hub = self.next_hub_id()?;
+            self.restores.insert(self.last_hub, restore);
         }
         Ok(())
     }
 
-    fn commit_restore(&mut self, hub_id: HubId, hub: RestoredUnit) -> Result<(), MetaRejection> {
+    fn commit_restore(&mut self, hub_id: HubId, hub: StagedHub) -> Result<(), MetaRejection> {
         self.require_reserved(hub_id)?;
         self.check_restored(&hub)?;
         self.restores.remove(&hub_id);
@@ -82,14 +82,14 @@ impl MetaState {
             .extend(hub.certificate.map(|own| (hub_id, own)));
         self.routing
             .extend(hub.routing.map(|routing| (hub_id, routing)));
-        let record = UnitRecord {
-            replication: hub.unit.replication,
+        let record = PlacedHub {
+            replication: hub.definition.replication,
             placement: hub.placement,
             // Leave no initial members: the Raft groups already exist, so no node may initialize an empty one.
             initial: Vec::new(),
-            settings: hub.unit.settings,
+            settings: hub.definition.settings,
         };
-        self.units.insert(hub_id, record);
+        self.hubs.insert(hub_id, record);
         Ok(())
     }
 
@@ -129,14 +129,14 @@ mod tests {
                 .unwrap();
         }
         assert_eq!(state.reserved_for(restore), Some(RESERVED));
-        assert_eq!(state.last_unit, RESERVED);
+        assert_eq!(state.last_hub, RESERVED);
         assert!(!state.is_deleted(RESERVED));
         state
     }
 
     fn commit(name: &str) -> RestoreCommand {
-        let hub = RestoredUnit {
-            unit: *new_hub(name, 1),
+        let hub = StagedHub {
+            definition: *new_hub(name, 1),
             certificate: None,
             routing: None,
             home: Default::default(),
@@ -149,7 +149,7 @@ mod tests {
     fn a_restore_commits_only_under_an_unused_name_and_a_later_release_is_a_no_op() {
         let mut state = reserved();
         state
-            .try_apply(MetaCommand::CreateUnit(new_hub("later", 1)))
+            .try_apply(MetaCommand::CreateHub(new_hub("later", 1)))
             .unwrap();
         let taken = MetaRejection::NameTaken("later".to_owned());
         assert_eq!(state.change_restore(commit("later")), Err(taken));
@@ -157,7 +157,7 @@ mod tests {
             state.change_restore(step).unwrap();
         }
         assert_eq!(state.hub_named("b"), Some(RESERVED));
-        assert_eq!(state.last_unit, HubId(2));
+        assert_eq!(state.last_hub, HubId(2));
     }
 
     #[test]

@@ -60,7 +60,7 @@ mod tests {
     #[test]
     fn a_routing_change_needs_a_matching_etag() {
         let mut state = with_hubs(&[1, 1]);
-        let hub = state.last_unit;
+        let hub = state.last_hub;
         let first = next_version(&HubRouting::default(), 1);
         let mut set = |routing: &Arc<HubRouting>| {
             state.try_apply(MetaCommand::SetRouting(hub, Arc::clone(routing)))
@@ -72,9 +72,8 @@ mod tests {
             Err(MetaRejection::PreconditionFailed)
         );
         assert_eq!(set(&next_version(&first, 2)), Ok(MetaOutcome::Revised(2)));
-        assert!(!MetaCommand::SetRouting(hub, first).is_allowed_at(Level::MOVES));
 
-        state.try_apply(MetaCommand::DeleteUnit(hub)).unwrap();
+        state.try_apply(MetaCommand::DeleteHub(hub)).unwrap();
         assert!(state.routing.is_empty());
     }
 
@@ -83,7 +82,7 @@ mod tests {
         let mut state = with_hubs(&[1; 17]);
         state.level = Level::ROUTES;
         let large = next_version(&HubRouting::default(), MAX_CLUSTER_ROUTING_BYTES / 16 - 200);
-        let hubs: Vec<HubId> = state.units.keys().copied().collect();
+        let hubs: Vec<HubId> = state.hubs.keys().copied().collect();
         let set = |hub| state.try_apply(MetaCommand::SetRouting(hub, Arc::clone(&large)));
         let refused: Vec<_> = hubs.into_iter().map(set).filter_map(Result::err).collect();
         assert_eq!(
@@ -93,7 +92,7 @@ mod tests {
         state.level = Level::DOCUMENTS;
         assert!(
             state
-                .try_apply(MetaCommand::SetRouting(state.last_unit, large))
+                .try_apply(MetaCommand::SetRouting(state.last_hub, large))
                 .is_ok()
         );
     }

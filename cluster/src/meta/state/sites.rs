@@ -15,7 +15,6 @@ use roost_partition::{SiteMode, raise_counter};
 
 use super::MetaState;
 use crate::meta::command::MetaCommand;
-use crate::meta::entry::MetaEntry;
 use crate::meta::error::MetaError;
 use crate::meta::outcome::{MetaOutcome, MetaRejection};
 use crate::meta::settings::HubCertificate;
@@ -55,19 +54,19 @@ impl MetaState {
 
     /// Returns the hubs that have or had another site.
     pub(crate) fn hubs_with_site_record(&self) -> impl Iterator<Item = HubId> {
-        let hubs = self.units.keys().copied();
+        let hubs = self.hubs.keys().copied();
         hubs.filter(|hub| self.stored_site(*hub).is_some())
     }
 
     /// Returns a counter that rises with every change of what a backup copies from the hub's record.
     pub(crate) fn record_revision(&self, hub: HubId) -> Option<u64> {
-        Some(self.revision + self.units.get(&hub)?.settings.revision)
+        Some(self.revision + self.hubs.get(&hub)?.settings.revision)
     }
 
     /// Returns a counter that rises with every change of what a standby copies, and with no change of another hub. It
     /// is never zero, which a standby stores before its first copy.
     pub(crate) fn standby_revision(&self, hub: HubId) -> Option<u64> {
-        Some(self.units.get(&hub)?.settings.revision + 1)
+        Some(self.hubs.get(&hub)?.settings.revision + 1)
     }
 
     /// Sets a hub's certificate. If the hub has another site, a change raises [`MetaState::standby_revision`].
@@ -108,33 +107,27 @@ impl MetaState {
     }
 
     /// Refuses a change of what a standby copies, unless this site is the primary.
-    pub(super) fn check_site_allows(&self, entry: &MetaEntry) -> Result<(), MetaError> {
-        let command = match entry {
-            MetaEntry::Command(command) => command,
+    pub(super) fn check_site_allows(&self, command: &MetaCommand) -> Result<(), MetaError> {
+        let hub = match command {
             // In any other role, the nodes would open what is left of the hub's replicas.
-            MetaEntry::Site(hub, SiteChange::Replace { expected, next, .. })
+            MetaCommand::Site(hub, SiteChange::Replace { expected, next, .. })
                 if expected.role == SiteRole::Replacing
                     && next.role != SiteRole::Replacing
-                    && self.units.contains_key(hub)
+                    && self.hubs.contains_key(hub)
                     && self.site(*hub) == **expected =>
             {
                 return Err(MetaError::NotPrimary(expected.role));
             }
-            MetaEntry::Site(..) => return Ok(()),
-        };
-        let hub = match command {
             MetaCommand::Configure {
-                unit: hub,
-                configuration,
-                ..
+                hub, configuration, ..
             } => return self.check_site_allows_configuration(*hub, configuration),
             MetaCommand::Document { key, .. } if SITE_LOCAL_KINDS.contains(&key.kind) => {
                 return Ok(());
             }
-            MetaCommand::CreateConsumerGroup { unit: hub, .. }
-            | MetaCommand::DeleteConsumerGroup { unit: hub, .. }
-            | MetaCommand::Access { unit: hub, .. }
-            | MetaCommand::Document { unit: hub, .. }
+            MetaCommand::CreateConsumerGroup { hub, .. }
+            | MetaCommand::DeleteConsumerGroup { hub, .. }
+            | MetaCommand::Access { hub, .. }
+            | MetaCommand::Document { hub, .. }
             | MetaCommand::SetCertificate(hub, _)
             | MetaCommand::SetRouting(hub, _) => *hub,
             MetaCommand::Form { .. }
@@ -142,12 +135,13 @@ impl MetaState {
             | MetaCommand::Join { .. }
             | MetaCommand::Remove { .. }
             | MetaCommand::Raise { .. }
-            | MetaCommand::CreateUnit(_)
-            | MetaCommand::DeleteUnit(_)
+            | MetaCommand::CreateHub(_)
+            | MetaCommand::DeleteHub(_)
             | MetaCommand::SetClusterKey(_)
             | MetaCommand::Placement(_)
             | MetaCommand::Address(..)
             | MetaCommand::Restore(_)
+            | MetaCommand::Site(..)
             | MetaCommand::Topology(_) => return Ok(()),
         };
         match self.site_role(hub) {
@@ -181,7 +175,7 @@ impl MetaState {
         hub: HubId,
         after: &HubConfiguration,
     ) -> Result<(), MetaError> {
-        let Some(record) = self.units.get(&hub) else {
+        let Some(record) = self.hubs.get(&hub) else {
             return Ok(());
         };
         let before = &record.settings.configuration;
@@ -248,7 +242,7 @@ impl MetaState {
     /// Records a hub that is about to be deleted, in every hub that may have a link to it. Deleting a standby does not
     /// count, nor does deleting a trial restore at the linking hub's standby: the hub still exists at the other site.
     pub(super) fn record_deletion(&mut self, hub: HubId) {
-        let Some(record) = self.units.get(&hub).filter(|_| self.level >= Level::V0_6) else {
+        let Some(record) = self.hubs.get(&hub).filter(|_| self.level >= Level::V0_6) else {
             return;
         };
         let policies = record.settings.policies.values();
@@ -259,7 +253,7 @@ impl MetaState {
             kind: DocumentKind::ProvisioningSettings,
             id: String::new(),
         };
-        for linking in self.units.keys().copied() {
+        for linking in self.hubs.keys().copied() {
             if self.document(linking, &provisioning).is_none() {
                 continue;
             }
@@ -283,7 +277,7 @@ impl MetaState {
     fn store_site(&mut self, hub: HubId, site: &SiteRecord) -> Result<(), MetaRejection> {
         let document = (*site != SiteRecord::default()).then(|| StoredDocument {
             etag: ETag::default(),
-            bytes: site.encode_at(self.level).into(),
+            bytes: site.encode_stored().into(),
         });
         self.set_document(hub, DocumentKey::of::<SiteRecord>(""), document)
     }

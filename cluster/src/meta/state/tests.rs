@@ -23,7 +23,7 @@ fn formed(nodes: &[u64]) -> MetaState {
             .iter()
             .map(|id| (NodeId(*id), format!("127.0.0.{id}:7600")))
             .collect(),
-        unit: Box::new(NewUnit {
+        definition: Box::new(HubDefinition {
             partitions: 4,
             replication: 3,
             settings: settings(),
@@ -66,7 +66,7 @@ fn a_cluster_is_formed_once() {
     let again = MetaCommand::Form {
         cluster: 8,
         nodes: vec![],
-        unit: Box::new(NewUnit {
+        definition: Box::new(HubDefinition {
             partitions: 1,
             replication: 1,
             settings: settings(),
@@ -142,7 +142,7 @@ fn a_removed_node_is_replaced_and_its_id_never_used_again() {
     let mut state = formed(&[1, 2, 3]);
     assert_eq!(state.apply(remove_node(3, 0)), MetaOutcome::Done);
     assert!(
-        state.units[&HubId(0)]
+        state.hubs[&HubId(0)]
             .placement
             .iter()
             .flatten()
@@ -162,14 +162,14 @@ fn a_removed_node_is_replaced_and_its_id_never_used_again() {
     };
     assert_eq!(state.apply(fresh), MetaOutcome::Done);
     assert!(
-        state.units[&HubId(0)]
+        state.hubs[&HubId(0)]
             .placement
             .iter()
             .all(|replicas| replicas.len() == 3)
     );
     // Only the first placement may ever initialize a group.
     assert!(
-        state.units[&HubId(0)]
+        state.hubs[&HubId(0)]
             .initial
             .iter()
             .flatten()
@@ -221,11 +221,11 @@ fn the_default_consumer_group_ignores_case_and_cannot_be_deleted() {
     let mut state = formed(&[1]);
     let hub = HubId(0);
     assert_eq!(
-        state.units[&hub].settings.consumer_group("$default"),
+        state.hubs[&hub].settings.consumer_group("$default"),
         Some("$Default")
     );
     let create = MetaCommand::CreateConsumerGroup {
-        unit: hub,
+        hub,
         name: "$DEFAULT".into(),
         limit: 20,
     };
@@ -234,7 +234,7 @@ fn the_default_consumer_group_ignores_case_and_cannot_be_deleted() {
         MetaRejection::ConsumerGroupExists
     );
     let delete = MetaCommand::DeleteConsumerGroup {
-        unit: hub,
+        hub,
         name: "$default".into(),
     };
     assert_eq!(
@@ -248,7 +248,7 @@ fn the_consumer_group_limit_includes_the_default_group() {
     let mut state = formed(&[1]);
     let limit = Limits::default().max_consumer_groups;
     let create = |name: String| MetaCommand::CreateConsumerGroup {
-        unit: HubId(0),
+        hub: HubId(0),
         name,
         limit,
     };

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use roost_admin::Healing;
 use roost_model::NodeId;
 
 use super::MetaState;
 use crate::meta::outcome::{MetaOutcome, MetaRejection};
 use crate::meta::placement::Outage;
 use crate::meta::records::MovePhase;
-use crate::meta::topology::{Healing, TopologyCommand};
+use crate::meta::topology::TopologyCommand;
 use crate::zone::Zone;
 
 /// Maximum voters in the meta group. Other nodes are learners.
@@ -101,12 +102,12 @@ impl MetaState {
         let mut load = self.load_without(None);
         let anywhere = BTreeSet::new();
         let outage = Outage { down, no_room };
-        for (id, hub) in &mut self.units {
+        for (id, hub) in &mut self.hubs {
             let home = self.homes.get(id).unwrap_or(&anywhere);
             let weight = self.usage.weight(*id);
             load.heal(&mut hub.placement, home, outage, weight);
             if let Some(moving) = &mut self.moving
-                && (moving.unit, moving.phase) == (*id, MovePhase::Copying)
+                && (moving.hub, moving.phase) == (*id, MovePhase::Copying)
             {
                 let before = moving.learners.clone();
                 let mut future = load.clone();

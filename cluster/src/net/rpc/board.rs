@@ -119,9 +119,9 @@ mod tests {
         let registry = LinkRegistry::new();
         let mut events = registry.events();
         let node = NodeId(2);
-        registry.up(node, 1, Incarnation(1), Level::FIRST);
+        registry.up(node, 1, Incarnation(1), Level::NEWEST);
         registry.down(node, 1);
-        registry.up(node, 2, Incarnation(1), Level::FIRST);
+        registry.up(node, 2, Incarnation(1), Level::NEWEST);
         registry.down(node, 1);
         assert!(registry.is_up(node));
         for expected in [

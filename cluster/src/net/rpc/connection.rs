@@ -8,14 +8,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use roost_model::memory::Buffer;
-use roost_model::{Incarnation, Level, NodeId};
+use roost_model::{Incarnation, NodeId};
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 use tokio::task::unconstrained;
 use tokio_util::sync::CancellationToken;
 
 use super::call::{CallError, Refused};
 use super::frame::{Frame, FrameKind};
-use super::hello::{Hello, LinkLane};
+use super::hello::{Hello, Lane};
 use super::metrics::Traffic;
 use super::options::NetworkOptions;
 use super::outbox::{Outbox, PushError, Reservation};
@@ -32,9 +32,7 @@ pub(crate) struct Connection {
     incarnation: Incarnation,
     /// The cluster id that the peer had at the handshake.
     cluster: Option<u128>,
-    /// The highest level that the peer's release supports.
-    pub(super) newest_level: Level,
-    lane: LinkLane,
+    lane: Lane,
     outbox: Outbox,
     calls: Mutex<Table<oneshot::Sender<Response>>>,
     streams: Mutex<Table<Arc<StreamState>>>,
@@ -86,8 +84,7 @@ impl Connection {
         let connection = Arc::new(Connection {
             peer: hello.node,
             incarnation: hello.incarnation,
-            cluster: hello.cluster_id(),
-            newest_level: hello.newest_level(),
+            cluster: hello.identity.cluster,
             lane: hello.lane,
             outbox: Outbox::new(options.queue_bytes),
             calls: Table::new(),
@@ -123,7 +120,7 @@ impl Connection {
         self.cluster
     }
 
-    pub(crate) fn lane(&self) -> LinkLane {
+    pub(crate) fn lane(&self) -> Lane {
         self.lane
     }
 

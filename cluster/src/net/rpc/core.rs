@@ -17,7 +17,7 @@ use super::board::LinkRegistry;
 use super::connection::Connection;
 use super::foreign::{ForeignNode, ForeignNodes};
 use super::handshake::{Established, HandshakeError, initiate_handshake};
-use super::hello::{Hello, LinkLane, MIN_WINDOW};
+use super::hello::{Hello, Lane, MIN_WINDOW};
 use super::identity::{ClusterIdentity, Standing};
 use super::link::Link;
 use super::options::NetworkOptions;
@@ -28,7 +28,7 @@ pub(crate) struct Core {
     pub(crate) me: NodeId,
     pub(crate) options: NetworkOptions,
     /// The identity that later handshakes carry.
-    pub(crate) identity: RwLock<Option<ClusterIdentity>>,
+    pub(crate) identity: RwLock<ClusterIdentity>,
     /// The standing that later handshakes carry.
     pub(crate) standing: RwLock<Standing>,
     /// The cluster's ancestry. Set only in a recovered cluster; only the recovered node knows the parent.
@@ -42,7 +42,7 @@ pub(crate) struct Core {
     pub(crate) lateness: Lateness,
     pub(crate) peers: RwLock<BTreeMap<NodeId, Peer>>,
     /// The connections that peers dialed, one per peer and lane.
-    pub(crate) accepted: Mutex<BTreeMap<(NodeId, LinkLane), Arc<Connection>>>,
+    pub(crate) accepted: Mutex<BTreeMap<(NodeId, Lane), Arc<Connection>>>,
     /// The expiry time of each peer's certificate.
     pub(crate) certificates: Mutex<BTreeMap<NodeId, Timestamp>>,
     /// Removed nodes, whose connections are refused.
@@ -51,6 +51,8 @@ pub(crate) struct Core {
     pub(crate) expelled: watch::Sender<bool>,
     /// The cluster of that peer, if it is not this node's.
     pub(crate) expelled_by: OnceLock<u128>,
+    /// The last peer that was refused because its release is below the floor.
+    pub(crate) old_peer: watch::Sender<Option<NodeId>>,
     /// While set, connections are neither dialed nor accepted.
     pub(crate) suspended: watch::Sender<bool>,
     pub(crate) tasks: TaskTracker,
@@ -92,6 +94,7 @@ impl Core {
             removed: RwLock::default(),
             expelled: watch::Sender::new(false),
             expelled_by: OnceLock::new(),
+            old_peer: watch::Sender::new(None),
             suspended: watch::Sender::new(false),
             tasks: TaskTracker::new(),
             stop: CancellationToken::new(),
@@ -100,7 +103,7 @@ impl Core {
     }
 
     /// Returns this node's hello, the first message of a handshake.
-    pub(crate) fn hello(&self, lane: LinkLane) -> Hello {
+    pub(crate) fn hello(&self, lane: Lane) -> Hello {
         Hello {
             node: self.me,
             incarnation: self.options.incarnation,
@@ -117,7 +120,7 @@ impl Core {
         &self,
         to: NodeId,
         address: &str,
-        lane: LinkLane,
+        lane: Lane,
     ) -> Result<Established, HandshakeError> {
         let hello = self.hello(lane);
         let dialing = async {
@@ -143,10 +146,7 @@ impl Core {
     pub(super) fn record_foreign(&self, id: NodeId, node: ForeignNode) {
         self.foreign.record(id, node);
         let mut former = self.foreign.current();
-        former.retain(|_, node| {
-            node.cluster
-                .is_some_and(|cluster| self.descends_from(cluster))
-        });
+        former.retain(|_, node| self.descends_from(node.cluster));
         if former.len() > 1
             || former
                 .values()
@@ -209,6 +209,13 @@ impl Core {
             _ => return,
         }
         self.expelled.send_replace(true);
+    }
+
+    /// Records the peer if `error` reports that its release is below the floor.
+    pub(super) fn note_old_release(&self, error: &HandshakeError) {
+        if let HandshakeError::BelowFloor(peer) = error {
+            self.old_peer.send_replace(Some(*peer));
+        }
     }
 
     pub(crate) fn is_removed(&self, node: NodeId) -> bool {

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use super::connection::Connection;
 use super::core::{Core, Peer};
 use super::handshake::{Established, HandshakeError};
-use super::hello::LinkLane;
+use super::hello::Lane;
 use super::link::{Link, State};
 use super::metrics;
 use super::reader::{self, Ended};
@@ -31,9 +31,9 @@ pub(super) fn dial(core: &Arc<Core>, node: NodeId, addresses: &[String]) -> Peer
         link
     };
     Peer {
-        control: link(LinkLane::Control),
-        bulk: link(LinkLane::Bulk),
-        tunnel: link(LinkLane::Tunnel),
+        control: link(Lane::Control),
+        bulk: link(Lane::Bulk),
+        tunnel: link(Lane::Tunnel),
     }
 }
 
@@ -60,7 +60,7 @@ impl Link {
         let mut addresses = self.addresses.iter().map(String::as_str).cycle();
         let mut address = addresses.next().unwrap_or_default();
         loop {
-            if self.lane != LinkLane::Control && !self.wait_until_wanted().await {
+            if self.lane != Lane::Control && !self.wait_until_wanted().await {
                 return;
             }
             if *core.suspended.borrow() {
@@ -91,6 +91,7 @@ impl Link {
                         self.log_failure(address, &error, &mut failures);
                     }
                     core.expel_if_removed(&error);
+                    core.note_old_release(&error);
                     address = addresses.next().unwrap_or_default();
                     self.set(State::Down);
                 }
@@ -115,10 +116,14 @@ impl Link {
         if !self.set(State::Up(connection.clone())) {
             return None;
         }
-        let control = self.lane == LinkLane::Control;
+        let control = self.lane == Lane::Control;
         if control {
-            core.link_registry
-                .up(self.to, self.id, hello.incarnation, hello.newest_level());
+            core.link_registry.up(
+                self.to,
+                self.id,
+                hello.incarnation,
+                hello.identity.newest_level,
+            );
         }
         tracing::info!(
             peer = %self.to, incarnation = %hello.incarnation, lane = self.lane.name(), "link up"

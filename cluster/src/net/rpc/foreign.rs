@@ -17,8 +17,8 @@ const ENTRY_LIFETIME: Duration = Duration::from_secs(5);
 /// What a node of another cluster has said in a handshake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct ForeignNode {
-    /// The id of its cluster. Older releases do not always send it.
-    pub(crate) cluster: Option<u128>,
+    /// The id of its cluster.
+    pub(crate) cluster: u128,
     pub(crate) standing: Standing,
 }
 
@@ -76,26 +76,5 @@ impl ForeignNodes {
     /// Returns a receiver that is notified when a node is recorded or forgotten, but not when an entry expires.
     pub(crate) fn subscribe(&self) -> watch::Receiver<BTreeMap<NodeId, Entry>> {
         self.seen.subscribe()
-    }
-}
-
-/// Extracts the sender's cluster id from a refusal by releases 0.2 to 0.4, which send it only as text.
-pub(super) fn cluster_in_legacy_refusal(reason: &str) -> Option<u128> {
-    let (_, rest) = reason.split_once(", this node to cluster ")?;
-    u128::from_str_radix(rest.get(..32)?, 16).ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_refusal_of_an_older_release_names_its_cluster() {
-        let reason = format!(
-            "node 1 belongs to cluster {:032x}, this node to cluster {:032x}, which was formed apart",
-            7, 8
-        );
-        assert_eq!(cluster_in_legacy_refusal(&reason), Some(8));
-        assert_eq!(cluster_in_legacy_refusal("timed out"), None);
     }
 }

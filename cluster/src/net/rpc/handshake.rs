@@ -1,6 +1,6 @@
 //! The exchange of hellos on a fresh connection.
 //!
-//! A refusal is a `Goodbye` frame. If the dialer supports level 8, the acceptor's identity follows it.
+//! A refusal is a `Goodbye` frame. If the dialer is authenticated, the acceptor's identity follows it.
 
 use std::io;
 
@@ -9,9 +9,9 @@ use roost_model::{Level, NodeId};
 use thiserror::Error;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::foreign::{ForeignNode, cluster_in_legacy_refusal};
+use super::foreign::ForeignNode;
 use super::frame::{Decoder, Frame, FrameError, FrameKind, MAX_FRAME, MAX_HANDSHAKE_FRAME};
-use super::hello::{Hello, HelloError, LinkLane};
+use super::hello::{Hello, HelloError, Lane};
 use super::identity::{ClusterIdentity, Standing};
 use crate::net::transport::{ByteStream, PeerStream, TransportError};
 
@@ -80,6 +80,8 @@ pub(crate) enum HandshakeError {
         "the cluster is at level {level}, and this release supports level {supported} at most: start the newer release"
     )]
     LocalReleaseTooOld { supported: Level, level: Level },
+    #[error("node {0} runs a release older than 0.7, which cannot run beside this one")]
+    BelowFloor(NodeId),
     #[error("timed out")]
     TimedOut,
 }
@@ -120,13 +122,8 @@ pub(crate) async fn initiate_handshake(
     let mut decoder = Decoder::new(MAX_HANDSHAKE_FRAME);
     let hello = match read_hello(&mut io, &mut decoder).await {
         Err(refusal @ (HandshakeError::Refused(_) | HandshakeError::LocalNodeRemoved)) => {
-            return Err(match &ours.identity {
-                Some(identity) => {
-                    let sender = read_identity(&mut io, &mut decoder).await.ok();
-                    classify_refusal(refusal, identity, sender)
-                }
-                None => refusal,
-            });
+            let sender = read_identity(&mut io, &mut decoder).await.ok();
+            return Err(classify_refusal(refusal, &ours.identity, sender));
         }
         read => read?,
     };
@@ -143,7 +140,7 @@ pub(crate) async fn initiate_handshake(
     if hello.lane != ours.lane {
         return Err(HandshakeError::WrongLane);
     }
-    ours.check_identity(&hello)?;
+    ours.identity.check(hello.node, &hello.identity)?;
     Ok(Established { io, decoder, hello })
 }
 
@@ -154,38 +151,33 @@ fn classify_refusal(
     ours: &ClusterIdentity,
     sender: Option<(ClusterIdentity, Standing)>,
 ) -> HandshakeError {
-    let (reason, cluster, standing) = match (refusal, sender) {
-        (HandshakeError::Refused(reason), Some((theirs, standing)))
-            if theirs.cluster.is_some() && theirs.cluster != ours.cluster =>
-        {
-            (reason, theirs.cluster, standing)
-        }
-        (HandshakeError::Refused(reason), None) => match cluster_in_legacy_refusal(&reason) {
-            Some(cluster) => (reason, Some(cluster), Standing::Unknown),
-            None => return HandshakeError::Refused(reason),
+    match (refusal, sender) {
+        (HandshakeError::Refused(reason), Some((theirs, standing))) => match theirs.cluster {
+            Some(cluster) if theirs.cluster != ours.cluster => {
+                let peer = ForeignNode { cluster, standing };
+                HandshakeError::RefusedByOtherCluster { reason, peer }
+            }
+            _ => HandshakeError::Refused(reason),
         },
         (HandshakeError::LocalNodeRemoved, Some((theirs, _))) => {
-            return match ours.conflict_with(&theirs) {
+            match ours.conflict_with(&theirs) {
                 Some((_, other)) => HandshakeError::RemovedByOtherCluster(other),
                 None => HandshakeError::LocalNodeRemoved,
-            };
+            }
         }
-        // At this level, every member of this node's own cluster would have sent its identity.
-        (HandshakeError::LocalNodeRemoved, None) if ours.level >= Level::V0_5 => {
-            let reason = "it belongs to another cluster, which has removed a node with this id";
-            (reason.to_owned(), None, Standing::Unknown)
+        // A member of this node's own cluster sends its identity, so this removal must not end the node.
+        (HandshakeError::LocalNodeRemoved, None) => {
+            HandshakeError::Refused("its cluster has removed a node with this id".to_owned())
         }
-        (refusal, _) => return refusal,
-    };
-    let peer = ForeignNode { cluster, standing };
-    HandshakeError::RefusedByOtherCluster { reason, peer }
+        (refusal, _) => refusal,
+    }
 }
 
 /// Runs the acceptor's side of the handshake. `own_hello` builds the reply. `admit` receives that reply and the peer's
 /// hello; its error is sent to the peer.
 pub(crate) async fn accept_hello(
     stream: PeerStream,
-    own_hello: impl FnOnce(LinkLane) -> Hello,
+    own_hello: impl FnOnce(Lane) -> Hello,
     admit: impl FnOnce(&Hello, &Hello) -> Result<(), HandshakeError>,
 ) -> Result<Established, HandshakeError> {
     let credential = stream.credential().clone();
@@ -203,12 +195,9 @@ pub(crate) async fn accept_hello(
         }
         let ours = own_hello(hello.lane);
         hello.check_cluster(&ours.cluster)?;
-        let theirs = hello.identity.as_ref();
-        if theirs.is_some_and(|theirs| theirs.newest_level >= Level::V0_5) {
-            identity = identity_frame(&ours);
-        }
+        identity = Some(identity_frame(&ours));
         admit(&ours, &hello)?;
-        ours.check_identity(&hello)?;
+        ours.identity.check(hello.node, &hello.identity)?;
         Ok((hello, ours))
     });
     match checked {
@@ -231,22 +220,14 @@ pub(crate) async fn accept_hello(
     }
 }
 
-impl Hello {
-    /// Checks that clusters and releases are compatible. A node without an identity accepts any peer.
-    fn check_identity(&self, theirs: &Hello) -> Result<(), HandshakeError> {
-        let Some(ours) = &self.identity else {
-            return Ok(());
-        };
-        let theirs_or_none = theirs.identity.clone().unwrap_or_default();
-        ours.check(theirs.node, &theirs_or_none)
-    }
-}
-
 impl ClusterIdentity {
-    /// Checks that this identity is compatible with that of `peer`. The check is symmetric.
+    /// Checks that this identity is compatible with that of `peer`.
     fn check(&self, peer: NodeId, theirs: &ClusterIdentity) -> Result<(), HandshakeError> {
         if let Some((ours, theirs)) = self.conflict_with(theirs) {
             return Err(HandshakeError::OtherCluster { peer, ours, theirs });
+        }
+        if theirs.newest_level < Level::FLOOR {
+            return Err(HandshakeError::BelowFloor(peer));
         }
         if theirs.newest_level < self.level {
             return Err(HandshakeError::OldRelease {
@@ -266,15 +247,12 @@ impl ClusterIdentity {
 }
 
 async fn write_hello(io: &mut Box<dyn ByteStream>, hello: &Hello) -> io::Result<()> {
-    let detail = hello.identity.as_ref().map_or(0, |_| IDENTITY_FOLLOWS);
-    let mut frames = vec![Frame::new(FrameKind::Hello, detail, 0, hello.encode())];
-    frames.extend(identity_frame(hello));
-    write_frames(io, &frames).await
+    let first = Frame::new(FrameKind::Hello, IDENTITY_FOLLOWS, 0, hello.encode());
+    write_frames(io, &[first, identity_frame(hello)]).await
 }
 
-fn identity_frame(hello: &Hello) -> Option<Frame> {
-    let payload = hello.identity.as_ref()?.encode(hello.standing);
-    Some(Frame::new(FrameKind::Ping, 0, 0, payload))
+fn identity_frame(hello: &Hello) -> Frame {
+    Frame::new(FrameKind::Ping, 0, 0, hello.identity.encode(hello.standing))
 }
 
 async fn write_frames(io: &mut Box<dyn ByteStream>, frames: &[Frame]) -> io::Result<()> {
@@ -295,9 +273,7 @@ async fn read_hello(
         FrameKind::Hello => {
             let mut hello = Hello::decode(frame.payload)?;
             if frame.detail == IDENTITY_FOLLOWS {
-                let (identity, standing) = read_identity(io, decoder).await?;
-                hello.identity = Some(identity);
-                hello.standing = standing;
+                (hello.identity, hello.standing) = read_identity(io, decoder).await?;
             }
             hello
         }
@@ -344,33 +320,31 @@ mod tests {
 
     const PEER: NodeId = NodeId(2);
 
-    fn identity(cluster: u128, level: u8, newest_level: u8) -> ClusterIdentity {
+    fn identity(cluster: u128, level: Level, newest_level: Level) -> ClusterIdentity {
         ClusterIdentity {
             cluster: Some(cluster),
-            level: Level(level),
-            newest_level: Level(newest_level),
+            level,
+            newest_level,
         }
     }
 
     #[test]
-    fn a_missing_identity_means_the_first_level() {
-        let legacy = ClusterIdentity::default();
-        assert_eq!(legacy.newest_level, Level::FIRST);
-        assert!(identity(7, 1, 2).check(PEER, &legacy).is_ok());
-        let refused = identity(7, 2, 2).check(PEER, &legacy);
-        assert!(matches!(refused, Err(HandshakeError::OldRelease { .. })));
-        let refused = legacy.check(PEER, &identity(7, 2, 2));
-        assert!(matches!(
-            refused,
-            Err(HandshakeError::LocalReleaseTooOld { .. })
-        ));
+    fn a_release_below_the_floor_is_refused_at_every_level() {
+        let without_identity = ClusterIdentity::default();
+        for theirs in [without_identity, identity(7, Level::FIRST, Level::V0_6)] {
+            let refused = identity(7, Level::FIRST, Level::NEWEST).check(PEER, &theirs);
+            assert!(matches!(refused, Err(HandshakeError::BelowFloor(PEER))));
+        }
+        let previous = identity(7, Level::FIRST, Level::FLOOR);
+        let ours = identity(7, Level::FIRST, Level::NEWEST);
+        assert!(ours.check(PEER, &previous).is_ok());
     }
 
     #[test]
     fn different_cluster_ids_are_refused() {
-        let refused = identity(7, 1, 2).check(PEER, &identity(8, 1, 2));
+        let of = |cluster| identity(cluster, Level::FLOOR, Level::NEWEST);
+        let refused = of(7).check(PEER, &of(8));
         assert!(matches!(refused, Err(HandshakeError::OtherCluster { .. })));
-        let unformed = ClusterIdentity::default();
-        assert!(unformed.check(PEER, &identity(8, 1, 1)).is_ok());
+        assert!(ClusterIdentity::unformed().check(PEER, &of(8)).is_ok());
     }
 }

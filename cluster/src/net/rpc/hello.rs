@@ -1,7 +1,7 @@
 //! The first frame in each direction of a connection.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut, TryGetError};
-use roost_model::{Incarnation, Level, NodeId};
+use roost_model::{Incarnation, NodeId};
 use thiserror::Error;
 
 use super::identity::{ClusterIdentity, Standing};
@@ -19,14 +19,7 @@ pub enum Lane {
     Control,
     /// Streams of large messages, which would delay the others. Dialed when first used.
     Bulk,
-}
-
-/// A [`Lane`] or the tunnel lane. A separate type, because released programs may match [`Lane`] exhaustively.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum LinkLane {
-    Control,
-    Bulk,
-    /// Device streams. Dialed when first used; nodes below level 6 refuse it.
+    /// Device streams. Dialed when first used.
     Tunnel,
 }
 
@@ -35,13 +28,13 @@ pub(crate) enum LinkLane {
 pub(crate) struct Hello {
     pub(crate) node: NodeId,
     pub(crate) incarnation: Incarnation,
-    pub(crate) lane: LinkLane,
+    pub(crate) lane: Lane,
     /// Credit that the peer has on every new stream, in bytes.
     pub(crate) window: u32,
     /// The cluster's name.
     pub(crate) cluster: String,
-    /// Sent in a separate frame. `None` from nodes of release 0.1.
-    pub(crate) identity: Option<ClusterIdentity>,
+    /// Sent in a separate frame.
+    pub(crate) identity: ClusterIdentity,
     /// Sent with the identity.
     pub(crate) standing: Standing,
 }
@@ -59,24 +52,15 @@ pub(crate) enum HelloError {
     Cluster { theirs: String, ours: String },
 }
 
-// === impl LinkLane ===
+// === impl Lane ===
 
-impl LinkLane {
+impl Lane {
     /// The name in log lines.
     pub(crate) fn name(self) -> &'static str {
         match self {
-            LinkLane::Control => "control",
-            LinkLane::Bulk => "bulk",
-            LinkLane::Tunnel => "tunnel",
-        }
-    }
-}
-
-impl From<Lane> for LinkLane {
-    fn from(lane: Lane) -> LinkLane {
-        match lane {
-            Lane::Control => LinkLane::Control,
-            Lane::Bulk => LinkLane::Bulk,
+            Lane::Control => "control",
+            Lane::Bulk => "bulk",
+            Lane::Tunnel => "tunnel",
         }
     }
 }
@@ -92,9 +76,9 @@ impl Hello {
         out.put_u64_le(self.node.0);
         out.put_u64_le(self.incarnation.0);
         out.put_u8(match self.lane {
-            LinkLane::Control => 0,
-            LinkLane::Bulk => 1,
-            LinkLane::Tunnel => 2,
+            Lane::Control => 0,
+            Lane::Bulk => 1,
+            Lane::Tunnel => 2,
         });
         out.put_u32_le(self.window);
         out.put_slice(self.cluster.as_bytes());
@@ -115,9 +99,9 @@ impl Hello {
         let node = NodeId(bytes.try_get_u64_le()?);
         let incarnation = Incarnation(bytes.try_get_u64_le()?);
         let lane = match bytes.try_get_u8()? {
-            0 => LinkLane::Control,
-            1 => LinkLane::Bulk,
-            2 => LinkLane::Tunnel,
+            0 => Lane::Control,
+            1 => Lane::Bulk,
+            2 => Lane::Tunnel,
             _ => return Err(HelloError::Malformed),
         };
         let window = bytes.try_get_u32_le()?;
@@ -131,20 +115,9 @@ impl Hello {
             lane,
             window,
             cluster,
-            identity: None,
+            identity: ClusterIdentity::default(),
             standing: Standing::Unknown,
         })
-    }
-
-    /// Returns the id of the sender's cluster, if it is formed.
-    pub(crate) fn cluster_id(&self) -> Option<u128> {
-        self.identity.as_ref()?.cluster
-    }
-
-    /// Returns the highest level that the sender's release supports.
-    pub(crate) fn newest_level(&self) -> Level {
-        let identity = self.identity.as_ref();
-        identity.map_or(Level::FIRST, |identity| identity.newest_level)
     }
 
     pub(crate) fn check_cluster(&self, ours: &str) -> Result<(), HelloError> {
@@ -174,10 +147,10 @@ mod tests {
         Hello {
             node: NodeId(7),
             incarnation: Incarnation(3),
-            lane: LinkLane::Bulk,
+            lane: Lane::Bulk,
             window: MIN_WINDOW,
             cluster: "barn".into(),
-            identity: None,
+            identity: ClusterIdentity::default(),
             standing: Standing::Unknown,
         }
     }

@@ -1,7 +1,6 @@
 //! A node's cluster id and supported level.
 //!
-//! The identity follows the hello in a ping frame, flagged in the hello's header. Release 0.1 ignores both and sends
-//! neither, so it remains compatible.
+//! The identity follows the hello in a ping frame, flagged in the hello's header.
 //!
 //! ```text
 //!  u8 tag │ u16 length │ value        repeated; unknown tags are skipped
@@ -13,13 +12,12 @@ use roost_model::lineage::{Lineage, Relation};
 
 const CLUSTER: u8 = 1;
 const LEVELS: u8 = 2;
-/// Since level 8.
 const STANDING: u8 = 3;
 
 /// The state of a node's cluster, which decides who goes on serving when two clusters meet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Standing {
-    /// The node reaches no majority of its cluster, or the cluster is below level 8.
+    /// The node reaches no majority of its cluster.
     #[default]
     Unknown = 0,
     /// The node was restored or rescued, and its cluster is not established yet.
@@ -42,6 +40,14 @@ pub struct ClusterIdentity {
 // === impl ClusterIdentity ===
 
 impl ClusterIdentity {
+    /// The identity of a node of this release that belongs to no cluster yet.
+    pub(crate) fn unformed() -> Self {
+        Self {
+            newest_level: Level::NEWEST,
+            ..Self::default()
+        }
+    }
+
     pub(crate) fn encode(&self, standing: Standing) -> Bytes {
         let mut out = BytesMut::with_capacity(32);
         let mut field = |tag, value: &[u8]| {
@@ -54,9 +60,7 @@ impl ClusterIdentity {
             field(CLUSTER, &cluster.to_le_bytes());
         }
         field(LEVELS, &[self.level.0, self.newest_level.0]);
-        if self.level >= Level::V0_5 {
-            field(STANDING, &[standing as u8]);
-        }
+        field(STANDING, &[standing as u8]);
         out.freeze()
     }
 
@@ -111,8 +115,8 @@ mod tests {
     fn an_identity_round_trips_and_unknown_fields_are_skipped() {
         let identity = ClusterIdentity {
             cluster: Some(7),
-            level: Level(8),
-            newest_level: Level(8),
+            level: Level::FLOOR,
+            newest_level: Level::FLOOR,
         };
         let mut bytes = vec![99, 2, 0, 1, 2];
         bytes.extend_from_slice(&identity.encode(Standing::Quorum));

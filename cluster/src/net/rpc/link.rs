@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::call::CallError;
 use super::connection::Connection;
-use super::hello::LinkLane;
+use super::hello::Lane;
 
 /// The outgoing link to one peer on one lane (control, bulk or tunnel).
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub(crate) struct Link {
     pub(super) to: NodeId,
     /// Tried in round-robin order.
     pub(super) addresses: Vec<String>,
-    pub(super) lane: LinkLane,
+    pub(super) lane: Lane,
     state: watch::Sender<State>,
     wanted: Notify,
     pub(super) peer_up: Notify,
@@ -50,12 +50,12 @@ impl Link {
         id: u64,
         to: NodeId,
         addresses: Vec<String>,
-        lane: LinkLane,
+        lane: Lane,
         stop: CancellationToken,
     ) -> Link {
         let first = match lane {
-            LinkLane::Control => State::Dialing,
-            LinkLane::Bulk | LinkLane::Tunnel => State::Idle,
+            Lane::Control => State::Dialing,
+            Lane::Bulk | Lane::Tunnel => State::Idle,
         };
         let state = watch::Sender::new(first);
         let wanted = Notify::new();

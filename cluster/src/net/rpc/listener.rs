@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use roost_model::Level;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
@@ -52,6 +51,7 @@ async fn accept_all(core: Arc<Core>) {
                         Ok(accepted) => serve(&task_core, accepted).await,
                         Err(error) => {
                             metrics::handshake_refused();
+                            task_core.note_old_release(&error);
                             tracing::warn!(%peer, %error, "a connection was refused");
                         }
                     }
@@ -106,11 +106,9 @@ fn admit(core: &Core, ours: &Hello, theirs: &Hello) -> Result<(), HandshakeError
     if peer == core.me {
         return Err(HandshakeError::SelfConnection);
     }
-    let identities = ours.identity.as_ref().zip(theirs.identity.as_ref());
-    let conflict = identities.and_then(|(ours, theirs)| ours.conflict_with(theirs));
-    if let Some((ours, other)) = conflict {
+    if let Some((ours, other)) = ours.identity.conflict_with(&theirs.identity) {
         let node = ForeignNode {
-            cluster: Some(other),
+            cluster: other,
             standing: theirs.standing,
         };
         core.record_foreign(peer, node);
@@ -132,22 +130,12 @@ fn admit(core: &Core, ours: &Hello, theirs: &Hello) -> Result<(), HandshakeError
 /// declared lost exit. While the rescue is provisional, they apply only to a node that has stayed alone, and only if
 /// this node has never yielded to the former cluster.
 fn supersedes(core: &Core, cluster: u128, theirs: &Hello) -> bool {
-    // Releases below level 8 did not record which cluster they rescued, but that cluster is below level 8 too.
-    let is_parent_unknown = core
-        .lineage
-        .get()
-        .is_some_and(|ours| ours.ids().count() == 1);
-    let is_older = theirs
-        .identity
-        .as_ref()
-        .is_some_and(|theirs| theirs.level < Level::V0_5);
-    let is_former = core.descends_from(cluster) || (is_parent_unknown && is_older);
     let has_quorum = |node: &ForeignNode| node.standing == Standing::Quorum;
     let gives_way = *core.standing.read() == Standing::Provisional
         && (core.has_yielded.load(Ordering::Relaxed)
             || core.foreign.seen_for(theirs.node) < REMOVAL_DELAY
             || core.foreign.current().values().any(has_quorum));
-    is_former && theirs.standing != Standing::Provisional && !gives_way
+    core.descends_from(cluster) && theirs.standing != Standing::Provisional && !gives_way
 }
 
 /// Rejects a connection from an earlier run of a peer, so that it cannot replace one from the current run.

@@ -2,7 +2,7 @@
 
 use metrics::{Counter, Unit, counter, describe_counter, describe_gauge, gauge};
 
-use super::hello::LinkLane;
+use super::hello::Lane;
 
 const FRAMES_SENT: &str = "roost_rpc_frames_sent_total";
 const BYTES_SENT: &str = "roost_rpc_bytes_sent_total";
@@ -85,7 +85,7 @@ pub(crate) struct Traffic {
 }
 
 impl Traffic {
-    pub(crate) fn new(lane: LinkLane) -> Traffic {
+    pub(crate) fn new(lane: Lane) -> Traffic {
         let lane = lane.name();
         Traffic {
             frames_sent: counter!(FRAMES_SENT, "lane" => lane),
@@ -108,11 +108,11 @@ impl Traffic {
     }
 }
 
-pub(crate) fn connection_opened(lane: LinkLane) {
+pub(crate) fn connection_opened(lane: Lane) {
     gauge!(CONNECTIONS, "lane" => lane.name()).increment(1);
 }
 
-pub(crate) fn connection_closed(lane: LinkLane) {
+pub(crate) fn connection_closed(lane: Lane) {
     gauge!(CONNECTIONS, "lane" => lane.name()).decrement(1);
 }
 

@@ -20,7 +20,7 @@ use super::call::CallError;
 use super::core::Core;
 use super::foreign::ForeignNodes;
 use super::frame::MAX_PAYLOAD;
-use super::hello::{Lane, LinkLane};
+use super::hello::Lane;
 use super::identity::{ClusterIdentity, Standing};
 use super::link::Link;
 use super::options::NetworkOptions;
@@ -196,11 +196,11 @@ impl Network {
 
     /// Returns the cluster id that handshakes carry.
     pub(crate) fn cluster(&self) -> Option<u128> {
-        self.inner.core.identity.read().as_ref()?.cluster
+        self.inner.core.identity.read().cluster
     }
 
     /// Sets the cluster identity that later handshakes carry.
-    pub fn identify(&self, identity: Option<ClusterIdentity>) {
+    pub fn identify(&self, identity: ClusterIdentity) {
         *self.inner.core.identity.write() = identity;
     }
 
@@ -211,11 +211,9 @@ impl Network {
     /// A human-readable reason for the failure.
     pub async fn meet(&self, node: NodeId, address: &str) -> Result<ClusterIdentity, String> {
         let core = &self.inner.core;
-        let established = core
-            .initiate_handshake(node, address, LinkLane::Control)
-            .await;
+        let established = core.initiate_handshake(node, address, Lane::Control).await;
         let established = established.map_err(|error| error.to_string())?;
-        Ok(established.hello.identity.unwrap_or_default())
+        Ok(established.hello.identity)
     }
 
     /// The highest level that a node's release supports, if the node can be reached.
@@ -223,10 +221,9 @@ impl Network {
         self.inner.core.link_registry.newest_level(node)
     }
 
-    /// Like [`Self::newest_level`], but for a node that has connected to this one, even if it cannot be dialed.
-    pub(crate) fn level_of_caller(&self, node: NodeId) -> Option<Level> {
-        let accepted = self.inner.core.accepted.lock();
-        Some(accepted.get(&(node, LinkLane::Control))?.newest_level)
+    /// Watches the last peer that was refused because its release is below the floor.
+    pub(crate) fn old_peer(&self) -> watch::Receiver<Option<NodeId>> {
+        self.inner.core.old_peer.subscribe()
     }
 
     /// Becomes true when a peer reports that this node was removed from the cluster.
@@ -250,7 +247,7 @@ impl Network {
     ) -> Result<Bytes, CallError> {
         let called = async {
             check_size(&payload)?;
-            let connection = self.link(to, LinkLane::Control)?.connection().await?;
+            let connection = self.link(to, Lane::Control)?.connection().await?;
             let is_urgent = self.inner.core.acceptor.is_urgent_call(kind);
             connection.call(kind, payload, is_urgent).await
         };
@@ -278,26 +275,7 @@ impl Network {
         header: Bytes,
     ) -> Result<Stream, CallError> {
         check_size(&header)?;
-        let connection = self.link(to, lane.into())?.connection().await?;
-        Ok(Stream::new(
-            connection.open(kind, header).await?,
-            connection,
-        ))
-    }
-
-    /// Like [`Network::open`], on the connection reserved for tunnels. A peer whose release lacks tunnels counts as
-    /// unreachable.
-    pub(crate) async fn open_tunnel(
-        &self,
-        to: NodeId,
-        kind: u8,
-        header: Bytes,
-    ) -> Result<Stream, CallError> {
-        check_size(&header)?;
-        if self.newest_level(to) < Some(Level::DOCUMENTS) {
-            return Err(CallError::Unreachable);
-        }
-        let connection = self.link(to, LinkLane::Tunnel)?.connection().await?;
+        let connection = self.link(to, lane)?.connection().await?;
         Ok(Stream::new(
             connection.open(kind, header).await?,
             connection,
@@ -334,13 +312,13 @@ impl Network {
         core.tasks.wait().await;
     }
 
-    fn link(&self, to: NodeId, lane: LinkLane) -> Result<Arc<Link>, CallError> {
+    fn link(&self, to: NodeId, lane: Lane) -> Result<Arc<Link>, CallError> {
         let peers = self.inner.core.peers.read();
         let peer = peers.get(&to).ok_or(CallError::Unreachable)?;
         Ok(match lane {
-            LinkLane::Control => peer.control.clone(),
-            LinkLane::Bulk => peer.bulk.clone(),
-            LinkLane::Tunnel => peer.tunnel.clone(),
+            Lane::Control => peer.control.clone(),
+            Lane::Bulk => peer.bulk.clone(),
+            Lane::Tunnel => peer.tunnel.clone(),
         })
     }
 }

@@ -11,8 +11,8 @@ use super::identity::ClusterIdentity;
 pub struct NetworkOptions {
     /// The cluster's name. Links to nodes with another cluster name are refused.
     pub cluster: String,
-    /// The cluster identity for handshakes. Without one the node uses the handshake of release 0.1.
-    pub identity: Option<ClusterIdentity>,
+    /// The cluster identity for handshakes.
+    pub identity: ClusterIdentity,
     /// How often this node has started; a newer incarnation's connections replace an older one's.
     pub incarnation: Incarnation,
     /// A ping is sent when nothing else has been sent for this long.
@@ -44,7 +44,7 @@ impl Default for NetworkOptions {
     fn default() -> NetworkOptions {
         NetworkOptions {
             cluster: "roost".into(),
-            identity: None,
+            identity: ClusterIdentity::unformed(),
             incarnation: Incarnation(0),
             ping_every: Duration::from_millis(300),
             dead_after: Duration::from_millis(1500),

@@ -3,16 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use roost_admin::ClusterStatus;
 use roost_admin::monitor::ProblemKind;
 use roost_engine::GroupId;
-use roost_model::{HubId, Level, NodeId};
+use roost_model::{HubId, NodeId};
 
 use crate::control::quorum_loss::QuorumLoss;
 use crate::control::report::Reports;
 use crate::ids::list_nodes;
 use crate::meta::MetaState;
 use crate::observe::finding::Finding;
-use crate::observe::status::ClusterStatus;
 
 /// Fills in the nodes' fields, and returns what else the reports show.
 pub(super) fn add_reports(
@@ -24,12 +24,6 @@ pub(super) fn add_reports(
         let report = reports.0.get(&NodeId(node.id));
         node.free_bytes = report.map(|report| report.free_bytes as u64);
         node.release = report.map(|report| report.release.clone());
-        if report.is_none() {
-            node.release = node
-                .newest_level
-                .and_then(earlier_release)
-                .map(str::to_owned);
-        }
     }
     let mut findings = Vec::new();
     for (node, report) in &reports.0 {
@@ -52,15 +46,6 @@ pub(super) fn add_reports(
         findings.extend(advice.map(|text| Finding::Note(ProblemKind::Partition, text)));
     }
     findings
-}
-
-/// Infers the release from the level, for releases that do not support reports.
-fn earlier_release(newest_level: u8) -> Option<&'static str> {
-    match Level(newest_level) {
-        Level::FIRST => Some("0.1.0"),
-        level if level <= Level::ROUTES => Some("0.2.0"),
-        _ => None,
-    }
 }
 
 fn rescue_advice(meta: &MetaState, reports: &Reports) -> impl Iterator<Item = String> {
@@ -110,10 +95,10 @@ mod tests {
             Vec::from_iter(findings.iter().map(Finding::to_string)),
             expected
         );
-        let releases = status
-            .nodes
-            .iter()
-            .map(|node| node.release.as_deref().unwrap());
-        assert_eq!(Vec::from_iter(releases), ["9.9.9", "9.9.9", "0.2.0"]);
+        let releases = status.nodes.iter().map(|node| node.release.as_deref());
+        assert_eq!(
+            Vec::from_iter(releases),
+            [Some("9.9.9"), Some("9.9.9"), None]
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Stages one partition's events on several nodes, in the closed groups of a hub that is being replaced. Since level 9.
+//! Stages one partition's events on several nodes, in the closed groups of a hub that is being replaced.
 
 use std::sync::Arc;
 

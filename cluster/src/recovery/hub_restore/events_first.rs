@@ -1,4 +1,4 @@
-//! Creates a standby whose events arrive before its base. Since level 9.
+//! Creates a standby whose events arrive before its base.
 //!
 //! The hub has the role `Replacing` throughout, and its groups hold only staged events. Each request continues from those
 //! under a reservation of its own, which fences all earlier requests.
@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use roost_model::document::{SiteRecord, SiteRole};
-use roost_model::{Level, PartitionId, codec};
+use roost_model::{PartitionId, codec};
 
 use super::HubRestore;
 use super::event_writer::{EventWriter, Target};
@@ -21,14 +21,12 @@ use crate::shared::Cluster;
 use crate::site;
 
 impl HubRestore {
-    /// Returns whether the cluster has level 9, and all its nodes are up.
+    /// Returns whether all nodes of the cluster are up.
     pub fn can_stage_events(cluster: &Cluster) -> bool {
         let meta = cluster.shared().meta_state();
-        meta.level >= Level::V0_6
-            && meta
-                .nodes
-                .keys()
-                .all(|node| cluster.shared().reaches(*node))
+        meta.nodes
+            .keys()
+            .all(|node| cluster.shared().reaches(*node))
     }
 
     /// Creates the hub with the role `Replacing`, or gives that role to the existing one and erases all but its events.
@@ -130,7 +128,6 @@ async fn plan_exclusively(
     hub: &HubRecord,
     discard: bool,
 ) -> Result<Plan, HubAdminError> {
-    cluster.require_level(Level::V0_6).await?;
     if !cluster
         .shared()
         .await_meta(|meta| meta.restores.is_empty())

@@ -20,7 +20,7 @@ use crate::backup::HubRecord;
 use crate::blocking;
 use crate::control::hosting::replacement::{EraseReplicas, Erased};
 use crate::control::hub_admin::HubAdminError::{self, Impossible};
-use crate::meta::{MetaEntry, MetaOutcome, MetaRejection, RestoredUnit, SiteChange};
+use crate::meta::{MetaCommand, MetaOutcome, MetaRejection, SiteChange, StagedHub};
 use crate::recovery::RecoveryError;
 use crate::shared::Shared;
 
@@ -32,7 +32,7 @@ pub(super) struct Replacement {
     pub(super) hub: HubId,
     /// The hub's role when the replacement was planned.
     pub(super) role: SiteRole,
-    pub(super) copy: RestoredUnit,
+    pub(super) copy: StagedHub,
 }
 
 impl Replacement {
@@ -55,12 +55,12 @@ impl Replacement {
         Ok(Self {
             hub,
             role: meta.site_role(hub),
-            copy: RestoredUnit {
-                unit: source.unit.clone(),
+            copy: StagedHub {
+                definition: source.definition.clone(),
                 certificate: source.certificate.clone(),
                 routing: source.routing.clone(),
                 home: BTreeSet::new(),
-                placement: meta.replacement_placement(hub, &source.unit)?,
+                placement: meta.replacement_placement(hub, &source.definition)?,
             },
         })
     }
@@ -129,7 +129,7 @@ impl Replacement {
 
 /// Returns the approximate size of this node's open replicas of a hub.
 async fn local_bytes(shared: &Shared, hub: HubId) -> Result<u64, RecoveryError> {
-    let hosted = shared.hosted_hub(hub).ok_or(MetaRejection::UnknownUnit)?;
+    let hosted = shared.hosted_hub(hub).ok_or(MetaRejection::UnknownHub)?;
     let mut bytes = 0;
     for replica in hosted.replicas() {
         let reader = replica.reader().clone();
@@ -140,8 +140,8 @@ async fn local_bytes(shared: &Shared, hub: HubId) -> Result<u64, RecoveryError> 
 
 /// Returns the revision of the meta state that has the change.
 async fn propose(shared: &Shared, hub: HubId, change: SiteChange) -> Result<u64, HubAdminError> {
-    let entry = MetaEntry::Site(hub, change);
-    let revision = match Box::pin(shared.propose_meta_entry(entry)).await? {
+    let entry = MetaCommand::Site(hub, change);
+    let revision = match Box::pin(shared.propose_meta(entry)).await? {
         MetaOutcome::Revised(revision) => revision,
         MetaOutcome::Done => shared.meta_state().revision,
         MetaOutcome::Rejected(MetaRejection::PreconditionFailed) => {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use roost_model::document::{Document as _, SiteRecord, SiteRole};
 use roost_model::lineage::Relation;
-use roost_model::{HubId, Level, PartitionId};
+use roost_model::{HubId, PartitionId};
 use roost_partition::{BackupCounts, PartitionBackup};
 
 use super::base::{BaseEvents, StagedBase};
@@ -17,7 +17,7 @@ use crate::blocking;
 use crate::control::hub_admin::FIRST_ELECTION_TIMEOUT;
 use crate::control::hub_admin::HubAdminError::{self, Impossible};
 use crate::hub::Hub;
-use crate::meta::{MetaCommand, MetaRejection, RestoreCommand, RestoredUnit};
+use crate::meta::{MetaCommand, MetaRejection, RestoreCommand, StagedHub};
 use crate::recovery::RecoveryError;
 use crate::shared::{Cluster, Shared};
 
@@ -33,7 +33,7 @@ pub struct ReplacedHub {
 
 /// How the cluster takes a standby.
 pub(super) enum Plan {
-    NewHub(Box<RestoredUnit>),
+    NewHub(Box<StagedHub>),
     InPlace(Box<Replacement>),
 }
 
@@ -52,7 +52,7 @@ impl HubRestore {
             return Ok(None);
         };
         let (id, role) = (replacement.hub, replacement.role);
-        let own = cluster.hub(id).ok_or(MetaRejection::UnknownUnit)?;
+        let own = cluster.hub(id).ok_or(MetaRejection::UnknownHub)?;
         let is_related = own
             .lineage()
             .zip(hub.lineage())
@@ -89,7 +89,7 @@ impl HubRestore {
     }
 
     /// Creates the standby from the written rows, and waits up to ten seconds for its leaders. Returns its id, which
-    /// differs from [`HubRestore::unit`] if it has replaced a hub.
+    /// differs from [`HubRestore::hub_id`] if it has replaced a hub.
     ///
     /// # Errors
     /// A partition is not an exact base, or as [`HubRestore::check_standby`]. A hub that was to be replaced then either
@@ -104,7 +104,7 @@ impl HubRestore {
     }
 
     /// Like [`HubRestore::commit_standby`], for a base with files. If a hub is replaced, `move_files` must durably move
-    /// the files of [`HubRestore::unit`] to the hub that it is given. It may block, and runs while that hub is closed.
+    /// the files of [`HubRestore::hub_id`] to the hub that it is given. It may block, and runs while that hub is closed.
     ///
     /// # Errors
     /// As [`HubRestore::commit_standby`].
@@ -122,7 +122,7 @@ impl HubRestore {
         let base = StagedBase {
             shared: shared.clone(),
             staged: self.hub,
-            partitions: hub.unit.partitions,
+            partitions: hub.definition.partitions,
             epoch: site.epoch,
             taken_at: self.source_time,
         };
@@ -165,8 +165,6 @@ impl Plan {
         discard: bool,
     ) -> Result<Self, HubAdminError> {
         let shared = cluster.shared();
-        let level = HubRestore::required_level(hub).max(Level::V0_5);
-        cluster.require_level(level).await?;
         let meta = shared.meta_state();
         if meta.cluster == Some(hub.cluster) {
             return Err(Impossible(
@@ -175,13 +173,13 @@ impl Plan {
             ));
         }
         check_room(shared, 0).map_err(|error| Impossible(error.to_string()))?;
-        let name = &hub.unit.settings.configuration.name;
+        let name = &hub.definition.settings.configuration.name;
         let Some(id) = meta.hub_to_replace(name, discard).map_err(Impossible)? else {
             return Ok(Self::NewHub(Box::new(plan_new_hub(shared, hub)?)));
         };
         let replacement = Box::new(Replacement::plan(shared, id, hub)?);
         if replacement.role == SiteRole::Primary {
-            let own = cluster.hub(id).ok_or(MetaRejection::UnknownUnit)?;
+            let own = cluster.hub(id).ok_or(MetaRejection::UnknownHub)?;
             if let Some(finding) = Box::pin(find_devices(cluster, &own)).await {
                 return Err(Impossible(format!(
                     "{name} is a primary in this cluster too, and {finding}: if its data may be discarded, stop it \
@@ -201,11 +199,11 @@ impl Plan {
 }
 
 /// Places a new hub that has nothing of what belongs to the primary's site.
-fn plan_new_hub(shared: &Shared, source: &HubRecord) -> Result<RestoredUnit, HubAdminError> {
+fn plan_new_hub(shared: &Shared, source: &HubRecord) -> Result<StagedHub, HubAdminError> {
     let mut hub = source.clone();
     hub.home.clear();
     let meta = shared.meta_state();
-    meta.remove_unusable_aliases(&mut hub.unit.settings);
+    meta.remove_unusable_aliases(&mut hub.definition.settings);
     plan(shared, &hub)
 }
 
@@ -213,7 +211,7 @@ fn plan_new_hub(shared: &Shared, source: &HubRecord) -> Result<RestoredUnit, Hub
 async fn find_devices(cluster: &Cluster, hub: &Hub) -> Option<String> {
     let meta = cluster.shared().meta_state();
     let partitions = meta
-        .units
+        .hubs
         .get(&hub.id())
         .map_or(0, |own| own.placement.len());
     for id in (0..partitions as u16).map(PartitionId) {

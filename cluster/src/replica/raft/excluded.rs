@@ -2,8 +2,6 @@
 
 use std::io;
 
-use roost_model::NodeId;
-
 use crate::net::peer_call::PeerCallError;
 
 /// Why a peer is excluded from elections and replication.
@@ -15,10 +13,6 @@ pub(crate) enum Excluded {
     Ahead(u64),
     #[error("this node's data folder is empty or older than what it has acknowledged")]
     Outdated,
-    #[error(
-        "this node's data folder is new, and it cannot ask node {0} whether it has had another"
-    )]
-    Unverified(NodeId),
     #[error(transparent)]
     Call(#[from] PeerCallError),
     #[error(transparent)]

@@ -12,7 +12,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use parking_lot::Mutex;
 use roost_engine::GroupId;
-use roost_model::{Level, NodeId};
+use roost_model::NodeId;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -21,7 +21,7 @@ use super::history::History;
 use super::log_store::LogStore;
 use super::start_check::StartCheck;
 use crate::net::message_kinds;
-use crate::net::peer_call::{self, PeerCall, PeerCallError};
+use crate::net::peer_call::{self, PeerCall};
 use crate::net::rpc::Network;
 
 /// Asks a peer to compare its log of a group with the caller's.
@@ -42,7 +42,6 @@ pub(crate) struct HistoryResponse {
 
 impl PeerCall for CompareHistory {
     const KIND: u8 = message_kinds::HISTORY;
-    const LEVEL: Level = Level::DOCUMENTS;
     const TIMEOUT: Duration = Duration::from_secs(3);
     type Response = HistoryResponse;
 }
@@ -53,8 +52,6 @@ pub(crate) struct HistoryGuard {
     group: GroupId,
     network: Network,
     log: LogStore,
-    /// False in a simulated node of an earlier release.
-    is_enabled: bool,
     /// Only the meta group needs it, because partitions open after the node's start is admitted.
     pub(crate) start_check: Option<StartCheck>,
     /// The term and the link's start time when each follower was last compared.
@@ -68,14 +65,12 @@ impl HistoryGuard {
         group: GroupId,
         network: Network,
         log: LogStore,
-        newest: Level,
         start_check: Option<StartCheck>,
     ) -> Arc<HistoryGuard> {
         Arc::new(HistoryGuard {
             group,
             network,
             log,
-            is_enabled: newest >= CompareHistory::LEVEL,
             start_check,
             admitted: Mutex::default(),
             contradictions: watch::Sender::default(),
@@ -96,20 +91,14 @@ impl HistoryGuard {
         Ok(history)
     }
 
-    /// Returns the peer's history, unless it contradicts this one. A peer of an earlier release has an empty one.
+    /// Returns the peer's history, unless it contradicts this one.
     async fn compare_histories(&self, peer: NodeId) -> Result<History, Excluded> {
-        if !self.is_enabled {
-            return Ok(History::default());
-        }
         let request = CompareHistory {
             group: self.group.0,
             history: History::of(&self.log)?,
             conflict: self.contradictions.borrow().get(&peer).copied(),
         };
-        let response = match peer_call::call_peer(&self.network, peer, &request).await {
-            Err(PeerCallError::OlderRelease) => return Ok(History::default()),
-            response => response?,
-        };
+        let response = peer_call::call_peer(&self.network, peer, &request).await?;
         let conflict = response
             .history
             .contradiction(&self.log)?
@@ -156,7 +145,7 @@ impl HistoryGuard {
         admission.await.map_err(io::Error::other)?
     }
 
-    pub(crate) async fn handle_request(
+    pub(crate) fn handle_request(
         &self,
         peer: NodeId,
         request: &CompareHistory,
@@ -164,9 +153,6 @@ impl HistoryGuard {
         let conflict = request.history.contradiction(&self.log)?;
         self.record(peer, conflict.or(request.conflict));
         let history = History::of(&self.log)?;
-        if let (Some(check), None) = (&self.start_check, conflict.or(request.conflict)) {
-            check.check_for_older(peer, false).await?;
-        }
         Ok(HistoryResponse { history, conflict })
     }
 

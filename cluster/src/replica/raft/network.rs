@@ -37,7 +37,7 @@ use crate::blocking;
 use crate::ids::META_GROUP;
 use crate::metrics;
 use crate::net::message_kinds;
-use crate::net::peer_call::{PeerCallError, call_peer};
+use crate::net::peer_call::call_peer;
 use crate::net::rpc::{CallError, Lane, Network, Stream as RpcStream, StreamReceiver};
 
 /// How long a peer's match position may be reused in place of a response. Bounded because responses also prove
@@ -206,7 +206,7 @@ impl PeerClient {
                 let resumed = blocking::run(move || export.resume(&held).map(|()| export)).await?;
                 resumed.map(Export::Partition).map_err(io::Error::other)
             }
-            Ok(None) | Err(PeerCallError::OlderRelease) => Ok(Export::Partition(export)),
+            Ok(None) => Ok(Export::Partition(export)),
             Err(error) => Err(io::Error::other(error)),
         }
     }

@@ -3,7 +3,6 @@
 use std::{fmt, io};
 
 use bytes::Bytes;
-use roost_model::Level;
 
 /// A shorter command fills no more disk pages than its compressed form.
 const MIN_COMPRESSED_BYTES: usize = 4 << 10;
@@ -14,16 +13,14 @@ const MAX_COMMAND_BYTES: usize = 16 << 20;
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) enum Proposal {
     Plain(Bytes),
-    /// The command's length as a little-endian `u32`, and an LZ4 block. Since level 9.
+    /// The command's length as a little-endian `u32`, and an LZ4 block.
     Compressed(Bytes),
 }
 
 impl Proposal {
-    /// Compresses a command if the cluster's level allows it, and that saves at least an eighth.
-    pub(crate) fn compress(command: Bytes, level: Level) -> Self {
-        if level >= Level::V0_6
-            && (MIN_COMPRESSED_BYTES..=MAX_COMMAND_BYTES).contains(&command.len())
-        {
+    /// Compresses a command if that saves at least an eighth.
+    pub(crate) fn compress(command: Bytes) -> Self {
+        if (MIN_COMPRESSED_BYTES..=MAX_COMMAND_BYTES).contains(&command.len()) {
             let compressed = lz4_flex::compress_prepend_size(&command);
             if compressed.len() <= command.len() / 8 * 7 {
                 return Self::Compressed(compressed.into());
@@ -82,17 +79,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_long_compressible_commands_of_level_9_are_compressed() {
+    fn only_long_compressible_commands_are_compressed() {
         let text = Bytes::from("reading ".repeat(1000));
         let mut random = vec![0; 8000];
         StdRng::seed_from_u64(1).fill_bytes(&mut random);
-        for (command, level, is_compressed) in [
-            (text.clone(), Level::V0_6, true),
-            (text.clone(), Level::V0_5, false),
-            (text.slice(..1000), Level::V0_6, false),
-            (random.into(), Level::V0_6, false),
+        for (command, is_compressed) in [
+            (text.clone(), true),
+            (text.slice(..1000), false),
+            (random.into(), false),
         ] {
-            let proposal = Proposal::compress(command.clone(), level);
+            let proposal = Proposal::compress(command.clone());
             assert_eq!(*proposal.stored() != command, is_compressed);
             assert_eq!(proposal.command_bytes(), command.len());
             assert_eq!(proposal.command().unwrap(), command);

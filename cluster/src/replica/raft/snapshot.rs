@@ -3,20 +3,18 @@
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use roost_model::Level;
 use roost_partition::HeldEvents;
 
 use super::machine::{Export, Import};
 use crate::net::message_kinds;
 use crate::net::peer_call::PeerCall;
 
-/// Asks which events of a group a snapshot can leave out. The response is `None` while the cluster is below level 9.
+/// Asks which events of a group a snapshot can leave out. `None` stands for none of them.
 #[derive(Debug, Encode, Decode)]
 pub(crate) struct HeldEventsRequest(pub(crate) u32);
 
 impl PeerCall for HeldEventsRequest {
     const KIND: u8 = message_kinds::HELD_EVENTS;
-    const LEVEL: Level = Level::V0_6;
     const TIMEOUT: Duration = Duration::from_secs(30);
     type Response = Option<HeldEvents>;
 }

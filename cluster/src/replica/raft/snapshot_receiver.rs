@@ -51,7 +51,7 @@ pub(super) struct Incoming<'a> {
     pub(super) rate: &'a (dyn Fn() -> Option<u64> + Sync),
 }
 
-/// How much of a snapshot a replica has, in uncompressed bytes. The estimates need level 9.
+/// How much of a snapshot a replica has, in uncompressed bytes.
 #[derive(Debug, Clone, Copy, Encode, Decode)]
 pub(crate) struct SnapshotProgress {
     pub(crate) bytes: u64,

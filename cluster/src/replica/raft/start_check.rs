@@ -2,11 +2,10 @@
 //!
 //! Such a node has forgotten entries that it acknowledged. The meta group refuses its [`Start`], but that takes a
 //! quorum. So whenever two replicas compare their histories, each also tells the other's last admitted start, and one
-//! whose folder is older takes no further part. An earlier release must be asked for that start with a [`probe`].
+//! whose folder is older takes no further part.
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
@@ -15,21 +14,18 @@ use openraft::EntryPayload;
 use roost_model::codec::{self, Version};
 use roost_model::{Level, NodeId};
 use tokio::sync::watch;
-use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::excluded::Excluded;
 use super::log_store::LogStore;
 use crate::blocking;
 use crate::meta::start::Start;
-use crate::meta::{MetaCommand, MetaEntry, MetaState, VERSION};
+use crate::meta::{MetaCommand, MetaState, VERSION};
 use crate::net::message_kinds;
 use crate::net::peer_call::{PeerCall, PeerCallError, call_peer};
-use crate::net::rpc::{CallError, Network};
+use crate::net::rpc::Network;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a node waits for its own link to a caller, which it dials as soon as the caller has connected.
-const LINK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Compares this node's start with those that the cluster has admitted.
 #[derive(Debug)]
@@ -41,7 +37,6 @@ pub(crate) struct StartCheck {
     log: LogStore,
     /// Cancelled once this node's data folder is known to be outdated.
     pub(crate) outdated: CancellationToken,
-    has_warned: AtomicBool,
 }
 
 /// Carries the peer's last admitted start. The response is the caller's.
@@ -51,7 +46,6 @@ pub(crate) struct StartsRequest(Start);
 
 impl PeerCall for StartsRequest {
     const KIND: u8 = message_kinds::STARTS;
-    const LEVEL: Level = Level::V0_7;
     const TIMEOUT: Duration = Duration::from_secs(3);
     type Response = Start;
 }
@@ -83,18 +77,14 @@ impl StartCheck {
             meta,
             log,
             outdated: CancellationToken::new(),
-            has_warned: AtomicBool::new(false),
         }
     }
 
-    /// Fails if the data folder of this node or of `peer` is outdated. A peer of an earlier release is not checked.
+    /// Fails if the data folder of this node or of `peer` is outdated.
     pub(super) async fn compare(&self, peer: NodeId) -> Result<(), Excluded> {
         let request = StartsRequest(self.last_admitted(peer).await?);
-        let known_to_peer = match call_peer(&self.network, peer, &request).await {
-            Err(PeerCallError::OlderRelease) => probe(&self.network, peer).await?.caller,
-            response => Some(response?),
-        };
-        self.check(known_to_peer).await
+        self.check(call_peer(&self.network, peer, &request).await?)
+            .await
     }
 
     /// Returns the last admitted start of `peer`, unless this node's data folder is outdated.
@@ -103,44 +93,14 @@ impl StartCheck {
         peer: NodeId,
         request: StartsRequest,
     ) -> Result<Start, Excluded> {
-        self.check(Some(request.0)).await?;
+        self.check(request.0).await?;
         Ok(self.last_admitted(peer).await?)
     }
 
-    /// Checks this node's data folder on behalf of a caller of an earlier release, which sends no [`StartsRequest`].
-    pub(crate) async fn check_for_older(
-        &self,
-        peer: NodeId,
-        is_vote: bool,
-    ) -> Result<(), Excluded> {
-        if self.network.level_of_caller(peer) >= Some(StartsRequest::LEVEL)
-            || self.last_admitted(self.me).await? == self.start
-        {
-            return Ok(());
-        }
-        let mut links = self.network.links();
-        let _ = timeout(LINK_TIMEOUT, links.wait_for(|up| up.contains_key(&peer))).await;
-        let known_to_peer = match probe(&self.network, peer).await {
-            Err(PeerCallError::Call(CallError::Unreachable))
-                if is_vote && self.start.after == 0 =>
-            {
-                let error = Excluded::Unverified(peer);
-                if !self.has_warned.swap(true, Ordering::Relaxed) {
-                    tracing::warn!("a vote does not count, because {error}; check cluster.peers");
-                }
-                return Err(error);
-            }
-            // A node learns addresses from the log, and a peer can announce a new one only to a leader.
-            Err(PeerCallError::Call(CallError::Unreachable)) => None,
-            response => response?.caller,
-        };
-        self.check(known_to_peer).await
-    }
-
     /// Fails if this replica or a peer knows of a start that this node's data folder has not seen.
-    async fn check(&self, known_to_peer: Option<Start>) -> Result<(), Excluded> {
+    async fn check(&self, known_to_peer: Start) -> Result<(), Excluded> {
         let known = self.last_admitted(self.me).await?;
-        let admitted = [known, known_to_peer.unwrap_or_default()];
+        let admitted = [known, known_to_peer];
         // Once the current start is admitted, a peer that disagrees has diverged.
         if known != self.start && self.start.is_outdated(&admitted) {
             self.outdated.cancel();
@@ -169,7 +129,7 @@ impl StartCheck {
     }
 }
 
-/// Asks a node of any release whether it belongs to a cluster, and which start of this node that has admitted.
+/// Asks a node whether it belongs to a cluster, and which start of this node that has admitted.
 pub(crate) async fn probe(network: &Network, peer: NodeId) -> Result<ProbeResponse, PeerCallError> {
     let call = network.call(peer, message_kinds::PROBE, Bytes::new(), PROBE_TIMEOUT);
     Ok(codec::decode_versioned(VERSION, &call.await?)?)
@@ -183,8 +143,8 @@ fn uncommitted_starts(log: &LogStore, id: NodeId) -> io::Result<Vec<Start>> {
     for index in first..log.last_index().map_or(0, |last| last + 1) {
         // An entry that cannot be decoded admits no start, and must not prevent every election.
         if let EntryPayload::Normal(proposal) = log.entry(index)?.payload
-            && let Ok(MetaEntry::Command(MetaCommand::Announce { node, start, .. })) =
-                MetaEntry::decode(Level::NEWEST, &proposal.command()?)
+            && let Ok(MetaCommand::Announce { node, start, .. }) =
+                MetaCommand::from_bytes(Level::NEWEST, &proposal.command()?)
             && node == id
         {
             starts.push(start);

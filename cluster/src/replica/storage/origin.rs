@@ -10,7 +10,7 @@ use crate::storage_error::StorageError;
 const ROW: &[u8] = b"origin";
 const VERSION: u8 = 1;
 
-/// How a restored or rescued cluster came about. Since level 8.
+/// How a restored or rescued cluster came about.
 #[derive(Debug, Clone, Encode, Decode)]
 pub(crate) struct Origin {
     /// The cluster's id, and the id of the cluster whose data it has.

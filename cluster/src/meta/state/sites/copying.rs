@@ -62,7 +62,7 @@ impl MetaState {
     fn is_changed_by(&self, hub: HubId, item: &CopiedItem) -> bool {
         match item {
             CopiedItem::Settings(source) => self
-                .units
+                .hubs
                 .get(&hub)
                 .is_some_and(|own| self.localize(hub, &own.settings, source) != own.settings),
             CopiedItem::Routing(routing) => self.routing.get(&hub) != routing.as_ref(),
@@ -80,7 +80,7 @@ impl MetaState {
     fn store_copied(&mut self, hub: HubId, item: CopiedItem) -> Result<(), MetaRejection> {
         match item {
             CopiedItem::Settings(source) => {
-                let own = self.units.get(&hub).ok_or(MetaRejection::UnknownUnit)?;
+                let own = self.hubs.get(&hub).ok_or(MetaRejection::UnknownHub)?;
                 let settings = self.localize(hub, &own.settings, &source);
                 *self.settings_mut(hub)? = settings;
             }

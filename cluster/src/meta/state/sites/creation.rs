@@ -11,11 +11,11 @@ use roost_model::limits::MAX_HUB_SETTINGS_BYTES;
 use roost_model::{HubId, HubName, NodeId};
 
 use super::{SITE_LOCAL_KINDS, is_site_local};
-use crate::meta::command::{NewUnit, RestoredUnit};
+use crate::meta::command::{HubDefinition, StagedHub};
 use crate::meta::documents::Documents;
 use crate::meta::outcome::{MetaOutcome, MetaRejection};
 use crate::meta::settings::HubSettings;
-use crate::meta::state::{MetaState, UnitRecord};
+use crate::meta::state::{MetaState, PlacedHub};
 
 impl MetaState {
     /// Returns the hub that a standby of `name` would replace, or `None` if it would be a new hub. The caller must
@@ -77,7 +77,7 @@ impl MetaState {
     pub(crate) fn replacement_placement(
         &self,
         hub: HubId,
-        source: &NewUnit,
+        source: &HubDefinition,
     ) -> Result<Vec<Vec<NodeId>>, MetaRejection> {
         let own = self.check_replacement(hub, source)?;
         let count = usize::from(source.partitions);
@@ -125,7 +125,7 @@ impl MetaState {
         &mut self,
         hub: HubId,
         staged: HubId,
-        copy: RestoredUnit,
+        copy: StagedHub,
     ) -> Result<MetaOutcome, MetaRejection> {
         let is_replacing = self.site_role(hub) == SiteRole::Replacing;
         match (is_replacing, self.restores.contains_key(&staged)) {
@@ -138,19 +138,19 @@ impl MetaState {
         if let Some(unknown) = placed.find(|node| !self.nodes.contains_key(node)) {
             return Err(MetaRejection::UnknownNode(*unknown));
         }
-        let own = self.check_replacement(hub, &copy.unit)?;
-        let mut settings = self.localize(hub, &own.settings, &copy.unit.settings);
-        settings.revision = (own.settings.revision + 1).max(copy.unit.settings.revision);
-        let record = UnitRecord {
+        let own = self.check_replacement(hub, &copy.definition)?;
+        let mut settings = self.localize(hub, &own.settings, &copy.definition.settings);
+        settings.revision = (own.settings.revision + 1).max(copy.definition.settings.revision);
+        let record = PlacedHub {
             replication: own.replication,
             placement: copy.placement,
             // Leave no initial members: the Raft groups already exist, so no node may initialize an empty one.
             initial: Vec::new(),
             settings,
         };
-        self.units.insert(hub, record);
+        self.hubs.insert(hub, record);
         self.first_events.remove(&hub);
-        self.moving.take_if(|moving| moving.unit == hub);
+        self.moving.take_if(|moving| moving.hub == hub);
         self.routing.remove(&hub);
         self.routing
             .extend(copy.routing.map(|routing| (hub, routing)));
@@ -163,11 +163,11 @@ impl MetaState {
     fn check_replacement(
         &self,
         hub: HubId,
-        source: &NewUnit,
-    ) -> Result<&UnitRecord, MetaRejection> {
-        let own = self.units.get(&hub).ok_or(MetaRejection::UnknownUnit)?;
+        source: &HubDefinition,
+    ) -> Result<&PlacedHub, MetaRejection> {
+        let own = self.hubs.get(&hub).ok_or(MetaRejection::UnknownHub)?;
         let others = self.total_partitions() - own.placement.len();
-        Self::check_capacity(self.units.len(), others + usize::from(source.partitions))?;
+        Self::check_capacity(self.hubs.len(), others + usize::from(source.partitions))?;
         match source.settings.budgeted_bytes() {
             ..=MAX_HUB_SETTINGS_BYTES => Ok(own),
             bytes => Err(MetaRejection::SettingsTooLarge(bytes)),
@@ -201,13 +201,13 @@ impl Documents {
 #[cfg(test)]
 mod tests {
     use roost_model::document::PeerSite;
-    use roost_model::{Incarnation, Level, Timestamp};
+    use roost_model::{Incarnation, Timestamp, codec};
 
     use super::*;
     use crate::ids::FIRST_HUB;
     use crate::meta::MetaError;
     use crate::meta::samples::{new_hub, nodes, put_document, set_role, with_hubs};
-    use crate::meta::{MetaCommand, MetaEntry, Reservation, RestoreCommand, SiteChange};
+    use crate::meta::{MetaCommand, Reservation, RestoreCommand, SiteChange};
 
     const NAME: &str = "hub0.local";
 
@@ -231,7 +231,7 @@ mod tests {
             token: state.revision,
         };
         restore_step(state, RestoreCommand::Reserve(reservation));
-        let staged = state.last_unit;
+        let staged = state.last_hub;
         let mut site = SiteRecord::default().in_epoch(5, SiteRole::Standby);
         site.peer = Some(PeerSite::default());
         let mut documents = Documents::default();
@@ -248,9 +248,13 @@ mod tests {
         state.change_site(FIRST_HUB, change).map(drop)
     }
 
-    fn commit(state: &mut MetaState, staged: HubId, source: &NewUnit) -> Result<(), MetaRejection> {
-        let copy = Box::new(RestoredUnit {
-            unit: source.clone(),
+    fn commit(
+        state: &mut MetaState,
+        staged: HubId,
+        source: &HubDefinition,
+    ) -> Result<(), MetaRejection> {
+        let copy = Box::new(StagedHub {
+            definition: source.clone(),
             certificate: None,
             routing: None,
             home: BTreeSet::new(),
@@ -298,7 +302,7 @@ mod tests {
             let put = put_document(FIRST_HUB, id, Some(1), None);
             state.try_apply(put).unwrap();
         }
-        let revision = state.units[&FIRST_HUB].settings.revision;
+        let revision = state.hubs[&FIRST_HUB].settings.revision;
         let mut source = *new_hub(NAME, 5);
         source.replication = 1;
         source.settings.configuration.aliases = names(&["new.local", "10.9.0.1"]);
@@ -309,7 +313,7 @@ mod tests {
             commit(&mut state, staged, &source).unwrap();
         }
 
-        let hub = &state.units[&FIRST_HUB];
+        let hub = &state.hubs[&FIRST_HUB];
         assert_eq!(hub.settings.policies, source.settings.policies);
         assert_eq!(hub.settings.revision, revision + 1);
         let aliases = &hub.settings.configuration.aliases;
@@ -367,19 +371,18 @@ mod tests {
         let expected = Box::new(state.site(FIRST_HUB));
         let next = Box::new(expected.in_epoch(1, SiteRole::Demoted));
         let at = Timestamp(1);
-        let demotion = MetaEntry::Site(FIRST_HUB, SiteChange::Replace { expected, next, at });
+        let demotion = MetaCommand::Site(FIRST_HUB, SiteChange::Replace { expected, next, at });
         let refusal = MetaError::NotPrimary(SiteRole::Replacing).into_wire();
         assert_eq!(state.apply(demotion), MetaOutcome::Rejected(refusal));
     }
 
     #[test]
-    fn the_start_of_a_replacement_keeps_its_bytes_and_needs_level_8() {
+    fn the_start_of_a_replacement_keeps_its_bytes() {
         let change = SiteChange::BeginReplacement {
             staged: HubId(9),
             role: SiteRole::Demoted,
         };
-        let entry = MetaEntry::Site(HubId(7), change);
-        assert_eq!(entry.encode()[..], [10, 19, 7, 2, 9, 3]);
-        assert!(!entry.is_allowed_at(Level::V0_4));
+        let entry = MetaCommand::Site(HubId(7), change);
+        assert_eq!(codec::encode(10, &entry), [10, 19, 7, 2, 9, 3]);
     }
 }

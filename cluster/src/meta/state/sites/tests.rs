@@ -30,11 +30,11 @@ fn configure(
     hub: HubId,
     change: impl FnOnce(&mut HubConfiguration),
 ) -> Result<(), MetaError> {
-    let settings = &state.units[&hub].settings;
+    let settings = &state.hubs[&hub].settings;
     let mut configuration = Box::new(settings.configuration.clone());
     change(&mut configuration);
     let command = MetaCommand::Configure {
-        unit: hub,
+        hub,
         configuration,
         read: settings.etag,
     };
@@ -57,7 +57,7 @@ fn grace(state: &MetaState) -> Option<RestoreGrace> {
 
 fn put_access(id: &str) -> MetaCommand {
     MetaCommand::Document {
-        unit: HUB,
+        hub: HUB,
         key: access_key(id),
         bytes: Some(vec![1_u8].into()),
         read: None,
@@ -79,15 +79,15 @@ fn copied_changes() -> Vec<MetaCommand> {
     };
     vec![
         MetaCommand::CreateConsumerGroup {
-            unit: HUB,
+            hub: HUB,
             name: "g".to_owned(),
             limit: 9,
         },
         MetaCommand::DeleteConsumerGroup {
-            unit: HUB,
+            hub: HUB,
             name: "g".to_owned(),
         },
-        MetaCommand::Access { unit: HUB, change },
+        MetaCommand::Access { hub: HUB, change },
         MetaCommand::SetRouting(HUB, Arc::new(routing.unwrap())),
         MetaCommand::SetCertificate(HUB, Some(certificate)),
         put_access(""),
@@ -97,7 +97,7 @@ fn copied_changes() -> Vec<MetaCommand> {
 /// Lists all parts of the hub's record.
 fn items(source: &MetaState) -> Vec<CopiedItem> {
     let mut items = vec![
-        CopiedItem::Settings(Box::new(source.units[&HUB].settings.clone())),
+        CopiedItem::Settings(Box::new(source.hubs[&HUB].settings.clone())),
         CopiedItem::Routing(source.routing.get(&HUB).cloned()),
         CopiedItem::Certificate(source.certificates.get(&HUB).cloned()),
     ];
@@ -111,11 +111,11 @@ fn copy(standby: &mut MetaState, source: &MetaState) {
     let step = CopyStep {
         epoch: 1,
         revision: source.standby_revision(HUB).unwrap(),
-        settings_revision: source.units[&HUB].settings.revision,
+        settings_revision: source.hubs[&HUB].settings.revision,
         items: standby.differences(HUB, items(source)),
         is_last: true,
     };
-    let outcome = standby.apply(MetaEntry::Site(HUB, SiteChange::Copy(step)));
+    let outcome = standby.apply(MetaCommand::Site(HUB, SiteChange::Copy(step)));
     assert_eq!(outcome, MetaOutcome::Done);
 }
 
@@ -134,21 +134,21 @@ fn a_site_record_is_replaced_only_if_it_is_the_expected_one() {
         state.change_site(hub, change).map(drop)
     };
     let outdated = SiteRecord::default();
-    assert_eq!(reset(HubId(2), &outdated), Err(MetaRejection::UnknownUnit));
+    assert_eq!(reset(HubId(2), &outdated), Err(MetaRejection::UnknownHub));
     assert_eq!(
         reset(HUB, &outdated),
         Err(MetaRejection::PreconditionFailed)
     );
     assert_eq!(reset(HUB, &stored), Ok(()));
     assert!(state.documents.is_empty());
-    assert_eq!(state.units[&HUB].settings.revision, 0);
+    assert_eq!(state.hubs[&HUB].settings.revision, 0);
 }
 
 #[test]
 fn an_unreadable_site_record_counts_as_demoted() {
     let mut state = with_hubs(&[1, 1]);
     let command = MetaCommand::Document {
-        unit: HUB,
+        hub: HUB,
         key: DocumentKey::of::<SiteRecord>(""),
         bytes: Some(vec![u8::MAX].into()),
         read: None,
@@ -194,13 +194,13 @@ fn a_standby_changes_what_is_site_local() {
     set_aliases(&mut state, HUB, &["localhost", "10.0.0.8"]).unwrap();
     set_aliases(&mut state, HubId(0), &["other.local"]).unwrap();
     let add = AddressCommand::Add {
-        unit: HUB,
+        hub: HUB,
         holder: NodeId(1),
     };
     for command in [
         put_document(HUB, "", Some(1), None),
         MetaCommand::Address(IpAddr::from([10, 0, 0, 9]), add),
-        MetaCommand::DeleteUnit(HUB),
+        MetaCommand::DeleteHub(HUB),
     ] {
         propose(&mut state, command).unwrap();
     }
@@ -226,7 +226,7 @@ fn a_copy_keeps_the_versions_of_the_source_and_deletes_what_the_source_lacks() {
     propose(&mut standby, put_access("old")).unwrap();
     set_role(&mut standby, HUB, 1, SiteRole::Standby);
     copy(&mut standby, &source);
-    assert_eq!(standby.units[&HUB].settings, source.units[&HUB].settings);
+    assert_eq!(standby.hubs[&HUB].settings, source.hubs[&HUB].settings);
     assert_eq!(standby.routing, source.routing);
     assert_eq!(standby.certificates, source.certificates);
     let key = access_key("");
@@ -266,10 +266,10 @@ fn a_copy_leaves_out_what_is_site_local_or_taken() {
     set_aliases(&mut standby, HubId(0), &["taken.local"]).unwrap();
     set_aliases(&mut standby, HUB, &["10.1.0.1"]).unwrap();
     propose(&mut standby, ceilings("own")).unwrap();
-    let revision = standby.units[&HUB].settings.revision;
+    let revision = standby.hubs[&HUB].settings.revision;
 
     copy(&mut standby, &source);
-    let settings = &standby.units[&HUB].settings;
+    let settings = &standby.hubs[&HUB].settings;
     let hosts = Vec::from_iter(settings.hosts().map(HubName::as_str));
     assert_eq!(hosts, ["hub1.local", "a.local", "10.1.0.1"]);
     assert_eq!(settings.revision, revision + 1);
@@ -385,11 +385,11 @@ fn only_the_deletion_of_a_primary_at_level_9_is_recorded() {
         state
             .change_document(HubId(0), key, Some(vec![1_u8].into()), None)
             .unwrap();
-        let own_key = state.units[&HUB].settings.policies["owner"]
+        let own_key = state.hubs[&HUB].settings.policies["owner"]
             .primary
             .fingerprint();
         let other_key = new_cluster_key().primary.fingerprint();
-        propose(&mut state, MetaCommand::DeleteUnit(HUB)).unwrap();
+        propose(&mut state, MetaCommand::DeleteHub(HUB)).unwrap();
         let stored = state.document(HubId(0), &DocumentKey::of::<DeletedHubs>(""));
         let deleted = stored
             .map(|stored| stored.read::<DeletedHubs>().unwrap())

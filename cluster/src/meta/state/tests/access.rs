@@ -28,7 +28,7 @@ fn hub() -> MetaState {
 
 fn change(state: &mut MetaState, change: AccessCommand) -> Result<u64, MetaRejection> {
     let hub = HubId(0);
-    match state.apply(MetaCommand::Access { unit: hub, change }) {
+    match state.apply(MetaCommand::Access { hub, change }) {
         MetaOutcome::Revised(revision) => Ok(revision),
         MetaOutcome::Rejected(rejection) => Err(rejection),
         MetaOutcome::Done => panic!("expected a revision"),
@@ -61,7 +61,7 @@ fn delete(state: &mut MetaState, name: &str) -> Result<u64, MetaRejection> {
 }
 
 fn settings(state: &MetaState) -> &HubSettings {
-    &state.units[&HubId(0)].settings
+    &state.hubs[&HubId(0)].settings
 }
 
 #[test]

@@ -12,24 +12,24 @@ fn ip(text: &str) -> IpAddr {
 
 fn add(hub: HubId, address: &str, holder: u64) -> MetaCommand {
     let holder = NodeId(holder);
-    MetaCommand::Address(ip(address), AddressCommand::Add { unit: hub, holder })
+    MetaCommand::Address(ip(address), AddressCommand::Add { hub, holder })
 }
 
 #[test]
 fn an_ipv4_address_is_an_alias_for_as_long_as_the_hub_has_it() {
     let mut state = with_spare_nodes();
-    let configuration = Box::new(state.units[&HUB].settings.configuration.clone());
+    let configuration = Box::new(state.hubs[&HUB].settings.configuration.clone());
     state.try_apply(add(HUB, "10.0.0.61", 1)).unwrap();
     assert_eq!(state.hub_named("10.0.0.61:8883"), Some(HUB));
     let hub = HUB;
-    let read = state.units[&HUB].settings.etag;
+    let read = state.hubs[&HUB].settings.etag;
     let dropped = state.try_apply(MetaCommand::Configure {
-        unit: hub,
+        hub,
         configuration,
         read,
     });
     assert_eq!(dropped, Err(MetaRejection::AddressIsAlias(ip("10.0.0.61"))));
-    let remove = |hub| MetaCommand::Address(ip("10.0.0.61"), AddressCommand::Remove { unit: hub });
+    let remove = |hub| MetaCommand::Address(ip("10.0.0.61"), AddressCommand::Remove { hub });
     assert_eq!(
         state.try_apply(remove(HubId(0))),
         Err(MetaRejection::UnknownAddress(ip("10.0.0.61")))
@@ -125,7 +125,7 @@ fn homes_moves_and_addresses_are_stored() {
     let rate = 7;
     state
         .try_apply(MetaCommand::Placement(PlacementCommand::BeginMove {
-            unit: hub,
+            hub,
             to,
             rate,
         }))

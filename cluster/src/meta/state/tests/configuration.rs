@@ -3,14 +3,14 @@ use roost_model::{ETag, Permissions, Precondition, SharedAccessPolicy, Symmetric
 use super::*;
 
 fn hub(state: &MetaState) -> &HubSettings {
-    &state.units[&HubId(0)].settings
+    &state.hubs[&HubId(0)].settings
 }
 
 fn configure(state: &mut MetaState, depth: usize, read: ETag) -> MetaOutcome {
     let mut configuration = hub(state).configuration.clone();
     configuration.limits.max_twin_depth = depth;
     state.apply(MetaCommand::Configure {
-        unit: HubId(0),
+        hub: HubId(0),
         configuration: Box::new(configuration),
         read,
     })
@@ -57,7 +57,7 @@ fn a_policy_change_keeps_the_configuration_etag() {
         limit: 16,
     };
     let put = state.apply(MetaCommand::Access {
-        unit: HubId(0),
+        hub: HubId(0),
         change,
     });
     assert_eq!(put, MetaOutcome::Revised(1));
@@ -70,11 +70,11 @@ fn an_unknown_hub_cannot_be_configured() {
     let mut state = formed(&[1]);
     let configuration = Box::new(hub(&state).configuration.clone());
     let change = |hub_id| MetaCommand::Configure {
-        unit: HubId(hub_id),
+        hub: HubId(hub_id),
         configuration: configuration.clone(),
         read: ETag::default(),
     };
-    assert_eq!(rejected(state.apply(change(1))), MetaRejection::UnknownUnit);
+    assert_eq!(rejected(state.apply(change(1))), MetaRejection::UnknownHub);
     let unformed = MetaState::default().apply(change(0));
     assert_eq!(rejected(unformed), MetaRejection::NotFormed);
 }

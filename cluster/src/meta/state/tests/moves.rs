@@ -7,11 +7,7 @@ const HUB: HubId = HubId(1);
 fn begin(hub: HubId, to: &[u64]) -> MetaCommand {
     let to = nodes(to);
     let rate = 1;
-    MetaCommand::Placement(PlacementCommand::BeginMove {
-        unit: hub,
-        to,
-        rate,
-    })
+    MetaCommand::Placement(PlacementCommand::BeginMove { hub, to, rate })
 }
 
 fn end_phase(state: &MetaState) -> MetaCommand {
@@ -35,7 +31,7 @@ fn a_move_copies_then_switches_placement_then_drops_the_old_replicas() {
     let old = nodes(&[1, 2, 3]);
     let new = nodes(&[4, 5, 6]);
     let all = nodes(&[1, 2, 3, 4, 5, 6]);
-    let neighbour = state.units[&HubId(0)].clone();
+    let neighbour = state.hubs[&HubId(0)].clone();
     state.try_apply(begin(HUB, &[4, 5, 6])).unwrap();
     assert_eq!(first_partition(&state), [old, all.clone()]);
     for phase in [MovePhase::Switching, MovePhase::Addresses] {
@@ -52,7 +48,7 @@ fn a_move_copies_then_switches_placement_then_drops_the_old_replicas() {
         (first_partition(&state), &state.moving),
         ([new.clone(), new], &None)
     );
-    assert_eq!(state.units[&HubId(0)], neighbour);
+    assert_eq!(state.hubs[&HubId(0)], neighbour);
 }
 
 #[test]
@@ -63,8 +59,8 @@ fn an_aborted_move_changes_nothing_and_its_commands_are_fenced() {
     let late = end_phase(&state);
     state.try_apply(abort()).unwrap();
     assert_eq!(
-        (&state.units, &state.homes, &state.moving),
-        (&before.units, &before.homes, &None)
+        (&state.hubs, &state.homes, &state.moving),
+        (&before.hubs, &before.homes, &None)
     );
     state.try_apply(begin(HUB, &[4, 5, 6])).unwrap();
     assert_eq!(state.try_apply(late), Err(MetaRejection::NotMoving));
@@ -88,7 +84,7 @@ fn an_invalid_move_is_refused_and_changes_nothing() {
             begin(HUB, &[4, 5, 9]),
             MetaRejection::UnknownNode(NodeId(9)),
         ),
-        (begin(HubId(7), &[4, 5, 6]), MetaRejection::UnknownUnit),
+        (begin(HubId(7), &[4, 5, 6]), MetaRejection::UnknownHub),
         (abort(), MetaRejection::NotMoving),
     ] {
         assert_eq!(
@@ -120,6 +116,6 @@ fn a_target_node_that_is_removed_during_the_copy_is_replaced() {
 fn deleting_a_hub_cancels_its_move() {
     let mut state = with_spare_nodes();
     state.try_apply(begin(HUB, &[4, 5, 6])).unwrap();
-    state.try_apply(MetaCommand::DeleteUnit(HUB)).unwrap();
+    state.try_apply(MetaCommand::DeleteHub(HUB)).unwrap();
     assert_eq!((state.moving, state.homes.get(&HUB)), (None, None));
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use roost_model::{HubId, Level, NodeId, codec};
+use roost_model::{HubId, NodeId, codec};
 
 use crate::meta::samples::{evacuate, in_zones, new_hub, nodes, set_zone};
 use crate::meta::state::Head;
@@ -82,11 +82,7 @@ fn a_move_spreads_over_the_zones_of_its_target() {
     let hub = HubId(0);
     let to = nodes(&[1, 2, 3, 5]);
     let rate = 1;
-    let begin = MetaCommand::Placement(PlacementCommand::BeginMove {
-        unit: hub,
-        to,
-        rate,
-    });
+    let begin = MetaCommand::Placement(PlacementCommand::BeginMove { hub, to, rate });
     state.try_apply(begin).unwrap();
     let learners = |state: &MetaState| state.moving.clone().unwrap().learners;
     let has = |members: &Vec<NodeId>, id| members.contains(&NodeId(id));
@@ -159,7 +155,6 @@ fn initializing_healing_keeps_a_setting_made_by_the_operator() {
         TopologyCommand::InitializeHealing,
     ] {
         let command = MetaCommand::Topology(change);
-        assert!(!command.is_allowed_at(Level::ROUTES));
         state.try_apply(command).unwrap();
     }
     assert!(!state.topology.healing().enabled);
@@ -199,7 +194,7 @@ fn a_hundred_nodes_share_the_most_partitions_that_a_cluster_may_have() {
     let mut state = in_zones(&zones, 128);
     for hub in 1..8 {
         let created = new_hub(&format!("hub{hub}.local"), 128);
-        state.try_apply(MetaCommand::CreateUnit(created)).unwrap();
+        state.try_apply(MetaCommand::CreateHub(created)).unwrap();
     }
     assert!(is_spread(&state));
     let holders = range(&state, replicas(&state).into_iter().map(|(.., node)| node));

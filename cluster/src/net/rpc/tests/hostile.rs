@@ -7,13 +7,13 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use super::*;
 use crate::net::rpc::frame::{Frame, FrameKind};
 use crate::net::rpc::handshake::{Established, HandshakeError, initiate_handshake};
-use crate::net::rpc::hello::{Hello, LinkLane, MIN_WINDOW};
+use crate::net::rpc::hello::{Hello, Lane, MIN_WINDOW};
 use crate::net::transport::memory::MemoryTransport;
 
 const X: NodeId = NodeId(13);
 
 fn hello() -> Hello {
-    let lane = LinkLane::Control;
+    let lane = Lane::Control;
     let cluster = options().cluster;
     Hello {
         node: X,
@@ -21,7 +21,7 @@ fn hello() -> Hello {
         lane,
         window: MIN_WINDOW,
         cluster,
-        identity: None,
+        identity: crate::net::rpc::ClusterIdentity::unformed(),
         standing: Default::default(),
     }
 }

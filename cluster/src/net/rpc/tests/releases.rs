@@ -1,7 +1,6 @@
 //! Nodes of two releases, and of two clusters.
 
 use roost_model::Level;
-use roost_model::lineage::Lineage;
 
 use super::*;
 use crate::net::rpc::ClusterIdentity;
@@ -13,25 +12,34 @@ fn options_with_identity(cluster: u128, level: Level, newest_level: Level) -> Ne
         newest_level,
     };
     NetworkOptions {
-        identity: Some(identity),
+        identity,
         ..options()
     }
 }
 
 #[tokio::test]
 async fn nodes_of_two_releases_connect_and_learn_each_others_level() {
-    let newer = || options_with_identity(7, Level::FIRST, Level(2));
-    // Release 0.1 sends no identity.
-    let (_net, a, b) = pair(newer(), options()).await;
-    assert_eq!(a.network.newest_level(B), Some(Level::FIRST));
+    let release = |newest| options_with_identity(7, Level::FLOOR, newest);
+    let (_net, a, b) = pair(release(Level::NEWEST), release(Level::FLOOR)).await;
+    assert_eq!(a.network.newest_level(B), Some(Level::FLOOR));
     connect(&b.network, A, address(A)).await;
-    let network = b.echo();
-    let echoed = a.network.call(B, 1, Bytes::from_static(b"x"), TEST_TIMEOUT);
-    assert_eq!(echoed.await.unwrap(), "x");
-    drop(network);
+    assert_eq!(b.network.newest_level(A), Some(Level::NEWEST));
+}
 
-    let (_net, a, _b) = pair(newer(), newer()).await;
-    assert_eq!(a.network.newest_level(B), Some(Level(2)));
+#[tokio::test]
+async fn a_peer_below_the_floor_is_reported_whichever_side_dials() {
+    for is_dialing in [true, false] {
+        let net = MemoryNetwork::new();
+        let release = |newest| options_with_identity(7, Level::FIRST, newest);
+        let new = memory_node(&net, A, release(Level::NEWEST)).network;
+        let old = memory_node(&net, B, release(Level::V0_6)).network;
+        let (dialer, to) = if is_dialing { (&new, B) } else { (&old, A) };
+        dialer.set_peers([(to, vec![address(to)])].into());
+        let mut old_peer = new.old_peer();
+        let reported = with_timeout(old_peer.wait_for(Option::is_some)).await;
+        assert_eq!(*reported.unwrap(), Some(B));
+        assert!(!new.is_up(B));
+    }
 }
 
 /// Returns the handshake error that the dialing node gets.
@@ -46,47 +54,35 @@ async fn handshake_error(dialing: NetworkOptions, accepting: NetworkOptions) -> 
 
 #[tokio::test]
 async fn an_older_release_is_refused_once_the_level_is_raised() {
-    let raised = || options_with_identity(7, Level(2), Level(2));
-    let error = handshake_error(options(), raised()).await;
+    let raised = || options_with_identity(7, Level::NEWEST, Level::NEWEST);
+    let previous = || options_with_identity(7, Level::FLOOR, Level::FLOOR);
+    let error = handshake_error(previous(), raised()).await;
     assert!(error.contains("start the newer release there"), "{error}");
-    let error = handshake_error(raised(), options()).await;
-    assert!(error.contains("node 2 runs a release"), "{error}");
+    let error = handshake_error(raised(), previous()).await;
+    assert!(error.contains("start the newer release"), "{error}");
 }
 
 #[tokio::test]
 async fn nodes_of_different_clusters_do_not_connect() {
-    let cluster = |number| options_with_identity(number, Level::FIRST, Level(2));
+    let cluster = |number| options_with_identity(number, Level::FLOOR, Level::NEWEST);
     let error = handshake_error(cluster(7), cluster(8)).await;
     assert!(error.contains("created separately"), "{error}");
 }
 
 #[tokio::test]
 async fn both_sides_learn_the_other_cluster_even_if_it_has_removed_the_dialer() {
-    let cluster = |number| options_with_identity(number, Level::V0_5, Level::V0_5);
+    let cluster = |number| options_with_identity(number, Level::FLOOR, Level::NEWEST);
     let net = MemoryNetwork::new();
     let b = memory_node(&net, B, cluster(8)).network;
     b.turn_away(&[A].into());
     let a = memory_node(&net, A, cluster(7)).network;
     let error = with_timeout(a.meet(B, &address(B))).await.unwrap_err();
     assert!(error.contains("created separately"), "{error}");
-    assert_eq!(a.foreign().current()[&B].cluster, Some(8));
-    assert_eq!(b.foreign().current()[&A].cluster, Some(7));
+    assert_eq!(a.foreign().current()[&B].cluster, 8);
+    assert_eq!(b.foreign().current()[&A].cluster, 7);
 
     let member = memory_node(&net, A, cluster(8)).network;
     let error = with_timeout(member.meet(B, &address(B))).await.unwrap_err();
-    assert!(error.contains("removed this node"), "{error}");
-}
-
-#[tokio::test]
-async fn a_node_that_an_earlier_release_declared_lost_is_still_told_that_it_was_removed() {
-    let cluster = |number| options_with_identity(number, Level::V0_4, Level::V0_5);
-    let net = MemoryNetwork::new();
-    let survivor = memory_node(&net, B, cluster(8)).network;
-    survivor.set_lineage(Lineage::with_unknown_parent(8));
-    survivor.turn_away(&[A].into());
-    let lost = memory_node(&net, A, cluster(7)).network;
-    let error = with_timeout(lost.meet(B, &address(B))).await.unwrap_err();
-    assert!(error.contains(&format!("cluster {:032x}", 8)), "{error}");
     assert!(error.contains("removed this node"), "{error}");
 }
 

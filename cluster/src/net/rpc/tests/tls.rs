@@ -93,7 +93,7 @@ fn loopback() -> SocketAddr {
 }
 
 fn hello(node: NodeId) -> Hello {
-    let lane = crate::net::rpc::hello::LinkLane::Control;
+    let lane = crate::net::rpc::hello::Lane::Control;
     let cluster = options().cluster;
     Hello {
         node,
@@ -101,7 +101,7 @@ fn hello(node: NodeId) -> Hello {
         lane,
         window: MIN_WINDOW,
         cluster,
-        identity: None,
+        identity: crate::net::rpc::ClusterIdentity::unformed(),
         standing: Default::default(),
     }
 }

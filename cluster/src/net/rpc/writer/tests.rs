@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::*;
 use crate::net::rpc::NetworkOptions;
-use crate::net::rpc::hello::{Hello, LinkLane, MIN_WINDOW};
+use crate::net::rpc::hello::{Hello, Lane, MIN_WINDOW};
 
 const PING_EVERY: Duration = Duration::from_secs(3600);
 
@@ -55,10 +55,10 @@ async fn start() -> (Arc<Connection>, mpsc::Receiver<usize>) {
     let hello = Hello {
         node: NodeId(2),
         incarnation: Incarnation(1),
-        lane: LinkLane::Control,
+        lane: Lane::Control,
         window: MIN_WINDOW,
         cluster: options.cluster.clone(),
-        identity: None,
+        identity: crate::net::rpc::ClusterIdentity::unformed(),
         standing: Default::default(),
     };
     let connection = Connection::new(&hello, &options, MIN_WINDOW);
