@@ -1,48 +1,31 @@
 //! The service-side API of a hub. It works on any node: each call is routed to the partition's leader.
+//!
+//! The methods here are those that devices and readers depend on. `roost-service` adds the others as extension traits,
+//! because this crate is always optimized, and slow to compile.
 
-mod alarm_handling;
-mod alarm_records;
-mod alarm_targets;
-mod alarms;
-mod authorities;
 mod certificates;
-mod configuration;
 mod credential;
-mod device_configurations;
 mod device_stream;
 mod documents;
-mod endpoint_test;
 mod entries;
 mod events;
 mod export;
 mod feed;
-mod files;
-mod fleet;
 mod gateway;
 mod groups;
-mod history;
-mod import;
-mod jobs;
-mod kafka;
 mod known_users;
-mod measurements;
 mod method;
 mod module_owner;
 mod oidc;
 mod plain;
-mod policies;
 mod query;
 mod queue;
 pub(crate) mod readers;
 mod registry;
 mod report;
 mod revocation;
-mod routing;
-mod routing_dead_letters;
 mod settings;
-mod standby;
 pub(crate) mod throttle;
-mod trouble;
 mod twin;
 
 use std::sync::Arc;
@@ -50,7 +33,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use roost_cluster::SpawnBoxed as _;
-use roost_model::{Identity, Limits, PartitionId, TrustStore};
+use roost_model::{ErrorCode, Identity, Level, Limits, PartitionId, Timestamp, TrustStore};
 use tokio::task::JoinHandle;
 
 use crate::ask;
@@ -74,36 +57,26 @@ pub use crate::wire::registry::{
 pub use crate::wire::report::{
     HubSample, NodeReport, ReaderPosition, ReplicaReport, SubscriptionList,
 };
-pub use crate::wire::routing::LaneReport;
+pub use crate::wire::routing::RouteWorkerReport;
 pub use crate::wire::trouble::{Trouble, TroubleKind};
 pub use crate::wire::twin::TwinChange;
-pub use device_configurations::{ConfigurationDraft, ConfigurationExplanation, ConfigurationView};
 pub use device_stream::{
     GuestStream, HostedStream, JoinedStream, PipeEnd, PipeReceiver, PipeSender, StreamCall,
     StreamCut, StreamPipe, StreamTicket,
 };
-pub use events::{EventFollower, EventPage, StoredEvent};
+pub use documents::check_precondition;
+pub use events::{EventFollower, EventPage, StoredEvent, try_replicas};
 pub use export::{ExportedIdentity, Exporter};
-pub use files::{
-    FileBody, FileError, FileReplicaStatus, FileStatus, OpenUpload, ReceivedFileNotification,
-    StartedUpload,
-};
-pub use import::{FailureHook, ImportFailure, ImportProgress, Importer};
-pub use jobs::{ContainerFile, JobDraft};
 pub use method::{MethodAnswer, MethodCall};
-pub use policies::PolicyDraft;
 pub use query::{QueryExplanation, QueryPage};
 pub use readers::ReaderLease;
 pub use registry::keys::Regenerated;
 pub use report::ReaderProgress;
-#[expect(deprecated, reason = "the path was released")]
-pub use roost_partition::KeptLetter;
 pub use roost_partition::{DeadLetterView, OmittedFields, PutMode, WaitingMessage, WhichKey};
-pub use routing::EndpointHealth;
 pub use twin::TwinView;
 
 /// Timeout for a request, including the wait for a leader.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// A handle to the hub's service side. Cheap to clone.
 ///
@@ -123,7 +96,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let folder = tempfile::tempdir()?;
 /// # let cluster = launch(folder.path()).await?;
-/// let hubs = Hubs::start(cluster.clone(), Timings::default(), None);
+/// let hubs = Hubs::start(cluster.clone(), Timings::default(), None, None);
 /// let client = hubs.first().hub();
 ///
 /// let pump: Identity = "pump-1".parse()?;
@@ -149,14 +122,15 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 /// ```
 #[derive(Debug, Clone)]
 pub struct HubClient {
-    pub(crate) context: Arc<Context>,
+    /// This node's state for the hub, for the crates that extend the client.
+    pub context: Arc<Context>,
 }
 
 // === impl HubClient ===
 
 impl HubClient {
     /// Returns the cluster layer's handle to the hub.
-    pub fn unit(&self) -> &roost_cluster::Hub {
+    pub fn cluster_hub(&self) -> &roost_cluster::Hub {
         &self.context.hub
     }
 
@@ -180,6 +154,30 @@ impl HubClient {
         self.context.limits()
     }
 
+    /// Returns the current time on this node's clock.
+    pub fn now(&self) -> Timestamp {
+        self.context.cluster.clock().now()
+    }
+
+    /// Returns the cluster's level, which determines the data formats that may be stored.
+    pub fn level(&self) -> Level {
+        self.context.meta_state().level
+    }
+
+    /// Checks that the cluster has reached `level`, for a feature that is newer than [`Level::FLOOR`].
+    ///
+    /// # Errors
+    /// 409000 with a message that names `feature`, a noun phrase such as "mutes of alarms".
+    pub fn require_level(&self, level: Level, feature: &str) -> Result<(), HubError> {
+        if self.level() >= level {
+            return Ok(());
+        }
+        let reason = format!(
+            "a finished upgrade is needed for {feature}: when all nodes run this release, run `roost cluster upgrade`"
+        );
+        Err(HubError::new(ErrorCode::GenericConflict, reason))
+    }
+
     /// Spawns a task on the hub's runtime. May be called from any thread.
     pub fn spawn<T: Send + 'static>(
         &self,
@@ -188,12 +186,13 @@ impl HubClient {
         self.context.runtime.spawn_boxed(task)
     }
 
-    fn try_partition_of(&self, identity: &Identity) -> Result<PartitionId, HubError> {
+    /// Returns the partition that stores an identity. Fails before the cluster is formed.
+    pub fn try_partition_of(&self, identity: &Identity) -> Result<PartitionId, HubError> {
         self.context.try_partition_of(identity)
     }
 
     /// Sends a request to a partition's leader. The future is boxed, which keeps those of all callers small.
-    fn ask<R: Request<Address = PartitionId>>(
+    pub fn ask<R: Request<Address = PartitionId>>(
         &self,
         partition: PartitionId,
         request: R,
@@ -207,17 +206,18 @@ impl HubClient {
     }
 
     /// Sends a request to the leaders of all partitions.
-    async fn ask_all<R: Request<Address = PartitionId>>(
+    pub async fn ask_all<R: Request<Address = PartitionId>>(
         &self,
         request: R,
     ) -> Result<Vec<R::Answer>, HubError> {
         let requests = self
-            .all_partitions()
+            .partitions()
             .map(|partition| self.ask(partition, request.clone()));
         futures::future::try_join_all(requests).await
     }
 
-    fn all_partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {
+    /// All partitions of the hub.
+    pub fn partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {
         (0..self.partition_count()).map(PartitionId)
     }
 }

@@ -26,7 +26,8 @@
 //! 1. Define its requests in `wire`, and give each a row in the table there.
 //! 2. Implement `ServeAtLeader` or `ServeAtNode`, as the row says. A request that concerns one device goes to its
 //!    actor instead: see `leader/device.rs`. The crate does not compile while nothing serves a request.
-//! 3. Send the requests with `ask::leader` or `ask::node`, from [`HubClient`] or [`DeviceClient`].
+//! 3. Send the requests with `ask::leader` or `ask::node`, from [`DeviceClient`], or from an extension trait of
+//!    [`HubClient`] in `roost-service`. Only what that crate needs of `wire`, `node` and `ask` is public.
 //! 4. A new operation of the log is proposed with `Leadership::propose`. Background work of a leader is a line in
 //!    `leader/duties.rs`.
 

@@ -386,10 +386,7 @@ impl Context {
     }
 
     /// Returns all partitions, starting at `cursor`, and advances it.
-    pub fn polling_order(
-        &self,
-        cursor: &AtomicU16,
-    ) -> impl Iterator<Item = PartitionId> + use<> {
+    pub fn polling_order(&self, cursor: &AtomicU16) -> impl Iterator<Item = PartitionId> + use<> {
         let count = self.partition_count().max(1);
         let first = cursor.fetch_add(1, Ordering::Relaxed) % count;
         (first..count).chain(0..first).map(PartitionId)

@@ -14,7 +14,10 @@
 //! A request that the previous release does not know names its level after the retry rule.
 //! [`crate::ask`] then sends it only to nodes whose release supports that level.
 
-#![expect(private_interfaces, reason = "other crates send requests, but only this one serves a `Call`")]
+#![expect(
+    private_interfaces,
+    reason = "other crates send requests, but only this one serves a `Call`"
+)]
 
 pub mod alarms;
 pub mod credential;

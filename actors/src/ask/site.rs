@@ -115,10 +115,7 @@ impl<'a> Peer<'a> {
     }
 
     /// Calls all addresses at once, and returns the first response. The operation must be idempotent.
-    pub async fn call_all(
-        self,
-        operation: SiteOperation,
-    ) -> Result<SiteResponse, PeerError> {
+    pub async fn call_all(self, operation: SiteOperation) -> Result<SiteResponse, PeerError> {
         let mut calls = FuturesUnordered::new();
         for address in &self.peer.addresses {
             calls.push(self.call_address(address, operation.clone()));

@@ -1,10 +1,8 @@
-//! The certificates that the hub issues to devices. All requests need level 9.
+//! The certificates that the hub issues to devices.
 
-use roost_cluster::AccessCommand;
-use roost_model::document::Issuance;
 use roost_model::issued::DeviceCertificates;
 use roost_model::kv::Transaction;
-use roost_model::{CertificateAuthority, DeviceId, Grant, Identity, IdentityRecord, Precondition};
+use roost_model::{DeviceId, Grant, Identity, IdentityRecord};
 use roost_partition::operation::{RecordCertificate, RevokeCertificates};
 
 use super::HubClient;
@@ -12,32 +10,6 @@ use crate::wire::credential::{ReadGrant, Requester};
 use crate::wire::error::HubError;
 
 impl HubClient {
-    /// Registers a CA whose key the hub holds, and which therefore needs no proof of possession.
-    pub async fn register_issuing_authority(
-        &self,
-        mut authority: CertificateAuthority,
-    ) -> Result<(), HubError> {
-        authority.verified = true;
-        let change = AccessCommand::PutAuthority {
-            authority: Box::new(authority),
-            precondition: Precondition::None,
-        };
-        self.change_access(change).await
-    }
-
-    /// Returns the issuing CAs that have less than two lifetimes left, with their names.
-    pub fn expiring_authorities(&self) -> Vec<(String, Issuance)> {
-        let all = self.documents::<Issuance>().unwrap_or_default().into_iter();
-        all.filter(|(_, issuance, _)| issuance.is_expiring(self.now()))
-            .map(|(name, issuance, _)| (name, issuance))
-            .collect()
-    }
-
-    /// Returns whether the hub has an issuing CA, which may be pending.
-    pub fn has_issuing_authority(&self) -> bool {
-        !self.document_versions::<Issuance>().is_empty()
-    }
-
     /// Returns the ids by which certificates name the hub's issuing CAs.
     pub fn certificate_issuers(&self) -> Vec<[u8; 16]> {
         self.context.certificate_issuers().0

@@ -6,8 +6,8 @@ mod request;
 use std::time::Duration;
 
 use futures::future::join_all;
+use roost_model::NodeId;
 use roost_model::device_stream::{StreamId, StreamSummary};
-use roost_model::{Level, NodeId};
 
 use super::HubClient;
 use crate::ask;
@@ -45,10 +45,6 @@ impl HubClient {
             }
         };
         let _ = tokio::time::timeout(self.context.timings.drain, drained).await;
-    }
-
-    fn has_streams(&self) -> bool {
-        self.context.meta_state().level >= Level::DOCUMENTS
     }
 
     /// Sends `request` to all nodes and returns the successful responses.

@@ -66,9 +66,8 @@ impl HubClient {
     /// conflicting write. Every reachable node has applied the result when this returns.
     ///
     /// # Errors
-    /// Those of `change`; 412001 when the precondition fails, 400004 if the hub's documents would exceed their limits,
-    /// 409000 before the cluster's upgrade is finished. 503001 when the change was made, or may have been, and a
-    /// partition has no leader.
+    /// Those of `change`; 412001 when the precondition fails, 400004 if the hub's documents would exceed their limits.
+    /// 503001 when the change was made, or may have been, and a partition has no leader.
     pub async fn update_document<D: Document>(
         &self,
         id: &str,
@@ -82,12 +81,11 @@ impl HubClient {
             let (before, read) = self.document::<D>(id)?.unzip();
             check_precondition(precondition, read, D::KIND.name())?;
             let after = change(before)?;
-            let level = self.context.meta_state().level;
-            let bytes = after.as_ref().map(|after| after.encode_at(level).into());
+            let bytes = after.as_ref().map(|after| after.encode_stored().into());
             let key = key.clone();
             Ok((
                 MetaCommand::Document {
-                    unit: hub,
+                    hub,
                     key,
                     bytes,
                     read,
@@ -100,7 +98,7 @@ impl HubClient {
 
     /// Proposes the command that `prepare` builds from this node's meta state. On a conflict, waits until this node
     /// sees a new `version` and retries.
-    pub(super) async fn compare_and_set<T, F>(
+    pub async fn compare_and_set<T, F>(
         &self,
         version: impl Fn(&MetaState) -> Option<ETag>,
         prepare: impl Fn() -> F,
@@ -130,7 +128,7 @@ impl HubClient {
 }
 
 /// Fails with 412001 unless `version` satisfies the precondition.
-pub(super) fn check_precondition(
+pub fn check_precondition(
     precondition: Precondition,
     version: Option<ETag>,
     resource: &str,

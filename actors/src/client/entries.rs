@@ -1,16 +1,15 @@
 //! [Key-value entries](roost_model::kv) in the hub's partitions. All reads are linearizable, and all calls fail with
-//! 503001 when the partition has no leader. Before the cluster's upgrade is finished there are no entries.
+//! 503001 when the partition has no leader.
 
 mod quota;
 
 use std::ops::Range;
 
 use roost_model::kv::{Entry, Key, Keyspace, Transaction};
-use roost_model::{DeviceId, ETag, ErrorCode, Level, PartitionId, SequenceNumber, partition_of};
+use roost_model::{DeviceId, ETag, ErrorCode, PartitionId, SequenceNumber, partition_of};
 use roost_partition::Gaps;
 
 use super::HubClient;
-use super::plain::decode;
 use crate::wire::entries::{
     CountEntries, EntryWrite, ListEntries, ReadEntries, ReadEntryPage, WriteEntries,
 };
@@ -21,24 +20,6 @@ use crate::wire::events::ReadGaps;
 const PAGE_KEYS: usize = 1024;
 
 impl HubClient {
-    /// Returns the cluster's level, which determines the data formats that may be stored.
-    pub fn level(&self) -> Level {
-        self.context.meta_state().level
-    }
-
-    /// Checks that the cluster has reached `level`.
-    ///
-    /// # Errors
-    /// 409000 with a message that names `feature`, a noun phrase such as "mutes of alarms".
-    pub fn require_level(&self, level: Level, feature: &str) -> Result<(), HubError> {
-        self.context.require_level(level, feature)
-    }
-
-    /// All partitions of the hub.
-    pub fn partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {
-        self.all_partitions()
-    }
-
     /// Returns the partition of the device `name`, ignoring case. Invalid device ids map to partition 0.
     pub fn partition_of_name(&self, name: &str) -> PartitionId {
         DeviceId::parse(name).map_or(PartitionId(0), |id| {
@@ -58,26 +39,18 @@ impl HubClient {
         partition: PartitionId,
         keys: Vec<Key>,
     ) -> Result<Vec<Option<Entry>>, HubError> {
-        if self.context.has_documents() {
-            self.ask(partition, ReadEntries(keys)).await
-        } else {
-            Ok(vec![None; keys.len()])
-        }
+        self.ask(partition, ReadEntries(keys)).await
     }
 
     /// Like [`HubClient::read_entries`], for entries that may be large. Returns those of the leading keys: at least one,
-    /// and about 1 MiB at most. Below level 8 it reads only the first key.
+    /// and about 1 MiB at most.
     pub async fn read_entry_page(
         &self,
         partition: PartitionId,
         keys: &[Key],
     ) -> Result<Vec<Option<Entry>>, HubError> {
-        let leading = |count| keys.iter().take(count).cloned().collect();
-        if self.level() >= Level::V0_5 {
-            self.ask(partition, ReadEntryPage(leading(PAGE_KEYS))).await
-        } else {
-            self.read_entries(partition, leading(1)).await
-        }
+        let leading = keys.iter().take(PAGE_KEYS).cloned().collect();
+        self.ask(partition, ReadEntryPage(leading)).await
     }
 
     /// Returns up to `limit` entries (about 1 MiB at most) whose keys start with `prefix` and follow `after`. Only an
@@ -90,9 +63,6 @@ impl HubClient {
         after: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<Entry>, HubError> {
-        if !self.context.has_documents() {
-            return Ok(Vec::new());
-        }
         let request = ListEntries {
             prefix: Key::new(keyspace, prefix),
             after: after.map(<[u8]>::to_vec),
@@ -108,12 +78,8 @@ impl HubClient {
         keyspace: Keyspace,
         prefix: &[u8],
     ) -> Result<u64, HubError> {
-        if self.context.has_documents() {
-            self.ask(partition, CountEntries(Key::new(keyspace, prefix)))
-                .await
-        } else {
-            Ok(0)
-        }
+        self.ask(partition, CountEntries(Key::new(keyspace, prefix)))
+            .await
     }
 
     /// Returns whether `range` lies in one of the [recorded gaps](Self::recorded_gaps).
@@ -125,22 +91,15 @@ impl HubClient {
         Ok(self.recorded_gaps(partition).await?.contains(&range))
     }
 
-    /// Returns the latest ranges of event numbers that were skipped at level 9 or above, and those before the hub's first
-    /// event.
+    /// Returns the latest ranges of event numbers that were skipped, and those before the hub's first event. Releases
+    /// before 0.6 did not record theirs.
     pub async fn recorded_gaps(&self, partition: PartitionId) -> Result<Gaps, HubError> {
-        let mut gaps = Gaps::default();
-        if self.level() >= Level::V0_7 {
-            gaps = self.ask(partition, ReadGaps).await?;
-        } else if self.level() >= Level::V0_6
-            && let Some(Some(entry)) = self.read_entries(partition, vec![Gaps::key()]).await?.pop()
-        {
-            gaps = decode(&entry)?;
-        }
+        let mut gaps = self.ask(partition, ReadGaps).await?;
         if let Some(first) = self
             .context
             .meta_state()
             .first_events
-            .get(&self.unit().id())
+            .get(&self.cluster_hub().id())
         {
             gaps.merge(std::slice::from_ref(&(SequenceNumber::FIRST..*first)));
         }
@@ -150,17 +109,16 @@ impl HubClient {
     /// Runs a transaction, and returns the entity tag of the entries that it wrote.
     ///
     /// # Errors
-    /// 412001 when a condition fails, 409000 before the cluster's upgrade is finished. 413001 if a value is too large,
-    /// 403002 if a keyspace's quota is exceeded. After 503001 the transaction may have run.
+    /// 412001 when a condition fails. 413001 if a value is too large, 403002 if a keyspace's quota is exceeded. After
+    /// 503001 the transaction may have run.
     pub async fn commit(
         &self,
         partition: PartitionId,
         transaction: Transaction,
     ) -> Result<ETag, HubError> {
-        self.require_level(transaction.level(), "this operation")?;
         let _quota_guard = self.check_bounds(&transaction).await?;
         let written = self
-            .write_entries(partition, EntryWrite::Commit(transaction))
+            .ask(partition, WriteEntries(EntryWrite::Commit(transaction)))
             .await;
         written.map_err(|error| match error.code() {
             ErrorCode::PreconditionFailed => {
@@ -168,14 +126,5 @@ impl HubClient {
             }
             _ => error,
         })
-    }
-
-    pub(super) async fn write_entries(
-        &self,
-        partition: PartitionId,
-        write: EntryWrite,
-    ) -> Result<ETag, HubError> {
-        self.require_level(Level::DOCUMENTS, "this operation")?;
-        self.ask(partition, WriteEntries(write)).await
     }
 }

@@ -5,6 +5,7 @@ mod replicas;
 
 use std::time::Duration;
 
+use roost_model::document::FormerPartitions;
 use roost_model::{ErrorCode, PartitionId, Record, SequenceNumber, Timestamp};
 use tokio::time::Instant;
 
@@ -17,7 +18,7 @@ use crate::wire::events::{
 };
 pub use follower::EventFollower;
 use replicas::read_any_replica;
-pub(super) use replicas::try_replicas;
+pub use replicas::try_replicas;
 
 /// Events read from one partition, in order.
 #[derive(Debug, Clone, Default)]
@@ -50,6 +51,11 @@ impl EventPage {
 }
 
 impl HubClient {
+    /// Returns how the hub was partitioned before it was restored from a backup with a higher partition count.
+    pub fn former_partitions(&self) -> FormerPartitions {
+        self.context.stored()
+    }
+
     /// Returns the range of events that a partition stores.
     ///
     /// # Errors

@@ -39,7 +39,7 @@ impl HubClient {
     /// # Errors
     /// 503001 before the cluster is formed.
     pub fn exporter(&self) -> Result<Exporter, HubError> {
-        let remaining: VecDeque<_> = self.all_partitions().collect();
+        let remaining: VecDeque<_> = self.partitions().collect();
         if remaining.is_empty() {
             return Err(self.context.missing_hub_error());
         }

@@ -1,15 +1,12 @@
-//! Edge devices and their descendants. All calls fail with 503001 if a partition has no leader, and with 409000 before
-//! the cluster's upgrade is finished.
+//! Edge devices and their descendants. All calls fail with 503001 if a partition has no leader.
 
-use roost_model::{DeviceId, ErrorCode, Identity, Level};
+use roost_model::{DeviceId, ErrorCode, Identity};
 
 use super::HubClient;
 use crate::ask::gateway::{Gateways, check_chain, not_descendant_error};
 use crate::wire::error::HubError;
 use crate::wire::gateway::{ApplyContent, CountChildren, ListChildren};
 use crate::wire::registry::{IdentityDraft, IdentityView};
-
-const FEATURE: &str = "gateways";
 
 impl HubClient {
     /// Checks that the target's device is `gateway` or a descendant of it, and that `claimed` matches the real chain.
@@ -23,7 +20,6 @@ impl HubClient {
         target: &Identity,
         claimed: Option<&str>,
     ) -> Result<(), HubError> {
-        self.require_level(Level::DOCUMENTS, FEATURE)?;
         let device = match self
             .identity(&Identity::device(target.device.clone()))
             .await
@@ -100,7 +96,6 @@ impl HubClient {
         device: &DeviceId,
         content: &str,
     ) -> Result<(), HubError> {
-        self.require_level(Level::DOCUMENTS, FEATURE)?;
         let request = ApplyContent {
             device: device.clone(),
             content: content.to_owned(),
@@ -113,7 +108,6 @@ impl HubClient {
     }
 
     async fn scope_of(&self, device: &DeviceId) -> Result<Option<String>, HubError> {
-        self.require_level(Level::DOCUMENTS, FEATURE)?;
         let record = self
             .identity(&Identity::device(device.clone()))
             .await?

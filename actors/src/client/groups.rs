@@ -33,7 +33,7 @@ impl HubClient {
     /// 400004 if the group exists or the limit on groups is reached.
     pub async fn create_consumer_group(&self, name: &str) -> Result<(), HubError> {
         let command = MetaCommand::CreateConsumerGroup {
-            unit: self.context.hub.id(),
+            hub: self.context.hub.id(),
             name: name.to_owned(),
             limit: self.context.limits().max_consumer_groups,
         };
@@ -48,7 +48,7 @@ impl HubClient {
         // Checkpoints go first: a failed deletion can be retried only while the group exists.
         self.delete_checkpoints(name).await?;
         let command = MetaCommand::DeleteConsumerGroup {
-            unit: self.context.hub.id(),
+            hub: self.context.hub.id(),
             name: name.to_owned(),
         };
         self.change(command).await?;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use roost_cluster::SpawnBoxed as _;
 use roost_model::oidc::{KnownUser, KnownUsers};
-use roost_model::{ErrorCode, Level, Precondition};
+use roost_model::{ErrorCode, Precondition};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
@@ -16,7 +16,7 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl HubClient {
     /// Stores the user of a sign-in, and waits for a few seconds until all nodes have it. The user stays unknown if the
-    /// cluster is below level 8, is not the hub's primary site, has no quorum, or receives too many new users.
+    /// cluster is not the hub's primary site, has no quorum, or receives too many new users.
     pub async fn remember_sign_in(&self, mut user: KnownUser) {
         let directory = self.user_directory();
         let stored = directory
@@ -46,24 +46,8 @@ impl HubClient {
         }
     }
 
-    /// Removes the users of providers that the hub no longer trusts.
-    pub(super) async fn forget_former_users(&self) -> Result<(), HubError> {
-        let directory = self.user_directory();
-        let is_current = |user: &KnownUser| directory.has_url(&user.issuer_url);
-        if directory.known_users().iter().all(is_current) {
-            return Ok(());
-        }
-        let update = self.update_document::<KnownUsers>("", Precondition::None, |known| {
-            let mut known = known.unwrap_or_default();
-            known.retain(is_current);
-            Ok(Some(known).filter(|known| *known != KnownUsers::default()))
-        });
-        update.await.map(drop)
-    }
-
     fn spawn_store(&self, user: KnownUser, may_replace: bool) -> Option<JoinHandle<()>> {
-        if self.level() < Level::V0_5
-            || !self.context.hub.site_role().is_primary()
+        if !self.context.hub.site_role().is_primary()
             || !self.context.oidc.admit_user_write(Instant::now())
         {
             return None;

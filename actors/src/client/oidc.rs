@@ -1,17 +1,15 @@
-//! The hub's OpenID Connect issuers, the permissions granted to their users, and blocked users.
+//! Calls the hub's OpenID Connect issuers for the users who sign in.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use roost_model::error_code::ReasonCode;
-use roost_model::oidc::{InvalidIssuer, Issuer, IssuerSettings, Provider, UserDirectory};
-use roost_model::{Action, ErrorCode, Level, Precondition, User};
+use roost_model::ErrorCode;
+use roost_model::oidc::{Issuer, UserDirectory};
 use tokio::time::Instant;
 
 use super::{HubClient, REQUEST_TIMEOUT};
 use crate::ask;
 use crate::node::oidc::{FailedLookup, PROVIDER_TIMEOUT};
-use crate::node::random;
 use crate::node::revocation::await_revision;
 use crate::node::sink::ProviderRequest;
 use crate::wire::error::HubError;
@@ -24,71 +22,6 @@ impl HubClient {
     /// Returns the hub's issuers from this node's meta state. The same `Arc` is returned until they change.
     pub fn user_directory(&self) -> Arc<UserDirectory> {
         self.context.user_directory()
-    }
-
-    /// Replaces the hub's issuers with the result of `change`.
-    ///
-    /// # Errors
-    /// 400004 if `change` fails, or if it locks `caller` out of a hub that no policy can manage;
-    /// otherwise as [`HubClient::update_document`].
-    pub async fn update_user_directory(
-        &self,
-        caller: Option<&User>,
-        change: impl Fn(UserDirectory) -> Result<UserDirectory, InvalidIssuer>,
-    ) -> Result<(), HubError> {
-        let update = self.update_document::<UserDirectory>("", Precondition::None, |before| {
-            let mut after = change(before.unwrap_or_default()).map_err(invalid)?;
-            if let Some(user) = caller
-                && !self.allows_owner_policy()
-            {
-                after = after
-                    .with_known_users(self.user_directory().known_users().clone())
-                    .require_owner(user)
-                    .map_err(invalid)?;
-            }
-            Ok((!after.issuers.is_empty()).then_some(after))
-        });
-        update.await?;
-        self.forget_former_users().await
-    }
-
-    fn allows_owner_policy(&self) -> bool {
-        let access = self.context.access();
-        self.policies().iter().any(|policy| {
-            policy.permissions.allows(Action::ManageHub)
-                && access.service_policies.allows(&policy.name)
-        })
-    }
-
-    /// Fetches a provider's metadata and keys, creates or replaces the issuer `name`, and returns the fetched data.
-    ///
-    /// # Errors
-    /// 400004 for invalid settings or an unusable provider, 409000 for a setting that needs the cluster's upgrade to be
-    /// finished; otherwise as [`HubClient::update_document`].
-    pub async fn put_issuer(
-        &self,
-        caller: Option<&User>,
-        name: &str,
-        settings: IssuerSettings,
-    ) -> Result<Provider, HubError> {
-        if settings.allows_id_tokens {
-            self.require_level(Level::V0_5, "allowing ID tokens")?;
-        }
-        let mut issuer = Issuer::new(settings, Provider::default(), random::symmetric_key()?);
-        // Validate the settings before connecting to the provider.
-        UserDirectory::clone(&self.user_directory())
-            .with_issuer(name, issuer.clone())
-            .map_err(invalid)?;
-        issuer.provider = self
-            .context
-            .fetch_provider(&issuer.settings)
-            .await
-            .map_err(|reason| unusable_provider(&issuer.settings.url, &reason))?;
-        self.update_user_directory(caller, |directory| {
-            directory.with_issuer(name, issuer.clone())
-        })
-        .await?;
-        Ok(issuer.provider)
     }
 
     /// Requests that the leader fetch a key from an issuer's provider, and waits until this node has the result. The
@@ -150,7 +83,8 @@ impl HubClient {
         let settings = &issuer.settings;
         let (Some(url), Some(client_id)) = (&issuer.provider.token_endpoint, &settings.client_id)
         else {
-            return Err(invalid("the issuer has no client id or no token endpoint"));
+            let reason = "the issuer has no client id or no token endpoint";
+            return Err(HubError::new(ErrorCode::ArgumentInvalid, reason));
         };
         let permit = self.context.oidc.redemptions.try_acquire();
         let _permit =
@@ -174,40 +108,5 @@ impl HubClient {
             .call_provider(request, Instant::now() + PROVIDER_TIMEOUT)
             .await;
         response.map_err(|reason| HubError::new(ErrorCode::IotHubUnauthorized, reason))
-    }
-}
-
-/// Reports that the provider at `url` cannot be read. The released connector passes rustls's error on only as text.
-fn unusable_provider(url: &str, reason: &str) -> HubError {
-    let mut error = invalid(reason);
-    let url = url.trim_end_matches('/');
-    if url.ends_with(IssuerSettings::METADATA_PATH) {
-        error.reason_code = Some(ReasonCode::IssuerUrlIsMetadata);
-    } else if reason.contains("invalid peer certificate: UnknownIssuer") {
-        error.reason_code = Some(ReasonCode::UntrustedProvider);
-    }
-    error
-}
-
-fn invalid(reason: impl ToString) -> HubError {
-    HubError::new(ErrorCode::ArgumentInvalid, reason.to_string())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_wrong_url_and_an_unknown_ca_have_reason_codes() {
-        let code = |url, reason| unusable_provider(url, reason).reason_code();
-        assert_eq!(
-            code("https://a/.well-known/openid-configuration/", "HTTP 404"),
-            Some(ReasonCode::IssuerUrlIsMetadata)
-        );
-        assert_eq!(
-            code("https://a", "invalid peer certificate: UnknownIssuer"),
-            Some(ReasonCode::UntrustedProvider)
-        );
-        assert_eq!(code("https://a", "HTTP 404"), None);
     }
 }

@@ -90,7 +90,7 @@ impl HubClient {
         limit: u32,
         continuation: Option<&str>,
     ) -> Result<QueryPage, HubError> {
-        // Normalize names, because leaders of earlier releases accept only their canonical form.
+        // Normalize names, because leaders read the text in its stored form.
         let (query, normalized) = Query::parse_and_spell(text)
             .map_err(|error| HubError::new(ErrorCode::ArgumentInvalid, error.to_string()))?;
         let program = Program::compile(&query);
@@ -150,7 +150,7 @@ impl HubClient {
             return Err(self.context.missing_hub_error());
         }
         let Some(devices) = program.named_devices() else {
-            return Ok(self.all_partitions().collect());
+            return Ok(self.partitions().collect());
         };
         let mut partitions = devices
             .into_iter()

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
-use roost_cluster::{AccessCommand, MetaCommand, MetaError, MetaOutcome, MetaRejection};
+use roost_cluster::{MetaCommand, MetaError, MetaOutcome, MetaRejection};
 use roost_model::document::SiteRole;
 use roost_model::{ErrorCode, NodeId, PartitionId};
 use tokio::time::Instant;
@@ -22,24 +22,13 @@ const LEADER_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const REVALIDATION_TIMEOUT: Duration = Duration::from_secs(45);
 
 impl HubClient {
-    /// Changes the hub's policies or CAs.
-    ///
-    /// # Errors
-    /// As [`HubClient::commit_revision`]. Also fails if the change would cut off the hub's standby.
-    pub(super) async fn change_access(&self, mut change: AccessCommand) -> Result<(), HubError> {
-        self.check_site_policy(&mut change).await?;
-        let hub = self.context.hub.id();
-        self.commit_revision(MetaCommand::Access { unit: hub, change })
-            .await
-    }
-
     /// Changes the hub's settings. Returns when every reachable node has applied the change, and
     /// every partition's leader has ended the sessions that it revokes.
     ///
     /// # Errors
     /// The meta group's rejection. 503001 if the change may be stored but a partition's leader has not confirmed it;
     /// repeat the call to retry the confirmation.
-    pub(super) async fn commit_revision(&self, command: MetaCommand) -> Result<(), HubError> {
+    pub async fn commit_revision(&self, command: MetaCommand) -> Result<(), HubError> {
         let revision = self.propose(command).await?;
         self.await_revision_everywhere(revision).await;
         // The primary's successor ends all sessions before it serves.
@@ -47,7 +36,7 @@ impl HubClient {
             return Ok(());
         }
         let revalidated = self
-            .all_partitions()
+            .partitions()
             .map(|partition| self.revalidate(partition, revision));
         try_join_all(revalidated).await.map(drop)
     }
@@ -69,10 +58,9 @@ impl HubClient {
 
     async fn has_leader(&self, partition: PartitionId) -> bool {
         let read = ReadEntries(Vec::new());
-        self.context.has_documents()
-            && ask::leader(&self.context, partition, read, LEADER_PROBE_TIMEOUT)
-                .await
-                .is_ok()
+        ask::leader(&self.context, partition, read, LEADER_PROBE_TIMEOUT)
+            .await
+            .is_ok()
     }
 
     /// Proposes a change to the meta group and returns the new revision.
@@ -128,7 +116,7 @@ fn code(error: &MetaError) -> ErrorCode {
         MetaRejection::NameTaken(_)
         | MetaRejection::AddressIsAlias(_)
         | MetaRejection::UpgradeUnfinished => ErrorCode::GenericConflict,
-        MetaRejection::UnknownUnit => ErrorCode::IotHubNotFound,
+        MetaRejection::UnknownHub => ErrorCode::IotHubNotFound,
         MetaRejection::UnknownAuthority => ErrorCode::CertificateNotFound,
         MetaRejection::LastOwner | MetaRejection::UnknownPolicy => ErrorCode::InvalidOperation,
         _ => ErrorCode::ArgumentInvalid,

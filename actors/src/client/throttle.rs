@@ -24,21 +24,8 @@ impl HubClient {
         Ok(self.context.try_throttle(Demand::one(class, None))?)
     }
 
-    /// Like [`Self::throttle`], for a device. Devices share the capacity that back ends do not use.
-    ///
-    /// # Errors
-    /// 429001 if the rate limit is exceeded.
-    pub fn throttle_device(
-        &self,
-        class: OperationClass,
-        device: &Identity,
-    ) -> Result<(), HubError> {
-        Ok(self
-            .context
-            .try_throttle(Demand::one(class, Some(device)))?)
-    }
-
-    /// Like [`Self::throttle_device`], but waits for the limit. Waiting devices are served in order of arrival.
+    /// Like [`Self::throttle`], for a device, and waits for the limit. Devices share the capacity that back ends do not
+    /// use, in order of arrival.
     ///
     /// # Errors
     /// 429001 if the limit has not admitted the operation within `max_wait`.

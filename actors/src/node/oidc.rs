@@ -135,10 +135,7 @@ impl Context {
     }
 
     /// Fetches a provider's metadata and key set.
-    pub async fn fetch_provider(
-        &self,
-        settings: &IssuerSettings,
-    ) -> Result<Provider, String> {
+    pub async fn fetch_provider(&self, settings: &IssuerSettings) -> Result<Provider, String> {
         let deadline = Instant::now() + PROVIDER_TIMEOUT;
         let request = ProviderRequest::new(settings.metadata_url(), settings);
         let metadata = self.call_provider(request, deadline).await?;

@@ -112,7 +112,7 @@ impl PasswordHasher {
             !suspects.insert((hub, device.clone()))
         };
         let found = self
-            .run_with_memory(hub, is_suspect, memory_kib.unwrap_or(0), verify)
+            .run(hub, is_suspect, memory_kib.unwrap_or(0), verify)
             .await?;
         if found.is_some() {
             self.suspects.lock().remove(&(hub, device.clone()));
@@ -120,15 +120,7 @@ impl PasswordHasher {
         Ok(found)
     }
 
-    pub(crate) async fn run<T: Send + 'static>(
-        &self,
-        hub: HubId,
-        hash: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, HubError> {
-        self.run_with_memory(hub, false, 0, hash).await
-    }
-
-    async fn run_with_memory<T: Send + 'static>(
+    async fn run<T: Send + 'static>(
         &self,
         hub: HubId,
         is_suspect: bool,

@@ -39,10 +39,7 @@ pub struct InspectAlarmRule(pub DryRunAlarmRule);
 
 /// Like [`InspectAlarmRule`], with the definition of the measurement that the rule reads, if any.
 #[derive(Debug, Clone, Encode, Decode)]
-pub struct InspectMeasurementRule(
-    pub DryRunAlarmRule,
-    pub Option<Box<Measurement>>,
-);
+pub struct InspectMeasurementRule(pub DryRunAlarmRule, pub Option<Box<Measurement>>);
 
 /// Counts the devices that each rule on values can judge, keyed by the rule's entity tag, and optionally raises alarms.
 #[derive(Debug, Clone, Encode, Decode)]

@@ -10,9 +10,7 @@ use super::error::Refused;
 use super::reply::ReplyPort;
 
 /// A request between nodes. Its row in the table of [`crate::wire`] implements this trait.
-pub trait Request:
-    Encode + Decode<()> + Debug + Clone + Send + Sync + 'static
-{
+pub trait Request: Encode + Decode<()> + Debug + Clone + Send + Sync + 'static {
     type Answer: Encode + Decode<()> + Debug + Send + 'static;
     type Server: Server;
     type Address: Address;

@@ -5,7 +5,7 @@ use roost_edge::Refusal;
 use roost_model::kv::{Key, Keyspace};
 use roost_model::{DeviceId, Timestamp};
 
-use crate::entry::{StoredEntry, has_session_extensions};
+use crate::entry::StoredEntry;
 
 /// The key suffix of a device's timestamp, which is stored among its sessions. No module id contains NUL, so this is
 /// never the key of a session.
@@ -36,9 +36,6 @@ pub(crate) async fn changed_at(
 }
 
 async fn record(client: &HubClient, entry: StoredEntry) -> Result<(), Refusal> {
-    if !has_session_extensions(client) {
-        return Ok(());
-    }
     Box::pin(entry.update(|_: Option<Timestamp>| Ok((Some(client.now()), ())))).await
 }
 

@@ -14,7 +14,7 @@ use roost_model::{HubName, NodeId, PartitionId};
 use tokio::sync::mpsc;
 
 pub use roost_admin::RestoredHub;
-pub use status::{ClusterReport, hub_reports};
+pub use status::ClusterReport;
 
 /// The node's side of the admin routes: status, membership, upgrade and backup.
 pub trait Admin: Send + Sync {

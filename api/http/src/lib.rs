@@ -57,9 +57,7 @@ mod transfer_jobs;
 mod transport;
 mod tunnel;
 
-pub use admin::{
-    Admin, AdminError, ClusterReport, RestoreOptions, RestoredHub, StandbyOptions, hub_reports,
-};
+pub use admin::{Admin, AdminError, ClusterReport, RestoreOptions, RestoredHub, StandbyOptions};
 pub use audit::set_audit_log_full;
 pub use config::HttpConfig;
 pub use dashboard::{DashboardConfig, serve_dashboard};

@@ -35,32 +35,23 @@ impl GroupCall<'_> {
         &self,
         request: FindCoordinatorRequest,
     ) -> FindCoordinatorResponse {
-        let available = if request.key_type == GROUP_KEY_TYPE {
-            self.session
-                .hub()
-                .require_kafka_groups()
-                .map_err(Failure::from)
-        } else {
-            Err(Failure::new(
+        let response = FindCoordinatorResponse::default();
+        if request.key_type != GROUP_KEY_TYPE {
+            let failure = Failure::new(
                 ResponseError::TransactionalIdAuthorizationFailed,
                 "the hub has no transactions",
-            ))
-        };
-        let response = FindCoordinatorResponse::default();
-        match available {
-            Ok(()) => {
-                let (host, port) = self.session.broker();
-                response
-                    .with_error_message(None)
-                    .with_host(host)
-                    .with_port(port)
-            }
-            Err(failure) => response
+            );
+            return response
                 .with_error_code(self.report(&request.key, &failure))
                 .with_error_message(Some(failure.cause.into()))
                 .with_node_id(BrokerId(-1))
-                .with_port(-1),
+                .with_port(-1);
         }
+        let (host, port) = self.session.broker();
+        response
+            .with_error_message(None)
+            .with_host(host)
+            .with_port(port)
     }
 
     /// Checks the client's right and the group's id.

@@ -58,7 +58,7 @@ impl Change {
             return None;
         }
         if let Some(details) = &self.details {
-            let details = &details[..details.floor_char_boundary(MAX_DETAILS_BYTES)];
+            let details = roost_model::shorten(details, MAX_DETAILS_BYTES);
             operation
                 .properties
                 .insert("details".to_owned(), details.to_owned());
@@ -67,7 +67,7 @@ impl Change {
         in_memory.code = None;
         edge.client().record(in_memory);
         operation.time = edge.now();
-        operation.node = edge.unit().cluster().me().get();
+        operation.node = edge.cluster_hub().cluster().me().get();
         (!is_private).then(|| (self.log_kind(), operation))
     }
 

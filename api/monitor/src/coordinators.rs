@@ -8,7 +8,8 @@ use futures::FutureExt as _;
 use futures::future::join_all;
 use roost_actors::HubClient;
 use roost_groups::GroupSummary;
-use roost_model::{Level, PartitionId};
+use roost_model::PartitionId;
+use roost_service::prelude::*;
 use tokio::time::{Instant, timeout_at};
 
 use crate::survey::Survey;
@@ -34,9 +35,6 @@ impl Coordinators {
         survey: &mut Survey,
         timeout: Duration,
     ) {
-        if hub.unit().cluster().meta_state().level < Level::V0_6 {
-            return;
-        }
         let now = Instant::now();
         let deadline = now + timeout.min(COORDINATOR_TIMEOUT);
         let mut requests = Vec::new();

@@ -10,6 +10,7 @@ use roost_model::{HubId, PartitionId};
 use tokio::time::{Instant, sleep};
 
 use crate::audit::{AuditLog, LogKind};
+use crate::diagnostics::DiagnosticsExt as _;
 use crate::history;
 use crate::kafka_gauges::{self, LagValues};
 use crate::lag::{LagCache, consumer_lag};
@@ -41,7 +42,7 @@ async fn measure_lag(edge: &Edge) {
         let mut kafka = LagValues::new();
         let mut previous = std::mem::take(&mut caches);
         for hub in edge.all_hubs() {
-            let id = hub.unit().id();
+            let id = hub.cluster_hub().id();
             let mut cache = previous.remove(&id).unwrap_or_default();
             publish_lag(&hub, &mut cache, &mut current, &mut kafka).await;
             caches.insert(id, cache);

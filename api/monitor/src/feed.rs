@@ -59,7 +59,7 @@ impl FeedReader {
                 LogKind::ALL.map(|kind| FeedSource::Audit(AuditLog::new(hub.clone(), kind))),
             );
         }
-        let now = hub.unit().cluster().clock().now();
+        let now = hub.now();
         let source_starts = join_all(
             sources
                 .into_iter()

@@ -1,7 +1,7 @@
 //! Finds the sequence numbers that a restore or rescue skipped.
 //!
-//! From level 9, a partition records its latest gaps, and its leader returns them. Older gaps, and those of a partition
-//! without a leader, need a search: a read that starts inside a gap returns the first event after the gap.
+//! A partition records its latest gaps, and its leader returns them. Older gaps, and those of a partition without a
+//! leader, need a search: a read that starts inside a gap returns the first event after the gap.
 
 use std::ops::Range;
 use std::time::Duration;

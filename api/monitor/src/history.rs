@@ -23,7 +23,7 @@ use roost_actors::HubClient;
 use roost_cluster::Role;
 use roost_edge::Edge;
 use roost_model::kv::{Key, Keyspace, Transaction};
-use roost_model::{ETag, ErrorCode, HubId, Level, codec};
+use roost_model::{ETag, ErrorCode, HubId, codec};
 use tokio::time::{Instant, sleep, timeout};
 
 use self::observer::{Observer, Sighting};
@@ -72,7 +72,7 @@ pub async fn cluster_history(edge: &Edge) -> ClusterHistory {
         return ClusterHistory::default();
     };
     let hub = edge.client();
-    let id = hub.unit().id();
+    let id = hub.cluster_hub().id();
     if edge.is_primary()
         && let Some(limit) = recorder.begin_refresh(id)
         && let Ok(Ok((stored, _))) = timeout(limit, Box::pin(read(hub))).await
@@ -116,7 +116,7 @@ impl Recorder {
     }
 
     async fn keep_observing(&self, edge: &Edge) {
-        let mut links = edge.unit().cluster().network().links();
+        let mut links = edge.cluster_hub().cluster().network().links();
         loop {
             self.observe(edge);
             // The channel closes when the network shuts down.
@@ -127,7 +127,7 @@ impl Recorder {
     }
 
     fn observe(&self, edge: &Edge) {
-        let cluster = edge.unit().cluster();
+        let cluster = edge.cluster_hub().cluster();
         let meta = cluster.meta_state();
         let nodes = meta.nodes.iter();
         let started = nodes.filter(|(_, node)| node.has_started());
@@ -150,19 +150,16 @@ impl Recorder {
         let mut observer = self.observer.lock();
         observer.observe_nodes(&sighting);
         observer.observe_roles(&sighting, &roles);
-        observer.retain_hubs(|hub| meta.units.contains_key(&hub));
+        observer.retain_hubs(|hub| meta.hubs.contains_key(&hub));
     }
 
     async fn keep_storing(&self, edge: &Edge) {
         loop {
             sleep(STORE_INTERVAL).await;
-            let meta = edge.unit().cluster().meta_state();
+            let meta = edge.cluster_hub().cluster().meta_state();
             self.copies
                 .lock()
-                .retain(|hub, _| meta.units.contains_key(hub));
-            if meta.level < Level::V0_5 {
-                continue;
-            }
+                .retain(|hub, _| meta.hubs.contains_key(hub));
             for hub in edge.all_hubs().into_iter().filter(Edge::is_primary) {
                 let stored = timeout(STORE_TIMEOUT, Box::pin(self.store(hub.client()))).await;
                 if let Ok(Err(error)) = stored {
@@ -175,7 +172,7 @@ impl Recorder {
     /// Merges this node's observations into a hub's stored history, if they have changed. Merging is idempotent, so a
     /// write with an unknown outcome can be repeated.
     async fn store(&self, hub: &HubClient) -> Result<(), MonitorError> {
-        let id = hub.unit().id();
+        let id = hub.cluster_hub().id();
         let revision = self.observer.lock().revision();
         let stored_revision = self.copies.lock().entry(id).or_default().revision;
         if stored_revision == revision {

@@ -11,12 +11,17 @@
 //! | `gaps` | the sequence numbers that a restore skipped, which are not lag |
 //! | `problems` | the problems that need an operator's attention |
 //! | `history` | the outages of nodes, and the elections of partitions |
+//! | `diagnostics` | a device's errors and connections, and the nodes' samples |
 //! | `duties` | background work: gauges and expiry |
 
-#![doc(hidden)]
+#![expect(
+    async_fn_in_trait,
+    reason = "the trait has one implementation, so callers see that its futures are `Send`"
+)]
 
 mod audit;
 mod coordinators;
+mod diagnostics;
 mod duties;
 mod error;
 mod feed;
@@ -36,6 +41,7 @@ mod telemetry;
 mod viewers;
 
 pub use audit::Change;
+pub use diagnostics::DiagnosticsExt;
 pub use duties::run;
 pub use error::MonitorError;
 pub use feed::{FeedFilter, FeedReader};

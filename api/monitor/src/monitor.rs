@@ -160,7 +160,7 @@ impl Monitor {
     pub fn record_change_since(&self, edge: &Edge, change: Change, started: Option<Instant>) {
         // A standby's audit log is a copy of the primary's, so its own changes are only in the feed and the node's log.
         if let Some((kind, mut operation)) = change.record(edge)
-            && edge.unit().site_role().claims_primary()
+            && edge.cluster_hub().site_role().claims_primary()
         {
             // Measured after the record's time and rounded up, so that subtracting it never gives a time within the
             // request. `roost restore --before-change` relies on that.
@@ -171,9 +171,9 @@ impl Monitor {
 
     fn hub(&self, edge: &Edge) -> Arc<HubMonitor> {
         let mut hubs = self.hubs.lock();
-        let hub = hubs.entry(edge.unit().id()).or_insert_with(|| {
+        let hub = hubs.entry(edge.cluster_hub().id()).or_insert_with(|| {
             let weak_hubs = Arc::downgrade(&self.hubs);
-            let watched = edge.unit().clone();
+            let watched = edge.cluster_hub().clone();
             edge.runtime().spawn(async move {
                 watched.deleted().await;
                 if let Some(weak_hubs) = weak_hubs.upgrade() {

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost_actors::{HubClient, HubSample, NodeReport, ReplicaReport};
+use roost_admin::ClusterStatus;
 use roost_admin::monitor::{
     LagReport, NodeOverview, Overview, PartitionOverview, ReplicaOverview, ThrottleOverview,
 };
-use roost_cluster::ClusterStatus;
-use roost_model::{Level, NodeId, PartitionId};
+use roost_model::{NodeId, PartitionId};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -45,7 +45,7 @@ impl OverviewCache {
         {
             return Arc::clone(overview);
         }
-        let overview = Arc::new(if hub.unit().site_role().is_primary() {
+        let overview = Arc::new(if hub.cluster_hub().site_role().is_primary() {
             state.overview_with_clients(hub).await
         } else {
             // A standby has no readers, and is meant to refuse every device.
@@ -93,17 +93,17 @@ fn overview(hub: &HubClient, survey: &Survey) -> Overview {
             .map(|id| Some(number(survey.partition(id)?.1)))
             .sum()
     };
-    let status = hub.unit().status();
+    let status = hub.cluster_hub().status();
     let nodes: Vec<_> = survey
         .nodes
         .iter()
-        .map(|(id, report)| node(*id, report.as_ref(), &status))
+        .map(|(id, report)| node(*id, report.as_ref()))
         .collect();
     let leaders = leaders(&status, survey);
     Overview {
-        hub: hub.unit().label(),
+        hub: hub.cluster_hub().label(),
         time: survey.time.to_iso(),
-        answered_by: hub.unit().cluster().me().get(),
+        answered_by: hub.cluster_hub().cluster().me().get(),
         devices: total(|replica| replica.devices),
         connected_devices: total(|replica| replica.connected_devices),
         events: total(|replica| replica.next_sequence.get()),
@@ -124,16 +124,14 @@ fn overview(hub: &HubClient, survey: &Survey) -> Overview {
 /// Returns the numbers that are kept for charts.
 pub(crate) fn sample(hub: &HubClient, survey: &Survey) -> HubSample {
     let overview = overview(hub, survey);
-    let mut sample = HubSample::default();
-    sample.time_ms = survey.time.as_millis();
-    sample.connected_devices = overview.connected_devices;
-    sample.events = overview.events;
-    sample.sync_micros = survey
-        .reports()
-        .filter_map(|report| Some(report.sync_micros?.1))
-        .max();
-    sample.unread_events = overview.events.map(|_| unread_events(hub, survey));
-    sample
+    let reports = survey.reports();
+    HubSample {
+        time_ms: survey.time.as_millis(),
+        connected_devices: overview.connected_devices,
+        events: overview.events,
+        sync_micros: reports.filter_map(|it| Some(it.sync_micros?.1)).max(),
+        unread_events: overview.events.map(|_| unread_events(hub, survey)),
+    }
 }
 
 /// Returns each rate limit with its demand, summed over all nodes.
@@ -155,17 +153,12 @@ fn throttles(survey: &Survey) -> Vec<ThrottleOverview> {
     all
 }
 
-fn node(id: NodeId, report: Option<&NodeReport>, status: &ClusterStatus) -> NodeOverview {
-    let link = status
-        .nodes
-        .iter()
-        .find(|node| node.id == id.get() && node.reachable);
-    let level = link.and_then(|node| node.newest_level);
+fn node(id: NodeId, report: Option<&NodeReport>) -> NodeOverview {
     let sync_micros = report.and_then(|report| report.sync_micros);
     NodeOverview {
         id: id.get(),
         answers: report.is_some(),
-        is_older: level.is_some_and(|level| level < Level::DOCUMENTS.0),
+        is_older: false,
         version: report.map(|report| report.version.clone()),
         connections: report.map(|report| report.sessions),
         fsync_p50_ms: sync_micros.map(|(median, _)| f64::from(median) / 1000.0),
@@ -190,7 +183,7 @@ fn leaders(status: &ClusterStatus, survey: &Survey) -> BTreeMap<u16, u64> {
             None => partition.replicas.clone(),
         };
         let has_majority = voters.iter().filter(|voter| is_up(**voter)).count() * 2 > voters.len();
-        // A node that is slow or of an older release sends no report, but may still be the leader.
+        // A node that is slow sends no report, but may still be the leader.
         let unreported = partition
             .leader
             .filter(|id| is_up(*id) && unresponsive.contains(id));

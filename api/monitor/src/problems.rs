@@ -3,18 +3,20 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use roost_actors::{EndpointHealth, HubClient, HubError};
+use roost_actors::{HubClient, HubError};
 use roost_admin::kafka::LAG_PREFIX;
 use roost_admin::monitor::{
     ConsumerGroupLag, HubProblems, NodeHealth, NodeState, Overview, PartitionOverview, Problem,
     ProblemKind, RefusalCount, ThrottleOverview,
 };
 use roost_cluster::SlotStatus;
+use roost_model::Timestamp;
 use roost_model::alarm::Severity;
 use roost_model::document::Issuance;
 use roost_model::job::{Job, RolloutState};
 use roost_model::routing::Health;
-use roost_model::{Level, Timestamp};
+use roost_service::EndpointHealth;
+use roost_service::prelude::*;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
@@ -29,8 +31,6 @@ const CONSUMER_LAG_WARNING_SECONDS: f64 = 300.0;
 const MAX_KAFKA_WARNINGS: usize = 10;
 /// A continuous backup is reported as behind when its latest restore point is at least this old.
 const SLOT_LAG_WARNING: Duration = Duration::from_secs(300);
-/// The number of most recent jobs to check while the cluster's upgrade is unfinished.
-const CHECKED_JOBS: u32 = 100;
 /// How long an aborted rollout is listed.
 const ABORTED_RETENTION: Duration = Duration::from_secs(24 * 3600);
 
@@ -49,7 +49,7 @@ struct Cached {
 
 impl ProblemCache {
     pub(crate) async fn get(&self, hub: &HubClient, overview: &Overview) -> HubProblems {
-        let cluster = hub.unit().cluster();
+        let cluster = hub.cluster_hub().cluster();
         if cluster.has_withdrawn() {
             return withdrawal_problems(cluster.me().get());
         }
@@ -73,7 +73,7 @@ impl ProblemCache {
                 .map(authority_problem),
         );
         let mut cached = self.0.lock().await;
-        if !hub.unit().site_role().is_primary() {
+        if !hub.cluster_hub().site_role().is_primary() {
             // A standby runs no routes, jobs, alarms or backups. The cluster's status reports its replication.
             *cached = Cached::default();
         } else if is_serving
@@ -94,7 +94,7 @@ impl ProblemCache {
 impl Cached {
     async fn refresh(&mut self, hub: &HubClient) {
         let (slots, alarms, endpoints, jobs) = tokio::join!(
-            Box::pin(hub.unit().reported_slots()),
+            Box::pin(hub.cluster_hub().reported_slots()),
             timeout(LEADER_TIMEOUT, Box::pin(alarm_problems(hub))),
             timeout(LEADER_TIMEOUT, Box::pin(hub.routing_health())),
             timeout(LEADER_TIMEOUT, Box::pin(job_problems(hub))),
@@ -109,7 +109,7 @@ impl Cached {
             self.alarms = alarms;
         }
         self.slots = slots.iter().filter_map(slot_problem).collect();
-        if slots.is_empty() && hub.unit().expects_slot() {
+        if slots.is_empty() && hub.cluster_hub().expects_slot() {
             let title = "The continuous backup has stopped".to_owned();
             let remedy = "The hub has no slot. Run `roost backup --follow`, or `roost backup slot dismiss` if it needs none.";
             let problem = Problem::warning(ProblemKind::Backup, title);
@@ -149,13 +149,12 @@ fn slot_problem(slot: &SlotStatus) -> Option<Problem> {
 
 /// Returns each node's health. A node counts as down only if it is unreachable, as in the cluster's status.
 fn node_health(hub: &HubClient, overview: &Overview) -> Vec<NodeHealth> {
-    let status = hub.unit().status();
+    let status = hub.cluster_hub().status();
     let nodes = status.nodes.iter().map(|node| {
         let mut reports = overview.nodes.iter();
         let state = if !node.reachable {
             NodeState::Down
-        } else if reports.any(|report| report.id == node.id && !report.answers && !report.is_older)
-        {
+        } else if reports.any(|report| report.id == node.id && !report.answers) {
             NodeState::Slow
         } else {
             NodeState::Up
@@ -310,7 +309,7 @@ fn endpoint_problem(endpoint: &EndpointHealth) -> Option<Problem> {
         Health::Dead => Problem::error(ProblemKind::Endpoint, title("dead")),
     };
     let failures = endpoint
-        .lanes
+        .workers
         .iter()
         .filter_map(|worker| worker.record.last_failure.as_ref());
     let reason = failures
@@ -320,15 +319,10 @@ fn endpoint_problem(endpoint: &EndpointHealth) -> Option<Problem> {
 }
 
 async fn job_problems(hub: &HubClient) -> Result<Vec<Problem>, HubError> {
-    let now = hub.unit().cluster().clock().now();
-    let level = hub.unit().cluster().meta_state().level;
-    let jobs: Vec<Job> = if level >= Level::V0_4 {
-        hub.halted_jobs(now.saturating_sub(ABORTED_RETENTION))
-            .await?
-    } else {
-        let newest = hub.list_jobs(None, CHECKED_JOBS).await?;
-        newest.into_iter().map(|view| view.job).collect()
-    };
+    let now = hub.now();
+    let jobs = hub
+        .halted_jobs(now.saturating_sub(ABORTED_RETENTION))
+        .await?;
     Ok(jobs
         .iter()
         .filter_map(|job| job_problem(job, now))

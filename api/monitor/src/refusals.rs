@@ -46,7 +46,7 @@ impl RecentRefusals {
             .collect();
         join_all(reads).await;
         let since = hub
-            .unit()
+            .cluster_hub()
             .cluster()
             .clock()
             .now()

@@ -54,7 +54,7 @@ impl Request<'_> {
         if let Some(by) = &self.by {
             operation = operation.with("by", by);
         }
-        let id = |id: &str| id[..id.floor_char_boundary(MAX_ID_BYTES)].to_owned();
+        let id = |id: &str| roost_model::shorten(id, MAX_ID_BYTES).to_owned();
         match (category, self.device) {
             (Category::JobsOperations | Category::Configurations, Some(name)) => {
                 operation = operation.with("name", id(name));

@@ -10,6 +10,8 @@ use roost_groups::GroupSummary;
 use roost_model::{NodeId, PartitionId, Timestamp};
 use roost_partition::Gaps;
 
+use crate::diagnostics::DiagnosticsExt as _;
+
 #[derive(Debug)]
 pub(crate) struct Survey {
     pub(crate) time: Timestamp,
@@ -27,7 +29,7 @@ pub(crate) struct Survey {
 
 impl Survey {
     pub(crate) async fn of(hub: &HubClient, timeout: Duration) -> Survey {
-        let time = hub.unit().cluster().clock().now();
+        let time = hub.now();
         let requests = hub
             .nodes()
             .into_iter()

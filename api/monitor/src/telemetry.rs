@@ -14,6 +14,7 @@ use roost_model::event::EventKind;
 use roost_model::telemetry::EventQuery;
 use roost_model::{ByteSize, DeviceId, MessageSource, PartitionId, RecordError, SequenceNumber};
 use roost_partition::Gaps;
+use roost_service::prelude::*;
 
 use crate::error::MonitorError;
 use crate::gaps::find_before_end;
@@ -91,16 +92,14 @@ impl TelemetryReader {
         let partitions = filter.partitions_to_read(count, &former)?;
         let source_starts = partitions.into_iter().map(|id| {
             let hub = hub.clone();
-            let is_indexed = hub.has_history_index();
             let devices = filter
                 .devices
                 .iter()
                 .filter(|device| {
-                    is_indexed
-                        && former
-                            .ranges_of(device, count)
-                            .iter()
-                            .any(|(partition, _)| *partition == id)
+                    former
+                        .ranges_of(device, count)
+                        .iter()
+                        .any(|(partition, _)| *partition == id)
                 })
                 .cloned()
                 .collect();
@@ -275,7 +274,7 @@ impl Partition {
             }
             Start::Cursor(cursor) => self.position_in(cursor, end)?,
         };
-        // Gaps from below level 9 are not recorded. They matter where few events follow them.
+        // Releases before 0.6 did not record their gaps. They matter where few events follow them.
         let (oldest, count) = match start {
             Start::Last(_) => (begin, LOOK_BACK_EVENTS),
             _ => (position.max(begin), MAX_RATE_LIMITED_LAG),

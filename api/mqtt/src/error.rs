@@ -90,7 +90,7 @@ impl ForbiddenTopic {
     /// Creates the error, truncating `topic` for the log.
     pub(crate) fn new(topic: &str, identity: &Identity) -> Self {
         Self {
-            topic: shorten(topic, 100).to_owned(),
+            topic: shorten(topic, 100).into(),
             prefix: own_topic(identity).into(),
         }
     }

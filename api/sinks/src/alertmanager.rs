@@ -16,7 +16,9 @@ use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
 use reqwest::header::{CONTENT_TYPE, HeaderMap};
 use reqwest::{Client, RequestBuilder, StatusCode};
-use roost_actors::sink::{AcceptingSince, Destination, MuteSource, Report, Step};
+use roost_actors::sink::{
+    AcceptingSince, Destination, MuteSource, Report, Sink, SinkError, Step, Verdict,
+};
 use roost_model::routing::{Endpoint, FailureKind, RoutedMessage, Subject as _};
 use roost_model::{HubName, Timestamp};
 use tokio::sync::mpsc;
@@ -25,11 +27,9 @@ use tokio_util::task::AbortOnDropHandle;
 use url::Url;
 
 use crate::dial::{Dialer, Server};
-use crate::failure::SinkError;
 use crate::forms::write_json;
 use crate::http::{self, Credentials};
 use crate::invalid::{InvalidSetting, invalid, urls};
-use crate::protocol_sink::{ProtocolSink, Verdict};
 use crate::tls::Tls;
 use crate::transport::Transport;
 use alert::Alert;
@@ -97,7 +97,7 @@ impl Settings {
         self,
         to: &Destination,
         dialer: &Dialer,
-    ) -> Result<Box<dyn ProtocolSink>, SinkError> {
+    ) -> Result<Box<dyn Sink>, SinkError> {
         let clients = self.clients(dialer)?;
         let settings = Arc::new(self);
         let silences = settings.silences(&clients, &to.hub);
@@ -281,7 +281,7 @@ impl Alertmanager {
     }
 }
 
-impl ProtocolSink for Alertmanager {
+impl Sink for Alertmanager {
     /// Without messages, posts an empty list, which shows whether Alertmanager is up. Either all messages are cleared
     /// alarms, or none is.
     fn send<'a>(

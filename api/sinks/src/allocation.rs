@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use reqwest::Client;
 use reqwest::header::CONTENT_TYPE;
-use roost_actors::sink::Confinement;
+use roost_actors::sink::{Confinement, SinkError};
 use roost_model::routing::Endpoint;
 use roost_provisioning::Webhook;
 use tokio::time::Instant;
@@ -15,7 +15,7 @@ use url::{Origin, Url};
 
 use crate::config::RoutingConfig;
 use crate::dial::Dialer;
-use crate::failure::{SinkError, transient};
+use crate::failure::transient;
 use crate::http;
 use crate::tls::Tls;
 

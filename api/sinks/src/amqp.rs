@@ -12,7 +12,7 @@ use fe2o3_amqp::types::definitions::{AmqpError, ErrorCondition, LinkError};
 use fe2o3_amqp::types::messaging::{Outcome, Target};
 use fe2o3_amqp::types::primitives::Symbol;
 use futures::future::BoxFuture;
-use roost_actors::sink::{Destination, Report, Step};
+use roost_actors::sink::{Cause, Destination, Report, Sink, SinkError, Step, Verdict};
 use roost_model::routing::{
     ConnectionParts, Endpoint, EndpointType, FailureKind, RoutedMessage, Secret,
 };
@@ -20,12 +20,10 @@ use roost_model::{HubName, Timestamp};
 use url::Url;
 
 use crate::batching::{first_of_each_sender, place_verdicts};
-use crate::cause::Cause;
 use crate::dial::{Dialer, Server};
-use crate::failure::{Deadline, SinkError, cause_of, describe};
+use crate::failure::{Deadline, cause_of, describe};
 use crate::invalid::{InvalidSetting, first_url, invalid, parameter};
 use crate::metered::Meter;
-use crate::protocol_sink::{ProtocolSink, Verdict};
 use crate::tls::{self, Tls};
 use crate::transport::Transport;
 use frames::{CheckedFrames, FrameErrorSlot};
@@ -130,7 +128,7 @@ impl Settings {
         self,
         destination: &Destination,
         dialer: &Dialer,
-    ) -> Result<Box<dyn ProtocolSink>, SinkError> {
+    ) -> Result<Box<dyn Sink>, SinkError> {
         let meter = Meter::default();
         let frame_error = FrameErrorSlot::default();
         let stream = meter.attach(tls::open(dialer, &self.server, self.tls.as_ref()).await?);
@@ -175,7 +173,7 @@ impl Settings {
             meter,
             frame_error,
             hub: destination.hub.clone(),
-            kind: destination.endpoint_type(),
+            kind: destination.kind,
         }))
     }
 
@@ -199,7 +197,7 @@ impl Settings {
     }
 }
 
-impl ProtocolSink for Link {
+impl Sink for Link {
     fn send<'a>(
         &'a mut self,
         messages: &'a [RoutedMessage],

@@ -2,9 +2,8 @@
 
 use std::collections::HashSet;
 
+use roost_actors::sink::Verdict;
 use roost_model::routing::RoutedMessage;
-
-use crate::protocol_sink::Verdict;
 
 /// The search for another sender stops after this many consecutive messages from senders that are already in the batch.
 const MAX_LOOKAHEAD: usize = 64;

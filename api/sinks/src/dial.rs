@@ -4,15 +4,13 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
 use futures::future::join_all;
-use roost_actors::sink::Confinement;
+use roost_actors::sink::{Cause, Confinement, SinkError};
 use roost_edge::Network;
 use roost_model::routing::FailureKind;
 use tokio::net::{TcpStream, lookup_host};
 use url::Url;
 
-use crate::cause::Cause;
 use crate::config::RoutingConfig;
-use crate::failure::SinkError;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Dialer {

@@ -1,12 +1,11 @@
-//! The error of all sinks, and its conversion from library errors and timeouts.
+//! Converts library errors and timeouts to a [`SinkError`].
 
 use std::error::Error;
 use std::time::Duration;
 
-use roost_model::routing::{Failure, FailureKind};
+use roost_actors::sink::{Cause, SinkError};
+use roost_model::routing::FailureKind;
 use tokio::time::{Instant, timeout_at};
-
-use crate::cause::Cause;
 
 /// The timeout for one batch. It is shorter than the route worker's timeout, which would discard the verdicts received
 /// so far.
@@ -65,49 +64,6 @@ const LIBRARY_CAUSES: &[(&str, Cause)] = &[
         Cause::ClosedWithoutResponse,
     ),
 ];
-
-/// A [`Failure`] with its cause, which is set where the failure occurs.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{reason}")]
-pub(crate) struct SinkError {
-    pub(crate) kind: FailureKind,
-    pub(crate) reason: String,
-    pub(crate) retry_after: Option<Duration>,
-    pub(crate) cause: Option<Cause>,
-}
-
-impl SinkError {
-    pub(crate) fn new(kind: FailureKind, reason: impl AsRef<str>) -> Self {
-        Failure::new(kind, reason).into()
-    }
-
-    /// Sets the cause, unless `cause` is `None`.
-    pub(crate) fn with_cause(mut self, cause: impl Into<Option<Cause>>) -> Self {
-        self.cause = cause.into().or(self.cause);
-        self
-    }
-}
-
-impl From<Failure> for SinkError {
-    fn from(failure: Failure) -> Self {
-        Self {
-            kind: failure.kind,
-            reason: failure.reason,
-            retry_after: failure.retry_after,
-            cause: None,
-        }
-    }
-}
-
-impl From<SinkError> for Failure {
-    fn from(error: SinkError) -> Self {
-        Self {
-            kind: error.kind,
-            reason: error.reason,
-            retry_after: error.retry_after,
-        }
-    }
-}
 
 /// Formats an error and its sources, and explains the errors of TLS.
 pub(crate) fn describe(error: &(dyn Error + 'static)) -> String {

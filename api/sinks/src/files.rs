@@ -24,7 +24,9 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use roost_actors::HubClient;
-use roost_actors::sink::{Confinement, Destination, ObjectStore, Report, Step};
+use roost_actors::sink::{
+    Confinement, Destination, ObjectStore, Report, Sink, SinkError, Step, Verdict,
+};
 use roost_model::Timestamp;
 use roost_model::routing::{
     Encoding, Endpoint, EndpointType, FailureKind, FileSettings, RoutedMessage,
@@ -33,9 +35,8 @@ use tokio::task::spawn_blocking;
 
 use crate::config::RoutingConfig;
 use crate::dial::Dialer;
-use crate::failure::{SinkError, transient};
+use crate::failure::transient;
 use crate::invalid::InvalidSetting;
-use crate::protocol_sink::{ProtocolSink, Verdict};
 use crate::transport::Transport;
 pub use blocking::BlockingBucket;
 use content::{Content, Encoder};
@@ -116,9 +117,7 @@ impl Settings {
                 file.write(vec![0; 64 << 10]).await?;
                 report.pass(Step::Right, "this node can create a file in the folder");
             }
-            Store::Remote(remote)
-                if destination.endpoint_type() == EndpointType::StorageContainers =>
-            {
+            Store::Remote(remote) if destination.kind == EndpointType::StorageContainers => {
                 probe::container(&remote.open(dialer)?, &path, report).await?;
             }
             Store::Remote(remote) => probe::bucket(&remote.open(dialer)?, &path, report).await?,
@@ -136,7 +135,7 @@ impl Settings {
         dialer: &Dialer,
         confinement: Option<&Confinement>,
         hub: Option<HubClient>,
-    ) -> Result<Box<dyn ProtocolSink>, SinkError> {
+    ) -> Result<Box<dyn Sink>, SinkError> {
         let path = self.location.prefix + &destination.file_name;
         let writer = match self.location.store {
             Store::Folder(root) => Writer::Folder(
@@ -222,7 +221,7 @@ impl File {
     }
 }
 
-impl ProtocolSink for File {
+impl Sink for File {
     fn send<'a>(
         &'a mut self,
         messages: &'a [RoutedMessage],

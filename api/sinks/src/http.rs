@@ -6,15 +6,14 @@ use std::time::{Duration, UNIX_EPOCH};
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue, LOCATION, RETRY_AFTER};
 use reqwest::{Client, RequestBuilder, Response, StatusCode, redirect};
+use roost_actors::sink::{Cause, SinkError, Verdict};
 use roost_model::Timestamp;
 use roost_model::routing::{Endpoint, FailureKind, Secret};
 use url::{Host, Url};
 
-use crate::cause::Cause;
 use crate::dial::{Dialer, Server};
-use crate::failure::{Deadline, SinkError, transient};
+use crate::failure::{Deadline, transient};
 use crate::invalid::{InvalidSetting, invalid};
-use crate::protocol_sink::Verdict;
 use crate::tls::Tls;
 
 /// The number of response bytes read for an error message.

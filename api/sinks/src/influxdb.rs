@@ -4,17 +4,15 @@ pub(crate) mod line;
 
 use futures::future::BoxFuture;
 use reqwest::{Client, StatusCode};
-use roost_actors::sink::{Report, Step};
+use roost_actors::sink::{Report, Sink, SinkError, Step, Verdict};
 use roost_model::Timestamp;
 use roost_model::routing::{Endpoint, RoutedMessage};
 use url::Url;
 
 use crate::batching::BatchBisector;
 use crate::dial::Dialer;
-use crate::failure::SinkError;
 use crate::http::{self, Credentials};
 use crate::invalid::{InvalidSetting, first_url, invalid, parameter};
-use crate::protocol_sink::{ProtocolSink, Verdict};
 use crate::tls::Tls;
 use crate::transport::Transport;
 
@@ -64,7 +62,7 @@ impl Settings {
         })
     }
 
-    pub(crate) fn connect(self, dialer: &Dialer) -> Result<Box<dyn ProtocolSink>, SinkError> {
+    pub(crate) fn connect(self, dialer: &Dialer) -> Result<Box<dyn Sink>, SinkError> {
         Ok(Box::new(Influx {
             client: http::client(&self.url, &self.tls, dialer)?,
             bisector: BatchBisector::new(BATCH_LINES),
@@ -102,7 +100,7 @@ impl Settings {
     }
 }
 
-impl ProtocolSink for Influx {
+impl Sink for Influx {
     fn send<'a>(
         &'a mut self,
         messages: &'a [RoutedMessage],

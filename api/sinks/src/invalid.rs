@@ -1,9 +1,8 @@
 //! Validation of endpoint settings.
 
+use roost_actors::sink::SinkError;
 use roost_model::routing::{Endpoint, FailureKind};
 use url::Url;
-
-use crate::failure::SinkError;
 
 /// An invalid endpoint setting. Never contains a secret.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]

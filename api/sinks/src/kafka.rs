@@ -23,14 +23,11 @@ mod settings;
 mod sources;
 mod topic;
 
-use roost_actors::sink::Destination;
-
 use crate::dial::Dialer;
-use crate::failure::SinkError;
-use crate::protocol_sink::ProtocolSink;
 use cluster::Cluster;
 use connection::Client;
 use producer::Producer;
+use roost_actors::sink::{Destination, Sink, SinkError};
 pub(crate) use settings::Settings;
 
 impl Settings {
@@ -38,7 +35,7 @@ impl Settings {
         self,
         destination: &Destination,
         dialer: &Dialer,
-    ) -> Result<Box<dyn ProtocolSink>, SinkError> {
+    ) -> Result<Box<dyn Sink>, SinkError> {
         let cluster = Cluster::connect(Client::new(self, destination, dialer)).await?;
         Ok(Box::new(Producer::new(cluster, destination.hub.clone())))
     }

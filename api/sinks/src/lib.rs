@@ -18,13 +18,10 @@
 //! Each module parses the routing document's [`Endpoint`] into its own `Settings`. An endpoint's server is not trusted:
 //! its responses are limited in size (`metered`, `http`) before they are decoded.
 
-#![doc(hidden)]
-
 mod alertmanager;
 mod allocation;
 mod amqp;
 mod batching;
-mod cause;
 mod config;
 mod dial;
 mod failure;
@@ -41,7 +38,6 @@ mod oidc;
 mod otlp;
 mod postgresql;
 mod probe;
-mod protocol_sink;
 mod site;
 mod template;
 mod test_slots;
@@ -54,20 +50,18 @@ use std::sync::{Arc, OnceLock};
 use futures::future::BoxFuture;
 use roost_actors::Hubs;
 use roost_actors::sink::{
-    Confinement, Connector, Destination, ObjectStore, ProviderRequest, Report, Sink, SiteBody,
-    SiteCall, SiteFailure,
+    Confinement, Connector, Destination, ObjectStore, ProviderRequest, Report, Sink, SinkError,
+    SiteBody, SiteCall, SiteFailure,
 };
 use roost_model::Timestamp;
-use roost_model::routing::{Endpoint, EndpointKind, EndpointType, Failure, FailureKind};
+use roost_model::routing::{Endpoint, EndpointType, Failure, FailureKind};
 
 pub use allocation::AllocationWebhook;
 pub use config::RoutingConfig;
 use dial::Dialer;
-use failure::SinkError;
 pub use files::BlockingBucket;
 use invalid::InvalidSetting;
 pub use otlp::{InvalidOtlpConfig, OtlpConfig, OtlpExporter};
-use protocol_sink::{ProtocolSink, SinkAdapter};
 pub use tls::TrustedCertificates;
 
 /// Opens a sink for any kind of endpoint.
@@ -132,9 +126,9 @@ impl Sinks {
         &self,
         destination: &Destination,
         confinement: Option<&Confinement>,
-    ) -> Result<Box<dyn ProtocolSink>, SinkError> {
+    ) -> Result<Box<dyn Sink>, SinkError> {
         let dialer = &Dialer::new(&self.config, confinement).await;
-        let settings = self.parse(destination.endpoint_type(), &destination.endpoint)?;
+        let settings = self.parse(destination.kind, &destination.endpoint)?;
         let opening: BoxFuture<'_, _> = match settings {
             Settings::Webhook(settings) => return settings.connect(destination, dialer),
             Settings::Alertmanager(settings) => return settings.connect(destination, dialer),
@@ -159,36 +153,20 @@ impl Sinks {
         };
         opening.await
     }
-
-    async fn open_for_worker(
-        &self,
-        destination: &Destination,
-        confinement: Option<&Confinement>,
-    ) -> Result<Box<dyn Sink>, Failure> {
-        let sink = self.open(destination, confinement).await?;
-        Ok(Box::new(SinkAdapter(sink)))
-    }
 }
 
 impl Connector for Sinks {
-    fn check(&self, kind: EndpointKind, endpoint: &Endpoint) -> Result<(), String> {
-        let parsed = self.parse(EndpointType::from_released(kind, endpoint), endpoint);
+    fn check(&self, kind: EndpointType, endpoint: &Endpoint) -> Result<(), String> {
+        let parsed = self.parse(kind, endpoint);
         parsed.map(drop).map_err(|error| error.to_string())
     }
 
     fn connect<'a>(
         &'a self,
         destination: &'a Destination,
+        confinement: Option<&'a Confinement>,
     ) -> BoxFuture<'a, Result<Box<dyn Sink>, Failure>> {
-        Box::pin(self.open_for_worker(destination, None))
-    }
-
-    fn connect_confined<'a>(
-        &'a self,
-        destination: &'a Destination,
-        confinement: &'a Confinement,
-    ) -> BoxFuture<'a, Result<Box<dyn Sink>, Failure>> {
-        Box::pin(self.open_for_worker(destination, Some(confinement)))
+        Box::pin(async move { Ok(self.open(destination, confinement).await?) })
     }
 
     fn test<'a>(
@@ -222,7 +200,7 @@ impl Connector for Sinks {
     ) -> BoxFuture<'a, Result<Arc<dyn ObjectStore>, Failure>> {
         Box::pin(async move {
             let dialer = Dialer::new(&self.config, confinement).await;
-            let settings = self.parse(destination.endpoint_type(), &destination.endpoint);
+            let settings = self.parse(destination.kind, &destination.endpoint);
             let opened = match settings.map_err(SinkError::from)? {
                 Settings::Files(settings) => settings.open_bucket(&destination.endpoint, &dialer),
                 _ => None,

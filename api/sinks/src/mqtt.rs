@@ -8,7 +8,7 @@ use std::borrow::Cow;
 
 use bytes::BytesMut;
 use futures::future::BoxFuture;
-use roost_actors::sink::{Destination, Report, Step};
+use roost_actors::sink::{Cause, Destination, Report, Sink, SinkError, Step, Verdict};
 use roost_model::headers::global_id;
 use roost_model::routing::{Encoding, Endpoint, FailureKind, RoutedMessage, Secret};
 use roost_model::{HubName, Timestamp};
@@ -17,13 +17,11 @@ use roost_mqtt::client::{
 };
 use tokio::io::AsyncWriteExt as _;
 
-use crate::cause::Cause;
 use crate::dial::{Dialer, Server};
-use crate::failure::{Deadline, SinkError, transient};
+use crate::failure::{Deadline, transient};
 use crate::forms::{JsonRecord, write_json};
 use crate::invalid::{InvalidSetting, first_url, invalid, parameter};
 use crate::metered::{Meter, Metered};
-use crate::protocol_sink::{ProtocolSink, Verdict};
 use crate::template::Template;
 use crate::tls::{self, Stream, Tls};
 use crate::transport::Transport;
@@ -128,7 +126,7 @@ impl Settings {
         self,
         destination: &Destination,
         dialer: &Dialer,
-    ) -> Result<Box<dyn ProtocolSink>, SinkError> {
+    ) -> Result<Box<dyn Sink>, SinkError> {
         // Every leader uses the same client id, so that the broker disconnects the previous leader.
         let client_id = match &self.client_id {
             Some(id) => id.replace("{partition}", &destination.partition.to_string()),
@@ -287,7 +285,7 @@ impl MqttSink {
     }
 }
 
-impl ProtocolSink for MqttSink {
+impl Sink for MqttSink {
     fn send<'a>(
         &'a mut self,
         messages: &'a [RoutedMessage],

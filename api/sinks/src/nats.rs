@@ -8,16 +8,15 @@ mod protocol;
 use std::fmt::Write as _;
 
 use futures::future::BoxFuture;
-use roost_actors::sink::{Destination, Report, Step};
+use roost_actors::sink::{Destination, Report, Sink, SinkError, Step, Verdict};
 use roost_model::headers::{global_id, has_prefix, headers};
 use roost_model::routing::{Endpoint, FailureKind, RoutedMessage};
 use roost_model::{HubName, Timestamp};
 
 use crate::batching::{first_of_each_sender, place_verdicts};
 use crate::dial::{Dialer, Server};
-use crate::failure::{Deadline, SinkError};
+use crate::failure::Deadline;
 use crate::invalid::{InvalidSetting, invalid, urls};
-use crate::protocol_sink::{ProtocolSink, Verdict};
 use crate::template::Template;
 use crate::tls::Tls;
 use crate::transport::Transport;
@@ -94,7 +93,7 @@ impl Settings {
         mut self,
         destination: &Destination,
         dialer: &Dialer,
-    ) -> Result<Box<dyn ProtocolSink>, SinkError> {
+    ) -> Result<Box<dyn Sink>, SinkError> {
         Ok(Box::new(JetStream {
             connection: self.open(destination, dialer).await?,
             hub: destination.hub.clone(),
@@ -195,7 +194,7 @@ impl JetStream {
     }
 }
 
-impl ProtocolSink for JetStream {
+impl Sink for JetStream {
     fn use_short_ids(&mut self) {
         self.endpoint = None;
     }

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use reqwest::Client;
 use reqwest::header::HeaderMap;
+use roost_actors::sink::{SinkError, Verdict};
 use roost_edge::Edge;
 use roost_model::HubId;
 use roost_model::feed::{FeedPosition, Operation, Severity};
@@ -23,9 +24,7 @@ use url::Url;
 
 use crate::config::RoutingConfig;
 use crate::dial::Dialer;
-use crate::failure::SinkError;
 use crate::http;
-use crate::protocol_sink::Verdict;
 use crate::tls::Tls;
 pub use config::{InvalidOtlpConfig, OtlpConfig};
 
@@ -98,7 +97,7 @@ impl OtlpExporter {
     async fn export_all(&mut self, client: &Client, edge: &Edge) -> Result<(), SinkError> {
         let hubs = edge.all_hubs();
         self.positions
-            .retain(|id, _| hubs.iter().any(|hub| hub.unit().id() == *id));
+            .retain(|id, _| hubs.iter().any(|hub| hub.cluster_hub().id() == *id));
         for hub in &hubs {
             self.export(client, hub).await?;
         }
@@ -106,8 +105,8 @@ impl OtlpExporter {
     }
 
     async fn export(&mut self, client: &Client, hub: &Edge) -> Result<(), SinkError> {
-        let id = hub.unit().id();
-        let node = hub.unit().cluster().me();
+        let id = hub.cluster_hub().id();
+        let node = hub.cluster_hub().cluster().me();
         for _ in 0..MAX_PAGES {
             let position = self.positions.get(&id).copied().unwrap_or_default();
             let Ok(mut page) = hub.client().read_feed(node, position, Duration::ZERO).await else {
@@ -134,7 +133,11 @@ impl OtlpExporter {
         hub: &Edge,
         operations: &[Operation],
     ) -> Result<(), SinkError> {
-        let body = logs::request(hub.hub_label(), hub.unit().cluster().me(), operations);
+        let body = logs::request(
+            hub.hub_label(),
+            hub.cluster_hub().cluster().me(),
+            operations,
+        );
         let request = client
             .post(self.url.clone())
             .headers(self.headers.clone())

@@ -7,7 +7,7 @@ mod settings;
 mod table;
 
 use futures::future::{BoxFuture, poll_fn};
-use roost_actors::sink::{Destination, Report, Step};
+use roost_actors::sink::{Destination, Report, Sink, SinkError, Step, Verdict};
 use roost_model::Timestamp;
 use roost_model::routing::RoutedMessage;
 use tokio::net::TcpStream;
@@ -19,9 +19,8 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use crate::batching::BatchBisector;
 use crate::dial::Dialer;
-use crate::failure::{SinkError, transient};
+use crate::failure::transient;
 use crate::metered::{Meter, Metered};
-use crate::protocol_sink::{ProtocolSink, Verdict};
 use crate::transport::Transport;
 use error::{cause, failure, is_row_error, is_value_error, reason};
 pub(crate) use settings::Settings;
@@ -68,7 +67,7 @@ impl Settings {
         self,
         destination: &Destination,
         dialer: &Dialer,
-    ) -> Result<Box<dyn ProtocolSink>, SinkError> {
+    ) -> Result<Box<dyn Sink>, SinkError> {
         let mut connector = MakeRustlsConnect::new(self.tls.config());
         let connector = MakeTlsConnect::<Metered<TcpStream>>::make_tls_connect(
             &mut connector,
@@ -151,7 +150,7 @@ impl Postgres {
     }
 }
 
-impl ProtocolSink for Postgres {
+impl Sink for Postgres {
     fn send<'a>(
         &'a mut self,
         messages: &'a [RoutedMessage],

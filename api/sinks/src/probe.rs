@@ -8,14 +8,12 @@ mod message;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use roost_actors::sink::{Confinement, Destination, Report, Step};
+use roost_actors::sink::{Confinement, Destination, Report, SinkError, Step, Verdict};
 use roost_model::Timestamp;
 use roost_model::routing::{EndpointType, Failure, FailureKind};
 use tokio::time::timeout;
 
 use crate::dial::Dialer;
-use crate::failure::SinkError;
-use crate::protocol_sink::Verdict;
 use crate::transport::{Reached, Transport};
 use crate::{Settings, Sinks};
 use diagnosis::Diagnosis;
@@ -61,7 +59,7 @@ impl Sinks {
 impl Test<'_> {
     /// Runs the checks that send no message.
     async fn check(&mut self, is_message_next: bool) -> Result<(), SinkError> {
-        let kind = self.destination.endpoint_type();
+        let kind = self.destination.kind;
         let settings = match self.sinks.parse(kind, &self.destination.endpoint) {
             Ok(settings) => settings,
             Err(error) => {

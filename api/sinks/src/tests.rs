@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use roost_actors::sink::Verdict;
+use roost_actors::sink::{Cause, Verdict};
 use roost_model::routing::{FailureKind, Message, RoutedMessage, Secret};
 use roost_model::{
     AuthKind, AuthMethod, AuthScope, ConnectionEpoch, DeviceId, Event, Generation, HubName,
@@ -11,7 +11,6 @@ use roost_model::{
 use serde_json::{Value, json};
 
 use super::*;
-use crate::cause::Cause;
 use crate::influxdb::line::PointError;
 use crate::template::Template;
 
@@ -70,7 +69,7 @@ pub(crate) fn destination(kind: EndpointType, fields: Value) -> Destination {
     Destination {
         hub: hub(),
         partition: PartitionId(0),
-        kind: kind.to_released(),
+        kind,
         endpoint: endpoint(fields),
         file_name: "00-00000000000000000007.json".into(),
     }
@@ -89,7 +88,7 @@ async fn failure_of(
             .await?
             .remove(0)
         {
-            protocol_sink::Verdict::Failed(failure) => Err(failure),
+            Verdict::Failed(failure) => Err(failure),
             _ => sink.finish().await,
         }
     };
@@ -310,9 +309,7 @@ fn settings_that_a_protocol_cannot_use_are_refused_when_they_are_saved() {
     ];
     let sinks = Sinks::new(RoutingConfig::default());
     for (kind, fields, cause) in cases {
-        let error = sinks
-            .check(kind.to_released(), &endpoint(fields))
-            .unwrap_err();
+        let error = sinks.check(kind, &endpoint(fields)).unwrap_err();
         assert!(error.contains(cause), "{error}");
     }
 }

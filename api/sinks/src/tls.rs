@@ -6,6 +6,7 @@ mod given;
 use std::fmt::Debug;
 use std::sync::{Arc, LazyLock};
 
+use roost_actors::sink::SinkError;
 use roost_model::HubName;
 use roost_model::routing::{Endpoint, FailureKind};
 use roost_model::x509::{certificate_version, certificates_from};
@@ -19,7 +20,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::dial::{Dialer, Server};
-use crate::failure::{SinkError, cause_of, describe};
+use crate::failure::{cause_of, describe};
 use crate::invalid::{InvalidSetting, invalid};
 use fixed_name::FixedName;
 pub use given::TrustedCertificates;

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use roost_actors::sink::{Cause, SinkError};
 use roost_model::routing::FailureKind;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 use url::Url;
 
-use crate::cause::Cause;
 use crate::dial::{Dialer, Server};
-use crate::failure::{SinkError, cause_of, describe};
+use crate::failure::{cause_of, describe};
 use crate::tls::Tls;
 
 /// Only this many servers of a list are checked.

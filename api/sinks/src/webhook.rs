@@ -8,7 +8,7 @@ use futures::future::{BoxFuture, join_all};
 use reqwest::Client;
 use reqwest::header::{CONTENT_TYPE, HeaderMap};
 use ring::{digest, hmac};
-use roost_actors::sink::Destination;
+use roost_actors::sink::{Destination, Sink, SinkError, Verdict};
 use roost_model::headers::global_id;
 use roost_model::routing::{Endpoint, RoutedMessage};
 use roost_model::{HubName, MessageSource, SequenceNumber, Timestamp};
@@ -17,11 +17,9 @@ use url::Url;
 
 use crate::batching::{BatchBisector, first_of_each_sender, place_verdicts};
 use crate::dial::Dialer;
-use crate::failure::SinkError;
 use crate::forms::{Body, Properties, write_json};
 use crate::http::{self, Credentials};
 use crate::invalid::{InvalidSetting, first_url, invalid};
-use crate::protocol_sink::{ProtocolSink, Verdict};
 use crate::tls::Tls;
 use crate::transport::Transport;
 
@@ -127,7 +125,7 @@ impl Settings {
         self,
         to: &Destination,
         dialer: &Dialer,
-    ) -> Result<Box<dyn ProtocolSink>, SinkError> {
+    ) -> Result<Box<dyn Sink>, SinkError> {
         Ok(Box::new(Webhook {
             hub: to.hub.clone(),
             client: http::client(&self.url, &self.tls, dialer)?,
@@ -237,7 +235,7 @@ impl Webhook {
     }
 }
 
-impl ProtocolSink for Webhook {
+impl Sink for Webhook {
     fn send<'a>(
         &'a mut self,
         messages: &'a [RoutedMessage],

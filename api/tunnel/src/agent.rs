@@ -94,8 +94,7 @@ impl Agent {
             Err(ConnectError::Refused(NOT_AUTHORIZED)) => {
                 let device = &self.identity.device;
                 return Err(format!(
-                    "not authorized: check the credential and the clock, that the hub's upgrade to 0.3 is finished, \
-                    and `roost device show {device}`"
+                    "not authorized: check the credential, the clock and `roost device show {device}`"
                 )
                 .into());
             }

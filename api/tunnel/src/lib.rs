@@ -8,8 +8,6 @@
 //! stream is one connection (`plain`). All connections to the hub are made with the caller's HTTPS client, so they
 //! use its proxy and its certificates.
 
-#![doc(hidden)]
-
 mod agent;
 mod error;
 mod forwarder;

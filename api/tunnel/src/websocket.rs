@@ -99,7 +99,7 @@ pub async fn upgrade(request: RequestBuilder) -> Result<Upgraded, HandshakeError
 fn hub_message(body: &str) -> String {
     let document: serde_json::Value = serde_json::from_str(body).unwrap_or_default();
     let message = document["Message"].as_str().unwrap_or(body);
-    message.chars().take(300).collect()
+    roost_model::shorten(message, 300).to_owned()
 }
 
 impl WebSocket {

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use roost_actors::client::PolicyDraft;
 use roost_actors::sink::Confinement;
 use roost_cluster::blocking::InPlace;
 use roost_cluster::{FIRST_HUB, PartitionHandle, Role};
@@ -18,6 +17,7 @@ use roost_model::{
     SymmetricKey, Timestamp, partition_of, sign,
 };
 use roost_provisioning::{Administration, Applicant, DeviceAddress, EnrollmentKind, Webhook};
+use roost_service::PolicyDraft;
 use roost_service::prelude::*;
 use serde_json::{Value, json};
 
@@ -87,7 +87,7 @@ fn applicant(edge: &Edge) -> Applicant {
 async fn enroll(edge: Edge) {
     let service = Administration::new(edge.pinned(), Permissions::ALL);
     let scope = serde_json::from_value(json!({"idScope": SCOPE}));
-    service.update(scope.unwrap()).await.unwrap();
+    service.configure(scope.unwrap()).await.unwrap();
     let draft = PolicyDraft {
         name: "link".to_owned(),
         permissions: Permissions::ALL,

@@ -14,7 +14,8 @@ use anyhow::{Context as _, ensure};
 use parking_lot::Mutex;
 use roost_cluster::{FIRST_HUB, PartitionHandle, Role};
 use roost_model::{ConnectionEpoch, DeviceId, Identity, NodeId, PartitionId};
-use roost_partition::{Detach, DetachReason, Operation, Position};
+use roost_partition::operation::Operation;
+use roost_partition::{Detach, DetachReason, Position};
 
 use super::disk::Loss;
 use super::invariant;
@@ -182,7 +183,7 @@ fn write(
                 let identity = nobody.clone();
                 let positions = positions.clone();
                 node.spawn(async move {
-                    let operation = Operation::Detach(Detach {
+                    let operation = Operation::from(Detach {
                         identity,
                         epoch,
                         why: DetachReason::GraceExpired,

@@ -43,7 +43,8 @@ use roost_edge::{CloseReason, Credential, Session};
 use roost_model::{
     Channel, Channels, ConnectionEpoch, DeviceId, Identity, NodeId, PartitionId, partition_of,
 };
-use roost_partition::{Detach, DetachReason, Operation};
+use roost_partition::operation::Operation;
+use roost_partition::{Detach, DetachReason};
 
 use super::disk::{Database, Loss};
 use super::hubs::SimHubs;
@@ -332,7 +333,7 @@ fn an_expired_session_closes_on_its_next_request() {
     let Role::Leader { term } = *handle.role().borrow() else {
         panic!("it led a moment ago");
     };
-    let detach = Operation::Detach(Detach {
+    let detach = Operation::from(Detach {
         identity: identity.clone(),
         epoch: session.epoch(),
         why: DetachReason::GraceExpired,

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use roost_cluster::TimeSource;
+use roost_admin::TimeSource;
 use roost_model::NodeId;
 
 use super::history::History;

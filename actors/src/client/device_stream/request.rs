@@ -61,25 +61,13 @@ struct Reservation {
 }
 
 impl HubClient {
-    /// Offers a stream to a device or module, and waits for its answer; `None` if it rejects the stream.
+    /// Offers a stream to a device or module, and waits for its answer; `None` if it rejects the stream. If the caller
+    /// is a user, `call.policy` is only displayed.
     ///
     /// # Errors
     /// 404001 or 404010 for an unknown identity, 403012 for a disabled one, 404103 when it is not online within the
-    /// connect timeout, 504101 when it does not answer, 429001 past a limit of the hub, 409000 before the cluster's
-    /// upgrade is finished.
-    pub async fn request_stream(&self, call: StreamCall) -> Result<Option<StreamTicket>, HubError> {
-        let caller = ServiceCredential::Policy {
-            name: call.policy.clone(),
-            key: call.policy_key,
-        };
-        self.request_stream_as(call, caller).await
-    }
-
-    /// Like [`HubClient::request_stream`], for any kind of caller. For a user, `call.policy` is only displayed.
-    ///
-    /// # Errors
-    /// As [`HubClient::request_stream`].
-    pub async fn request_stream_as(
+    /// connect timeout, 504101 when it does not answer, 429001 past a limit of the hub.
+    pub async fn request_stream(
         &self,
         call: StreamCall,
         caller: ServiceCredential,
@@ -103,10 +91,6 @@ impl HubClient {
         let context = &self.context;
         let started_at = Instant::now();
         self.try_partition_of(&call.target)?;
-        if !self.has_streams() {
-            let reason = "device streams cannot be used before the cluster's upgrade is finished";
-            return Err(HubError::new(ErrorCode::GenericConflict, reason));
-        }
         let me = context.cluster.me();
         let now = context.cluster.clock().now();
         let device = call.target.device.clone();
@@ -214,7 +198,7 @@ impl HubClient {
                 policy: call.policy.clone(),
                 service_peer: None,
                 device_peer: None,
-                requested_at: self.context.cluster.clock().now(),
+                requested_at: self.now(),
                 bytes_to_device: 0,
                 bytes_from_device: 0,
                 end: None,

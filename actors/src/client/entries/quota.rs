@@ -59,7 +59,7 @@ impl HubClient {
                 }
             }
             has_counted = true;
-            let counts = join_all(self.all_partitions().map(|partition| {
+            let counts = join_all(self.partitions().map(|partition| {
                 let request = CountEntries(Key::new(keyspace, keyspace.counted_prefix()));
                 ask::leader(&self.context, partition, request, COUNT_TIMEOUT)
             }))

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use roost_model::plain::EventSelection;
-use roost_model::{Level, PartitionId, SequenceNumber};
+use roost_model::{PartitionId, SequenceNumber};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::EventPage;
@@ -49,7 +49,7 @@ impl HubClient {
 
 impl EventFollower {
     /// Lets the follower skip the events before `end` that are not in `selection`. A page of that part of the stream can
-    /// be empty, and still advance. Below level 8 nothing is skipped.
+    /// be empty, and still advance.
     pub fn select(&mut self, selection: Arc<EventSelection>, end: SequenceNumber) {
         self.selected = Some(Selected { selection, end });
     }
@@ -72,10 +72,10 @@ impl EventFollower {
         loop {
             let wait = deadline.saturating_duration_since(Instant::now());
             let (hub, partition, from) = (&self.hub, self.partition, self.position);
-            let selected = self.selected.as_ref().filter(|selected| {
-                matches!(from, ReadFrom::Sequence(next) if next < selected.end)
-                    && hub.level() >= Level::V0_5
-            });
+            let selected = self
+                .selected
+                .as_ref()
+                .filter(|selected| matches!(from, ReadFrom::Sequence(next) if next < selected.end));
             let page = if selected.is_some() {
                 let applied = SequenceNumber(0);
                 hub.read_page(partition, from, applied, selected, self.page_events, wait)

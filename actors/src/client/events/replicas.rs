@@ -57,8 +57,8 @@ pub(crate) async fn read_any_replica(
 /// replica without contact to a leader may respond.
 ///
 /// # Errors
-/// As [`read_any_replica`].
-pub(crate) async fn try_replicas<T, F: Future<Output = Result<T, ReplicaError>>>(
+/// 503001 on timeout, or 500001 if a replica also failed to read its tables.
+pub async fn try_replicas<T, F: Future<Output = Result<T, ReplicaError>>>(
     context: &Context,
     partition: PartitionId,
     deadline: Instant,

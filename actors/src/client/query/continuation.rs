@@ -63,7 +63,7 @@ impl Continuation {
 }
 
 /// The text that a token's checksum covers: the query and its hub. Tokens of the first hub cover
-/// the query alone, as nodes of earlier releases write them.
+/// the query alone, which nodes of 0.7 expect.
 pub(super) fn scope(hub: HubId, query: &str) -> String {
     if hub == FIRST_HUB {
         query.to_owned()

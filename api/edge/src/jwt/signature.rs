@@ -35,7 +35,6 @@ pub(super) fn is_valid(
             DecodingKey::from_rsa_raw_components(modulus, exponent)
         }
         PublicKey::P256(point) => DecodingKey::from_ec_der(point),
-        _ => return false,
     };
     jsonwebtoken::crypto::verify(signature, message.as_bytes(), &key, algorithm).unwrap_or(false)
 }

@@ -154,7 +154,6 @@ impl From<FileError> for FileFailure {
                 ApiError::new(error.code(), error.to_string()).into()
             }
             FileError::Hub(error) => error.into(),
-            other => ApiError::internal(other).into(),
         }
     }
 }

@@ -25,13 +25,14 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     let last = tls.and_then(|tls| tls.last_certificate(host.as_str()));
     let cas = call.hub().authorities();
 
-    let mut info = ConnectionInfo::default();
-    info.host = host.to_string();
-    info.ports = admin.client_ports();
-    info.ca_certificate =
-        last.and_then(|last| root(&last, admin.cluster_cas()).map(certificate_to_pem));
-    info.device_cas = cas.len();
-    info.verified_device_cas = cas.iter().filter(|ca| ca.verified).count();
+    let info = ConnectionInfo {
+        host: host.to_string(),
+        ports: admin.client_ports(),
+        ca_certificate: last
+            .and_then(|last| root(&last, admin.cluster_cas()).map(certificate_to_pem)),
+        device_cas: cas.len(),
+        verified_device_cas: cas.iter().filter(|ca| ca.verified).count(),
+    };
     respond::document(&info)
 }
 

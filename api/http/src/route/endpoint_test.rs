@@ -37,10 +37,11 @@ pub(crate) async fn run(call: Call) -> HandlerResult {
     if let Some(failure) = failure.filter(|_| !report.has_failed()) {
         report.warn(Step::Message, failure, &[]);
     }
-    let mut result = EndpointTestResult::default();
-    result.passed = !report.has_failed();
-    result.node = node.get();
-    result.checks = report.findings().iter().map(to_check).collect();
+    let result = EndpointTestResult {
+        passed: !report.has_failed(),
+        node: node.get(),
+        checks: report.findings().iter().map(to_check).collect(),
+    };
     respond::document(&result)
 }
 
@@ -65,15 +66,15 @@ async fn delivery_failure(hub: &HubClient, name: &str) -> Option<String> {
 }
 
 fn to_check(finding: &Finding) -> EndpointCheck {
-    let mut check = EndpointCheck::default();
-    check.step = finding.step.name().to_owned();
-    check.outcome = match finding.outcome {
-        Outcome::Passed => CheckOutcome::Passed,
-        Outcome::Warning => CheckOutcome::Warning,
-        Outcome::Failed => CheckOutcome::Failed,
-        Outcome::Skipped => CheckOutcome::Skipped,
-    };
-    check.detail = finding.detail.clone();
-    check.settings = finding.settings.iter().map(ToString::to_string).collect();
-    check
+    EndpointCheck {
+        step: finding.step.name().to_owned(),
+        outcome: match finding.outcome {
+            Outcome::Passed => CheckOutcome::Passed,
+            Outcome::Warning => CheckOutcome::Warning,
+            Outcome::Failed => CheckOutcome::Failed,
+            Outcome::Skipped => CheckOutcome::Skipped,
+        },
+        detail: finding.detail.clone(),
+        settings: finding.settings.iter().map(ToString::to_string).collect(),
+    }
 }

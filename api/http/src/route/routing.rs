@@ -64,10 +64,10 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
 
 /// Returns audit details with the servers of new endpoints, and of those whose servers have changed.
 fn new_servers(document: &Routing, before: &Routing) -> Vec<String> {
-    let all = document.endpoints.iter().filter_map(|(_, endpoint)| {
+    let all = document.endpoints.all().filter_map(|(_, endpoint)| {
         let before = before
             .endpoints
-            .named(&endpoint.name)
+            .get(&endpoint.name)
             .map(|(_, old)| old.servers());
         let servers = endpoint.servers();
         let is_new = !servers.is_empty() && before.as_ref() != Some(&servers);

@@ -165,14 +165,14 @@ fn parse_timeline(text: &str) -> Result<u128, ApiError> {
 }
 
 fn to_document(status: SlotStatus) -> Slot {
-    let mut slot = Slot::default();
-    slot.name = status.name;
-    slot.timeline = format!("{:032x}", status.timeline);
-    slot.holder = status.holder;
-    slot.positions = status.positions;
-    slot.replicated_time = status.replicated_at.map(Timestamp::to_iso);
-    slot.lag_seconds = status.lag.as_secs();
-    slot.in_use = status.is_in_use;
-    slot.lost = status.lost;
-    slot
+    Slot {
+        name: status.name,
+        timeline: format!("{:032x}", status.timeline),
+        holder: status.holder,
+        positions: status.positions,
+        replicated_time: status.replicated_at.map(Timestamp::to_iso),
+        lag_seconds: status.lag.as_secs(),
+        in_use: status.is_in_use,
+        lost: status.lost,
+    }
 }

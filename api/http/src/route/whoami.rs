@@ -13,18 +13,20 @@ pub(crate) async fn get(call: Call) -> HandlerResult {
     let principal = call.principal.as_ref();
     let principal = principal.ok_or_else(|| ApiError::internal("missing caller identity"))?;
     let permissions = principal.permissions;
-    let mut caller = WhoAmI::default();
-    caller.hub = call.edge().hub().to_string();
-    caller.lineage = call.edge().cluster_hub().lineage();
-    caller.site_epoch = Some(call.edge().cluster_hub().site().epoch);
-    caller.rights = permissions.to_string();
-    caller.roles = permissions.roles().names();
-    caller.actions = permissions
-        .actions()
-        .iter()
-        .map(|action| action.to_string())
-        .collect();
-    caller.expires_at = principal.expires_at().to_iso();
+    let mut caller = WhoAmI {
+        hub: call.edge().hub().to_string(),
+        lineage: call.edge().cluster_hub().lineage(),
+        site_epoch: Some(call.edge().cluster_hub().site().epoch),
+        rights: permissions.to_string(),
+        roles: permissions.roles().names(),
+        actions: permissions
+            .actions()
+            .iter()
+            .map(|action| action.to_string())
+            .collect(),
+        expires_at: principal.expires_at().to_iso(),
+        ..WhoAmI::default()
+    };
     match principal.user() {
         Some(user) => {
             caller.issuer = Some(user.issuer.clone());

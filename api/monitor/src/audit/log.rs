@@ -64,7 +64,7 @@ impl AuditLog {
 
     /// Returns whether the log is a copy of another site's, and will stay one.
     pub(crate) fn is_read_only(&self) -> bool {
-        !self.hub.unit().site_role().claims_primary()
+        !self.hub.cluster_hub().site_role().claims_primary()
     }
 
     pub(crate) fn partition(&self) -> PartitionId {

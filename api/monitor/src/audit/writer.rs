@@ -33,7 +33,7 @@ pub(crate) struct AuditWriter {
 
 impl AuditWriter {
     pub(crate) fn start(hub: &HubClient) -> Self {
-        let label = hub.unit().label();
+        let label = hub.cluster_hub().label();
         let queues = LogKind::ALL.map(|kind| {
             let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
             hub.spawn(write(
@@ -62,8 +62,6 @@ async fn write(log: AuditLog, hub: String, mut queue: mpsc::Receiver<Operation>)
             .collect();
         match append(&log, &values).await {
             Ok(()) => metrics::changes_stored(&hub, values.len()),
-            // The cluster's upgrade is not finished, so there is no audit log yet.
-            Err(error) if error.code() == ErrorCode::GenericConflict => {}
             Err(error) => {
                 metrics::changes_lost(&hub, values.len());
                 tracing::warn!(hub, changes = values.len(), %error, "changes were not stored in the audit log");

@@ -7,7 +7,7 @@ use std::str::FromStr;
 use crate::error::MonitorError;
 
 /// The maximum length of an invalid cursor quoted in an error.
-const MAX_QUOTED_CHARS: usize = 64;
+const MAX_QUOTED_BYTES: usize = 64;
 
 /// The position at which a reader resumes, written `0:17,1:4`. It is valid on every node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,7 +48,7 @@ impl FromStr for Cursor {
         };
         let positions: Option<BTreeMap<String, u64>> = text.trim().split(',').map(pair).collect();
         positions.map(Cursor).ok_or_else(|| {
-            let text: String = text.chars().take(MAX_QUOTED_CHARS).collect();
+            let text = roost_model::shorten(text, MAX_QUOTED_BYTES);
             MonitorError::invalid(format!(
                 "invalid cursor {text:?}: must be a cursor or an event id returned by this route"
             ))

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use reqwest::Client;
+use roost_actors::sink::SinkError;
 use roost_model::Timestamp;
 use roost_model::routing::FailureKind;
 use serde::Deserialize;
@@ -15,7 +16,6 @@ use tokio_util::task::AbortOnDropHandle;
 use url::Url;
 
 use super::{NO_ALERTS, STRAGGLER_TIMEOUT, Settings, server};
-use crate::failure::SinkError;
 use crate::http;
 
 /// Further requests for the instance are dropped, which counts as a failure.

@@ -7,11 +7,10 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf as _, Bytes, BytesMut};
+use roost_actors::sink::SinkError;
 use roost_amqp::codec::{Decode as _, DecodeError, Reader, Value};
 use roost_model::routing::FailureKind;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-
-use crate::failure::SinkError;
 
 /// The size of a protocol header, and of a frame without a body [2.3.1].
 const HEADER_BYTES: usize = 8;

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures::{FutureExt as _, TryStreamExt as _};
 use object_store::{Error, ObjectMeta, ObjectStoreExt as _, PutMode};
 use roost_actors::sink::ObjectStore as _;
+use roost_actors::sink::SinkError;
 use roost_model::routing::{Endpoint, Failure, FailureKind};
 use tokio::runtime::Handle;
 
@@ -18,7 +19,6 @@ use super::renewal::Secrets;
 use super::store::{Location, Store};
 use crate::config::RoutingConfig;
 use crate::dial::Dialer;
-use crate::failure::SinkError;
 
 /// How much of an object's end is compared to recognize it.
 const TAIL_BYTES: usize = 256;

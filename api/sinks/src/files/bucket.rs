@@ -10,13 +10,13 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
-use roost_actors::sink::ObjectStore;
+use roost_actors::sink::{ObjectStore, SinkError};
 use roost_model::routing::{Endpoint, Failure, FailureKind};
 
 use super::client::MAX_RANGE_BYTES;
 use super::object::failure;
 use super::store::OpenStore;
-use crate::failure::{SinkError, transient};
+use crate::failure::transient;
 
 /// Timeout for one request including retries. It must allow for uploading a part of 8 MiB.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);

@@ -1,7 +1,5 @@
 //! Encodes files deterministically, regardless of paging, so that a new leader recognizes its predecessor's file.
 
-use std::fmt::Write as _;
-
 use ring::digest::{Context, Digest, SHA256};
 use roost_model::routing::{Encoding, RoutedMessage};
 
@@ -93,9 +91,7 @@ pub(super) fn name_with_digest(name: &str, content: Option<&Content>) -> String 
     let mut stem = plain.map_or(stem, |(plain, _)| plain).to_owned();
     if let Some(content) = content {
         stem.push('_');
-        for byte in &content.digest.as_ref()[..NAME_DIGEST_BYTES] {
-            let _ = write!(stem, "{byte:02x}");
-        }
+        stem.push_str(&hex::encode(&content.digest.as_ref()[..NAME_DIGEST_BYTES]));
     }
     format!("{stem}.{extension}")
 }

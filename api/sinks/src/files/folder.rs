@@ -7,14 +7,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ring::digest::{Context, SHA256};
-use roost_actors::sink::Confinement;
+use roost_actors::sink::{Cause, Confinement, SinkError};
 use roost_model::routing::FailureKind;
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 
 use super::content::Content;
-use crate::cause::Cause;
-use crate::failure::{SinkError, transient};
+use crate::failure::transient;
 
 /// The file that records which hub owns a folder. The first hub has none.
 const OWNER_FILE: &str = ".roost-hub";

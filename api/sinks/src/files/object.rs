@@ -5,6 +5,7 @@ use std::sync::Arc;
 use object_store::path::Path;
 use object_store::{Error, MultipartUpload, ObjectStore, ObjectStoreExt as _, PutMode};
 use ring::digest::{Context, SHA256};
+use roost_actors::sink::{Cause, SinkError};
 use roost_model::routing::FailureKind;
 use tokio::runtime::Handle;
 
@@ -12,8 +13,7 @@ use super::client::MAX_RANGE_BYTES;
 use super::content::Content;
 use super::parts::PartSizes;
 use super::turns;
-use crate::cause::Cause;
-use crate::failure::{Deadline, SinkError, cause_of, describe, transient};
+use crate::failure::{Deadline, cause_of, describe, transient};
 use crate::http::RESPONSE_CAUSES;
 
 /// An upload in progress. It is aborted if dropped before completion.

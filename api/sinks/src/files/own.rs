@@ -5,14 +5,17 @@ use std::io;
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use ring::digest::{Context, SHA256};
-use roost_actors::{FileBody, FileError, HubClient};
+use roost_actors::HubClient;
+use roost_actors::sink::SinkError;
 use roost_model::file::{FileCondition, FileHeaders, FileName, FileRefusal};
 use roost_model::routing::FailureKind;
+use roost_service::prelude::*;
+use roost_service::{FileBody, FileError};
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::content::Content;
-use crate::failure::{SinkError, transient};
+use crate::failure::transient;
 
 /// A file being written. It is discarded if dropped before it is published.
 pub(super) struct HubFile {

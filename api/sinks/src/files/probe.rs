@@ -2,11 +2,11 @@
 
 use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
-use roost_actors::sink::{Report, Step};
+use roost_actors::sink::{Report, SinkError, Step};
 
 use super::object::{failure, has_code};
 use super::store::OpenStore;
-use crate::failure::{SinkError, transient};
+use crate::failure::transient;
 
 /// The name of the file that a check begins or looks for.
 pub(super) const FILE_NAME: &str = "roost-endpoint-test";

@@ -54,13 +54,7 @@ impl Signer {
 
 /// Returns the SHA-256 of the body from the previous signature. The library cannot compute it for a chunked body.
 fn payload_digest(request: &HttpRequest) -> Option<Vec<u8>> {
-    let hex = request
-        .headers()
-        .get("x-amz-content-sha256")?
-        .to_str()
-        .ok()?;
-    let byte_at = |index: usize| u8::from_str_radix(hex.get(index..index + 2)?, 16).ok();
-    (0..hex.len()).step_by(2).map(byte_at).collect()
+    hex::decode(request.headers().get("x-amz-content-sha256")?).ok()
 }
 
 /// Removes the parameters of the previous SAS, and any others that `next` will add.

@@ -10,6 +10,7 @@ use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::{ObjectStore, RetryConfig};
 use percent_encoding::percent_decode_str;
+use roost_actors::sink::SinkError;
 use roost_model::routing::{ConnectionParts, Endpoint};
 use url::Url;
 
@@ -20,7 +21,6 @@ use super::retry::Retries;
 use super::signer::Signer;
 use crate::config::RoutingConfig;
 use crate::dial::Dialer;
-use crate::failure::SinkError;
 use crate::http;
 use crate::invalid::{InvalidSetting, first_url, invalid};
 use crate::tls::Tls;

@@ -3,11 +3,10 @@
 use std::fmt;
 use std::time::Duration;
 
+use roost_actors::sink::{Cause as SinkCause, SinkError};
 use roost_model::routing::FailureKind;
 
-use crate::cause::Cause as SinkCause;
 use crate::dial::Server;
-use crate::failure::SinkError;
 
 /// An error code of the protocol.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

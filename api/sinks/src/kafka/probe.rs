@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use roost_actors::sink::{Destination, Report, Step};
+use roost_actors::sink::{Destination, Report, SinkError, Step};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::Cluster;
@@ -17,7 +17,6 @@ use super::protocol::{Metadata, MinInSyncReplicas};
 use super::settings::Settings;
 use super::topic::Topic;
 use crate::dial::{Dialer, Server};
-use crate::failure::SinkError;
 use crate::transport::Transport;
 
 /// The timeout for connecting to a broker, and again for its answer.

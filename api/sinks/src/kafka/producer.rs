@@ -10,7 +10,7 @@
 //! | none, or an error that can follow the append | is *in doubt*, and is repeated unchanged until one of the above |
 //! | another error | is repeated for a while, then dropped |
 //!
-//! A batch in doubt outlives a failed or cancelled [`ProtocolSink::send`], so the leader drops its copy after any
+//! A batch in doubt outlives a failed or cancelled [`Sink::send`], so the leader drops its copy after any
 //! outage.
 //!
 //! A rebuilt cluster gives our producer id to someone else, and could then mistake our batches for copies of theirs. So
@@ -24,9 +24,10 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, join_all, maybe_done, select_all};
+use roost_actors::sink::{Sink, SinkError, Verdict};
 use roost_model::kafka::batch::HEADER_BYTES;
 use roost_model::routing::RoutedMessage;
-use roost_model::{HubName, SequenceNumber, Timestamp};
+use roost_model::{HubName, SequenceNumber, Timestamp, exponential_backoff};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::batch::{Batch, MAX_RECORD_PREFIX_BYTES, encode_fields, partition_of};
@@ -40,8 +41,7 @@ use super::request::{InFlight, Outcome, produce};
 use super::sequences::Sequences;
 use super::topic::TopicIdentity;
 use crate::dial::Server;
-use crate::failure::{RESPONSE_TIMEOUT, SinkError};
-use crate::protocol_sink::{ProtocolSink, Verdict};
+use crate::failure::RESPONSE_TIMEOUT;
 
 /// A call starts no further round after this time, so that the route worker's cursor advances.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -159,7 +159,7 @@ impl Producer {
 
     /// Sends the batches until none is left, following their leaders.
     async fn finish_round(&mut self, now: Timestamp) -> Result<(), SinkError> {
-        let mut delay = RETRY_DELAY.0;
+        let mut failures = 0;
         while !self.batches.is_empty() {
             self.quota.admit_repeat().await?;
             self.refresh_if_stale().await?;
@@ -181,8 +181,8 @@ impl Producer {
                     return Err(error.into());
                 }
                 self.failing = Some((error, since));
-                sleep(delay).await;
-                delay = (delay * 2).min(RETRY_DELAY.1);
+                sleep(exponential_backoff(RETRY_DELAY.0, RETRY_DELAY.1, failures)).await;
+                failures += 1;
             }
         }
         self.failing = None;
@@ -451,7 +451,7 @@ impl Producer {
     }
 }
 
-impl ProtocolSink for Producer {
+impl Sink for Producer {
     fn send<'a>(
         &'a mut self,
         messages: &'a [RoutedMessage],

@@ -5,10 +5,9 @@
 
 use std::time::Duration;
 
+use roost_actors::sink::SinkError;
 use roost_model::routing::FailureKind;
 use tokio::time::{Instant, sleep_until};
-
-use crate::failure::SinkError;
 
 /// The limits for the size of all requests of one round. Event Hubs closes the connection above 1,046,528 bytes.
 const MIN_ROUND_BYTES: usize = 4 << 10;

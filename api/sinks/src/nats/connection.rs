@@ -9,6 +9,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::rand::{SecureRandom as _, SystemRandom};
+use roost_actors::sink::{Cause, SinkError};
 use roost_model::routing::FailureKind;
 use serde_json::json;
 use tokio::io::{
@@ -18,9 +19,8 @@ use tokio::time::timeout;
 
 use super::login::Login;
 use super::protocol::ServerInfo;
-use crate::cause::Cause;
 use crate::dial::{Dialer, Server};
-use crate::failure::{SinkError, transient};
+use crate::failure::transient;
 use crate::metered::{Meter, Metered};
 use crate::tls::{Stream, Tls};
 

@@ -4,14 +4,13 @@
 
 use std::time::Duration;
 
-use roost_actors::sink::{Report, Step};
+use roost_actors::sink::{Report, SinkError, Step};
 use roost_model::routing::FailureKind;
 use serde::Deserialize;
 use serde_json::json;
 use tokio::time::timeout;
 
 use super::connection::{Connection, Reply};
-use crate::failure::SinkError;
 
 const STREAM_NAMES_SUBJECT: &str = "$JS.API.STREAM.NAMES";
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);

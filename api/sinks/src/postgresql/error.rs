@@ -2,12 +2,12 @@
 //!
 //! Source: PostgreSQL manual, appendix A.
 
+use roost_actors::sink::{Cause, SinkError};
 use roost_model::routing::FailureKind;
 use tokio_postgres::Error;
 use tokio_postgres::error::SqlState;
 
-use crate::cause::Cause;
-use crate::failure::{SinkError, cause_of, describe};
+use crate::failure::{cause_of, describe};
 
 /// The columns in which the hub writes null for some messages.
 const OPTIONAL_COLUMNS: [&str; 3] = ["module_id", "body", "body_bytes"];

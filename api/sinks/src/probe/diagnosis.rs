@@ -1,10 +1,7 @@
 //! Finds the settings that a failure points to.
 
-use roost_actors::sink::{Destination, Step};
+use roost_actors::sink::{Cause, Destination, SinkError, Step};
 use roost_model::routing::{Endpoint, EndpointType, FailureKind};
-
-use crate::cause::Cause;
-use crate::failure::SinkError;
 
 /// The likely cause of a failure.
 #[derive(Debug, PartialEq, Eq)]
@@ -124,7 +121,7 @@ fn address_field(endpoint: &Endpoint) -> &'static str {
 
 fn target_field(destination: &Destination) -> &'static str {
     use EndpointType::*;
-    match destination.endpoint_type() {
+    match destination.kind {
         Alertmanager | Http | Influxdb | Objects => "url",
         Kafka | Mqtt => "topic",
         Postgresql => "table",
@@ -149,7 +146,7 @@ fn credential_fields(destination: &Destination) -> Vec<&'static str> {
     ];
     let given = fields.into_iter().filter(|(_, is_given)| *is_given);
     let given = Vec::from_iter(given.map(|(field, _)| field));
-    match destination.endpoint_type() {
+    match destination.kind {
         _ if !given.is_empty() => given,
         EndpointType::Alertmanager | EndpointType::Http | EndpointType::Influxdb => {
             vec!["token", "username", "password"]

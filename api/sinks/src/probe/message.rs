@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use roost_actors::sink::Destination;
+use roost_actors::sink::{Destination, SinkError};
 use roost_model::routing::{FileSettings, Message, RoutedMessage, Seal};
 use roost_model::{
     AuthKind, AuthMethod, AuthScope, ConnectionEpoch, DeviceId, Event, Generation, Identity,
     MessageSource, Origin, Record, SequenceNumber, SystemProperty, Timestamp, encode_record,
 };
 
-use crate::failure::{SinkError, transient};
+use crate::failure::transient;
 
 const SENDER: &str = "roost-endpoint-test";
 const BODY: &[u8] = br#"{"roostEndpointTest":true}"#;
@@ -28,7 +28,7 @@ pub(super) fn prepare(
         enrichments: Vec::new(),
     };
     let mut destination = destination.clone();
-    if destination.endpoint_type().writes_files() {
+    if destination.kind.writes_files() {
         let seal = Seal {
             first: sequence,
             first_enqueued_at: now,

@@ -160,7 +160,7 @@ async fn the_sink_falls_back_to_mqtt_3_1_1() {
     let hub = async {
         let sinks = Sinks::new(RoutingConfig::default());
         let to = destination(EndpointType::Mqtt, json!({"url": url, "topic": "t"}));
-        let mut sink = sinks.connect(&to).await.unwrap();
+        let mut sink = sinks.connect(&to, None).await.unwrap();
         sink.send(&[message("d", &[], "1")], Timestamp(0))
             .await
             .unwrap()
@@ -216,7 +216,7 @@ async fn a_failed_part_is_retried_and_a_dropped_upload_is_aborted() {
             json!({"url": "s3://b", "serviceUrl": service, "username": "u", "password": "p"});
         let sinks = Sinks::new(RoutingConfig::default());
         let to = destination(EndpointType::Objects, fields);
-        let mut sink = sinks.connect(&to).await.unwrap();
+        let mut sink = sinks.connect(&to, None).await.unwrap();
         let page = vec![message("d", &[], &"x".repeat(200_000)); 50];
         sink.send(&page, Timestamp(0)).await.unwrap();
     };

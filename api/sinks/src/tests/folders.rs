@@ -21,7 +21,7 @@ async fn write(root: &Path, encoding: &str, pages: &[&[&str]]) -> String {
         json!({"url": "folder://a/köln", "encoding": encoding}),
     );
     loop {
-        let mut sink = sinks(root).connect(&to).await.unwrap();
+        let mut sink = sinks(root).connect(&to, None).await.unwrap();
         for bodies in pages {
             let page: Vec<_> = bodies.iter().map(|body| message("d", &[], body)).collect();
             sink.send(&page, Timestamp(0)).await.unwrap();
@@ -99,7 +99,7 @@ async fn a_confined_hub_writes_only_into_its_own_folder() {
             is_enforced,
             ..Confinement::default()
         };
-        let opened = sinks.connect_confined(&to, &confinement).await;
+        let opened = sinks.connect(&to, Some(&confinement)).await;
         opened
             .inspect_err(|failure| assert!(failure.reason.contains("belongs to another hub")))
             .is_ok()

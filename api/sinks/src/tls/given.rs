@@ -12,7 +12,6 @@ use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
 /// Verifies that a server's certificate is one of the given certificates, or is issued by one.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct TrustedCertificates {
     certificates: Vec<CertificateDer<'static>>,
     chain_verifier: Arc<WebPkiServerVerifier>,

@@ -37,9 +37,11 @@ pub(super) fn create_standby(sites: &mut Sites) -> anyhow::Result<HubId> {
 
 /// Registers the standby's `cluster` at the primary, and then reads the hub.
 async fn read_base(primary: Services, cluster: u128) -> anyhow::Result<Base> {
-    let mut standby = NewStandby::default();
-    standby.cluster = format!("{cluster:032x}");
-    standby.addresses = link::addresses(Site::B);
+    let standby = NewStandby {
+        cluster: format!("{cluster:032x}"),
+        addresses: link::addresses(Site::B),
+        ..NewStandby::default()
+    };
     let registered = primary.system.hub().register_standby(standby).await?;
     primary
         .system

@@ -114,7 +114,7 @@ fn ended_certificates_stay_refused_under_random_faults() {
         let service = Administration::new(node.services().unwrap().edge.pinned(), Permissions::ALL);
         let created = done(node, async move {
             service
-                .update(serde_json::from_str(r#"{"idScope": "0sim"}"#).unwrap())
+                .configure(serde_json::from_str(r#"{"idScope": "0sim"}"#).unwrap())
                 .await?;
             service
                 .put_issuance(CA, &Default::default(), Precondition::None)

@@ -146,7 +146,7 @@ impl Story {
         self.send(count);
         let partitions = || (0..PARTITIONS).map(PartitionId);
         // Both operations are logged, and change nothing.
-        let trim = Operation::TrimEvents(TrimEvents {
+        let trim = Operation::from(TrimEvents {
             before: SequenceNumber::FIRST,
         });
         for _ in 0..4 * ENTRIES_KEPT {
@@ -176,7 +176,7 @@ impl Story {
     fn trim(&mut self, before: SequenceNumber) {
         let kept = self.bodies(SENDERS[0], before).len();
         self.expected.drain(..self.expected.len() - kept);
-        self.commit(partition(), &Operation::TrimEvents(TrimEvents { before }));
+        self.commit(partition(), &Operation::from(TrimEvents { before }));
         // Time for an attempt with an earlier snapshot to fail.
         advance_time(&mut self.world, 4_000);
     }

@@ -57,7 +57,7 @@ fn a_new_leader_receives_only_the_sessions_that_differ() {
     let limits = Limits::default();
     let patch = Patch::new(serde_json::from_str(r#"{"a":1}"#).unwrap(), &limits).unwrap();
     let operations: Vec<Operation> = vec![
-        Operation::Detach(Detach {
+        Operation::from(Detach {
             identity: ended.identity().clone(),
             epoch: ended.epoch(),
             why: DetachReason::GraceExpired,

@@ -138,12 +138,12 @@ pub(super) fn append_entries(world: &mut World, partition: PartitionId, entries:
     let handle = services.system.cluster_hub().partition(partition).unwrap();
     let written = done(&world.nodes[&leader], async move {
         for _ in 0..entries {
-            let no_op = Operation::Detach(Detach {
+            let no_op = Operation::from(Detach {
                 identity: device(),
                 epoch: ConnectionEpoch(1),
                 why: DetachReason::GraceExpired,
             });
-            handle.propose_operation(term, no_op).await.unwrap();
+            drop(handle.propose_operation(term, no_op).await.unwrap());
         }
     });
     let all = |_: &mut World| written.lock().is_some();

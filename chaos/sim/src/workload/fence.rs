@@ -2,7 +2,8 @@
 
 use roost_cluster::{PartitionHandle, Role};
 use roost_model::PartitionId;
-use roost_partition::{DeleteCheckpoint, Operation};
+use roost_partition::DeleteCheckpoint;
+use roost_partition::operation::Operation;
 
 use super::Client;
 use crate::history::{Call, Outcome, Value};
@@ -20,7 +21,7 @@ pub(super) async fn run(mut client: Client) {
         });
         // There is no such consumer group, so the operation is a no-op.
         let group = "fence".to_owned();
-        let operation = Operation::DeleteCheckpoint(DeleteCheckpoint { group });
+        let operation = Operation::from(DeleteCheckpoint { group });
         let written = partition.propose_operation(term - 1, operation).await;
         open.end(match written {
             Ok(_) => Outcome::Done(Value::Nothing),

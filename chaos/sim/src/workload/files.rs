@@ -6,13 +6,13 @@ use anyhow::ensure;
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt as _, stream};
 use roost_actors::HubClient;
-use roost_actors::client::{FileBody, OpenUpload};
 use roost_files::{BlockId, ListEntry};
 use roost_model::file::{FileCondition, FileHeaders, FileName};
 
 use super::{Client, Device, Shared};
 use roost_harness::uploads::content;
 use roost_service::prelude::*;
+use roost_service::{FileBody, OpenUpload};
 
 const NAMES_PER_CLIENT: u64 = 3;
 

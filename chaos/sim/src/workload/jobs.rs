@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use roost_actors::HubClient;
-use roost_actors::client::JobDraft;
 use roost_model::document::JobSettings;
 use roost_model::job::{JobAction, JobEnd, JobId, JobPhase, JobTargets, Rollout, Wave};
 use roost_model::{Precondition, Timestamp};
+use roost_service::JobDraft;
 use roost_service::prelude::*;
 use serde_json::Value;
 

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use roost_model::{HubId, SequenceNumber};
-use roost_partition::{Operation, SetCheckpoint};
+use roost_partition::SetCheckpoint;
+use roost_partition::operation::Operation;
 
 use super::{Client, Workload, fence, messages, registers, telemetry};
 use crate::history::{Action, History, Outcome, Register, Value};
@@ -63,9 +64,9 @@ pub(super) async fn propose_checkpoints(mut client: Client) {
         };
         let open = client.history.begin_action(client.node(), action);
         let sequence = SequenceNumber::FIRST;
-        let operation = Operation::SetCheckpoint(SetCheckpoint { group, sequence });
+        let operation = Operation::from(SetCheckpoint { group, sequence });
         open.end(match partition.propose_operation(term, operation).await {
-            Ok(roost_partition::Outcome::Checkpointed(_)) => Outcome::Done(Value::Nothing),
+            Ok(Ok(_)) => Outcome::Done(Value::Nothing),
             _ => Outcome::Unknown,
         });
     }

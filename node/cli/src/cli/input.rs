@@ -241,8 +241,11 @@ mod tests {
         assert_eq!(json("--desired", r#"{"a":1}"#).unwrap().get(), r#"{"a":1}"#);
         std::fs::write(&file, "{\n'a':1}").unwrap();
         for (input, message) in [
-            (path, "line 2, column 1: JSON has double quotes"),
-            ("{interval:10}", "--desired is not JSON: names and strings"),
+            (path, "line 2, column 1: key must be a string"),
+            (
+                "{interval:10}",
+                "--desired is not JSON: key must be a string",
+            ),
             ("no-such-file.json", "there is no file no-such-file.json"),
             (folder.path().to_str().unwrap(), "a folder, not a file"),
         ] {

@@ -6,7 +6,7 @@ use reqwest::Method;
 use roost::files;
 use roost::output::{Paint, Table, one_line, out, outln, pretty_json};
 use roost_admin::provisioning::{
-    GroupAuthentication, NewLink, ProvisioningChange, ProvisioningReport, ProvisioningUpdate,
+    GroupAuthentication, NewLink, ProvisioningChange, ProvisioningReport,
 };
 
 use crate::service::{ServiceClient, TargetArgs};
@@ -133,17 +133,18 @@ impl ProvisioningArgs {
                 common,
             } => {
                 let id_scope = id_scope.map(|scope| roost_model::text::tidy(&scope).to_owned());
-                let mut change = ProvisioningChange::from(ProvisioningUpdate {
-                    id_scope,
-                    overwrite,
-                });
-                change.group_authentication = group_authentication.map(|kind| match kind {
+                let group_authentication = group_authentication.map(|kind| match kind {
                     AuthenticationType::CertificateAuthority => {
                         GroupAuthentication::CertificateAuthority
                     }
                     AuthenticationType::SelfSigned => GroupAuthentication::SelfSigned,
                 });
-                change.require_if_match = require_if_match;
+                let change = ProvisioningChange {
+                    id_scope,
+                    overwrite,
+                    group_authentication,
+                    require_if_match,
+                };
                 let client = common.connect()?;
                 let response = client
                     .send_json(Method::PATCH, &["admin", "provisioning"], &change)

@@ -50,17 +50,16 @@ impl<T> Serialize for Received<T> {
 
 #[cfg(test)]
 mod tests {
-    use roost_admin::ClusterStatus;
+    use roost_admin::ClusterLevel;
     use serde_json::json;
 
     use super::*;
 
     #[test]
     fn a_document_serializes_to_its_original_json() {
-        let sent =
-            json!({"name": "roost", "answeredBy": 2, "nodes": [], "partitions": [], "later": [1]});
-        let status: Received<ClusterStatus> = serde_json::from_value(sent.clone()).unwrap();
-        assert_eq!(status.answered_by, 2);
+        let sent = json!({"level": 11, "later": [1]});
+        let status: Received<ClusterLevel> = serde_json::from_value(sent.clone()).unwrap();
+        assert_eq!(status.level, 11);
         assert_eq!(serde_json::to_value(status).unwrap(), sent);
     }
 }

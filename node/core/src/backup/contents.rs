@@ -225,7 +225,7 @@ impl fmt::Display for Backup {
         let endpoints = hub
             .routing
             .iter()
-            .flat_map(|routing| routing.document.endpoints.iter());
+            .flat_map(|routing| routing.document.endpoints.all());
         let endpoints = endpoints.map(|(_, endpoint)| {
             let paused = if endpoint.is_paused == Some(true) {
                 " (paused)"

@@ -21,7 +21,6 @@ use roost_partition::compression::{compress, decompress};
 
 pub(super) const MAGIC: &[u8; 13] = b"roost-backup\n";
 const FORMAT: u8 = 1;
-const COMPRESSED_FORMAT: u8 = 2;
 const PACKED_FORMAT: u8 = 3;
 
 /// The type of a frame's payload. Numbers are never reused.

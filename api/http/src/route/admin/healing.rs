@@ -35,7 +35,7 @@ pub(crate) async fn put(mut call: Call) -> HandlerResult {
         ));
     }
     let after = after_seconds.map(Duration::from_secs);
-    if let Some(Err(error)) = after.map(roost_cluster::Healing::check_delay) {
+    if let Some(Err(error)) = after.map(roost_cluster::check_healing_delay) {
         return Err(ApiError::invalid(error.to_string()));
     }
     let changed =

@@ -8,7 +8,6 @@ use roost_admin::HubReport;
 use roost_admin::{CreatedHub, NewHub};
 use roost_model::{HubId, NodeId};
 
-use crate::admin::hub_reports;
 use crate::audit::Record;
 use crate::call::Call;
 use crate::credentials::{connection_string, new_policies};
@@ -21,8 +20,7 @@ use crate::respond::{self, HandlerResult};
     responses((status = 200, body = Vec<HubReport>), (status = 503))))]
 pub(crate) async fn list(call: Call) -> HandlerResult {
     let survey = call.on_cluster(|cluster| async move { cluster.first_hub().survey().await });
-    let hubs = survey.await?.hubs;
-    respond::document(&hub_reports(call.edge().cluster_hub().cluster(), hubs))
+    respond::document(&survey.await?.hubs)
 }
 
 /// Creates a hub with the default policies and settings. Roost extension.

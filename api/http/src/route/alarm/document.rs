@@ -33,11 +33,13 @@ pub(super) fn rule(name: &str, stored: &document::AlarmRule) -> AlarmRule {
 
 pub(super) fn alarm(record: AlarmRecord) -> Alarm {
     let message_at = record.message_at();
-    let mut alarm = Alarm::default();
-    alarm.device_id = record.device.to_string();
-    alarm.rule = record.rule;
-    alarm.since = record.since.to_iso();
-    alarm.severity = severity(record.severity);
+    let mut alarm = Alarm {
+        device_id: record.device.to_string(),
+        rule: record.rule,
+        since: record.since.to_iso(),
+        severity: severity(record.severity),
+        ..Alarm::default()
+    };
     match record.cause {
         AlarmCause::Silence { .. } => {}
         AlarmCause::SilentField { field, .. } => alarm.field = Some(field),
@@ -72,11 +74,13 @@ pub(super) fn past_alarm(past: PastAlarm) -> Alarm {
 }
 
 pub(super) fn dry_run(run: DryRun) -> AlarmDryRun {
-    let mut document = AlarmDryRun::default();
-    document.from = run.from.to_iso();
-    document.events = run.messages;
-    document.complete = !run.is_truncated;
-    document.raised = run.raised;
+    let mut document = AlarmDryRun {
+        from: run.from.to_iso(),
+        events: run.messages,
+        complete: !run.is_truncated,
+        raised: run.raised,
+        ..AlarmDryRun::default()
+    };
     for found in run.alarms {
         let mut listed = alarm(found.alarm);
         listed.cleared_time = found.cleared_at.map(Timestamp::to_iso);

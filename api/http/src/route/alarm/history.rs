@@ -50,11 +50,13 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     );
     let (mut alarms, next) = read.await?;
     alarms.retain(|past| past.cleared_at >= from);
-    let mut page = AlarmPage::default();
-    page.cursor = next
-        .filter(|next| next.cleared_at >= from)
-        .map(|next| filter.cursor(&format_position(next)));
-    page.alarms = alarms.into_iter().map(document::past_alarm).collect();
+    let page = AlarmPage {
+        cursor: next
+            .filter(|next| next.cleared_at >= from)
+            .map(|next| filter.cursor(&format_position(next))),
+        alarms: alarms.into_iter().map(document::past_alarm).collect(),
+        ..AlarmPage::default()
+    };
     respond::document(&page)
 }
 

@@ -60,8 +60,10 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
         .hub()
         .open_alarms(filter.rule, device, after, filter.limit);
     let (alarms, last) = read.await?;
-    let mut page = AlarmPage::default();
-    page.cursor = last.map(|last| filter.cursor(&format_position(&last.id())));
+    let mut page = AlarmPage {
+        cursor: last.map(|last| filter.cursor(&format_position(&last.id()))),
+        ..AlarmPage::default()
+    };
     let (mutes, now) = (call.hub().alarm_mutes(), call.edge().now());
     page.alarms = alarms
         .into_iter()
@@ -78,9 +80,11 @@ async fn list_by_urgency(call: &Call, filter: AlarmFilter, device_prefix: &str) 
         .urgent_alarms(filter, device_prefix, range, with_latest)
         .await?;
     let (mutes, now) = (call.hub().alarm_mutes(), call.edge().now());
-    let mut page = AlarmPage::default();
-    page.cursor = sorted_page::cursor(&found, "urgency");
-    page.total = Some(found.total);
+    let mut page = AlarmPage {
+        cursor: sorted_page::cursor(&found, "urgency"),
+        total: Some(found.total),
+        ..AlarmPage::default()
+    };
     for (_, (record, latest)) in found.items {
         let mut alarm = open_alarm(record, &mutes, now);
         if let Some(latest) = latest {

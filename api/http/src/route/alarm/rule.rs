@@ -135,7 +135,7 @@ async fn dry_run(call: &Call, name: &str, spec: &AlarmRuleSpec) -> HandlerResult
     response.warnings.extend(source_warnings);
     if let Some((run, findings)) = run {
         response.dry_run = Some(document::dry_run(run));
-        response.coverage = findings.map(|found| document::coverage(found.coverage));
+        response.coverage = Some(document::coverage(findings.coverage));
     }
     respond::document(&response)
 }

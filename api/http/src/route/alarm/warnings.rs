@@ -22,7 +22,7 @@ pub(super) fn describe(
     hub: &HubClient,
     rule: &AlarmRule,
     devices: Option<u64>,
-    dry_run: Option<&(DryRun, Option<DryRunFindings>)>,
+    dry_run: Option<&(DryRun, DryRunFindings)>,
 ) -> Vec<String> {
     let condition = rule.target_condition.trim();
     let mut warnings = QueryText::Condition(condition, Source::Devices).stored_warnings();
@@ -38,11 +38,7 @@ pub(super) fn describe(
     }
     if let Some((run, findings)) = dry_run {
         warnings.extend(run.warnings());
-        warnings.extend(
-            findings
-                .iter()
-                .flat_map(|found| found.warnings.values().cloned()),
-        );
+        warnings.extend(findings.warnings.values().cloned());
     }
     warnings
 }

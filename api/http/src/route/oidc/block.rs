@@ -17,9 +17,10 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     let mut documents = Vec::new();
     for (name, issuer) in &directory.issuers {
         for subject in issuer.blocked() {
-            let mut document = BlockedUser::default();
-            document.issuer = name.clone();
-            document.subject = subject.to_owned();
+            let document = BlockedUser {
+                issuer: name.clone(),
+                subject: subject.to_owned(),
+            };
             documents.push(document);
         }
     }

@@ -19,13 +19,14 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     let mut documents = Vec::new();
     for (name, issuer) in &directory.issuers {
         for (grantee, role) in issuer.grants() {
-            let mut document = RoleGrant::default();
-            document.role = role.to_string();
-            document.issuer = name.clone();
+            let mut document = RoleGrant {
+                role: role.to_string(),
+                issuer: name.clone(),
+                ..RoleGrant::default()
+            };
             match grantee {
                 Grantee::Group(group) => document.group = Some(group.to_owned()),
                 Grantee::Subject(subject) => document.subject = Some(subject.to_owned()),
-                _ => {}
             }
             documents.push(document);
         }
@@ -61,11 +62,12 @@ pub(crate) async fn create(mut call: Call) -> HandlerResult {
         ("subject" = Option<String>, Query, description = "The user's `sub` claim")),
     responses((status = 204), (status = 404), (status = 503))))]
 pub(crate) async fn delete(call: Call) -> HandlerResult {
-    let mut grant = RoleGrant::default();
-    grant.role = call.query.get("role")?.unwrap_or_default().to_owned();
-    grant.issuer = call.query.get("issuer")?.unwrap_or_default().to_owned();
-    grant.group = call.query.get("group")?.map(str::to_owned);
-    grant.subject = call.query.get("subject")?.map(str::to_owned);
+    let grant = RoleGrant {
+        role: call.query.get("role")?.unwrap_or_default().to_owned(),
+        issuer: call.query.get("issuer")?.unwrap_or_default().to_owned(),
+        group: call.query.get("group")?.map(str::to_owned),
+        subject: call.query.get("subject")?.map(str::to_owned),
+    };
     let (grantee, role) = parse(&grant)?;
     audit(&call, &grant, role);
     let directory = call.hub().user_directory();

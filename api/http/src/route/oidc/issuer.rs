@@ -125,17 +125,17 @@ pub(crate) async fn test_token(mut call: Call) -> HandlerResult {
 pub(crate) async fn sign_in(call: Call) -> HandlerResult {
     let directory = call.hub().user_directory();
     let documents = directory.issuers.iter().filter_map(|(name, issuer)| {
-        let mut document = SignInIssuer::default();
-        document.client_id = issuer.settings.client_id.clone()?;
-        document.name = name.clone();
-        document.url = issuer.settings.url.clone();
-        document.audience = issuer.settings.audience.clone();
-        document.scope = issuer.settings.scope.clone();
-        document.groups_claim = Some(issuer.settings.groups_claim.clone());
-        document.ca_certificate = issuer.settings.ca_certificate.clone();
-        document.token_endpoint = issuer.provider.token_endpoint.clone();
-        document.device_authorization_endpoint =
-            issuer.provider.device_authorization_endpoint.clone();
+        let document = SignInIssuer {
+            client_id: issuer.settings.client_id.clone()?,
+            name: name.clone(),
+            url: issuer.settings.url.clone(),
+            audience: issuer.settings.audience.clone(),
+            scope: issuer.settings.scope.clone(),
+            groups_claim: Some(issuer.settings.groups_claim.clone()),
+            ca_certificate: issuer.settings.ca_certificate.clone(),
+            token_endpoint: issuer.provider.token_endpoint.clone(),
+            device_authorization_endpoint: issuer.provider.device_authorization_endpoint.clone(),
+        };
         Some(document)
     });
     respond::document(&Vec::from_iter(documents))
@@ -167,19 +167,19 @@ fn parse_settings(
 }
 
 fn to_document(name: &str, settings: &IssuerSettings, provider: &Provider) -> Issuer {
-    let mut document = Issuer::default();
-    document.name = name.to_owned();
-    document.url = settings.url.clone();
-    document.audience = settings.audience.clone();
-    document.client_id = settings.client_id.clone();
-    document.has_client_secret = settings.client_secret.is_some();
-    document.scope = settings.scope.clone();
-    document.groups_claim = settings.groups_claim.clone();
-    document.ca_certificate = settings.ca_certificate.clone();
-    document.allow_id_tokens = settings.allows_id_tokens;
-    document.key_ids = provider.keys.iter().map(|key| key.id.clone()).collect();
-    document.warnings = settings.warnings();
-    document
+    Issuer {
+        name: name.to_owned(),
+        url: settings.url.clone(),
+        audience: settings.audience.clone(),
+        client_id: settings.client_id.clone(),
+        has_client_secret: settings.client_secret.is_some(),
+        scope: settings.scope.clone(),
+        groups_claim: settings.groups_claim.clone(),
+        ca_certificate: settings.ca_certificate.clone(),
+        allow_id_tokens: settings.allows_id_tokens,
+        key_ids: provider.keys.iter().map(|key| key.id.clone()).collect(),
+        warnings: settings.warnings(),
+    }
 }
 
 pub(super) fn not_found(name: &str) -> ApiError {

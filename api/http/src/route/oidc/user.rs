@@ -15,11 +15,12 @@ pub(crate) async fn list(call: Call) -> HandlerResult {
     for (name, issuer) in &directory.issuers {
         let users = directory.known_users().iter();
         for user in users.filter(|user| user.issuer_url == issuer.settings.url) {
-            let mut document = KnownUser::default();
-            document.issuer = name.clone();
-            document.subject = user.subject.clone();
-            document.id_token_subject = user.id_token_subject.clone();
-            document.names = user.names.clone();
+            let document = KnownUser {
+                issuer: name.clone(),
+                subject: user.subject.clone(),
+                id_token_subject: user.id_token_subject.clone(),
+                names: user.names.clone(),
+            };
             documents.push(document);
         }
     }

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use roost_actors::HubClient;
-use roost_actors::client::JobDraft;
 use roost_cluster::blocking::InPlace;
 use roost_cluster::{FIRST_HUB, Role};
 use roost_edge::Session;
 use roost_model::job::{Job, JobAction, JobTargets, RolloutState};
 use roost_model::twin::Patch;
 use roost_model::{Limits, NodeId, PartitionId, Precondition};
+use roost_service::JobDraft;
 use roost_service::prelude::*;
 use serde_json::{Value, json};
 

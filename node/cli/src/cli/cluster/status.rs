@@ -84,8 +84,9 @@ impl StatusArgs {
                 }
             );
             if self.partitions && hub.is_none() {
-                for other in status.hubs.iter().filter(|other| other.name != status.hub) {
-                    let status = fetch_status(&client, Some(&other.name)).await?;
+                let names = status.hubs.iter().map(|other| &other.status.name);
+                for name in names.filter(|name| **name != status.hub) {
+                    let status = fetch_status(&client, Some(name)).await?;
                     out!("{}", PartitionReport(&status));
                 }
             }
@@ -109,7 +110,7 @@ impl StatusArgs {
                 )),
             });
         }
-        let problems = status.problems.clone().unwrap_or_default().join("; ");
+        let problems = status.problems.join("; ");
         (!problems.is_empty()).then(|| format!("the cluster is not healthy: {problems}"))
     }
 
@@ -164,14 +165,27 @@ async fn fetch_status(
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use serde_json::json;
+    use serde_json::{Map, Value, json};
 
     use super::*;
+
+    /// Returns the status of an empty cluster, in which `fields` are replaced.
+    fn status_with(fields: Value) -> Received<ClusterStatus> {
+        let mut document = json!({
+            "name": "roost", "answeredBy": 1, "nodes": [], "hubs": [], "hub": "", "partitions": [], "time": "",
+            "clock": "agreed", "level": 11, "newestLevel": 11, "healing": {"enabled": false, "afterSeconds": 600},
+            "problems": [], "notes": [],
+        });
+        for (name, value) in serde_json::from_value::<Map<String, Value>>(fields).unwrap() {
+            document[name] = value;
+        }
+        serde_json::from_value(document).unwrap()
+    }
 
     #[test]
     fn down_nodes_and_leaderless_partitions_are_reported() {
         let document = json!({
-            "name": "roost", "answeredBy": 1, "metaLeader": 1, "problems": ["no leader: partition 1"],
+            "metaLeader": 1, "problems": ["no leader: partition 1"],
             "nodes": [
                 {"id": 1, "address": "a:7600", "incarnation": 2, "reachable": true, "leads": 1, "replicas": 2,
                     "newestLevel": 10},
@@ -183,7 +197,7 @@ mod tests {
                 {"id": 1, "leader": null, "replicas": [1, 2], "voters": [1, 2], "term": 1, "lastLogIndex": 1, "appliedIndex": 1},
             ],
         });
-        let status: Received<ClusterStatus> = serde_json::from_value(document).unwrap();
+        let status = status_with(document);
         let text = Report {
             status: &status,
             partitions: true,
@@ -209,11 +223,10 @@ mod tests {
                 "replicas": 0, "zone": zone, "evacuated": evacuated})
         };
         let document = json!({
-            "name": "roost", "answeredBy": 1, "partitions": [], "problems": [],
             "nodes": [node(1, Some("east"), false), node(2, None, true)],
             "healing": {"enabled": true, "afterSeconds": 600},
         });
-        let status: Received<ClusterStatus> = serde_json::from_value(document).unwrap();
+        let status = status_with(document);
         let text = Report {
             status: &status,
             partitions: false,
@@ -246,11 +259,9 @@ mod tests {
                 "node 2 answers for another",
             ),
         ] {
-            let mut document = json!({
-                "name": "roost", "answeredBy": 1, "partitions": [], "problems": [], "nodes": [node(1), node(2)],
-            });
+            let mut document = json!({"nodes": [node(1), node(2)]});
             document[field] = value;
-            let status: Received<ClusterStatus> = serde_json::from_value(document).unwrap();
+            let status = status_with(document);
             let text = Report {
                 status: &status,
                 partitions: false,
@@ -273,11 +284,8 @@ mod tests {
             #[command(flatten)]
             status: StatusArgs,
         }
-        let document = json!({
-            "name": "roost", "answeredBy": 1, "metaLeader": 1, "nodes": [], "partitions": [],
-            "problems": ["node 3 is down", "no leader: partition 0"],
-        });
-        let status: Received<ClusterStatus> = serde_json::from_value(document).unwrap();
+        let document = json!({"problems": ["node 3 is down", "no leader: partition 0"]});
+        let status = status_with(document);
         let command = TestCli::parse_from(["status", "--json"]).status;
         assert_eq!(
             command.failure(&status).unwrap(),
@@ -292,11 +300,10 @@ mod tests {
                 "needed": needed, "clockOffsetSeconds": offset})
         };
         let document = json!({
-            "name": "roost", "answeredBy": 1, "metaLeader": 1, "partitions": [],
             "nodes": [node(1, true, Some("it is"), 0.01), node(2, true, None, 172_800.2), node(3, false, None, 0.0)],
             "problems": ["node 3 is down"], "notes": ["the clock of node 2 is 2days ahead"],
         });
-        let status: Received<ClusterStatus> = serde_json::from_value(document).unwrap();
+        let status = status_with(document);
         assert_eq!(stop_blocker(&status, 1).as_deref(), Some("it is"));
         assert_eq!(stop_blocker(&status, 2), None);
         assert_eq!(

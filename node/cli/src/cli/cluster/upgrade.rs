@@ -5,7 +5,7 @@ use clap::Args;
 use reqwest::Method;
 use roost::output::{Paint, outln};
 use roost_admin::standby::SiteRole;
-use roost_admin::{ClusterLevel, ClusterStatus, HubReport, NodeStatus};
+use roost_admin::{ClusterLevel, ClusterStatus, NodeStatus};
 use roost_model::{HubName, Level};
 use serde_json::json;
 
@@ -73,8 +73,7 @@ async fn standby_warnings(client: &ServiceClient) -> anyhow::Result<Vec<String>>
     let Some(next) = levels.min().filter(|next| *next > cluster.level) else {
         return Ok(warnings);
     };
-    let hubs: Vec<HubReport> = client.get(&["admin", "hubs"], &[]).await?.json().await?;
-    for hub in hubs {
+    for hub in cluster.hubs {
         if !hub.has_other_site || hub.site_role != SiteRole::Primary {
             continue;
         }

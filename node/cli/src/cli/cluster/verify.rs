@@ -106,7 +106,7 @@ async fn list_partitions(
             .map(|partition| (hub.clone(), partition.id))
             .collect());
     }
-    let hubs = status.hubs.iter();
+    let hubs = status.hubs.iter().map(|hub| &hub.status);
     Ok(hubs
         .flat_map(|hub| (0..hub.partitions).map(|id| (Some(hub.name.clone()), id)))
         .collect())

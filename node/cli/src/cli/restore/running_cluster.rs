@@ -57,7 +57,7 @@ impl RunningCluster {
         let hubs = &self.status.hubs;
         let partitions = hubs
             .iter()
-            .map(|hub| hub.partitions)
+            .map(|hub| hub.status.partitions)
             .chain([hub.definition.partitions]);
         MetaState::check_capacity(hubs.len() + 1, partitions.map(usize::from).sum())?;
         self.check_nodes(hub.home.iter())?;
@@ -67,7 +67,8 @@ impl RunningCluster {
     fn check_names<'a>(&self, names: impl Iterator<Item = &'a HubName>) -> anyhow::Result<()> {
         for name in names {
             let taken = MetaRejection::NameTaken(name.to_string());
-            match self.status.hubs.iter().find(|hub| hub.answers_to(name)) {
+            let mut hubs = self.status.hubs.iter().map(|hub| &hub.status);
+            match hubs.find(|hub| hub.answers_to(name)) {
                 Some(hub) if name.matches(&hub.name) => {
                     bail!("{taken}: choose a free name with --name")
                 }

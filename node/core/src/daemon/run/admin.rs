@@ -14,9 +14,7 @@ use roost_admin::{ClientPorts, ClusterLevel, MissingLinks, ReplicaChecksums, Ver
 use roost_cluster::{
     BackupPart, Cluster, Hub, JoinError, MetaRejection, RemovalError, UpgradeError,
 };
-use roost_http::{
-    Admin, AdminError, ClusterReport, RestoreOptions, RestoredHub, StandbyOptions, hub_reports,
-};
+use roost_http::{Admin, AdminError, ClusterReport, RestoreOptions, RestoredHub, StandbyOptions};
 use roost_model::document::{DocumentKind, Issuance};
 use roost_model::x509::certificates_from;
 use roost_model::{NodeId, PartitionId};
@@ -140,11 +138,8 @@ impl NodeAdmin {
                 .map(NodeId::get)
                 .collect(),
         };
-        let status = status.with_findings(&findings);
-        let hubs = hub_reports(cluster, status.hubs.clone());
         Ok(ClusterReport {
-            status,
-            hubs,
+            status: status.with_findings(&findings),
             links,
             storage,
             findings,

@@ -31,7 +31,7 @@ impl HubLabels {
                 sender.send_modify(|labels| {
                     labels.update(hubs);
                     for (id, routing) in &state.routing {
-                        let endpoints = routing.document.endpoints.iter();
+                        let endpoints = routing.document.endpoints.all();
                         labels.set_endpoints(
                             *id,
                             endpoints.map(|(_, endpoint)| endpoint.name.as_str()),

@@ -45,9 +45,10 @@ pub(super) async fn read(
     let Some((query, older)) = queries.split_first() else {
         return Ok((series, ScanSummary::default(), None));
     };
-    let mut limits = HistorySettings::default();
-    limits.max_events_per_query = events.min(max_events);
-    limits.max_bytes_per_query = bytes;
+    let limits = HistorySettings {
+        max_events_per_query: events.min(max_events),
+        max_bytes_per_query: bytes,
+    };
     let (mut series, scan) = call
         .hub()
         .history_series_page(query, series, limits)

@@ -6,9 +6,8 @@ use std::time::Duration;
 use indicatif::HumanBytes;
 use roost::output::{Paint, Table, one_line};
 use roost_admin::storage::StorageStatus;
-use roost_admin::{ClusterStatus, HubReport, NodeStatus};
+use roost_admin::{ClusterStatus, NodeStatus};
 use roost_model::duration::to_rough_text;
-use serde::Deserialize as _;
 
 use super::findings::missing_links;
 use crate::cli::cluster::healing::healing_line;
@@ -35,8 +34,7 @@ impl fmt::Display for Report<'_> {
         writeln!(f, "{name} as node {} sees it\n", status.answered_by)?;
         write!(f, "{}", nodes(status).indented(2))?;
         if status.hubs.len() > 1 {
-            let hubs = Vec::from_iter(status.list("hubs").iter().flat_map(HubReport::deserialize));
-            write!(f, "\n{}", hub_table(&hubs).indented(2))?;
+            write!(f, "\n{}", hub_table(&status.hubs).indented(2))?;
         }
         let storage =
             serde_json::to_value(status).and_then(serde_json::from_value::<StorageStatus>);
@@ -49,10 +47,8 @@ impl fmt::Display for Report<'_> {
                 forecast(&storage)
             )?;
         }
-        if let Some(healing) = status.healing {
-            writeln!(f, "\n  {}", healing_line(healing))?;
-        }
-        for problem in status.problems.iter().flatten() {
+        writeln!(f, "\n  {}", healing_line(status.healing))?;
+        for problem in &status.problems {
             writeln!(f, "\n{}", paint.bad(problem))?;
         }
         for note in &status.notes {

@@ -1,0 +1,185 @@
+//! Working through open alarms: listing them by urgency, acting on many at once, and muting.
+//!
+//! All methods that ask a leader or change something fail with 503001 when a partition has no leader.
+
+use std::collections::BTreeMap;
+
+use easy_ext::ext;
+use futures::future::try_join_all;
+use roost_actors::wire::alarms::{ListUrgentAlarms, ListUrgentAlarmsByPrefix};
+use roost_actors::{HubClient, HubError};
+use roost_model::alarm::{
+    AlarmAction, AlarmFilter, AlarmId, AlarmMute, AlarmMutes, AlarmNote, AlarmRecord, AlarmRefusal,
+    ValueCause,
+};
+use roost_model::page::{PageRange, SortedPage};
+use roost_model::{ErrorCode, Identity, PartitionId, Precondition, Timestamp};
+use roost_partition::operation::HandleAlarms;
+
+use super::AlarmsExt as _;
+
+const MAX_HANDLED_ALARMS: usize = 1000;
+/// No rule and sensor together have longer names.
+const MAX_NAME_BYTES: usize = 320;
+const CONCURRENT_READS: usize = 64;
+
+/// Sorted lists of open alarms, actions on them, and mutes.
+#[ext(AlarmHandlingExt)]
+pub impl HubClient {
+    /// Returns a page of open alarms by [urgency](AlarmRecord::urgency), if asked each with its sensor's newest values.
+    ///
+    /// # Errors
+    /// 404000 for an unknown rule, 404001 for an unknown device.
+    async fn urgent_alarms(
+        &self,
+        filter: AlarmFilter,
+        device_prefix: &str,
+        range: PageRange,
+        with_latest_values: bool,
+    ) -> Result<SortedPage<(AlarmRecord, Option<ValueCause>)>, HubError> {
+        if let Some(rule) = &filter.rule {
+            self.alarm_rule(rule)?;
+        }
+        let mut page = SortedPage::new(&range);
+        let request = ListUrgentAlarms {
+            filter,
+            range,
+            with_latest_values,
+        };
+        if let Some(device) = request.filter.device.clone() {
+            let partition = self.partition_of_name(device.as_str());
+            self.identity(&Identity::device(device)).await?;
+            return self.ask(partition, request).await;
+        }
+        let parts = match device_prefix {
+            "" => self.ask_all(request).await?,
+            prefix => {
+                self.ask_all(ListUrgentAlarmsByPrefix(request, prefix.to_owned()))
+                    .await?
+            }
+        };
+        parts.into_iter().for_each(|part| page.merge(part));
+        Ok(page)
+    }
+
+    /// Applies an action to alarms, each with the time at which it must have been raised, and adds `note` unless it is
+    /// empty. Returns the alarms that were left unchanged. After a failure, the request can be repeated.
+    ///
+    /// # Errors
+    /// 400004 for an invalid note, and for no or too many alarms.
+    async fn handle_alarms(
+        &self,
+        alarms: Vec<(AlarmId, Option<Timestamp>)>,
+        action: AlarmAction,
+        by: &str,
+        note: &str,
+    ) -> Result<Vec<(AlarmId, AlarmRefusal)>, HubError> {
+        let note = note.trim();
+        AlarmNote::check(note).map_err(invalid)?;
+        if action == AlarmAction::Note && note.is_empty() {
+            return Err(invalid("the note is empty"));
+        }
+        if !(1..=MAX_HANDLED_ALARMS).contains(&alarms.len()) {
+            return Err(invalid(format!(
+                "a request names 1 to {MAX_HANDLED_ALARMS} alarms, not {}",
+                alarms.len()
+            )));
+        }
+        let mut by_partition = BTreeMap::<PartitionId, Vec<_>>::new();
+        for (id, since) in alarms {
+            if id.rule.len() + id.sensor.len() > MAX_NAME_BYTES {
+                return Err(invalid("the name of a rule or a sensor is too long"));
+            }
+            by_partition
+                .entry(self.partition_of_name(id.device.as_str()))
+                .or_default()
+                .push((id, since));
+        }
+        let requests = by_partition.clone().into_iter().map(|(partition, alarms)| {
+            self.ask(
+                partition,
+                HandleAlarms {
+                    hub: String::new(),
+                    alarms,
+                    action,
+                    by: by.to_owned(),
+                    note: note.to_owned(),
+                },
+            )
+        });
+        let refusals = try_join_all(requests).await?.into_iter().flatten();
+        let pairs = by_partition.into_values().flatten().zip(refusals);
+        Ok(pairs
+            .filter_map(|((id, _), refusal)| Some((id, refusal?)))
+            .collect())
+    }
+
+    /// Returns the mutes that have not ended.
+    fn alarm_mutes(&self) -> AlarmMutes {
+        let now = self.now();
+        let mut mutes = self.context.stored::<AlarmMutes>();
+        mutes.by_id.retain(|_, mute| mute.until > now);
+        mutes
+    }
+
+    /// Stores a mute, whose `author` has the present time, and returns its id.
+    ///
+    /// # Errors
+    /// 400004 for an invalid mute and past a limit, 404000 for an unknown rule, 404001 for an unknown device.
+    async fn mute_alarms(&self, mute: &AlarmMute) -> Result<u64, HubError> {
+        self.alarm_mutes().add(mute.clone()).map_err(invalid)?;
+        if let Some(rule) = &mute.rule
+            && !self.alarm_rule(rule)?.has_sensors()
+            && mute.sensor.is_some()
+        {
+            return Err(invalid(format!(
+                "the rule {rule} has no per and no measurement, so its alarms have no sensor"
+            )));
+        }
+        let identities = Vec::from_iter(mute.devices.iter().cloned().map(Identity::device));
+        for some in identities.chunks(CONCURRENT_READS) {
+            try_join_all(some.iter().map(|identity| self.identity(identity))).await?;
+        }
+        change_mutes(self, &|mutes| mutes.add(mute.clone()).map_err(invalid)).await
+    }
+
+    /// Ends a mute.
+    ///
+    /// # Errors
+    /// 404000 if it does not exist.
+    async fn unmute_alarms(&self, id: u64) -> Result<(), HubError> {
+        let not_found =
+            || HubError::new(ErrorCode::GenericNotFound, format!("there is no mute {id}"));
+        change_mutes(self, &|mutes| {
+            mutes.by_id.remove(&id).map(drop).ok_or_else(not_found)
+        })
+        .await
+        .map(drop)
+    }
+}
+
+/// Ends the mutes of a rule, so that they do not apply to a later rule with its name.
+pub(super) async fn unmute_rule(hub: &HubClient, rule: &str) -> Result<(), HubError> {
+    for (id, mute) in hub.alarm_mutes().by_id {
+        if mute.rule.as_deref() == Some(rule) {
+            hub.unmute_alarms(id).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the id of the newest mute.
+async fn change_mutes(
+    hub: &HubClient,
+    change: &(dyn Fn(&mut AlarmMutes) -> Result<(), HubError> + Sync),
+) -> Result<u64, HubError> {
+    let update = hub.update_document("", Precondition::None, |mutes: Option<AlarmMutes>| {
+        let mut mutes = mutes.unwrap_or_default();
+        change(&mut mutes).map(|()| Some(mutes))
+    });
+    Ok(Box::pin(update).await?.unwrap_or_default().last_id)
+}
+
+fn invalid(reason: impl ToString) -> HubError {
+    HubError::new(ErrorCode::ArgumentInvalid, reason.to_string())
+}

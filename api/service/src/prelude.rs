@@ -1,0 +1,33 @@
+//! The extension traits of all features.
+
+pub use crate::alarms::AlarmsExt;
+pub use crate::alarms::handling::AlarmHandlingExt;
+pub use crate::alarms::records::AlarmRecordsExt;
+pub use crate::alarms::targets::AlarmTargetsExt;
+pub use crate::authorities::AuthoritiesExt;
+pub use crate::device_configurations::DeviceConfigurationsExt;
+pub use crate::files::FilesExt;
+pub use crate::files::backup::FileBackupExt;
+pub use crate::files::notifications::FileNotificationsExt;
+pub use crate::files::status::FileStatusExt;
+pub use crate::files::upload::UploadsExt;
+pub use crate::fleet::FleetExt;
+pub use crate::history::HistoryExt;
+pub use crate::import::ImportExt;
+pub use crate::issuers::IssuersExt;
+pub use crate::jobs::JobsExt;
+pub use crate::jobs::container::JobContainersExt;
+pub use crate::jobs::download::JobDownloadsExt;
+pub use crate::jobs::links::JobLinksExt;
+pub use crate::jobs::transfers::TransfersExt;
+pub use crate::kafka::KafkaGroupsExt;
+pub use crate::measurements::MeasurementsExt;
+pub use crate::policies::PoliciesExt;
+pub use crate::routing::RoutingExt;
+pub use crate::routing::dead_letters::RouteDeadLettersExt;
+pub use crate::routing::endpoint_test::EndpointTestExt;
+pub use crate::settings::SettingsExt;
+pub use crate::settings::configuration::ConfigurationExt;
+pub use crate::standby::StandbyExt;
+pub use crate::standby::peer::PeerSiteExt;
+pub use crate::standby::status::StandbyStatusExt;
