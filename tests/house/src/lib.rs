@@ -1,9 +1,6 @@
 //! Reads the checkout's sources, for the tests that check rules on them.
 //!
-//! This crate depends on no other crate of Roost, so the house rules run before the hub is compiled. It is internal to
-//! the tests and has no stable API.
-
-#![doc(hidden)]
+//! This crate depends on no other crate of Roost, so the house rules run before the hub is compiled.
 
 pub mod function;
 pub mod lexer;

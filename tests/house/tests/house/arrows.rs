@@ -26,7 +26,6 @@ const ACTORS: Layers = &[
     &["edge", "leader", "replica", "client"],
     &["system"],
     &["hubs"],
-    &["released"],
 ];
 
 const CLUSTER: Layers = &[
@@ -59,7 +58,6 @@ const CLUSTER: Layers = &[
     &["recovery"],
     &["inbound"],
     &["cluster"],
-    &["released"],
 ];
 
 const NODE: Layers = &[

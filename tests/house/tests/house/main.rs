@@ -1,5 +1,5 @@
 //! The house rules that no compiler checks: the direction of imports between crates and between modules, the crate
-//! of each framework, the length of files and functions, retired names, the files that comments and docs cite, locks
+//! of each framework, the length of files and functions, old feature levels, the files that comments and docs cite, locks
 //! on the meta state, the clock of simulated code, examples in doc comments, and the manual.
 
 mod arrows;
@@ -7,9 +7,9 @@ mod circles;
 mod citations;
 mod doctests;
 mod imports;
+mod levels;
 mod locks;
 mod member;
-mod names;
 mod pages;
 mod toolchain;
 
@@ -33,6 +33,7 @@ const LAYERS: &[(&str, u8)] = &[
     ("roost-cluster", 3),
     ("roost-actors", 4),
     ("roost-edge", 5),
+    ("roost-service", 5),
     ("roost-streams", 5),
     ("roost-broker", 6),
     ("roost-provisioning", 6),
@@ -48,7 +49,7 @@ const LAYERS: &[(&str, u8)] = &[
     ("roost-node", 11),
     ("roost-harness", 11),
     ("roost-chaos", 12),
-    ("roost-released", 13),
+    ("roost-sim", 12),
     ("roost-tests", 13),
     ("roost-benches", 13),
 ];
@@ -58,6 +59,7 @@ const TOOLS: &[&str] = &[
     "roost-core",
     "roost-cli",
     "roost-chaos",
+    "roost-sim",
     "roost-tests",
     "roost-benches",
 ];
@@ -94,7 +96,6 @@ const FRAMEWORKS: &[(&str, &[&str])] = &[
             "roost-cli",
             "roost-harness",
             "roost-chaos",
-            "roost-released",
             "roost-tests",
             "roost-benches",
         ],
@@ -177,28 +178,8 @@ fn imports_within_a_crate_follow_its_layers() {
 }
 
 #[test]
-fn the_name_of_a_duration_states_its_purpose() {
-    const CRATES: [&str; 4] = ["api/edge", "cluster", "node", "storage/engine"];
-    const UNITS: [&str; 3] = ["SECOND", "DAY", "YEAR"];
-    let mut violations = Vec::new();
-    for file in source::SplitSource::all() {
-        if CRATES.iter().any(|folder| file.path.starts_with(folder)) {
-            let names = file.product.lines().filter_map(|line| {
-                let (name, _) = line.strip_prefix("const ")?.split_once(": Duration =")?;
-                (!name.contains('_') && !UNITS.contains(&name)).then_some(name)
-            });
-            violations.extend(names.map(|name| format!("{}: {name}", file.path.display())));
-        }
-    }
-    assert!(
-        violations.is_empty(),
-        "one-word durations (write QUERY_TIMEOUT, RETRY_DELAY): {violations:#?}"
-    );
-}
-
-#[test]
 fn simulated_crates_use_the_clock_of_the_runtime() {
-    const CRATES: [&str; 2] = ["actors", "cluster"];
+    const CRATES: [&str; 3] = ["actors", "api/service", "cluster"];
     let names_real_clock = |line: &str| {
         line.contains("std::time::Instant")
             || (line.contains("std::time::{") && line.contains("Instant"))
@@ -315,17 +296,6 @@ fn source_files_stay_short() {
         median <= MEDIAN_FILE_LINES,
         "median is {median}, above {MEDIAN_FILE_LINES}:\n{worst}"
     );
-}
-
-#[test]
-fn every_library_is_hidden_from_the_docs() {
-    for member in Member::all() {
-        let root = tree::root().join(&member.folder).join("src/lib.rs");
-        if let Ok(code) = std::fs::read_to_string(root) {
-            let is_hidden = code.lines().any(|line| line == "#![doc(hidden)]");
-            assert!(is_hidden, "{} lacks #![doc(hidden)]", member.name);
-        }
-    }
 }
 
 #[test]

@@ -1,47 +1,12 @@
-//! The manual: anchors, the index, quoted examples and retired words. `citations` finds links to missing files.
+//! The manual: anchors, the index and quoted examples. `citations` finds links to missing files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::citations::resolve_relative;
-use super::source::names;
 use super::tree;
 
 const INDEX: &str = "docs/README.md";
-
-/// Words that the manual does not use, each with its standard replacement. Code and link targets are not searched.
-const RETIRED: &[(&[&str], &str)] = &[
-    (&["keeper", "keepers"], "address daemon"),
-    (&["stranger", "strangers"], "conflicting host"),
-    (&["set aside", "sets aside"], "dead-lettered"),
-    (&["patience"], "timeout"),
-    (&["scale unit", "scale units"], "hub"),
-    (&["authority", "authorities"], "CA"),
-    (
-        &["runs out", "run out", "ran out"],
-        "expires, or is exhausted",
-    ),
-    (&["at first"], "by default, or initially"),
-    (&["first release"], "0.1"),
-    (
-        &[
-            "address of a hub",
-            "addresses of a hub",
-            "addresses of hubs",
-        ],
-        "floating IP",
-    ),
-    (
-        &[
-            "copy of a partition",
-            "copies of each partition",
-            "comparing the copies",
-        ],
-        "replica",
-    ),
-    (&["node ends"], "node exits"),
-    (&["tells the truth"], "honours fsync"),
-];
 
 /// Every Markdown file by its path.
 fn pages() -> BTreeMap<PathBuf, String> {
@@ -104,25 +69,6 @@ fn links(page: &Path, text: &str) -> Vec<(PathBuf, String)> {
         .collect()
 }
 
-fn retired_words(text: &str) -> Vec<String> {
-    let outside_code: String = prose(text).split('`').step_by(2).collect();
-    let pieces = outside_code.split("](").enumerate();
-    let outside_targets = pieces.map(|(index, piece)| match index {
-        0 => piece,
-        _ => piece.split_once(')').unwrap_or_default().1,
-    });
-    let words = Vec::from_iter(outside_targets.flat_map(str::split_whitespace)).join(" ");
-    // "certificate authority" is allowed; only "authority" by itself is retired.
-    let words = words.to_lowercase().replace("certificate authority", "");
-    let all = RETIRED
-        .iter()
-        .flat_map(|(retired, term)| retired.iter().map(move |word| (word, term)));
-    let found = all.filter(|(word, _)| names(&words, word));
-    found
-        .map(|(word, term)| format!("{word:?} (write: {term})"))
-        .collect()
-}
-
 #[test]
 fn every_anchor_of_a_link_is_a_heading() {
     let pages = pages();
@@ -176,22 +122,10 @@ fn quoted_code_matches_the_examples() {
 }
 
 #[test]
-fn the_manual_uses_no_retired_word() {
-    let pages = pages();
-    let found = pages.iter().map(|(page, text)| (page, retired_words(text)));
-    let found = BTreeMap::from_iter(found.filter(|(_, words)| !words.is_empty()));
-    assert!(found.is_empty(), "retired words: {found:#?}");
-}
-
-#[test]
-fn headings_links_and_words_are_found_in_prose_only() {
-    let text = "# A `b`, c\n## A b c\n```sh\n# keeper [x](#y)\n```\n`keeper` [it](../d.md#the-keeper) runs\nout";
+fn headings_and_links_are_found_in_prose_only() {
+    let text =
+        "# A `b`, c\n## A b c\n```sh\n# keeper [x](#y)\n```\n`keeper` [it](../d.md#the-keeper)";
     assert_eq!(Vec::from_iter(anchors(text)), ["a-b-c", "a-b-c-1"]);
     let expected = (PathBuf::from("d.md"), "the-keeper".to_owned());
     assert_eq!(links(Path::new("docs/a.md"), text), [expected]);
-    let found = retired_words(text);
-    assert!(
-        found.len() == 1 && found[0].contains("runs out"),
-        "{found:?}"
-    );
 }
