@@ -24,7 +24,7 @@ CARGO := scripts/dev-cargo.sh
 SETUP := scripts/setup.sh
 PREFLIGHT := scripts/preflight.py
 TEST := python3 -B scripts/test_runner
-QUICK = $(if $(filter-out 0,$(OPTIMIZED)),,RUSTC_WORKSPACE_WRAPPER="$(CURDIR)/scripts/rustc-quick.sh")
+QUICK = $(if $(filter-out 0,$(OPTIMIZED)),,ROOST_QUICK=1)
 CLUSTER = $(if $(NODES),--nodes $(NODES)) $(if $(ADDRESS),--first-address $(ADDRESS)) --data "$(patsubst ~/%,$(HOME)/%,$(DATA))"
 
 .DEFAULT_GOAL := help
@@ -41,16 +41,16 @@ build: ## build an optimized ./roost and ./roost-load, to measure with
 	@$(PREFLIGHT) release
 	@scripts/build.sh
 
-dev: ## build ./roost quickly and start a cluster on this machine (NODES=3 ADDRESS=127.0.0.1 DATA=roost-data; DEMO=1 adds a fleet)
+dev: ## build ./roost quickly and start a cluster on this machine (NODES=3 ADDRESS=127.0.0.1 DATA=roost-data; DEMO=1 adds a fleet; OPTIMIZED=1 uses the build of `make test`)
 	@$(SETUP) build nodes
 	@$(PREFLIGHT) dev $(CLUSTER)
-	@scripts/build.sh --dev
+	@$(QUICK) scripts/build.sh --dev
 	@./roost dev $(CLUSTER) $(if $(filter-out 0,$(DEMO)),--demo)
 
 check: ## format, house rules, clippy and unit tests
 	@$(SETUP) build
 	@$(PREFLIGHT) test
-	@$(TEST) quick --skip sim::stories
+	@$(TEST) quick --skip stories::
 
 unit: ## unit tests of P=CRATE, or of all crates, whose names contain T=FILTER
 	@$(SETUP) build

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs a cargo command (build, test or check) in the development profile, which `make dev` and all tests share.
+# Runs a cargo command (build, test or check) in the development profile, which `make dev` and the tests use.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
