@@ -14,8 +14,6 @@
 # Files with known faults are corrected first (scripts/correct-rocksdb.py). storage/engine/build.rs knows a corrected
 # library by the sources in "corrected" beside it.
 #
-# With ROOST_QUICK=1, RocksDB is compiled without optimization, unless the cache already has the optimized library.
-#
 # If CARGO_BUILD_TARGET names another architecture, Debian's cross compiler for it is used, such as aarch64-linux-gnu-g++.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -61,10 +59,6 @@ fi
 key=$(printf '%s' "$flags" "$("$compiler" --version | head -n 1)" "$(cat scripts/correct-rocksdb.py)" "$unused" |
   sha256sum | cut -c1-12)
 out="$cache/rocksdb/$(basename "$source")-$key"
-if [ -n "${ROOST_QUICK:-}" ] && [ ! -f "$out/librocksdb.a" ]; then
-  out+=-quick
-  flags=${flags/-O2/-O0}
-fi
 if [ -f "$out/librocksdb.a" ]; then
   echo "$out"
   exit 0

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Cargo with the settings that every build of this workspace needs: one target directory and one
 # RocksDB, both in a cache outside the checkout. Builds RocksDB first when the cache has none.
-# With ROOST_QUICK=1, neither RocksDB nor the crates of the workspace are optimized.
+# With ROOST_QUICK=1, the crates of the workspace are not optimized.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
