@@ -70,8 +70,7 @@ def partition_limit(arguments: argparse.Namespace) -> None:
         for window in arguments.windows:
             rounds = [time_steps(hub, arguments, window) for _ in range(arguments.rounds)]
             rate, *steps = (median(figures[name] for figures in rounds) for name in ["rate", *STEPS])
-            # Releases up to 0.4 do not time their steps.
-            cells = [*map(rounded, steps), rounded(1e6 / max(steps))] if any(steps) else ["–"] * (len(STEPS) + 1)
+            cells = [*map(rounded, steps), rounded(1e6 / max(steps))]
             print_row(str(window), rounded(rate), *cells)
         totals = metrics(hub)
     size = totals["roost_partition_event_bytes_stored_total"] / totals["roost_partition_events_stored_total"]

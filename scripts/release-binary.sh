@@ -19,7 +19,7 @@ binary=$folder/roost-$commit
 archive=${ROOST_RELEASED:-../shared/released}/$commit/roost-$(uname -m).xz
 
 build() {
-  local source=$folder/source-$commit options=()
+  local source=$folder/source-$commit
   if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
     echo "error: this checkout lacks the commit $commit; use a full clone, or run 'git fetch --unshallow'"
     exit 1
@@ -27,10 +27,8 @@ build() {
   echo "building release $commit once; if this is interrupted, the next run continues"
   mkdir -p "$source"
   git archive "$commit" | tar -x -C "$source"
-  # Releases before 0.4 have only an optimized build.
-  ! grep -qe --dev "$source/scripts/build.sh" || options=(--dev)
   # Tests inherit these variables from cargo and the runner.
-  env -u RUSTC_WORKSPACE_WRAPPER -u RUSTC_BOOTSTRAP -u CARGO_INCREMENTAL "$source/scripts/build.sh" "${options[@]}"
+  env -u RUSTC_WORKSPACE_WRAPPER -u RUSTC_BOOTSTRAP -u CARGO_INCREMENTAL "$source/scripts/build.sh" --dev
   cp --dereference "$source/roost" "$binary.part"
   rm -rf "$source"
 }

@@ -1,7 +1,4 @@
 # Alerts for Prometheus. For more symptoms, see "What to watch" in docs/reference/metrics.md.
-#
-# Nodes of release 0.1 set no label `hub`. While one of them runs, the cluster has a single hub, and the
-# branches with `hub=""` add up the series of all nodes.
 groups:
   - name: roost
     rules:
@@ -23,19 +20,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has met nodes of cluster {{ $labels.other_cluster }} under the same name; `roost cluster status` says what to do"
       - alert: RoostPartitionWithoutLeader
-        expr: >-
-          (sum by (hub) (roost_partitions_led) < max by (hub) (roost_partitions) unless on () roost_partitions{hub=""})
-          or sum(roost_partitions_led) < max(roost_partitions{hub=""})
+        expr: sum by (hub) (roost_partitions_led) < max by (hub) (roost_partitions)
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "a partition of {{ or $labels.hub `the hub` }} has no leader: its devices are not acknowledged"
+          summary: "a partition of {{ $labels.hub }} has no leader: its devices are not acknowledged"
       - alert: RoostCopiesBehind
         expr: sum by (hub) (roost_copies_behind) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} replicas of partitions of {{ or $labels.hub `the hub` }} are behind: stop no node now"
+          summary: "{{ $value }} replicas of partitions of {{ $labels.hub }} are behind: stop no node now"
       - alert: RoostAddressNotHeld
         expr: sum by (hub) (roost_addresses_held) < max by (hub) (roost_addresses)
         for: 30s
@@ -135,12 +130,10 @@ groups:
         annotations:
           summary: "{{ $value }} devices of {{ $labels.hub }} have not renewed their expiring certificates; see `roost ca issued`"
       - alert: RoostIdentitiesNearLimit
-        expr: >-
-          sum(roost_identities) > 0.9 * max(roost_identities_allowed{hub=""})
-          or sum by (hub) (roost_identities) > 0.9 * max by (hub) (roost_identities_allowed)
+        expr: sum by (hub) (roost_identities) > 0.9 * max by (hub) (roost_identities_allowed)
         labels: { severity: warning }
         annotations:
-          summary: "soon no device can be created in {{ or $labels.hub `the hub` }}: raise limits.max_identities"
+          summary: "soon no device can be created in {{ $labels.hub }}: raise limits.max_identities"
       - alert: RoostEndpointFails
         expr: max by (hub, endpoint) (roost_route_failing_seconds) > 300
         labels: { severity: warning }
@@ -301,7 +294,7 @@ groups:
         annotations:
           summary: "this site neither serves nor follows {{ $labels.hub }}; `roost cluster status` says what to do"
       - alert: RoostDevicesSilent
-        # The range bridges the time in which a new leader counts its alarms. Nodes before 0.6 report no muted ones.
+        # The range bridges the time in which a new leader counts its alarms.
         expr: >-
           sum by (job, hub, rule) (max by (job, hub, rule, partition) (
             max_over_time(roost_alarms_open{kind!="value"}[2m])

@@ -1,4 +1,4 @@
-# Adds the port for Kafka clients to compose.yaml: see docs/operations/containers.md. It needs release 0.6 or newer.
+# Adds the port for Kafka clients to compose.yaml: see docs/operations/containers.md.
 services:
   node-1: &node
     environment:

@@ -33,7 +33,7 @@ argument_specs:
         type: bool
         default: true
       roost_kafka:
-        description: Whether the nodes serve Kafka clients, on port 9093. It needs release 0.6 or newer.
+        description: Whether the nodes serve Kafka clients, on port 9093.
         type: bool
         default: false
       roost_floating_ips:

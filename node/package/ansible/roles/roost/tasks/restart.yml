@@ -26,12 +26,10 @@
         ansible_become: false
 
     # One job for both units, so that the node hands over its floating IPs before its address daemon stops.
-    # A node of release 0.4 or earlier is killed, because its orderly stop strands Java clients on AMQP.
     - name: Restart {{ _roost_restarting }}
       ansible.builtin.shell:
         cmd: |
           set -e
-          {{ 'systemctl kill --signal=KILL roost' if _roost_host.kill else '' }}
           systemctl restart {{ _roost_host.units | join(' ') }}
           rm {{ _roost_restart_marker }}
       changed_when: true

@@ -58,7 +58,7 @@ class Cluster:
         return ""
 
     def was_removed(self, node: int) -> bool:
-        """Returns whether an id is that of a former member. Releases before 0.5 do not report these."""
+        """Returns whether an id is that of a former member."""
         return node not in self.members and node in [*self.status.get("removedNodes", []), *self.pki.used_ids]
 
     def serves_no_client(self) -> bool:

@@ -4,7 +4,6 @@ import json
 import secrets
 from typing import Any
 
-from releases import order
 from report import Report
 
 from cluster import Cluster
@@ -21,7 +20,7 @@ class Site:
         self.id = next((node.machine.cluster for node in cluster.inventory.nodes if node.machine.cluster), "")
         self.addresses = [node.standby_via for node in cluster.inventory.nodes]
         # The nodes that serve /primaryz.
-        self.probed = [node.via for node in cluster.inventory.nodes if order(node.machine.unit().release) >= (0, 6)]
+        self.probed = [node.via for node in cluster.inventory.nodes if node.is_running]
         self.marker = cluster.pki.folder / AWAITS_COPY
         self.status: dict[str, Any] = {}
         if cluster.hub:

@@ -8,11 +8,13 @@ import tarfile
 from dataclasses import dataclass
 from pathlib import Path
 
-import settings
 from inventory import Inventory
 from report import Report
 
 from cluster import Cluster
+
+# The oldest release that runs beside this one.
+PREVIOUS_RELEASE = "0.7"
 
 
 @dataclass
@@ -69,21 +71,18 @@ def check_releases(inventory: Inventory, package: Package, cluster: Cluster, rep
         check_upgrade(inventory, package, cluster, report)
     elif inventory.operation != "rehearse":
         check_same_release(inventory, package, report)
-    if order(package.version) < (0, 6):
-        check_no_kafka_settings(inventory, package, cluster, report)
+    check_floor(inventory, package, report)
 
 
-def check_no_kafka_settings(inventory: Inventory, package: Package, cluster: Cluster, report: Report) -> None:
-    """An older node would not start with these settings, although the control machine's `roost` accepts them."""
-    for node in inventory.nodes:
-        if inventory.operation == "upgrade":
-            has_section = "kafka" in node.old_settings
-        else:
-            has_section = any(name.startswith("kafka.") for name in settings.wanted(node, inventory, cluster))
-        if has_section:
+def check_floor(inventory: Inventory, package: Package, report: Report) -> None:
+    floor = order(PREVIOUS_RELEASE)[:2]
+    if order(package.version) < floor:
+        report.refuse(f"roost_package is {package.version}; use the playbooks that came with that package")
+    for host in inventory.hosts:
+        if host.is_running and order(release := host.machine.unit().release) < floor:
             report.refuse(
-                f"{node.name}: release {package.version} cannot start with [kafka] in node.toml; "
-                "first run install.yml without roost_kafka, and without kafka in roost_settings"
+                f"{host.name} runs {release}, which cannot run beside {package.version}; first upgrade to "
+                f"{PREVIOUS_RELEASE} with that release's playbooks, or take a backup and stop all nodes"
             )
 
 

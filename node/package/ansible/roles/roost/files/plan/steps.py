@@ -150,7 +150,6 @@ def plan_host(
     return steps | {
         "restart": restart,
         "keeps_quorum": has_spare_replica(cluster) and not inventory.variables["roost_allow_downtime"],
-        "kill": order(machine.unit().release) < (0, 5),
         "units": ["roost-addresses", "roost"] if values.get("addresses.networks") else ["roost"],
         "ready_url": f"http://{probes}/readyz" if probes else "",
     }
