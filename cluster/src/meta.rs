@@ -5,6 +5,7 @@
 
 mod access;
 mod command;
+mod definition;
 mod documents;
 mod error;
 mod machine;
@@ -21,9 +22,8 @@ mod topology;
 mod version;
 
 pub use access::AccessCommand;
-pub use command::{
-    AddressCommand, HubDefinition, MetaCommand, PlacementCommand, RestoreCommand, StagedHub,
-};
+pub use command::{AddressCommand, MetaCommand, PlacementCommand, RestoreCommand};
+pub use definition::{HubDefinition, StagedHub};
 pub use documents::Documents;
 pub use error::MetaError;
 pub(crate) use machine::MetaMachine;

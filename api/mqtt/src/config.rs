@@ -19,7 +19,6 @@ pub struct MqttConfig {
     /// Addresses of MQTT without TLS, for plain devices of hubs that allow it with `mqtt.plaintext`.
     pub plaintext_listen: Vec<SocketAddr>,
     /// Unix domain socket on which the HTTPS listener hands over WebSocket byte streams.
-    /// None: MQTT over WebSocket is off.
     pub tunnel_socket: Option<PathBuf>,
     /// Threads that serve connections, 1 or more; a connection stays on one thread.
     pub workers: usize,

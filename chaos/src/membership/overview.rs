@@ -180,7 +180,10 @@ mod tests {
 
     fn view(members: &[u64], partitions: &[Value]) -> ClusterStatus {
         let nodes: Vec<Value> = members.iter().map(|id| json!({ "id": id })).collect();
-        serde_json::from_value(json!({ "nodes": nodes, "partitions": partitions })).unwrap()
+        serde_json::from_value(
+            json!({ "nodes": nodes, "partitions": partitions, "level": 11, "newestLevel": 11 }),
+        )
+        .unwrap()
     }
 
     fn partition(id: u16, leader: u64, voters: &[u64], purged: u64) -> Value {

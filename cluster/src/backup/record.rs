@@ -356,11 +356,12 @@ mod tests {
             HubRouting::default().revise(serde_json::from_str(text).unwrap(), Timestamp(1));
         let routing = Arc::new(routing.unwrap());
         let nested = codec::encode(NESTED_VERSION, &routing);
+        let outer = record();
         let expected = HubRecord {
             routing: Some(routing),
-            ..record()
+            ..outer.clone()
         };
-        assert_eq!(read_nested(record(), routing_key(), &nested), expected);
+        assert_eq!(read_nested(outer, routing_key(), &nested), expected);
         assert_eq!(HubRecord::from_bytes(&expected.to_bytes()), Ok(expected));
     }
 

@@ -14,8 +14,9 @@ use roost_model::{
 };
 
 use super::access::AccessCommand;
+use super::definition::{HubDefinition, StagedHub};
 use super::records::{MovePhase, Reservation, Usage};
-use super::settings::{HubCertificate, HubSettings};
+use super::settings::HubCertificate;
 use super::site_change::SiteChange;
 use super::topology::TopologyCommand;
 use super::version::version_of;
@@ -115,18 +116,6 @@ pub enum RestoreCommand {
     Release(HubId),
 }
 
-/// A hub whose partitions a node has written already.
-#[derive(Debug, Clone, PartialEq, Encode, Decode)]
-#[bincode(decode_context = "Version")]
-pub struct StagedHub {
-    pub(crate) definition: HubDefinition,
-    pub(crate) certificate: Option<HubCertificate>,
-    pub(crate) routing: Option<Arc<HubRouting>>,
-    pub(crate) home: BTreeSet<NodeId>,
-    /// The nodes assigned to each partition. All of them are among its initial voters.
-    pub(crate) placement: Vec<Vec<NodeId>>,
-}
-
 /// A change to the placement of hubs.
 #[derive(Debug, Clone, PartialEq, Encode, Decode)]
 #[bincode(decode_context = "Version")]
@@ -197,18 +186,6 @@ impl MetaCommand {
     pub(crate) fn from_bytes(newest: Level, bytes: &[u8]) -> Result<Self, CodecError> {
         codec::decode_versioned(version_of(newest), bytes)
     }
-}
-
-/// The size and settings of a new hub.
-#[derive(Debug, Clone, PartialEq, Encode, Decode)]
-#[bincode(decode_context = "Version")]
-pub struct HubDefinition {
-    /// Partitions of the hub, 1–128, fixed at creation.
-    pub partitions: u16,
-    /// Wanted replicas of each partition; fewer nodes mean fewer replicas.
-    pub replication: u8,
-    /// The hub's first settings.
-    pub settings: HubSettings,
 }
 
 #[cfg(test)]

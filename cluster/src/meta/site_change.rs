@@ -8,7 +8,7 @@ use roost_model::document::{DocumentKey, SiteRecord, SiteRole, StoredDocument};
 use roost_model::routing::HubRouting;
 use roost_model::{HubId, Level, Timestamp};
 
-use super::command::StagedHub;
+use super::definition::StagedHub;
 use super::settings::{HubCertificate, HubSettings};
 
 /// A change of this site's role, or of its copy of the primary's settings.

@@ -24,7 +24,8 @@ use roost_model::{
 };
 
 pub(super) use self::layout::Head;
-use super::command::{HubDefinition, MetaCommand};
+use super::command::MetaCommand;
+use super::definition::HubDefinition;
 use super::documents::Documents;
 
 use super::outcome::{MetaOutcome, MetaRejection};

@@ -11,7 +11,7 @@ use roost_model::{
 
 use super::{MetaState, PlacedHub};
 use crate::ids::{FIRST_HUB, LAST_HUB, partition_group, partition_of_group};
-use crate::meta::command::HubDefinition;
+use crate::meta::definition::HubDefinition;
 use crate::meta::outcome::{MetaOutcome, MetaRejection};
 use crate::meta::settings::HubCertificate;
 

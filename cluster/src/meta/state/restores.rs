@@ -6,7 +6,8 @@ use roost_model::limits::MAX_HUB_SETTINGS_BYTES;
 use roost_model::{HubId, NodeId};
 
 use super::{MetaState, PlacedHub};
-use crate::meta::command::{RestoreCommand, StagedHub};
+use crate::meta::command::RestoreCommand;
+use crate::meta::definition::StagedHub;
 use crate::meta::outcome::{MetaOutcome, MetaRejection};
 use crate::meta::records::Reservation;
 

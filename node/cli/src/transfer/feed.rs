@@ -281,7 +281,10 @@ mod tests {
         assert_eq!(lines, [3, 4, 5]);
         let fault = done[1].error.as_ref().unwrap();
         assert!(
-            fault["errorStatus"].as_str().unwrap().contains("single"),
+            fault["errorStatus"]
+                .as_str()
+                .unwrap()
+                .contains("key must be a string"),
             "{fault:?}"
         );
         assert!(done[0].error.is_none() && feed.ready().await.is_some());

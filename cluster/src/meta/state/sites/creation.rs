@@ -11,7 +11,7 @@ use roost_model::limits::MAX_HUB_SETTINGS_BYTES;
 use roost_model::{HubId, HubName, NodeId};
 
 use super::{SITE_LOCAL_KINDS, is_site_local};
-use crate::meta::command::{HubDefinition, StagedHub};
+use crate::meta::definition::{HubDefinition, StagedHub};
 use crate::meta::documents::Documents;
 use crate::meta::outcome::{MetaOutcome, MetaRejection};
 use crate::meta::settings::HubSettings;

@@ -297,7 +297,7 @@ fn errors_use_setting_names_and_no_rust_types() {
         (
             "# session_grace = \"10s\"",
             "session_grace = 10",
-            "sessions.session_grace is wrong: `10` lacks a hub: write for example `10s`",
+            "sessions.session_grace is wrong: `10` lacks a unit: write for example `10s`",
         ),
         ("node_id = 1 ", "", "cluster lacks `node_id`"),
     ] {
