@@ -33,7 +33,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use roost_cluster::SpawnBoxed as _;
-use roost_model::{ErrorCode, Identity, Level, Limits, PartitionId, Timestamp, TrustStore};
+use roost_model::{ErrorCode, Identity, Level, Limits, PartitionId, Timestamp};
 use tokio::task::JoinHandle;
 
 use crate::ask;
@@ -142,11 +142,6 @@ impl HubClient {
     /// Returns the hub's current policies, CAs and configuration, or `None` before the cluster is formed.
     pub fn access_settings(&self) -> Option<Settings> {
         self.context.settings()
-    }
-
-    /// Returns a trust store with the CAs of `settings`.
-    pub fn trust_store(&self, settings: &Settings) -> Arc<TrustStore> {
-        self.context.trust.of(settings)
     }
 
     /// The hub's current limits.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 use futures::future::join_all;
-use roost_model::{HubId, Level, NodeId, Permissions, SharedAccessPolicy, SymmetricKey};
+use roost_model::{HubId, NodeId, Permissions, SharedAccessPolicy, SymmetricKey};
 use tokio::time::{sleep, timeout};
 
 use crate::control::propose::{APPLY_TIMEOUT, MetaUnavailable};
@@ -153,19 +153,6 @@ impl Cluster {
                 "{error}: it is an alias of {holder}, and `roost hub alias remove {name}` removes it"
             )),
             _ => error,
-        }
-    }
-
-    /// Checks that the cluster has reached `level`.
-    ///
-    /// # Errors
-    /// [`HubAdminError::UpgradeUnfinished`] if the cluster's level is lower.
-    pub async fn require_level(&self, level: Level) -> Result<(), HubAdminError> {
-        // The level may have been raised a moment ago, through another node.
-        if self.shared.await_meta(|meta| meta.level >= level).await {
-            Ok(())
-        } else {
-            Err(HubAdminError::UpgradeUnfinished)
         }
     }
 

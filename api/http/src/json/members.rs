@@ -84,7 +84,7 @@ impl<'a, T> Checked<'a, T> {
     fn path(&self, name: &str) -> String {
         match self.at {
             ValuePath::Root => format!("{name:.64}"),
-            object => format!("{object}.{name}"),
+            object => format!("{object}.{name:.64}"),
         }
     }
 

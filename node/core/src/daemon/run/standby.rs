@@ -48,7 +48,7 @@ pub(super) async fn create_standby(
 ) -> Result<StandbyCopy, AdminError> {
     let input = Upload::new(chunks);
     let mut copy = StandbyCopy {
-        can_stage_events: true,
+        can_stage_events: HubRestore::can_stage_events(&cluster),
         parallel_partitions: MAX_PARALLEL_PARTITIONS,
         ..StandbyCopy::default()
     };
