@@ -88,7 +88,7 @@ class Contender:
             self.system.stop()
             shutil.rmtree(self.system.folder, ignore_errors=True)
 
-    def measure(self, bench: "Bench", loads: dict[str, Load]) -> None:
+    def measure(self, bench: Bench, loads: dict[str, Load]) -> None:
         for load_name, load in loads.items():
             figures = bench.measure(load)
             self.rounds[load_name].append(figures)

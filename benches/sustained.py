@@ -55,7 +55,7 @@ class Run:
     missing: int | None = None
 
     @staticmethod
-    def read(file: Path) -> "Run":
+    def read(file: Path) -> Run:
         saved = json.loads(file.read_text())
         return Run(saved["name"], [Sample(**sample) for sample in saved["samples"]], saved["missing"])
 
@@ -72,7 +72,7 @@ class Run:
                 thirds[third] = max(thirds.get(third, 0), mib)
         return f"{'; '.join(f'{mib:,}' for mib in thirds.values())} MiB" if thirds else "not reported"
 
-    def figures(self, baseline: "Run | None") -> dict[str, str]:
+    def figures(self, baseline: Run | None) -> dict[str, str]:
         samples, first, last = self.samples, self.samples[0], self.samples[-1]
         acked = sum(sample.acked for sample in samples)
         written = max(after - before for before, after in zip(first.written_mib, last.written_mib, strict=True))

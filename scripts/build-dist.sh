@@ -17,7 +17,7 @@ target=$(rustc -vV | sed -n 's/^host: //p')
 
 build() { # name, rustc's flags as TOML, Cargo's arguments…
   ROOST_BUILD_PROFILE=packaged CARGO_TARGET_DIR=$dist/$1 \
-    scripts/cargo.sh build --profile dist --target "$target" --ignore-rust-version --workspace \
+    scripts/cargo.sh build --profile dist --target "$target" --workspace \
     --features roost-engine/no-seeded-bugs --bin roost --bin roost-load \
     --config "target.\"cfg(all())\".rustflags=[$2]" "${@:3}" >&2
 }

@@ -18,7 +18,7 @@ else
   # Incremental from the first build on, so that the binaries before and after an edit are compiled alike.
   export CARGO_INCREMENTAL=1
   # With --workspace, the binaries share their compiled dependencies with roost-chaos.
-  build=(scripts/cargo.sh build --release --ignore-rust-version --workspace)
+  build=(scripts/cargo.sh build --release --workspace)
 fi
 if [ ! -x "$built/roost" ]; then
   echo "the first build compiles RocksDB and all dependencies; if it is interrupted, the next one continues"

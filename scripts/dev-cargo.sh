@@ -3,6 +3,5 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# ntex declares Rust 1.97 but compiles with 1.95. Selecting fewer packages would change the features of dependencies,
-# and compile them again.
-exec scripts/cargo.sh "$1" --ignore-rust-version --workspace --no-default-features "${@:2}"
+# Selecting fewer packages would change the features of dependencies, and compile them again.
+exec scripts/cargo.sh "$1" --workspace --no-default-features "${@:2}"

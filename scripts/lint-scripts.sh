@@ -39,7 +39,7 @@ cat >"$work/tsconfig.json" <<CONFIG
 {
   "compilerOptions": {
     "strict": true, "allowJs": true, "checkJs": true, "noEmit": true, "skipLibCheck": true,
-    "target": "es2022", "module": "preserve", "moduleDetection": "force",
+    "target": "esnext", "module": "preserve", "moduleDetection": "force",
     "paths": { "ws": ["$modules/@types/ws"], "*": ["$modules/*", "$browser/*"] },
     "typeRoots": ["$modules/@types"], "types": ["node"]
   },

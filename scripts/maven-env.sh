@@ -29,7 +29,7 @@ exec {lock}>"$folder.lock"
 flock "$lock"
 if [ ! -f "$folder/ready" ]; then
   { command -v java && command -v mvn; } >/dev/null ||
-    { echo "error: please install a JDK (17 or newer) and Maven, which fetches $1" >&2; exit 1; }
+    { echo "error: please install a JDK (25 or newer) and Maven, which fetches $1" >&2; exit 1; }
   echo "installing $* in $folder" >&2
   rm -rf "$folder"
   mkdir "$folder"

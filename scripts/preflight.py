@@ -3,7 +3,6 @@
 
 import argparse
 import errno
-import importlib.util
 import ipaddress
 import os
 import re
@@ -38,9 +37,16 @@ def compiler_problems() -> Iterator[str]:
         yield f"c++ cannot compile C++20, which RocksDB needs; install g++ 11 or newer\n{result.stderr}".strip()
 
 
+def version_numbers(text: str) -> list[int]:
+    return [int(number) for number in re.findall(r"\d+", text)]
+
+
 def test_tool_problems() -> Iterator[str]:
-    if importlib.util.find_spec("tomllib") is None:
-        yield f"the tests need Python 3.11 or newer, and this is {sys.version.split()[0]}"
+    for name, command, file in (("Python", "python3", ".python-version"), ("Node.js", "node", ".node-version")):
+        needed = (Path(__file__).parents[1] / file).read_text().strip()
+        found = shutil.which(command) and subprocess.check_output([command, "--version"], text=True).strip()
+        if not found or version_numbers(found) < version_numbers(needed):
+            yield f"the tests need {name} {needed} or newer, and this machine has {found or 'none'}"
     for command in ("fmt", "clippy"):
         if subprocess.run(["cargo", command, "--version"], capture_output=True).returncode != 0:
             yield f"`cargo {command}` is missing; run `rustup component add rustfmt clippy`"

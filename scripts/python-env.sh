@@ -17,7 +17,9 @@ if [ ! -f "$environment/ready" ]; then
   echo "making a Python environment with the SDKs in $environment" >&2
   rm -rf "$environment"
   python3 -m venv "$environment" >&2
-  "$environment/bin/pip" install --quiet --disable-pip-version-check -r "$requirements" >&2
+  # uamqp has no wheel for Python 3.14 or newer, and its C sources predate CMake 4 and GCC 14.
+  CFLAGS=-Wno-error=incompatible-pointer-types CMAKE_POLICY_VERSION_MINIMUM=3.5 \
+    "$environment/bin/pip" install --quiet --disable-pip-version-check -r "$requirements" >&2
   "$environment/bin/python" -c 'import azure.iot.device, azure.iot.hub'
   touch "$environment/ready"
 fi

@@ -76,7 +76,7 @@ explain_exclusions() {
         return
         ;;
       nodes) echo "Without port 443, 'make dev' and the tests that start a hub cannot run." ;;
-      tests) echo "Without the clients, the tests of the Node.js SDKs, Kafka clients, the dashboard and SSH tunnels cannot run." ;;
+      tests) echo "Without the clients, the tests of Kafka clients, the dashboard and SSH tunnels cannot run." ;;
       servers) echo "Without the servers, the tests of routes, proxies, mosquitto's clients and alerts cannot run." ;;
       faults) echo "Without the fault tools, the test programs nemesis and moves cannot run." ;;
     esac
@@ -96,12 +96,12 @@ for argument; do
       need make command -v make
       need libclang-dev has_libclang
       need python3 command -v python3
-      need python3-venv python3 -c 'import ensurepip, venv'
+      # pip compiles uamqp, which Azure's Python service SDK needs.
+      need cmake command -v cmake
+      need libssl-dev test -f /usr/include/openssl/ssl.h
       ;;
     nodes) may_bind_443 || commands+=("echo 443 >$port_limit") ;;
     tests)
-      need nodejs command -v node
-      need npm command -v npm
       need chromium command -v chromium
       need curl type -P curl
       need kcat type -P kcat

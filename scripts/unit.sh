@@ -20,7 +20,7 @@ for manifest in */Cargo.toml */*/Cargo.toml; do
   [ -f "$folder/src/lib.rs" ] || target=--bins
   # The other packages depend on all crates, so the dependencies get the same features as in a build of the workspace,
   # and are not compiled again. They have no library, so --lib compiles nothing for them.
-  exec "${run[@]}" scripts/cargo.sh test --ignore-rust-version --no-default-features "$target" --package "$package" \
+  exec "${run[@]}" scripts/cargo.sh test --no-default-features "$target" --package "$package" \
     --package=roost-{node,benches,tests} -- "$@"
 done
 echo "error: there is no crate $crate with unit tests; choose from: ${known[*]}" >&2

@@ -37,7 +37,7 @@ jobs:
       - uses: ./.github/actions/prepare
       - name: Install a JDK and Maven for Apache Kafka
         if: matrix.target == 'test-endpoints'
-        run: apt-get update && apt-get install --yes --no-install-recommends default-jdk-headless maven
+        run: micromamba install --yes --quiet --prefix /opt/languages --override-channels --channel conda-forge openjdk=25 maven
       - run: make "$MAKE_TARGET" 2>&1 | tee "$RUNNER_TEMP/output"
       - name: List what was not run
         if: ${{ !cancelled() }}

@@ -5,12 +5,9 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from statistics import median
-from typing import TypeVar
 
 from measure import Throughput
 from systems import System
-
-T = TypeVar("T")
 
 
 def note(text: str) -> None:
@@ -34,7 +31,7 @@ def running(system: System, what: str) -> Iterator[None]:
         system.stop()
 
 
-def alternate(systems: Sequence[System], rounds: int, measure: Callable[[System], T]) -> list[list[T]]:
+def alternate[T](systems: Sequence[System], rounds: int, measure: Callable[[System], T]) -> list[list[T]]:
     """Returns each system's results by round. Every other round runs the systems in reverse order.
 
     A turn is repeated once if a peer's script or the load generator fails.

@@ -133,7 +133,7 @@ class Follower:
     key_options: list[str] = field(default_factory=list)
     environment: dict[str, str] = field(default_factory=dict)
 
-    def __enter__(self) -> "Follower":
+    def __enter__(self) -> Follower:
         self.start()
         return self
 

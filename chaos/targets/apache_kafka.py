@@ -129,7 +129,7 @@ class ApacheKafka(Target):
             fault({"caCertificate": None}, "Transient", "UnknownIssuer"),
         ]
 
-    def spawn(self, broker: int, command: list[str]) -> "subprocess.Popen[bytes]":
+    def spawn(self, broker: int, command: list[str]) -> subprocess.Popen[bytes]:
         with open(self.folder / f"{broker}.log", "ab") as log:
             return subprocess.Popen(
                 [*self.java, *command, f"{broker}.properties"],

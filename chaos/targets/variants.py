@@ -21,7 +21,7 @@ Fields = dict[str, Any]
 class Fronted:
     """A target with a second program before it, which listens on `front_port`."""
 
-    front: "subprocess.Popen[bytes] | None" = None
+    front: subprocess.Popen[bytes] | None = None
     folder: Path
     user: str | None
 
@@ -123,7 +123,7 @@ class NatsKey:
     def sign(self, text: str) -> bytes:
         return base64.urlsafe_b64encode(self.key.sign(text.encode())).rstrip(b"=")
 
-    def issue(self, subject: "NatsKey", claims: Fields) -> str:
+    def issue(self, subject: NatsKey, claims: Fields) -> str:
         body = {"iat": int(time.time()), "iss": self.public, "sub": subject.public, "nats": claims | {"version": 2}}
         parts = [json.dumps(part).encode() for part in ({"typ": "JWT", "alg": "ed25519-nkey"}, body)]
         signed = b".".join(base64.urlsafe_b64encode(part).rstrip(b"=") for part in parts).decode()

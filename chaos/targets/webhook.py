@@ -88,7 +88,7 @@ class Handler(BaseHTTPRequestHandler):
             assert json.loads(line)["data"]["systemProperties"]["iothub-connection-device-id"]
             is_alarm = json.loads(line)["data"]["properties"].get("opType") in ("alarmRaised", "alarmCleared")
             expected = "Roost.deviceAlarmEvents" if is_alarm else "Microsoft.Devices.DeviceTelemetry"
-            assert from_json(line)["type"] == expected
+            assert JSONFormat().read(None, line).get_type() == expected
         # The tab ends a whole line; a killed server may leave half of one.
         with APPENDING, open("events", "a") as events:
             events.write("".join(f"\n{line}\t\n" for line in lines))
@@ -97,7 +97,7 @@ class Handler(BaseHTTPRequestHandler):
 
 if __name__ == "__main__":
     import standardwebhooks
-    from cloudevents.http import from_json
+    from cloudevents.core.formats.json import JSONFormat
 
     server = ThreadingHTTPServer((sys.argv[1], int(sys.argv[2])), Handler)
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

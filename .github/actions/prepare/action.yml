@@ -1,5 +1,5 @@
 name: Prepare the container
-description: Installs the minimum Rust version and micromamba in a Debian container that has rustup.
+description: Installs Rust, Python, Node.js and micromamba in a Debian container that has rustup.
 
 runs:
   using: composite
@@ -17,3 +17,9 @@ runs:
       with:
         micromamba-binary-path: /usr/local/bin/micromamba
         init-shell: none
+    - name: Install the versions of .python-version and .node-version
+      shell: bash
+      run: |
+        micromamba create --yes --quiet --prefix /opt/languages --override-channels --channel conda-forge \
+          "python=$(cat .python-version)" "nodejs=$(cat .node-version)"
+        echo /opt/languages/bin >>"$GITHUB_PATH"

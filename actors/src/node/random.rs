@@ -2,8 +2,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use rand::TryRngCore as _;
-use rand::rngs::OsRng;
+use rand::TryRng as _;
+use rand::rngs::SysRng;
 use roost_model::{ErrorCode, SymmetricKey, SymmetricKeys, limits};
 
 use crate::wire::error::Refused;
@@ -69,7 +69,7 @@ pub(crate) fn token() -> Result<String, Refused> {
 }
 
 fn fill(bytes: &mut [u8]) -> Result<(), Refused> {
-    OsRng.try_fill_bytes(bytes).map_err(|_| unavailable())
+    SysRng.try_fill_bytes(bytes).map_err(|_| unavailable())
 }
 
 fn unavailable() -> Refused {

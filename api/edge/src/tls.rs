@@ -88,9 +88,11 @@ fn server_config(
     certificates: Arc<dyn rustls::server::ResolvesServerCert>,
     versions: &[&'static rustls::SupportedProtocolVersion],
 ) -> Result<Arc<ServerConfig>, rustls::Error> {
-    let mut config = ServerConfig::builder_with_protocol_versions(versions)
-        .with_client_cert_verifier(Arc::new(PossessionVerifier::new()))
-        .with_cert_resolver(certificates);
+    let mut config =
+        ServerConfig::builder_with_provider(Arc::new(roost_model::x509::tls_provider()))
+            .with_protocol_versions(versions)?
+            .with_client_cert_verifier(Arc::new(PossessionVerifier::new()))
+            .with_cert_resolver(certificates);
     config.session_storage = Arc::new(BoundedSessionCache::new());
     config.ticketer = rustls::crypto::ring::Ticketer::new()?;
     config.send_tls13_tickets = 1;

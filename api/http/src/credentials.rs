@@ -2,11 +2,11 @@
 
 use roost_actors::{BulkOperation, HubClient, PutMode};
 use roost_model::limits::GENERATED_KEY_BYTES;
+use roost_model::x509::tls_provider;
 use roost_model::{
     Authentication, ConnectionString, HubName, Identity, SharedAccessPolicy, SymmetricKey,
     SymmetricKeys, default_policies,
 };
-use rustls::crypto::ring::default_provider;
 
 use crate::call::Call;
 use crate::dto::{AuthenticationRequest, RequestedCredentials};
@@ -71,7 +71,7 @@ pub(crate) async fn switch_to_keys(
 
 pub(crate) fn new_key() -> Result<SymmetricKey, ApiError> {
     let mut bytes = vec![0; GENERATED_KEY_BYTES];
-    let random = default_provider().secure_random;
+    let random = tls_provider().secure_random;
     let result = random.fill(&mut bytes);
     result.map_err(|_| ApiError::internal("the system's random number generator failed"))?;
     SymmetricKey::from_bytes(bytes).map_err(ApiError::internal)

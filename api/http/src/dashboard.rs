@@ -73,7 +73,10 @@ pub fn serve_dashboard(
     });
     let shared = web::Data::new(Shared::new(state, https, shutdown.clone()));
     let without_client_certificates = || {
-        let builder = ServerConfig::builder().with_no_client_auth();
+        let builder = ServerConfig::builder_with_provider(Arc::clone(tls.crypto_provider()))
+            .with_safe_default_protocol_versions()
+            .expect("the HTTPS listener uses the same provider")
+            .with_no_client_auth();
         Arc::new(builder.with_cert_resolver(Arc::clone(&tls.cert_resolver)))
     };
     let settings = ListenerSettings {

@@ -1,6 +1,6 @@
 //! New keys and id scopes.
 
-use rand::RngCore as _;
+use rand::Rng as _;
 use roost_model::SymmetricKey;
 
 /// Generates a 32-byte key, the longest that Tasmota can store.

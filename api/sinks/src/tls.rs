@@ -9,7 +9,7 @@ use std::sync::{Arc, LazyLock};
 use roost_actors::sink::SinkError;
 use roost_model::HubName;
 use roost_model::routing::{Endpoint, FailureKind};
-use roost_model::x509::{certificate_version, certificates_from};
+use roost_model::x509::{certificate_version, certificates_from, tls_client_builder, tls_provider};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::{ClientConfig, RootCertStore};
@@ -58,10 +58,7 @@ pub(crate) fn check(endpoint: &Endpoint) -> Result<(), InvalidSetting> {
 
 impl Tls {
     pub(crate) fn parse(endpoint: &Endpoint) -> Result<Self, InvalidSetting> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let builder = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .map_err(|error| invalid("url", error))?;
+        let builder = tls_client_builder();
         let builder = match &endpoint.ca_certificate {
             None => builder.with_root_certificates(Arc::clone(&SYSTEM_ROOTS)),
             Some(pem) => {
@@ -102,7 +99,7 @@ impl Tls {
     pub(crate) fn for_hub(hub: &HubName, ca: Option<&str>) -> Result<Self, String> {
         let name = ServerName::try_from(hub.to_string())
             .map_err(|error| format!("no certificate can be valid for {hub}: {error}"))?;
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(tls_provider());
         let verifier: Arc<dyn ServerCertVerifier> = match ca {
             Some(pem) => {
                 let unusable = |reason: String| format!("cannot use the CA: {reason}");
@@ -123,9 +120,7 @@ impl Tls {
         };
         // SNI cannot carry an IP address (RFC 6066, section 3).
         let has_sni = matches!(name, ServerName::DnsName(_));
-        let mut config = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .map_err(|error| error.to_string())?
+        let mut config = tls_client_builder()
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(FixedName { name, verifier }))
             .with_no_client_auth();

@@ -16,11 +16,11 @@ pub fn roost_binary() -> anyhow::Result<PathBuf> {
         };
     }
     let program = std::env::current_exe().context("the path of the running program")?;
-    // Programs are built in `target/release`, and tests in `target/release/deps`.
+    // Programs are built in `target/release`, and tests in `target/release/build/CRATE/HASH/out`.
     let candidates = program
         .ancestors()
         .skip(1)
-        .take(2)
+        .take(5)
         .map(|folder| folder.join("roost"));
     let found = candidates.into_iter().find(|path| Path::is_file(path));
     found.context("no roost binary here: build it with `cargo build --release -p roost-node`")

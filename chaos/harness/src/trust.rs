@@ -1,7 +1,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use anyhow::Context;
+use roost_model::x509::tls_client_builder;
 use roost_mqtt::client::{ConnectOptions, Tls};
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::CertificateDer;
@@ -23,10 +23,7 @@ impl Trust {
         for certificate in CertificateDer::pem_slice_iter(text.as_bytes()) {
             roots.add(certificate?)?;
         }
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let config = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .context("the protocol versions of TLS")?
+        let config = tls_client_builder()
             .with_root_certificates(roots)
             .with_no_client_auth();
         Ok(Self {

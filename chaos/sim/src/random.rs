@@ -1,10 +1,10 @@
 //! Random numbers derived from a run's seed.
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 /// An independent random stream per purpose, so that draws in one component do not affect another.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(super) struct Random(StdRng);
 
 // === impl Random ===

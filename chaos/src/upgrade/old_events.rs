@@ -2,7 +2,7 @@
 //! of a snapshot shows whether it has sent them again.
 
 use anyhow::{Context, ensure};
-use rand::RngCore as _;
+use rand::Rng as _;
 use roost_model::{DeviceId, partition_of};
 use roost_mqtt::client::{Client, QoS};
 

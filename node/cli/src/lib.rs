@@ -19,7 +19,7 @@ pub use roost::daemon::memory::{AllocatorTotals, report_jemalloc};
 /// Runs the command given on the command line, and prints its error if it fails.
 pub fn run() -> ExitCode {
     // Must precede the first TLS configuration. Fails only if a provider is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = roost_model::x509::tls_provider().install_default();
     match cli::Cli::from_arguments().execute() {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

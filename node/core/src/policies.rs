@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use rand::RngCore;
+use rand::Rng;
 use roost_model::limits::GENERATED_KEY_BYTES;
 use roost_model::{
     ConnectionString, HubName, Permissions, SharedAccessPolicy, SymmetricKey, default_policies,

@@ -29,7 +29,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use bytes::Bytes;
-use parking_lot::{Mutex, RwLock, RwLockReadGuard};
+use parking_lot::{Mutex, RecursiveRwLock, RecursiveRwLockReadGuard};
 use rocksdb::{
     Cache, Direction, ErrorKind, FlushOptions, LruCacheOptions, WriteBatch, WriteOptions,
 };
@@ -76,7 +76,7 @@ pub struct StateStore {
 struct Inner {
     families: Arc<Families>,
     /// Held exclusively while a shard is created or dropped; see [`StateStore::freeze_family_set`].
-    family_set: RwLock<()>,
+    family_set: RecursiveRwLock<()>,
     options: StateOptions,
     compaction: Compaction,
     /// The [version](StateStore::file_version) in which no compaction was due. Locked during a scheduled compaction, and
@@ -155,7 +155,7 @@ impl StateStore {
         let cache = block_cache(options.cache_bytes);
         let inner = Inner {
             families: Arc::new(Families::open(path, tables, &options, &cache, compaction)?),
-            family_set: RwLock::default(),
+            family_set: RecursiveRwLock::default(),
             options,
             compaction: compaction.unwrap_or(Compaction::Scheduled),
             compacted: Mutex::default(),
@@ -364,8 +364,8 @@ impl StateStore {
     /// Returns a guard that keeps shards from being created or dropped. Every call that may flush must hold it: RocksDB
     /// lists the column families before it stops writes, so a flush would miss a batch's rows in a shard created in
     /// between. Taking the guard does not wait for a pending shard creation, which a long compaction may be blocking.
-    fn freeze_family_set(&self) -> RwLockReadGuard<'_, ()> {
-        self.inner.family_set.read_recursive()
+    fn freeze_family_set(&self) -> RecursiveRwLockReadGuard<'_, ()> {
+        self.inner.family_set.read()
     }
 
     /// Puts the store out of service if `result` is an error.

@@ -67,7 +67,7 @@ impl Gcra {
             |used: u64| (used <= latest).then(|| used.max(now) + interval * u64::from(count));
         let taken = self
             .0
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, next);
         taken
             .map(drop)
             .map_err(|used| Duration::from_nanos(used - latest))

@@ -16,6 +16,7 @@ mod facts;
 mod older;
 mod path_error;
 mod pem;
+mod provider;
 mod subject_key;
 mod trust;
 
@@ -27,6 +28,7 @@ pub use error::CertificateError;
 pub use facts::{CertificateFacts, attribute_text, certificate_version, thumbprints};
 pub use pem::{InvalidPem, certificate_from, certificates_from, crl_from};
 pub use pem::{certificate_to_pem, describe_pem_error};
+pub use provider::{tls_client_builder, tls_provider};
 pub use subject_key::SubjectKey;
 pub use trust::{AuthorityGrant, IssuedCertificate, TrustStore, Trusted};
 

@@ -1,6 +1,6 @@
 module roost/est
 
-go 1.24.0
+go 1.27
 
 require github.com/globalsign/est v1.0.6
 

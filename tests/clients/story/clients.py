@@ -38,7 +38,7 @@ class Shared:
     acknowledged: set[str] = field(default_factory=set)
     disabled: set[str] = field(default_factory=set)
     # Why clients have failed the checks that the current situation makes itself.
-    failures: dict["Client", str] = field(default_factory=dict)
+    failures: dict[Client, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)

@@ -3,8 +3,6 @@
 //! `fixture` starts one cluster for all tests of this binary. Each test has devices of its own, so they
 //! run side by side. Tests that kill nodes or change settings start clusters of their own.
 
-#![expect(clippy::unwrap_used, reason = "test helpers panic on failure")]
-
 mod amqp;
 mod archive_store;
 mod c2d;

@@ -22,7 +22,8 @@ pub fn needs_tls12(arrival: &Arrival) -> bool {
 mod tests {
     use std::sync::Arc;
 
-    use rustls::crypto::ring::{cipher_suite, default_provider};
+    use roost_model::x509::tls_provider;
+    use rustls::crypto::ring::cipher_suite;
     use rustls::version::TLS13;
     use rustls::{
         ALL_VERSIONS, ClientConfig, ClientConnection, RootCertStore, SupportedProtocolVersion,
@@ -35,7 +36,7 @@ mod tests {
         versions: &[&'static SupportedProtocolVersion],
         has_ecdsa: bool,
     ) -> Vec<u8> {
-        let mut provider = default_provider();
+        let mut provider = tls_provider();
         if !has_ecdsa {
             provider.cipher_suites = vec![
                 cipher_suite::TLS13_AES_128_GCM_SHA256,

@@ -126,9 +126,7 @@ impl Hello {
 }
 
 fn u16_values(bytes: &[u8]) -> impl Iterator<Item = u16> {
-    bytes
-        .chunks_exact(2)
-        .map(|pair| u16::from_be_bytes([pair[0], pair[1]]))
+    bytes.as_chunks().0.iter().copied().map(u16::from_be_bytes)
 }
 
 /// Returns whether a suite uses AES-CBC (RFC 5246 §A.5, RFC 8422 §6, RFC 5289 §3.1).

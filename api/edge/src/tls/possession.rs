@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use roost_model::x509::SubjectKey;
+use roost_model::x509::{SubjectKey, tls_provider};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime};
@@ -24,7 +24,7 @@ pub(super) struct PossessionVerifier {
 
 impl PossessionVerifier {
     pub(super) fn new() -> Self {
-        let default = || Arc::new(rustls::crypto::ring::default_provider());
+        let default = || Arc::new(tls_provider());
         let provider = CryptoProvider::get_default()
             .cloned()
             .unwrap_or_else(default);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use actix_web::web;
 use roost_edge::FileBudget;
+use roost_model::x509::tls_provider;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig, StreamOwned};
 use tokio_util::sync::CancellationToken;
@@ -134,7 +135,7 @@ fn no_address_is_an_error() {
 /// Returns a server configuration for `localhost`, and a client configuration that trusts it.
 fn tls() -> (Arc<ServerConfig>, Arc<ClientConfig>) {
     let generated = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(tls_provider());
     let key = PrivateKeyDer::try_from(generated.signing_key.serialize_der()).unwrap();
     let server = ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()

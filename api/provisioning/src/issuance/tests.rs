@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rcgen::{BasicConstraints, CertificateParams, DnType, DnValue, IsCa, Issuer, KeyPair};
 use roost_model::issued::{DeviceCertificates, IssuanceProtocol, MAX_CSR_BYTES, time_of_issue};
 use roost_model::limits::{ISSUED_SERIAL_BYTES, MAX_CHAIN_CERTIFICATES};

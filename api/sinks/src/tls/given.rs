@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use roost_model::Timestamp;
-use roost_model::x509::CertificateFacts;
+use roost_model::x509::{CertificateFacts, tls_provider};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{VerifierBuilderError, WebPkiServerVerifier, verify_server_name};
 use rustls::server::ParsedCertificate;
@@ -25,7 +25,7 @@ impl TrustedCertificates {
     pub fn new(certificates: Vec<CertificateDer<'static>>) -> Result<Self, VerifierBuilderError> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(certificates.iter().cloned());
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(tls_provider());
         let chain_verifier =
             WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build()?;
         Ok(Self {

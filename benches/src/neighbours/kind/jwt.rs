@@ -11,6 +11,7 @@ use reqwest::Method;
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
 use roost_harness::{ServiceClient, from_now};
+use roost_model::x509::tls_provider;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::json;
@@ -116,14 +117,13 @@ fn server_tls() -> anyhow::Result<(String, Arc<ServerConfig>)> {
     let key = rcgen::KeyPair::generate()?;
     let leaf = rcgen::CertificateParams::new(["127.0.0.1".to_owned()])?
         .signed_by(&key, &rcgen::Issuer::new(ca, ca_key))?;
-    let config =
-        ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .with_safe_default_protocol_versions()?
-            .with_no_client_auth()
-            .with_single_cert(
-                vec![leaf.der().clone()],
-                PrivateKeyDer::Pkcs8(key.serialize_der().into()),
-            )?;
+    let config = ServerConfig::builder_with_provider(Arc::new(tls_provider()))
+        .with_safe_default_protocol_versions()?
+        .with_no_client_auth()
+        .with_single_cert(
+            vec![leaf.der().clone()],
+            PrivateKeyDer::Pkcs8(key.serialize_der().into()),
+        )?;
     Ok((pem, Arc::new(config)))
 }
 

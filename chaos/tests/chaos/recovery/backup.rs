@@ -4,7 +4,7 @@ use std::process::Stdio;
 
 use anyhow::Context;
 use rand::rngs::StdRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 use reqwest::Method;
 use roost_chaos::harness::until;
 use serde_json::{Value, json};

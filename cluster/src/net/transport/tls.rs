@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use bincode::{Decode, Encode};
-use roost_model::x509::describe_pem_error;
+use roost_model::x509::{describe_pem_error, tls_provider};
 use roost_model::{CertificateFacts, NodeId};
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use serde::{Deserialize, Serialize};
 use tokio_rustls::rustls::client::Resumption;
-use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
+use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use tokio_rustls::rustls::version::TLS13;
 use tokio_rustls::rustls::{CertificateError, ClientConfig, Error, RootCertStore, ServerConfig};
@@ -87,7 +87,7 @@ impl LinkCertificates {
     pub(crate) fn verify(&self, peer: NodeId, presented: &Self) -> Result<(), String> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(self.authorities.iter().cloned().map(CertificateDer::from));
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(tls_provider());
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider)
             .build()
             .map_err(|error| error.to_string())?;
@@ -113,7 +113,7 @@ impl NodeTls {
     /// Reads the files, and checks that the key fits the certificate. Blocks.
     pub(super) fn read(paths: &CertificatePaths) -> Result<NodeTls, TransportError> {
         let mtimes = paths.mtimes();
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(tls_provider());
         let authorities = certificates(&paths.ca)?;
         let roots = Arc::new(roots(&authorities, &paths.ca)?);
         let chain = certificates(&paths.certificate)?;

@@ -83,7 +83,7 @@ impl Pacemaker {
         let count = |beats: &AtomicU8| {
             let decrement = |left: u8| left.checked_sub(1);
             beats
-                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, decrement)
+                .try_update(Ordering::Relaxed, Ordering::Relaxed, decrement)
                 .is_ok()
         };
         let is_recent_under_load = count(&self.0.beats_under_load);

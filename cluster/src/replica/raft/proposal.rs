@@ -21,7 +21,7 @@ impl Proposal {
     /// Compresses a command if that saves at least an eighth.
     pub(crate) fn compress(command: Bytes) -> Self {
         if (MIN_COMPRESSED_BYTES..=MAX_COMMAND_BYTES).contains(&command.len()) {
-            let compressed = lz4_flex::compress_prepend_size(&command);
+            let compressed = lz4_flex::block::compress_prepend_size(&command);
             if compressed.len() <= command.len() / 8 * 7 {
                 return Self::Compressed(compressed.into());
             }
@@ -52,7 +52,7 @@ impl Proposal {
             Self::Compressed(_) if self.command_bytes() > MAX_COMMAND_BYTES => {
                 Err(io::Error::other("a compressed log entry is too long"))
             }
-            Self::Compressed(bytes) => lz4_flex::decompress_size_prepended(bytes)
+            Self::Compressed(bytes) => lz4_flex::block::decompress_size_prepended(bytes)
                 .map(Bytes::from)
                 .map_err(io::Error::other),
         }
@@ -74,7 +74,7 @@ impl fmt::Display for Proposal {
 #[cfg(test)]
 mod tests {
     use rand::rngs::StdRng;
-    use rand::{RngCore as _, SeedableRng as _};
+    use rand::{Rng as _, SeedableRng as _};
 
     use super::*;
 

@@ -11,7 +11,7 @@ use roost::signals::Signals;
 use roost::{clock, files};
 use roost_edge::private_key_from;
 use roost_model::device_stream::AGENT_MODULE;
-use roost_model::x509::certificates_from;
+use roost_model::x509::{certificates_from, tls_client_builder};
 use roost_model::{ConnectionSubject, DeviceId, HubName, Identity, SymmetricKey};
 use roost_tunnel::{Agent, Allowed};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -192,7 +192,7 @@ impl AgentArgs {
             None => {
                 let mut roots = RootCertStore::empty();
                 roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-                ClientConfig::builder()
+                tls_client_builder()
                     .with_root_certificates(roots)
                     .with_no_client_auth()
             }

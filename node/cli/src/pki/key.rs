@@ -5,9 +5,7 @@ use std::path::Path;
 use rcgen::KeyPair;
 use roost::files;
 use roost_edge::private_key_from;
-use rsa::RsaPrivateKey;
 use rsa::pkcs8::EncodePrivateKey as _;
-use rsa::rand_core::OsRng;
 use rustls_pki_types::PrivateKeyDer;
 
 use super::PkiError;
@@ -29,7 +27,7 @@ impl KeyKind {
             return Ok(KeyPair::generate()?);
         };
         let rsa_error = |error: String| PkiError::Rsa(error);
-        let key = RsaPrivateKey::new(&mut OsRng, bits);
+        let key = rsa::PrivateKey::new(&mut rand::rng(), bits);
         let key = key.map_err(|error| rsa_error(error.to_string()))?;
         let der = key.to_pkcs8_der();
         let der = der.map_err(|error| rsa_error(error.to_string()))?;

@@ -3,6 +3,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use roost_model::x509::tls_provider;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::server::WebPkiClientVerifier;
@@ -29,7 +30,7 @@ fn check_server(
     host: &str,
     at: UnixTime,
 ) -> Result<(), rustls::Error> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(tls_provider());
     let verifier = WebPkiServerVerifier::builder_with_provider(root_store(authority), provider)
         .build()
         .unwrap();
@@ -41,7 +42,7 @@ fn check_server(
 }
 
 fn check_client(authority: &Authority, issued: &Issued) -> Result<(), rustls::Error> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(tls_provider());
     let verifier = WebPkiClientVerifier::builder_with_provider(root_store(authority), provider)
         .build()
         .unwrap();
@@ -249,7 +250,7 @@ fn the_list_that_comes_with_a_server_certificate_covers_it_for_its_whole_life() 
 
     let list =
         rustls_pki_types::CertificateRevocationListDer::from_pem_slice(new.certificate.as_bytes());
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(tls_provider());
     let verifier = WebPkiServerVerifier::builder_with_provider(root_store(&authority), provider)
         .with_crls([list.unwrap()])
         .enforce_revocation_expiration()

@@ -305,7 +305,7 @@ mod tests {
 
     #[test]
     fn connections_are_replaced_only_if_their_address_is_no_longer_listed() {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = roost_model::x509::tls_provider().install_default();
         let [old, new] = [1_u8, 2].map(|last| IpAddr::from([192, 0, 2, last]));
         let nodes = Nodes::new(&["hub".to_owned()], Trust::default()).unwrap();
         let first = nodes.preferred();

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use roost::files::{self, FileError};
-use roost_model::x509::certificates_from;
+use roost_model::x509::{certificates_from, tls_client_builder};
 use roost_sinks::TrustedCertificates;
 use rustls::ClientConfig;
 use rustls_pki_types::CertificateDer;
@@ -25,7 +25,7 @@ pub(super) fn parse_tls_config(bytes: &[u8], source: &Path) -> Result<ClientConf
     let trusted: Vec<_> = trusted.into_iter().map(CertificateDer::from).collect();
     let verifier =
         TrustedCertificates::new(trusted).map_err(|error| unusable(error.to_string()))?;
-    let config = ClientConfig::builder().dangerous();
+    let config = tls_client_builder().dangerous();
     let config = config.with_custom_certificate_verifier(Arc::new(verifier));
     Ok(config.with_no_client_auth())
 }
@@ -59,7 +59,7 @@ mod tests {
         name: &str,
         day: u64,
     ) -> Result<(), rustls::Error> {
-        let provider = rustls::crypto::ring::default_provider();
+        let provider = roost_model::x509::tls_provider();
         let _ = provider.install_default();
         let trusted = certificates_from(&std::fs::read(file).unwrap()).unwrap();
         let trusted: Vec<_> = trusted.into_iter().map(CertificateDer::from).collect();

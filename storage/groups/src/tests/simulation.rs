@@ -1,7 +1,7 @@
 //! Members join, leave and die while responses are lost and coordinators change.
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 

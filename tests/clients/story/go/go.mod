@@ -1,6 +1,6 @@
 module roost/story
 
-go 1.24.0
+go 1.27
 
 require github.com/Azure/azure-sdk-for-go/sdk/messaging/azeventhubs/v2 v2.0.2
 

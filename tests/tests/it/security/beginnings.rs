@@ -6,8 +6,9 @@ use std::process::Command;
 use std::sync::Arc;
 
 use roost_harness::{DevNode, until};
+use roost_model::x509::tls_provider;
 use rustls::crypto::CryptoProvider;
-use rustls::crypto::ring::{cipher_suite, default_provider};
+use rustls::crypto::ring::cipher_suite;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::{ClientConfig, ClientConnection, RootCertStore};
@@ -23,7 +24,7 @@ fn rsa_only() -> Arc<ClientConfig> {
         .unwrap();
     let provider = CryptoProvider {
         cipher_suites: vec![cipher_suite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256],
-        ..default_provider()
+        ..tls_provider()
     };
     let config = ClientConfig::builder_with_provider(Arc::new(provider))
         .with_safe_default_protocol_versions()

@@ -5,6 +5,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use roost_harness::{DevNode, until};
+use roost_model::x509::tls_provider;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::{ClientConfig, RootCertStore};
@@ -45,7 +46,7 @@ fn served_certificate(node: &DevNode, https: bool) -> CertificateDer<'static> {
     roots
         .add(CertificateDer::from_pem_slice(file().trust().unwrap().as_bytes()).unwrap())
         .unwrap();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(tls_provider());
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()

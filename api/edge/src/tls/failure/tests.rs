@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
+use roost_model::x509::tls_provider;
 use rustls::crypto::CryptoProvider;
-use rustls::crypto::ring::{cipher_suite, default_provider};
+use rustls::crypto::ring::cipher_suite;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig, ServerConnection};
 
@@ -19,7 +20,7 @@ fn server(params: CertificateParams) -> Server {
     let key = KeyPair::generate().unwrap();
     let certificate = params.self_signed(&key).unwrap().der().clone();
     let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
-    let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+    let config = ServerConfig::builder_with_provider(Arc::new(tls_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()
@@ -76,7 +77,7 @@ fn an_rsa_only_client_is_logged_with_the_remedy() {
     let server = server(hub_params());
     let rsa_only = CryptoProvider {
         cipher_suites: vec![cipher_suite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256],
-        ..default_provider()
+        ..tls_provider()
     };
     let reason = failure(&server, rsa_only, &server.certificate, "hub");
     assert!(
@@ -90,9 +91,9 @@ fn an_rsa_only_client_is_logged_with_the_remedy() {
 fn a_rejected_certificate_is_logged_with_the_reason() {
     let good = server(hub_params());
     let other_ca = server(hub_params()).certificate;
-    let reason = failure(&good, default_provider(), &other_ca, "hub");
+    let reason = failure(&good, tls_provider(), &other_ca, "hub");
     assert!(reason.contains("does not trust the CA"), "{reason}");
-    let reason = failure(&good, default_provider(), &good.certificate, "other");
+    let reason = failure(&good, tls_provider(), &good.certificate, "other");
     assert!(
         reason.contains("the name that the client dials"),
         "{reason}"
@@ -100,7 +101,7 @@ fn a_rejected_certificate_is_logged_with_the_reason() {
     let mut params = hub_params();
     params.not_after = date_time_ymd(1999, 1, 1);
     let expired = server(params);
-    let reason = failure(&expired, default_provider(), &expired.certificate, "hub");
+    let reason = failure(&expired, tls_provider(), &expired.certificate, "hub");
     assert!(reason.contains("expired or not yet valid"), "{reason}");
 }
 

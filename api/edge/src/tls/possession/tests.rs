@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
+use roost_model::x509::tls_provider;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::server::ResolvesServerCert;
 use rustls::version::{TLS12, TLS13};
@@ -37,7 +38,7 @@ fn server() -> Server {
     let mut roots = RootCertStore::empty();
     roots.add(certificate.der().clone()).unwrap();
     let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
-    let provider = rustls::crypto::ring::default_provider();
+    let provider = tls_provider();
     let chain = vec![certificate.der().clone()];
     let key = rustls::sign::CertifiedKey::from_der(chain, key, &provider).unwrap();
     Server {
@@ -67,7 +68,7 @@ fn client(
     version: &'static SupportedProtocolVersion,
     identity: Option<Identity>,
 ) -> Arc<ClientConfig> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(tls_provider());
     let builder = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[version])
         .unwrap()
@@ -134,7 +135,7 @@ fn a_certificate_without_its_key_fails_the_handshake() {
     for version in [&TLS12, &TLS13] {
         let (other_chain, _) = expired();
         let (_, key) = expired();
-        let provider = rustls::crypto::ring::default_provider();
+        let provider = tls_provider();
         let signer = provider.key_provider.load_private_key(key).unwrap();
         let mismatched = rustls::sign::CertifiedKey::new(other_chain, signer);
         let resolver = rustls::client::ResolvesClientCert::has_certs;
@@ -190,7 +191,7 @@ fn an_x509_version_1_client_certificate_is_accepted() {
     for version in [&TLS12, &TLS13] {
         let chain = vec![CertificateDer::from_pem_slice(pem).unwrap()];
         let key = PrivateKeyDer::from_pem_slice(pem).unwrap();
-        let provider = rustls::crypto::ring::default_provider();
+        let provider = tls_provider();
         let signer = provider.key_provider.load_private_key(key).unwrap();
         let certified = rustls::sign::CertifiedKey::new(chain.clone(), signer);
         let mut config = (*client(&server, version, None)).clone();

@@ -2,8 +2,9 @@ use std::fs;
 use std::time::Duration;
 
 use rcgen::{CertificateParams, DnType, KeyPair};
+use roost_model::x509::tls_provider;
 use rustls::crypto::CryptoProvider;
-use rustls::crypto::ring::{cipher_suite, default_provider};
+use rustls::crypto::ring::cipher_suite;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConnection};
 
 use super::*;
@@ -86,7 +87,7 @@ const RSA: &[u8] = include_bytes!("../possession/rsa.pem");
 fn presented_index(tls: &ServerTls, cipher_suites: Vec<rustls::SupportedCipherSuite>) -> usize {
     let provider = CryptoProvider {
         cipher_suites,
-        ..default_provider()
+        ..tls_provider()
     };
     let config = ClientConfig::builder_with_provider(Arc::new(provider))
         .with_safe_default_protocol_versions()

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use futures::future::try_join_all;
-use rand::RngCore as _;
+use rand::Rng as _;
 use roost_mqtt::client::{Client, QoS};
 
 use crate::harness::DeviceCredential;

@@ -7,7 +7,7 @@ use std::{env, fs};
 use anyhow::{Context as _, ensure};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use roost_chaos::harness::{Fleet, ServiceClient, Timeout, until};
 
 use crate::recovery::files::{self, copy_folder};

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use clap::Args;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::distr::{Alphanumeric, SampleString as _};
 use reqwest::Method;
 use roost::files;

@@ -4,8 +4,8 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use rtnetlink::packet_route::address::{AddressAttribute, AddressFlags, CacheInfo};
-use rtnetlink::{AddressAddRequest, Handle};
+use rtnetlink::packet_route::address::AddressFlags;
+use rtnetlink::{AddressMessageBuilder, Handle};
 
 /// The index of `lo`, in every network namespace.
 pub(super) const LOOPBACK: u32 = 1;
@@ -31,23 +31,18 @@ impl Netlink {
         ip: IpAddr,
         lifetime: Duration,
     ) -> io::Result<()> {
-        let mut request = self.request(interface, ip).replace();
-        // The preferred lifetime stays zero, so outgoing connections do not use the address as their source.
-        let mut lifetimes = CacheInfo::default();
-        lifetimes.ifa_valid = u32::try_from(lifetime.as_secs()).unwrap_or(u32::MAX);
-        // Duplicate detection takes seconds, and fails permanently if the former holder is a moment late.
-        let flags = AddressFlags::Nodad | AddressFlags::Noprefixroute;
-        let attributes = [
-            AddressAttribute::CacheInfo(lifetimes),
-            AddressAttribute::Flags(flags),
-        ];
-        request.message_mut().attributes.extend(attributes);
+        let message = host_address(interface, ip)
+            // The preferred lifetime is zero, so outgoing connections do not use the address as their source.
+            .lifetimes(0, u32::try_from(lifetime.as_secs()).unwrap_or(u32::MAX))
+            // Duplicate detection takes seconds, and fails permanently if the former holder is a moment late.
+            .flags(AddressFlags::NoDad | AddressFlags::NoPrefixRoute);
+        let request = self.0.address().replace(message.build());
         request.execute().await.map_err(to_io)
     }
 
     /// Removes an address. Succeeds if the address or its interface no longer exists.
     pub(super) async fn remove(&self, interface: u32, ip: IpAddr) -> io::Result<()> {
-        let message = self.request(interface, ip).message_mut().clone();
+        let message = host_address(interface, ip).build();
         let is_gone = |error: &io::Error| {
             error.kind() == io::ErrorKind::AddrNotAvailable
                 || error.raw_os_error() == Some(nix::libc::ENODEV)
@@ -57,14 +52,14 @@ impl Netlink {
             _ => Ok(()),
         }
     }
+}
 
-    /// Builds a request with a host prefix. With its network's prefix the address would be a secondary one, and be
-    /// removed along with the machine's primary address.
-    fn request(&self, interface: u32, ip: IpAddr) -> AddressAddRequest {
-        self.0
-            .address()
-            .add(interface, ip, if ip.is_ipv4() { 32 } else { 128 })
-    }
+/// Describes an address with a host prefix. With its network's prefix the address would be a secondary one, and be
+/// removed along with the machine's primary address.
+fn host_address(interface: u32, ip: IpAddr) -> AddressMessageBuilder<IpAddr> {
+    AddressMessageBuilder::<IpAddr>::new()
+        .ifindex(interface)
+        .address(ip, if ip.is_ipv4() { 32 } else { 128 })
 }
 
 fn to_io(error: rtnetlink::Error) -> io::Error {

@@ -3,9 +3,11 @@
 use std::io::{self, Read as _};
 use std::net::{IpAddr, SocketAddr};
 
-use nix::libc::{AF_INET, AF_INET6, AF_NETLINK, IPPROTO_TCP, NETLINK_SOCK_DIAG};
+use nix::libc::{
+    AF_INET, AF_INET6, AF_NETLINK, IPPROTO_TCP, NETLINK_SOCK_DIAG, NLMSG_DONE, NLMSG_ERROR,
+};
 use roost_cluster::ClientConnection;
-use rtnetlink::packet_core::{NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NLMSG_DONE, NLMSG_ERROR};
+use rtnetlink::packet_core::{NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST};
 use socket2::{Domain, Protocol, Socket, Type};
 
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
@@ -131,7 +133,7 @@ fn exchange(
             let body = rest
                 .get(HEADER_BYTES..length)
                 .ok_or(io::ErrorKind::InvalidData)?;
-            if let NLMSG_DONE | NLMSG_ERROR = u16::from_ne_bytes([low, high]) {
+            if let NLMSG_DONE | NLMSG_ERROR = u16::from_ne_bytes([low, high]).into() {
                 return match body
                     .first_chunk()
                     .map_or(0, |code| i32::from_ne_bytes(*code))

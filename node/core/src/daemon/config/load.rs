@@ -68,7 +68,7 @@ fn extract(mut figment: Figment, file: &Path) -> Result<(Figment, NodeConfig), C
         };
         let problem = Problem::of(error, &figment);
         if let Some(text) = text_of_variable(&problem) {
-            figment = figment.merge(Serialized::default(&problem.path.join("."), text));
+            figment = figment.merge(Serialized::default(problem.path.join("."), text));
             continue;
         }
         let single_value = problem.value.as_ref().filter(|value| {
@@ -86,7 +86,7 @@ fn extract(mut figment: Figment, file: &Path) -> Result<(Figment, NodeConfig), C
                 .collect(),
             value => vec![value.clone()],
         };
-        figment = figment.merge(Serialized::default(&problem.path.join("."), list));
+        figment = figment.merge(Serialized::default(problem.path.join("."), list));
     }
 }
 

@@ -25,7 +25,7 @@ impl Problem {
             .into_iter()
             .next()
             .unwrap_or_else(|| Error::from("it cannot be parsed".to_owned()));
-        let mut path = error.path;
+        let mut path = error.path.clone();
         let root = figment.find_value("").ok();
         let mut value = root.as_ref();
         for name in &path {
@@ -43,7 +43,7 @@ impl Problem {
         }
         Self {
             path,
-            kind: error.kind,
+            kind: error.kind.clone(),
             value,
         }
     }
@@ -121,6 +121,7 @@ impl Problem {
             Kind::Unsupported(found) | Kind::UnsupportedKey(found, _) => {
                 format!("cannot be {}", describe_actual(found))
             }
+            other => format!("is wrong: {other}"),
         }
     }
 }

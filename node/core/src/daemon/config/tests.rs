@@ -7,10 +7,6 @@ use roost_model::limits::{DEFAULT_PARTITIONS, MAX_PARTITIONS};
 
 use super::*;
 
-#[expect(
-    clippy::result_large_err,
-    reason = "figment's own error type in its test harness"
-)]
 fn with_file(toml: &str, check: impl FnOnce(&mut Jail, &Path)) {
     Jail::expect_with(|jail| {
         jail.clear_env();

@@ -20,7 +20,7 @@ pub(super) fn complete(config: &mut NodeConfig, sources: &Figment) {
 fn default_workers(sources: &Figment, section: &str, cores: usize) -> Option<usize> {
     let is_configured = ["workers", "max_connections", "max_handshakes"]
         .iter()
-        .any(|key| sources.contains(&format!("{section}.{key}")));
+        .any(|key| sources.contains(format!("{section}.{key}")));
     (!is_configured).then_some((cores / 2).clamp(1, MAX_DEFAULT_WORKERS))
 }
 

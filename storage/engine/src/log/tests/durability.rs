@@ -35,7 +35,7 @@ fn child_that_is_killed() {
         for group in 0..4 {
             let log = store.group(GroupId(group)).unwrap();
             scope.spawn(move || {
-                for index in 1.. {
+                for index in 1..=u64::MAX {
                     let report = Box::new(move |result: Result<(), EngineError>| {
                         result.unwrap();
                         println!("durable {group} {index}");

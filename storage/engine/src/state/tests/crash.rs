@@ -26,7 +26,7 @@ fn open_small(dir: &Path) -> StateStore {
 fn child_that_is_killed() {
     let dir = child_dir();
     let store = open_small(&dir);
-    for round in 0.. {
+    for round in 0..=u32::MAX {
         let mut batch = Batch::default();
         batch.put(SMALL, row_key(round).as_bytes(), b"s");
         batch.put(LARGE, row_key(round).as_bytes(), "v".repeat(600).as_bytes());
