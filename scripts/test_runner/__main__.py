@@ -42,11 +42,9 @@ class Run:
 
     def check_and_build(self) -> Job:
         """Runs the checks and installations beside the compiler, and returns the build."""
-        own_tests = [sys.executable, "-B", "-m", "unittest", "discover", "tests"]
-        checks = [
-            Job("format", ["cargo", "fmt", "--all", "--", "--check"]),
-            Job("runner", own_tests, ROOT / "scripts/test_runner"),
-        ]
+        checks = [Job("format", ["cargo", "fmt", "--all", "--", "--check"])]
+        # The playbooks' modules need `cryptography`, which the SDKs' environment has.
+        own_tests = ["sh", "-c", '"$(../python-env.sh)" -B -m unittest discover tests']
         sdks = {
             "ROOST_PYTHON": Job("Python SDKs", ["scripts/python-env.sh"]),
             "ROOST_NODE_PATH": Job("npm SDKs", ["scripts/node-env.sh"]),
@@ -54,6 +52,7 @@ class Run:
         if self.scope == "all":
             checks += [
                 *sdks.values(),
+                Job("runner", own_tests, ROOT / "scripts/test_runner"),
                 Job("scripts", ["scripts/lint-scripts.sh"]),
                 Job("dashboard", ["scripts/dashboard.sh", "--check"]),
                 Job("dependencies", ["scripts/check-dependencies.sh"]),

@@ -123,7 +123,10 @@ impl<H: Hub> Workload<H> {
     ) -> anyhow::Result<()> {
         let renewal = Request::Renew {
             held: held.clone(),
-            csr: csr(device, &KeyPair::generate()?)?,
+            csr: csr(
+                device,
+                &KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?,
+            )?,
         };
         for request in [Request::Connect(held.clone()), renewal] {
             for _ in 0..nodes {
@@ -149,7 +152,7 @@ impl<H: Hub> Workload<H> {
         device: &str,
         request: impl FnOnce(String) -> Request,
     ) -> anyhow::Result<Certificate> {
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let bundle = self
             .expect(device, request(csr(device, &key)?), &[200])
             .await?;

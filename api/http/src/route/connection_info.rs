@@ -54,13 +54,16 @@ mod tests {
 
     /// Returns a CA's certificate, and a server certificate that it has signed.
     fn ca_and_server(name: &str) -> (Vec<u8>, Vec<u8>) {
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, name);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let ca = params.self_signed(&key).unwrap();
         let server = CertificateParams::new(["hub.example".to_owned()]).unwrap();
-        let server = server.signed_by(&KeyPair::generate().unwrap(), &Issuer::new(params, key));
+        let server = server.signed_by(
+            &KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+            &Issuer::new(params, key),
+        );
         (ca.der().to_vec(), server.unwrap().der().to_vec())
     }
 

@@ -58,7 +58,7 @@ async fn framework_errors_get_the_standard_error_body() {
     });
     let mut client = Client::connect(listener.address).await;
     client
-        .send("POST /json HTTP/1.1\r\nHost: hub\r\nContent-Length: 0\r\n\r\n")
+        .send("POST /json HTTP/1.1\r\nHost: hub\r\nContent-Type: application/json\r\nContent-Length: 0\r\n\r\n")
         .await;
     assert_refusal(&client.response().await, 400, "GenericBadRequest");
 }

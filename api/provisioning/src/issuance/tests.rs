@@ -39,7 +39,7 @@ fn new_signer() -> Signer {
 }
 
 fn csr(params: &CertificateParams) -> Vec<u8> {
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     params.serialize_request(&key).unwrap().der().to_vec()
 }
 
@@ -208,7 +208,9 @@ fn only_an_issued_certificate_may_be_followed_by_too_many_others() {
     assert_eq!(record.recent[0].id.serial.len(), ISSUED_SERIAL_BYTES);
     let mut params = parameters("pump");
     params.serial_number = Some(vec![1; ISSUED_SERIAL_BYTES + 1].into());
-    let other = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
+    let other = params
+        .self_signed(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
+        .unwrap();
     let surplus = [other.der(); MAX_CHAIN_CERTIFICATES];
     for (leaf, is_accepted) in [(&record.newest.into(), true), (other.der(), false)] {
         let chain = CertificateChain::new(std::iter::once(leaf).chain(surplus));
@@ -227,7 +229,9 @@ fn a_common_name_may_be_any_directory_string() {
         let mut params = parameters("other");
         params.distinguished_name.push(DnType::CommonName, name);
         parse(&csr(&params)).unwrap();
-        let certificate = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
+        let certificate = params
+            .self_signed(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
+            .unwrap();
         let facts = CertificateFacts::read(certificate.der()).unwrap();
         assert_eq!(facts.common_name.as_deref(), Some("pump"));
     }
@@ -265,11 +269,20 @@ fn a_certificate_never_outlives_its_ca() {
 fn an_external_certificate_must_have_the_key_of_the_ca() {
     let issuance = generate_authority("fleet", true, NOW).unwrap();
     assert!(issuance.csr.is_some() && issuance.chain.is_empty());
-    let root = Issuer::new(parameters("root"), KeyPair::generate().unwrap());
+    let root = Issuer::new(
+        parameters("root"),
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+    );
     let mut params = parameters("fleet");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let own_key = KeyPair::try_from(issuance.key.as_slice()).unwrap();
-    for (key, is_usable) in [(own_key, true), (KeyPair::generate().unwrap(), false)] {
+    for (key, is_usable) in [
+        (own_key, true),
+        (
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+            false,
+        ),
+    ] {
         let der = params.signed_by(&key, &root).unwrap().der().to_vec();
         let signer = Signer {
             authority: CertificateAuthority::new("fleet", der, NOW).unwrap(),

@@ -16,7 +16,7 @@ const TOKEN: &str = "valid";
 
 /// Starts a site with a self-signed certificate for `name`, and returns a call to it.
 async fn site(name: &str) -> SiteCall {
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let params = rcgen::CertificateParams::new([name.to_owned()]).unwrap();
     let certificate = params.self_signed(&key).unwrap();
     let provider = Arc::new(tls_provider());

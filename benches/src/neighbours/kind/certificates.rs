@@ -55,7 +55,7 @@ pub(super) async fn connect(node: &Node, size: Size) -> anyhow::Result<Connect> 
 fn certificate() -> anyhow::Result<(CertificateDer<'static>, PrivateKeyDer<'static>)> {
     let names = (0..NAMES).map(|number| format!("{number:0>50}.example"));
     let params = CertificateParams::new(names.collect::<Vec<_>>())?;
-    let key = KeyPair::generate()?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     let certificate = params.self_signed(&key)?.der().clone();
     let key = PrivatePkcs8KeyDer::from(key.serialize_der());
     Ok((certificate, PrivateKeyDer::Pkcs8(key)))

@@ -51,7 +51,7 @@ pub(super) struct Reads {
 
 pub(super) async fn issuer(node: &Node, size: Size) -> anyhow::Result<Issuer> {
     node.device(NAME).await?;
-    let pkcs8 = rcgen::KeyPair::generate()?.serialize_der();
+    let pkcs8 = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?.serialize_der();
     let key = EcdsaKeyPair::from_pkcs8(
         &ECDSA_P256_SHA256_FIXED_SIGNING,
         &pkcs8,
@@ -112,9 +112,9 @@ fn server_tls() -> anyhow::Result<(String, Arc<ServerConfig>)> {
     let mut ca = rcgen::CertificateParams::default();
     ca.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
     ca.distinguished_name.push(rcgen::DnType::CommonName, NAME);
-    let ca_key = rcgen::KeyPair::generate()?;
+    let ca_key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     let pem = ca.self_signed(&ca_key)?.pem();
-    let key = rcgen::KeyPair::generate()?;
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     let leaf = rcgen::CertificateParams::new(["127.0.0.1".to_owned()])?
         .signed_by(&key, &rcgen::Issuer::new(ca, ca_key))?;
     let config = ServerConfig::builder_with_provider(Arc::new(tls_provider()))

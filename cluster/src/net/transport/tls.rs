@@ -218,8 +218,8 @@ fn roots(
 
 /// Reads the certificates in a PEM file. Fails if there are none.
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TransportError> {
-    let found: Vec<_> = CertificateDer::pem_file_iter(path)
-        .and_then(|certificates| certificates.collect())
+    let found: Vec<_> = CertificateDer::pem_slice_iter(read_text(path)?.as_bytes())
+        .collect::<Result<_, _>>()
         .map_err(|error| describe_pem_error(&error))
         .map_err(file_error(path))?;
     if found.is_empty() {
@@ -229,9 +229,14 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TransportEr
 }
 
 fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TransportError> {
-    let key = PrivateKeyDer::from_pem_file(path);
+    let key = PrivateKeyDer::from_pem_slice(read_text(path)?.as_bytes());
     key.map_err(|error| describe_pem_error(&error))
         .map_err(file_error(path))
+}
+
+fn read_text(path: &Path) -> Result<String, TransportError> {
+    let bytes = std::fs::read(path).map_err(file_error(path))?;
+    roost_model::text::decode(&bytes).map_err(file_error(path))
 }
 
 pub(super) fn file_error<E: ToString>(path: &Path) -> impl Fn(E) -> TransportError + '_ {

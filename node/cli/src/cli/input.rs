@@ -33,10 +33,10 @@ pub(super) struct TwinSections {
 pub(super) fn json(label: &str, input: &str) -> anyhow::Result<Box<RawValue>> {
     let error = match document(input) {
         Ok(json) => return Ok(json),
-        Err(error) => error.cause,
+        Err(error) => error,
     };
     let file = Path::new(input.strip_prefix('@').unwrap_or(input));
-    if !files::is_standard(file) && !file.exists() {
+    if !input.starts_with('@') && !files::is_standard(file) && !file.exists() {
         if input.starts_with(char::is_alphanumeric) {
             bail!("{label} is not JSON, and there is no file {input}");
         }
@@ -244,8 +244,9 @@ mod tests {
             (path, "line 2, column 1: key must be a string"),
             (
                 "{interval:10}",
-                "--desired is not JSON: key must be a string",
+                "--desired is not JSON: line 1, column 2: key must be a string",
             ),
+            ("@no-such-file.json", "cannot read no-such-file.json"),
             ("no-such-file.json", "there is no file no-such-file.json"),
             (folder.path().to_str().unwrap(), "a folder, not a file"),
         ] {

@@ -24,7 +24,7 @@ impl KeyKind {
     /// Generates a key. RSA takes from a tenth of a second to several seconds.
     pub(super) fn generate(self) -> Result<KeyPair, PkiError> {
         let Self::Rsa(bits) = self else {
-            return Ok(KeyPair::generate()?);
+            return Ok(KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?);
         };
         let rsa_error = |error: String| PkiError::Rsa(error);
         let key = rsa::PrivateKey::new(&mut rand::rng(), bits);
@@ -118,5 +118,16 @@ mod tests {
             error.contains("passphrase") && error.contains("key.pem"),
             "{error}"
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_elliptic_key_is_on_the_curve_p256() {
+        let key = KeyKind::P256.generate().unwrap();
+        assert_eq!(key.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
     }
 }

@@ -36,7 +36,7 @@ impl Ca {
     pub(super) fn with(name: &str, change: impl FnOnce(&mut CertificateParams)) -> Self {
         let mut params = authority(name);
         change(&mut params);
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let certificate = params.self_signed(&key).unwrap();
         Self {
             der: certificate.der().to_vec(),
@@ -58,7 +58,7 @@ impl Ca {
         let mut params = authority(name);
         change(&mut params);
         params.serial_number = Some(SerialNumber::from(INTERMEDIATE_SERIAL));
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let certificate = params.signed_by(&key, &self.issuer).unwrap();
         let mut intermediates = vec![certificate.der().to_vec()];
         intermediates.extend(self.intermediates.iter().cloned());
@@ -89,7 +89,7 @@ impl Ca {
     ) -> Vec<u8> {
         let mut params = named(common_name);
         change(&mut params);
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         params.signed_by(&key, &self.issuer).unwrap().der().to_vec()
     }
 
@@ -152,7 +152,7 @@ impl Ca {
 }
 
 pub(super) fn self_signed(common_name: &str) -> Vec<u8> {
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     named(common_name).self_signed(&key).unwrap().der().to_vec()
 }
 

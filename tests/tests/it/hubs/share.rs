@@ -13,7 +13,7 @@ fn large_ca_certificate() -> Vec<u8> {
         CustomExtension::from_oid_content(&[1, 3, 6, 1, 4, 1, 32473, 1], vec![0; 1_000_000]);
     params.custom_extensions.push(comment);
     params
-        .self_signed(&KeyPair::generate().unwrap())
+        .self_signed(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
         .unwrap()
         .der()
         .to_vec()

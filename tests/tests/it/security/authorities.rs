@@ -74,7 +74,10 @@ async fn an_x509_version_1_certificate_is_accepted() {
         .distinguished_name
         .push(DnType::CommonName, code.as_str().unwrap());
     let issuer = Issuer::from_ca_cert_pem(pem, key).unwrap();
-    let proof = proof.signed_by(&KeyPair::generate().unwrap(), &issuer);
+    let proof = proof.signed_by(
+        &KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+        &issuer,
+    );
     let verify = format!("{path}/verify");
     expect(200, upload(2, Method::POST, &verify, &proof.unwrap().pem())).await;
 

@@ -107,7 +107,13 @@ async fn new_handshakes_see_the_new_certificate_and_connections_stay() {
     println!("a mismatched key and certificate change nothing");
     let key = folder().join("server-key.pem");
     let good = std::fs::read(&key).unwrap();
-    std::fs::write(&key, rcgen::KeyPair::generate().unwrap().serialize_pem()).unwrap();
+    std::fs::write(
+        &key,
+        rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+            .unwrap()
+            .serialize_pem(),
+    )
+    .unwrap();
     let logged = until("a complaint", WAIT_TIMEOUT, async || {
         let log = cluster().node_log(node(1).id);
         if log.contains("the certificate is not replaced; the previous one stays") {

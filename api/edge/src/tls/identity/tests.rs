@@ -18,8 +18,8 @@ fn params(name: &str) -> CertificateParams {
 }
 
 fn issue() -> Issued {
-    let root_key = KeyPair::generate().unwrap();
-    let key = KeyPair::generate().unwrap();
+    let root_key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let mut root = params("root");
     root.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let issuer = Issuer::from_params(&root, &root_key);
@@ -105,7 +105,7 @@ fn a_version_1_certificate_is_refused_with_a_remedy() {
 
 #[test]
 fn a_certificate_that_clients_will_refuse_causes_a_warning() {
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let warning = |params: CertificateParams| {
         let certificate = params.self_signed(&key).unwrap().pem();
         let read = load(certificate.as_bytes(), key.serialize_pem().as_bytes()).unwrap();
@@ -122,7 +122,12 @@ fn a_certificate_that_clients_will_refuse_causes_a_warning() {
 
 #[test]
 fn the_issuers_revocation_list_is_kept_and_reported_if_it_expires_first() {
-    let authority = |name| Issuer::new(params(name), KeyPair::generate().unwrap());
+    let authority = |name| {
+        Issuer::new(
+            params(name),
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+        )
+    };
     let list = |issuer: &Issuer<'_, KeyPair>, year| {
         let list = rcgen::CertificateRevocationListParams {
             this_update: rcgen::date_time_ymd(2020, 1, 1),
@@ -135,7 +140,7 @@ fn the_issuers_revocation_list_is_kept_and_reported_if_it_expires_first() {
         list.signed_by(issuer).unwrap().pem().unwrap()
     };
     let root = authority("root");
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let mut leaf = params("hub");
     leaf.not_after = rcgen::date_time_ymd(2040, 1, 1);
     let uris = ["ldap://hub/other", "http://hub:443/root.crl"].map(str::to_owned);

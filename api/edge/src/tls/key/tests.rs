@@ -21,7 +21,7 @@ fn reason(bytes: &[u8]) -> InvalidKey {
 
 #[test]
 fn a_key_is_read_in_every_form() {
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     for bytes in [
         key.serialize_der(),
         key.serialize_pem().into_bytes(),

@@ -32,7 +32,7 @@ impl ResolvesServerCert for FixedServerCert {
 }
 
 fn server() -> Server {
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let params = CertificateParams::new(vec!["hub".to_owned()]).unwrap();
     let certificate = params.self_signed(&key).unwrap();
     let mut roots = RootCertStore::empty();
@@ -55,7 +55,7 @@ type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
 /// Returns an expired certificate, which this verifier must still accept.
 fn expired() -> Identity {
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let mut params = CertificateParams::default();
     params.not_after = date_time_ymd(1999, 1, 1);
     let certificate = params.self_signed(&key).unwrap();

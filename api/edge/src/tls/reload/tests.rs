@@ -11,7 +11,7 @@ use super::*;
 use crate::tls::CertificateFiles;
 
 fn write(folder: &Path, name: &str) -> TlsSettings {
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
     params.distinguished_name.push(DnType::CommonName, name);
     let certificate = params.self_signed(&key).unwrap();
@@ -69,7 +69,7 @@ fn a_failed_reload_keeps_the_old_certificate() {
     let folder = tempfile::tempdir().unwrap();
     let files = write(folder.path(), "old");
     let tls = files.load().unwrap();
-    let other = KeyPair::generate().unwrap();
+    let other = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     fs::write(&files.key, other.serialize_pem()).unwrap();
     let refused = tls.reload().unwrap_err();
     assert!(matches!(refused, TlsError::Use { .. }), "{refused}");

@@ -162,7 +162,7 @@ fn every_change_has_a_revision_of_its_own() {
 fn authority(name: &str) -> CertificateAuthority {
     let mut params = rcgen::CertificateParams::default();
     params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let der = params.self_signed(&key).unwrap().der().to_vec();
     CertificateAuthority::new(name, der, NOW).unwrap()
 }

@@ -28,7 +28,7 @@ impl Authority {
         let mut params = CertificateParams::new(Vec::new()).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.distinguished_name.push(DnType::CommonName, name);
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let pem = params.self_signed(&key).unwrap().pem();
         Authority {
             issuer: Issuer::new(params, key),
@@ -39,7 +39,7 @@ impl Authority {
     /// Writes a node's certificate, its key and a file of the `trusted` CAs.
     fn issue(&self, dir: &Path, node: NodeId, trusted: &[&Authority]) -> CertificatePaths {
         let name = format!("node-{node}.roost.internal");
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let params = CertificateParams::new(vec![name.clone()]).unwrap();
         let certificate = params.signed_by(&key, &self.issuer).unwrap();
         let write = |suffix: &str, text: String| {
@@ -107,11 +107,15 @@ fn hello(node: NodeId) -> Hello {
 }
 
 #[tokio::test]
-async fn a_transport_returns_its_trusted_cas() {
+async fn a_transport_reads_its_trusted_cas_despite_byte_order_marks() {
     let fixture = Fixture::new();
     let other = Authority::new("other");
     let trusted = [&fixture.authority, &other];
     let paths = fixture.authority.issue(fixture.dir.path(), A, &trusted);
+    for file in [&paths.ca, &paths.certificate, &paths.key] {
+        let text = std::fs::read_to_string(file).unwrap();
+        std::fs::write(file, format!("\u{feff}{text}")).unwrap();
+    }
     let transport = TcpTransport::bind(loopback(), &paths).unwrap();
     let pems = trusted.map(|authority| authority.pem.as_str());
     let expected = pems.map(|pem| CertificateDer::from_pem_slice(pem.as_bytes()).unwrap());

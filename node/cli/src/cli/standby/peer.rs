@@ -63,7 +63,7 @@ mod tests {
 
     #[test]
     fn a_key_in_the_file_of_a_ca_is_not_sent() {
-        let key = rcgen::KeyPair::generate().unwrap();
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let ca = rcgen::CertificateParams::default()
             .self_signed(&key)
             .unwrap();

@@ -56,7 +56,10 @@ impl Problem {
             .iter()
             .filter(|name| name.parse::<usize>().is_err());
         let key = names.map(String::as_str).collect::<Vec<_>>().join(".");
-        let place = variables::of(&key).unwrap_or_else(|| file.display().to_string());
+        let is_unknown = matches!(self.kind, Kind::UnknownField(..));
+        let place = variables::of(&key)
+            .or_else(|| variables::inside(&key).filter(|_| is_unknown))
+            .unwrap_or_else(|| file.display().to_string());
         ConfigError::Unreadable {
             place,
             problem: format!("{key} {}", self.message()).trim().to_owned(),

@@ -163,6 +163,10 @@ fn an_unknown_key_is_an_error_that_names_it() {
         jail.set_env("ROOST_MQTT__PORT", "1");
         let error = NodeConfig::load(file).unwrap_err().to_string();
         assert!(error.contains("port"), "{error}");
+        jail.clear_env();
+        jail.set_env("ROOST_LOGS__FORMAT", "json");
+        let error = NodeConfig::load(file).unwrap_err().to_string();
+        assert!(error.starts_with("ROOST_LOGS__FORMAT: logs "), "{error}");
     });
 }
 

@@ -32,6 +32,13 @@ pub(super) fn of(key: &str) -> Option<String> {
     })
 }
 
+/// Returns an environment variable that sets a key inside the table `key`, if there is one.
+pub(super) fn inside(key: &str) -> Option<String> {
+    let prefix = name(key) + SEPARATOR;
+    let mut variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    variables.find(|variable| variable.to_ascii_uppercase().starts_with(&prefix))
+}
+
 fn name(key: &str) -> String {
     let key = key.replace('.', SEPARATOR);
     format!("{PREFIX}{}", key.to_ascii_uppercase())

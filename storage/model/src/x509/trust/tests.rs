@@ -229,7 +229,7 @@ fn constraints_and_key_usage_are_enforced() {
 fn a_device_cannot_sign_for_another_one() {
     let ca = Ca::new("root");
     // Present a non-CA leaf as an intermediate.
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let mut params = rcgen::CertificateParams::default();
     params.not_before = date_time_ymd(2026, 1, 1);
     params.not_after = date_time_ymd(2028, 1, 1);
@@ -239,7 +239,10 @@ fn a_device_cannot_sign_for_another_one() {
         .distinguished_name
         .push(rcgen::DnType::CommonName, "dev2");
     let forged = params
-        .signed_by(&rcgen::KeyPair::generate().unwrap(), &rogue)
+        .signed_by(
+            &rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+            &rogue,
+        )
         .unwrap();
     let chain = CertificateChain::from_der(vec![forged.der().to_vec(), leaf]).unwrap();
     assert!(store(&ca).verify(&chain, "dev2", NOW).is_err());
