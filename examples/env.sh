@@ -16,6 +16,8 @@ export DEVICE_CONNECTION_STRING OWNER_CONNECTION_STRING SERVICE_CONNECTION_STRIN
 # These make the SDKs trust the hub's CA. The first two replace the system's CAs, so install packages before.
 export SSL_CERT_FILE="$roost_data/ca.pem" REQUESTS_CA_BUNDLE="$roost_data/ca.pem"
 export NODE_EXTRA_CA_CERTS="$roost_data/ca.pem"
+# The Node.js SDKs need this to reach a hub by its IP address.
+export NODE_OPTIONS="--require \"$PWD/examples/node/ip-address.js\""
 
 if [ -f examples/venv/bin/activate ]; then . examples/venv/bin/activate; fi
 

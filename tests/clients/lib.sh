@@ -7,6 +7,7 @@ cd "$(dirname "$0")"
 root=$(cd ../../.. && pwd)
 cache=${ROOST_CACHE:-$HOME/.cache/roost}/clients
 export PYTHONDONTWRITEBYTECODE=1
+export NODE_OPTIONS="--require \"$root/examples/node/ip-address.js\""
 
 # Ends the script because the client cannot be installed. The summary lists it as not run.
 unavailable() { # REASON

@@ -302,8 +302,9 @@ test("the SDKs work through a key rotation and while the provider is down", asyn
   const { ca, event_hub } = hub.manifest;
   const words = ["--host", HOST, "--stream", event_hub.match(/EntityPath=([^;]+)/)[1], "--device", "lamp", "--ca", ca];
   const trust = { NODE_EXTRA_CA_CERTS: ca, REQUESTS_CA_BUNDLE: ca, SSL_CERT_FILE: ca, NO_PROXY: HOST, no_proxy: HOST };
+  const preload = path.join(__dirname, "../../../examples/node/ip-address.js");
   const programs = [
-    start(process.execPath, ["--no-deprecation", path.join(__dirname, "../node/token_credential.js"), ...words], trust),
+    start(process.execPath, ["--require", preload, path.join(__dirname, "../node/token_credential.js"), ...words], trust),
     start(python, [path.join(__dirname, "../python/token_credential.py"), ...words], trust),
   ];
   const use = async (token) => {

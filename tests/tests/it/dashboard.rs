@@ -32,8 +32,7 @@ fn run_scenarios(script: &str, folder: &str, arguments: &[String], last: &str) {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let modules = ["api/http/ui", "tests/tests/node"].map(|package| node_modules(&root, package));
     let output = Command::new("node")
-        // Suppresses the warning about IP addresses as TLS server names.
-        .args(["--no-deprecation", "--test-reporter=spec"])
+        .arg("--test-reporter=spec")
         .arg(root.join("tests/tests/browser").join(script))
         .arg(roost_binary().unwrap())
         .arg(scratch(folder))

@@ -31,9 +31,7 @@ impl Example {
         command.args(["-ec", r#". examples/env.sh; exec "$@""#, "sh"]);
         if script.starts_with("node/") {
             let modules = path_from_script("scripts/node-env.sh").await;
-            command
-                .args(["node", "--no-deprecation"])
-                .env("NODE_PATH", modules);
+            command.arg("node").env("NODE_PATH", modules);
         } else {
             command.arg(interpreter().await).arg("-uB");
         }

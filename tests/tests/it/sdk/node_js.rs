@@ -31,8 +31,8 @@ pub(crate) async fn run_with(
         .iter()
         .flat_map(|(name, value)| [format!("--{name}"), (*value).to_owned()]);
     let output = Command::new("node")
-        // Suppresses the warning about IP addresses as TLS server names.
-        .arg("--no-deprecation")
+        .arg("--require")
+        .arg(folder.join("../../../examples/node/ip-address.js"))
         .arg(folder.join(script))
         .args(arguments)
         .arg("--ca")

@@ -162,7 +162,7 @@ def mqtt_js_speaks_both_versions_over_tls_and_websocket(hub):
     user = hub.device("js", "device")
     modules = os.environ.get("ROOST_NODE_PATH")
     modules = modules or subprocess.check_output([REPOSITORY / "scripts/node-env.sh"], text=True).strip()
-    script = ["node", "--no-deprecation", REPOSITORY / "tests/tests/node/plain.js"]
+    script = ["node", REPOSITORY / "tests/tests/node/plain.js"]
     environment = {**os.environ, "NODE_PATH": modules}
     subprocess.run([*script, hub.nodes[0], hub.ca, user, hub.passwords[user]], env=environment, check=True, timeout=120)
 
