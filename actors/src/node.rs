@@ -324,7 +324,7 @@ impl Context {
         capped.map_err(|error| HubError::new(ErrorCode::ServerError, error.to_string()))
     }
 
-    /// Like [`Context::section`], without the ceilings.
+    /// Returns a section of the hub's settings, without the ceilings.
     pub fn uncapped_section<S: SettingsSection>(&self) -> Result<S, HubError> {
         let limits = self.limits();
         let meta = self.meta_state();

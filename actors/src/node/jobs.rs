@@ -157,7 +157,7 @@ pub(crate) fn ordering_time(job: &Job, spec: &JobSpec) -> Timestamp {
     }
 }
 
-/// Returns a partition's copy of a job's spec. Its start time is the job's [`ordering_time`].
+/// Returns a partition's copy of a job's spec. Its start time is the job's `ordering_time`.
 pub fn share_spec(job: &Job, spec: &JobSpec, partition: PartitionId, count: u16) -> JobSpec {
     JobSpec {
         targets: spec.targets.in_partition(partition, count),

@@ -214,7 +214,7 @@ impl Context {
         }
     }
 
-    /// Like [`Self::pace`], but returns `false` instead of waiting.
+    /// Like `pace`, but returns `false` instead of waiting.
     pub fn try_pace(&self, class: OperationClass) -> bool {
         !self.is_throttling() || self.try_rate(&Demand::one(class, None)).is_ok()
     }

@@ -60,7 +60,7 @@ pub enum AtLeader {}
 /// The partition actor at the partition's leader.
 #[derive(Debug)]
 pub enum AtPartitionActor {}
-/// A device's actor at the partition's leader. See [`crate::leader::device`].
+/// A device's actor at the partition's leader.
 #[derive(Debug)]
 pub enum AtDeviceActor {}
 

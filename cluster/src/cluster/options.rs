@@ -7,7 +7,7 @@ use crate::runtime::ConsensusRuntime;
 use crate::store::DiskTimeouts;
 use crate::zone::Zone;
 
-/// The optional parts of [`Cluster::launch_with`](crate::Cluster::launch_with).
+/// The optional parts of [`Cluster::launch`](crate::Cluster::launch).
 #[derive(Debug, Clone, Default)]
 pub struct LaunchOptions {
     pub(super) runtime: Option<ConsensusRuntime>,

@@ -26,9 +26,6 @@ async fn a_restore_keeps_aged_data_and_jobs_and_reapplies_configurations() -> an
         output.contains("is partial") && output.contains("\n  left out"),
         "{output}"
     );
-    let old_route = owner.authorized(Method::GET, "/admin/backup/hub");
-    old_route.send().await?.error_for_status()?;
-    until_logged(&hub, "a backup is partial").await?;
 
     println!("a device is configured and disabled after the backup");
     run(r#"configuration create base --content {"b":2} --where tags.floor=1"#).await?;

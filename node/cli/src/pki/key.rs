@@ -90,6 +90,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn an_elliptic_key_is_on_the_curve_p256() {
+        let key = KeyKind::P256.generate().unwrap();
+        assert_eq!(key.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
+    }
+
+    #[test]
     fn an_rsa_key_has_the_requested_length() {
         let key = KeyKind::Rsa(2048).generate().unwrap();
         assert_eq!(key.algorithm(), &rcgen::PKCS_RSA_SHA256);
@@ -118,16 +124,5 @@ mod tests {
             error.contains("passphrase") && error.contains("key.pem"),
             "{error}"
         );
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_elliptic_key_is_on_the_curve_p256() {
-        let key = KeyKind::P256.generate().unwrap();
-        assert_eq!(key.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
     }
 }
