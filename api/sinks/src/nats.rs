@@ -5,6 +5,7 @@ mod login;
 mod probe;
 mod protocol;
 
+use std::collections::HashSet;
 use std::fmt::Write as _;
 
 use futures::future::BoxFuture;
@@ -26,6 +27,9 @@ use protocol::{PublishResponse, is_header_name};
 
 const DEFAULT_PORT: u16 = 4222;
 const WINDOW: usize = 256;
+const ID_HEADER: &str = "Nats-Msg-Id";
+/// Carries the id instead if the stream refuses it without having the message. It is no longer, so the message still fits.
+const UNCHECKED_ID_HEADER: &str = "Roost-Id";
 
 pub(crate) struct Settings {
     servers: Vec<Server>,
@@ -140,7 +144,7 @@ pub(crate) fn header_block(
     endpoint: Option<&str>,
     message: &RoutedMessage,
 ) -> String {
-    let mut block = format!("NATS/1.0\r\nNats-Msg-Id: {}", global_id(hub, message));
+    let mut block = format!("NATS/1.0\r\n{ID_HEADER}: {}", global_id(hub, message));
     if let Some(endpoint) = endpoint {
         let _ = write!(block, "/{endpoint}/{}", message.enqueued_at.as_millis());
     }
@@ -161,6 +165,7 @@ impl JetStream {
         verdicts: &mut [Verdict],
     ) -> Result<(), SinkError> {
         let mut in_flight = 0;
+        let mut without_id = HashSet::new();
         self.connection.begin_batch();
         for (index, message) in batch.iter().enumerate() {
             let headers = header_block(&self.hub, self.endpoint.as_deref(), message);
@@ -185,8 +190,20 @@ impl JetStream {
         }
         while in_flight > 0 {
             let (index, reply) = self.connection.next_reply().await?;
-            if let Some(unsettled @ Verdict::Unsent) = verdicts.get_mut(index) {
-                *unsettled = verdict(reply, || self.subject.fill(batch[index]));
+            let Some(unsettled @ Verdict::Unsent) = verdicts.get_mut(index) else {
+                continue;
+            };
+            let (message, response) = (batch[index], response(&reply));
+            let subject = || self.subject.fill(message);
+            if response.as_ref().is_ok_and(PublishResponse::is_id_blocked)
+                && without_id.insert(index)
+            {
+                let headers = header_block(&self.hub, self.endpoint.as_deref(), message);
+                let headers = headers.replacen(ID_HEADER, UNCHECKED_ID_HEADER, 1);
+                self.connection
+                    .publish(&subject(), index, &headers, &message.event.body);
+            } else {
+                *unsettled = verdict(response, subject);
                 in_flight -= 1;
             }
         }
@@ -224,18 +241,28 @@ impl Sink for JetStream {
     }
 }
 
-/// Classifies a reply. Only a stream's acknowledgement counts as delivery, because any subscriber can reply.
-fn verdict(reply: Reply, subject: impl Fn() -> String) -> Verdict {
+/// Parses a stream's response. Any subscriber can reply too.
+fn response(reply: &Reply) -> Result<PublishResponse, &'static str> {
+    match reply {
+        Reply::Payload(payload) => serde_json::from_slice(payload)
+            .map_err(|_| "the reply is not a stream's acknowledgement"),
+        Reply::NoResponders => Err("no stream found"),
+    }
+}
+
+/// Only a stream's acknowledgement with a sequence number counts as delivery.
+fn verdict(response: Result<PublishResponse, &str>, subject: impl Fn() -> String) -> Verdict {
     let failed = |kind, reason: &str| {
         Verdict::Failed(SinkError::new(
             kind,
             format!("subject {}: {reason}", subject()),
         ))
     };
-    let Reply::Payload(payload) = reply else {
-        return failed(FailureKind::NotFound, "no stream found");
-    };
-    match serde_json::from_slice::<PublishResponse>(&payload) {
+    match response {
+        Ok(PublishResponse::Stored { seq: 0, .. }) => failed(
+            FailureKind::Transient,
+            "the stream has not stored the message",
+        ),
         Ok(PublishResponse::Stored { .. }) => Verdict::Accepted,
         Ok(PublishResponse::Failed { error }) if error.is_too_large() => {
             Verdict::Refused(error.to_string(), None)
@@ -244,9 +271,30 @@ fn verdict(reply: Reply, subject: impl Fn() -> String) -> Verdict {
             failed(FailureKind::Throttled, &error.to_string())
         }
         Ok(PublishResponse::Failed { error }) => failed(FailureKind::Transient, &error.to_string()),
-        Err(_) => failed(
-            FailureKind::NotFound,
-            "the reply is not a stream's acknowledgement",
-        ),
+        Err(reason) => failed(FailureKind::NotFound, reason),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_duplicate_counts_as_stored_only_with_a_sequence_number() {
+        for (payload, is_stored) in [
+            (r#"{"stream":"s","seq":7,"duplicate":true}"#, true),
+            (r#"{"stream":"s","seq":0,"duplicate":true}"#, false),
+            (
+                r#"{"error":{"code":409,"err_code":10158},"stream":"s","seq":0}"#,
+                false,
+            ),
+        ] {
+            let response = response(&Reply::Payload(payload.into()));
+            assert_eq!(response.as_ref().unwrap().is_id_blocked(), !is_stored);
+            assert_eq!(
+                verdict(response, String::new) == Verdict::Accepted,
+                is_stored
+            );
+        }
     }
 }

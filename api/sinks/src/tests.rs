@@ -33,7 +33,7 @@ pub(crate) fn message(device: &str, properties: &[(&str, &str)], body: &str) -> 
     routed(device, &event)
 }
 
-fn routed(device: &str, event: &Event) -> RoutedMessage {
+pub(crate) fn routed(device: &str, event: &Event) -> RoutedMessage {
     let origin = Origin {
         identity: &Identity::device(DeviceId::parse(device).unwrap()),
         generation: Generation(7),

@@ -95,6 +95,26 @@ def invalid_http_and_web_sockets_are_reported(hub):
         expect_warning(hub, connection, frame, cause)
 
 
+def frames_before_an_invalid_one_are_read(hub):
+    def masked(opcode, payload):
+        length = bytes([0x80 | len(payload)]) if len(payload) < 126 else struct.pack(">BH", 0xFE, len(payload))
+        return bytes([0x80 | opcode]) + length + bytes(4) + payload
+
+    owner = dict(part.split("=", 1) for part in hub.owner.split(";"))
+    hub.run("device", "create", "closing")
+    password = token(owner["HostName"], owner["SharedAccessKey"], "iothubowner")
+    connection = dial(hub, HTTPS)
+    connection.sendall(upgrade(hub, "mqtt"))
+    assert b" 101 " in connection.recv(4096)
+    connection.sendall(masked(2, connect("closing", f"{hub.nodes[0]}/closing/?api-version=2021-04-12", password)))
+    assert connection.recv(4096).endswith(b"\x20\2\0\0")
+    topic = b"devices/closing/messages/events/"
+    publish = struct.pack(">H", len(topic)) + topic + b"last words"
+    # Paho for Java closes with its code as text.
+    connection.sendall(masked(2, bytes([0x30, len(publish)]) + publish) + masked(8, b"1000"))
+    until("the message", lambda: "last words" in hub.run("telemetry", "closing", "--json"))
+
+
 def invalid_amqp_is_reported(hub):
     def frame(descriptor, *fields):
         body = b"".join(fields)
@@ -113,6 +133,7 @@ if __name__ == "__main__":
         a_registration_ends_with_its_cause,
         invalid_tls_is_reported,
         invalid_http_and_web_sockets_are_reported,
+        frames_before_an_invalid_one_are_read,
         invalid_amqp_is_reported,
     ]
     with contextlib.closing(Hub(*sys.argv[1:4], "--nodes", "1")) as hub:

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use actix_web::web::{Bytes, BytesMut};
 use actix_ws::{CloseCode, CloseReason, Item, Message, MessageStream, Session};
+use futures::FutureExt as _;
 use futures::future::{self, Either};
 use tokio::io::AsyncWriteExt;
 use tokio::net::UnixStream;
@@ -103,7 +104,15 @@ async fn inbound(
     mut messages: MessageStream,
     mut writer: WriteHalf<'_>,
 ) -> Inbound {
-    while let Some(message) = messages.recv().await {
+    let mut has_failed = false;
+    loop {
+        // The stream reports an invalid frame before the valid ones that preceded it in the same read.
+        let next = if has_failed {
+            messages.recv().now_or_never().flatten()
+        } else {
+            messages.recv().await
+        };
+        let Some(message) = next else { break };
         let bytes = match message {
             Ok(Message::Binary(bytes)) => bytes,
             Ok(Message::Continuation(
@@ -121,13 +130,21 @@ async fn inbound(
                 return Inbound::Ended(CloseCode::Unsupported);
             }
             Err(actix_ws::ProtocolError::Overflow) => return Inbound::Ended(CloseCode::Size),
-            Err(_) => return Inbound::Ended(CloseCode::Protocol),
+            Err(_) if has_failed => break,
+            Err(_) => {
+                has_failed = true;
+                continue;
+            }
         };
         if writer.write_all(&bytes).await.is_err() {
             return Inbound::Refused;
         }
     }
-    Inbound::Ended(CloseCode::Normal)
+    Inbound::Ended(if has_failed {
+        CloseCode::Protocol
+    } else {
+        CloseCode::Normal
+    })
 }
 
 /// Copies from the hub to the device. Returns `None` if the device has disconnected.

@@ -14,6 +14,9 @@ use crate::forms::authentication;
 /// Service Bus looks like a transient error.
 const MAX_PROPERTY_BYTES: usize = 32 << 10;
 const MAX_PROPERTIES_BYTES: usize = 64 << 10;
+/// RabbitMQ copies the content type and encoding unchecked into short strings of AMQP 0-9-1. A longer one closes the
+/// connection of every consumer that gets the message.
+const MAX_SYMBOL_BYTES: usize = 255;
 
 #[derive(Debug, thiserror::Error)]
 #[error("its properties exceed the limits of Service Bus: 32 KiB for one, 64 KiB for all")]
@@ -28,7 +31,8 @@ pub(super) fn of(
     let id =
         system(SystemProperty::MessageId).map_or_else(|| global_id(hub, message), str::to_owned);
     // The content type and encoding are AMQP symbols, which must be ASCII.
-    let symbol = |name| system(name).filter(|text| text.is_ascii()).map(Into::into);
+    let is_symbol = |text: &&str| text.is_ascii() && text.len() <= MAX_SYMBOL_BYTES;
+    let symbol = |name| system(name).filter(is_symbol).map(Into::into);
     let properties = Properties {
         message_id: Some(id.into()),
         correlation_id: system(SystemProperty::CorrelationId).map(|id| id.to_owned().into()),
@@ -86,6 +90,22 @@ pub(super) fn of(
 mod tests {
     use super::*;
     use crate::tests::{hub, message};
+
+    #[test]
+    fn a_content_type_is_left_out_unless_it_fits_a_short_string() {
+        for (length, is_kept) in [(255, true), (256, false)] {
+            let event = roost_model::Event {
+                system: vec![(SystemProperty::ContentType, "x".repeat(length))],
+                ..Default::default()
+            };
+            let message = crate::tests::routed("d", &event);
+            let converted = of(&hub(), EndpointType::EventHubs, &message).unwrap();
+            assert_eq!(
+                converted.properties.unwrap().content_type.is_some(),
+                is_kept
+            );
+        }
+    }
 
     #[test]
     fn only_service_bus_limits_the_size_of_properties() {

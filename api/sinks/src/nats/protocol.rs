@@ -5,6 +5,8 @@ use serde::Deserialize;
 /// JetStream's error codes for a message or headers that exceed the stream's size limit.
 const MESSAGE_TOO_LARGE: u64 = 10054;
 const HEADERS_TOO_LARGE: u64 = 10097;
+/// Its error code for an id that is noted, but whose message is not stored.
+const DUPLICATE_IN_PROCESS: u64 = 10158;
 
 /// The fields of the server's `INFO` line that a publisher needs.
 #[derive(Default, Deserialize)]
@@ -24,8 +26,8 @@ pub(super) enum PublishResponse {
     Failed {
         error: StreamError,
     },
-    #[expect(dead_code, reason = "the fields distinguish it from other replies")]
     Stored {
+        #[expect(dead_code, reason = "it distinguishes this from other replies")]
         stream: String,
         seq: u64,
     },
@@ -38,6 +40,19 @@ pub(super) struct StreamError {
     #[serde(default)]
     err_code: u64,
     description: Option<String>,
+}
+
+impl PublishResponse {
+    /// Returns whether the stream refuses the message's id without having stored the message.
+    ///
+    /// A replicated stream notes an id before it checks its limits, and keeps it for the duplicate window even if it
+    /// refuses the message. NATS 2.10 then reports a duplicate of the sequence number 0, and later releases an error.
+    pub(super) fn is_id_blocked(&self) -> bool {
+        match self {
+            Self::Stored { seq, .. } => *seq == 0,
+            Self::Failed { error } => error.err_code == DUPLICATE_IN_PROCESS,
+        }
+    }
 }
 
 impl StreamError {

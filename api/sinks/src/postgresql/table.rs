@@ -21,10 +21,11 @@ const INSERT: &str = "\
         AS given (sequence, millis, source, device, module, properties, system, body, bytes) \
     ON CONFLICT DO NOTHING";
 /// Finds the unique indexes in which distinct events can conflict: those with neither the event id nor a serial,
-/// identity or UUID column.
+/// identity or UUID column. A partition's own indexes count too.
 const OTHER_UNIQUE_INDEXES: &str = "\
-    SELECT string_agg(indexrelid::regclass::text, ' or ') FROM pg_index i \
-    WHERE indrelid = $1::regclass AND (indisunique OR indisexclusion) AND NOT (\
+    SELECT string_agg(indexrelid::regclass::text, ' or ') FROM pg_index i JOIN pg_class c ON c.oid = indexrelid \
+    WHERE (indrelid = $1::regclass OR NOT relispartition AND indrelid IN (SELECT relid FROM pg_partition_tree($1::regclass))) \
+    AND (indisunique OR indisexclusion) AND NOT (\
         SELECT count(*) FILTER (WHERE attname IN ('hub', 'partition', 'sequence')) = 3 \
             OR count(*) FILTER (WHERE attidentity <> '' OR attgenerated = '' AND pg_get_expr(adbin, adrelid) ~ 'nextval|uuid') > 0 \
         FROM pg_attribute LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum) \

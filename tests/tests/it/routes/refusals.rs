@@ -86,6 +86,21 @@ async fn a_table_that_refuses_every_row_keeps_them_waiting_and_one_that_drops_ro
     );
     let rows = table.call("sql SELECT body->>'s', length(body_bytes) FROM events WHERE properties->>'fw' LIKE '1.2_' ORDER BY sequence");
     assert_eq!(rows.await.unwrap(), "|16\n|14\nC:\\u0000x|\n1|\n");
+
+    println!("a unique index of one partition");
+    table
+        .call(
+            "sql ALTER TABLE events RENAME TO plain; \
+             CREATE TABLE events (LIKE plain, PRIMARY KEY (hub, partition, sequence, enqueued_at)) PARTITION BY RANGE (enqueued_at); \
+             CREATE TABLE rest PARTITION OF events DEFAULT; CREATE UNIQUE INDEX own ON rest ((body->>'n'))",
+        )
+        .await
+        .unwrap();
+    send(&hub, &device, &[], &numbered([30, 31, 30, 31])).await;
+    assert_eq!(
+        sum(&until_caught_up(&hub, "postgresql").await, "setAsideCount"),
+        3
+    );
     table.stop().await.unwrap();
 }
 
