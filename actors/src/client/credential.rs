@@ -1,7 +1,7 @@
 //! Binds work to the [credential](roost_model::credential) that requested it.
 
 use roost_model::credential::ServiceCredential;
-use roost_model::{Action, Actions, Permissions};
+use roost_model::{Action, Actions, Level, Permissions};
 
 use super::HubClient;
 use crate::wire::error::HubError;
@@ -19,9 +19,15 @@ impl HubClient {
         self.context.revalidate_service(credential, needed)
     }
 
-    /// Returns whether the restrictions of `access.least_privilege` apply to an action. They always apply to an action
-    /// that is granted only through a role.
+    /// Returns whether policies lack the indirect access that their permissions gave them in release 0.7. Until the
+    /// upgrade is finished, the setting `access.least_privilege` decides.
+    pub fn is_least_privilege(&self) -> bool {
+        self.level() >= Level::V0_8 || self.context.access().least_privilege
+    }
+
+    /// Returns whether the restrictions of least privilege apply to an action. They always apply to an action that is
+    /// granted only through a role.
     pub fn enforces_least_privilege(&self, permissions: Permissions, action: Action) -> bool {
-        self.context.access().least_privilege || !permissions.rights().allows(action)
+        self.is_least_privilege() || !permissions.rights().allows(action)
     }
 }

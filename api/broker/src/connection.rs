@@ -165,9 +165,15 @@ impl Connection {
         self.session.max_message_bytes()
     }
 
-    /// Returns whether the profile requires a refused publish to be acknowledged and dropped. This applies if the
+    /// Returns whether a publish past a limit is dropped like a denied one, as it is until the upgrade from 0.7 is
+    /// finished.
+    pub fn drops_past_limits(&self) -> bool {
+        self.drops_denied() && self.hub.edge.client().level() < roost_model::Level::V0_8
+    }
+
+    /// Returns whether the profile requires a denied publish to be acknowledged and dropped. This applies if the
     /// protocol could otherwise only close the connection.
-    pub fn drops_refused(&self) -> bool {
+    pub fn drops_denied(&self) -> bool {
         self.profile.drops_denied()
     }
 

@@ -91,7 +91,7 @@ impl Profile {
 
     /// Returns whether a denied publish of an MQTT 3.1.1 client is acknowledged and dropped, instead of closing its
     /// connection (`onDenied`).
-    pub(crate) fn drops_denied(&self) -> bool {
+    pub fn drops_denied(&self) -> bool {
         self.drops_denied
     }
 

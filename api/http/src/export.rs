@@ -3,7 +3,7 @@
 //! Only a few chunks are buffered ahead of the socket. If the export fails, the connection is aborted, so that the
 //! client cannot mistake a partial export for a complete one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use actix_web::web::Bytes;
 use futures::{Stream, stream};
@@ -13,7 +13,7 @@ use roost_model::plain::{CLIENT_MODULE_OWNER, Login};
 use tokio::sync::mpsc;
 
 use crate::call::Caller;
-use crate::dto::{AuthenticationDocument, Contents, ExportLine};
+use crate::dto::{Contents, ExportLine};
 use crate::error::ApiError;
 use crate::key_guard::KeyGuard;
 use crate::{metrics, offload};
@@ -83,16 +83,16 @@ pub(crate) async fn next(
         .iter()
         .map(|exported| exported.record.identity.device.clone());
     let logins = roost_broker::read_logins(hub, devices.collect()).await?;
-    let records = identities.iter().map(|exported| &exported.record);
-    let records = records.filter(|_| contents.keys).collect();
-    let hidden = guard.hidden(records).await?;
+    if contents.keys {
+        guard.check_export(&identities).await?;
+    }
     metrics::exported(identities.len());
     let twins = identities
         .iter()
         .filter_map(|exported| exported.twin.bytes());
     let size = twins.map(Bytes::len).sum::<usize>() + identities.len() * RECORD_BYTES;
     let lines = move || {
-        lines(identities, logins, contents, &hidden)
+        lines(identities, logins, contents)
             .map(Bytes::from)
             .map_err(ApiError::internal)
     };
@@ -114,7 +114,6 @@ pub fn export_lines(
             keys: true,
             twins: true,
         },
-        &BTreeSet::new(),
     )
 }
 
@@ -122,7 +121,6 @@ fn lines(
     identities: Vec<ExportedIdentity>,
     mut logins: BTreeMap<DeviceId, Login>,
     contents: Contents,
-    hidden_keys: &BTreeSet<DeviceId>,
 ) -> Result<Vec<u8>, serde_json::Error> {
     let mut text = Vec::new();
     for identity in identities {
@@ -134,15 +132,7 @@ fn lines(
         let login = logins
             .remove(&record.identity.device)
             .filter(|_| !record.identity.is_module());
-        let is_hidden =
-            !record.identity.is_module() && hidden_keys.contains(&record.identity.device);
-        let replacement =
-            is_hidden.then(|| AuthenticationDocument::without_secrets(&record.authentication));
-        let mut line = ExportLine::new(identity, login, contents);
-        if let Some(authentication) = replacement {
-            line.authentication = authentication;
-        }
-        line.write_to(&mut text)?;
+        ExportLine::new(identity, login, contents).write_to(&mut text)?;
     }
     Ok(text)
 }

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use roost_actors::client::ExportedIdentity;
 use roost_edge::Edge;
-use roost_model::{Action, DeviceId, IdentityRecord};
+use roost_model::{Action, DeviceId, ErrorCode, IdentityRecord};
 use roost_provisioning::devices_with_enrollment_keys;
+use roost_service::prelude::*;
 
 use crate::call::Call;
 use crate::error::ApiError;
@@ -14,9 +16,9 @@ use crate::error::ApiError;
 pub(crate) struct KeyGuard(pub(crate) Option<Edge>);
 
 impl KeyGuard {
-    /// Under `access.least_privilege`, such keys need the same action as the keys of enrollments.
+    /// Such keys need the same action as the keys of enrollments.
     pub(crate) fn for_call(call: &Call) -> Self {
-        let is_restricted = call.edge().access().least_privilege
+        let is_restricted = call.hub().is_least_privilege()
             && call.allows(Action::ReadKeys)
             && !call.allows(Action::WriteEnrollments);
         Self(is_restricted.then(|| call.edge().clone()))
@@ -31,5 +33,38 @@ impl KeyGuard {
             Some(hub) => Ok(Box::pin(devices_with_enrollment_keys(hub, records)).await?),
             None => Ok(BTreeSet::new()),
         }
+    }
+
+    /// Fails if one of `identities` has a hidden key. An export without that key could not restore its device.
+    pub(crate) async fn check_export(
+        &self,
+        identities: &[ExportedIdentity],
+    ) -> Result<(), ApiError> {
+        let records = identities.iter().map(|exported| &exported.record);
+        let Some(device) = self.hidden(records.collect()).await?.pop_first() else {
+            return Ok(());
+        };
+        Err(ApiError::new(
+            ErrorCode::IotHubUnauthorizedAccess,
+            format!(
+                "the keys of {device} can obtain a certificate, so exporting them needs {}; or exclude the keys",
+                Action::WriteEnrollments.requirement()
+            ),
+        ))
+    }
+
+    /// Checks the whole registry with [`Self::check_export`], for a response that cannot explain a failure once it has
+    /// begun. Reads nothing unless some hub issues certificates.
+    pub(crate) async fn check_registry(&self) -> Result<(), ApiError> {
+        let issues = |hub: &Edge| hub.client().has_issuing_authority();
+        if let Some(hub) = &self.0
+            && hub.all_hubs().iter().any(issues)
+        {
+            let mut exporter = hub.client().exporter()?;
+            while let Some(identities) = exporter.next().await? {
+                self.check_export(&identities).await?;
+            }
+        }
+        Ok(())
     }
 }

@@ -168,7 +168,7 @@ fn check_profile(hub: &HubClient, device: &DeviceId, name: Option<&str>) -> Resu
         && get_profile(hub, name)?.is_some_and(|named| named.profile.reaches_other_devices(device))
     {
         let text = format!(
-            "the profile {name:?} lets {device} reach other devices' topics, so under least privilege its login needs \
+            "the profile {name:?} lets {device} reach other devices' topics, so its login needs \
              the role contributor or the right ServiceConnect, and a token for the whole hub"
         );
         return Err(ApiError::new(ErrorCode::IotHubUnauthorizedAccess, text));

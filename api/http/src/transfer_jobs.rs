@@ -148,15 +148,19 @@ async fn export_registry(
     job: &TransferJob,
     audit: &JobAudit,
 ) -> Result<(), JobError> {
-    let mut contents = Contents {
+    let contents = Contents {
         keys: !job.spec.exclude_keys,
         twins: job.spec.has_twins,
     };
     let mut guard = KeyGuard(None);
-    if hub.export_omits_enrollment_keys(job) {
+    if hub.export_forbids_enrollment_keys(job) {
         guard.0 = audit.edge_of(hub);
         // Without an edge, those keys cannot be told from the others.
-        contents.keys &= guard.0.is_some() || !hub.has_issuing_authority();
+        if contents.keys && guard.0.is_none() {
+            return Err(JobError::Failed(
+                "the hub is not served by this node".to_owned(),
+            ));
+        }
     }
     let lines = stream::try_unfold(
         (hub.clone(), hub.exporter()?, guard),

@@ -12,11 +12,13 @@ use roost_model::document::{
     HistorySettings, JobSettings, KafkaSettings, MqttLimits, MqttSettings, SettingsSection,
     ThrottleSettings, TunnelSettings,
 };
-use roost_model::{ETag, ErrorCode, InvalidConfiguration, Precondition};
+use roost_model::{ETag, ErrorCode, InvalidConfiguration, Level, Precondition};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
 use self::configuration::ConfigurationExt as _;
+
+const LEAST_PRIVILEGE: &str = "least_privilege";
 
 /// The sections that are stored as separate documents.
 const SECTIONS: &[&dyn Section] = &[
@@ -132,6 +134,7 @@ pub impl HubClient {
             }
             version = changed.filter(|at| at.0 > version.0).unwrap_or(version);
         }
+        settings[AccessSettings::NAME][LEAST_PRIVILEGE] = self.is_least_privilege().into();
         Ok((settings, version))
     }
 
@@ -145,6 +148,13 @@ pub impl HubClient {
         mut changes: Map<String, Value>,
         precondition: Precondition,
     ) -> Result<(Value, ETag), HubError> {
+        let access = changes.get(AccessSettings::NAME);
+        if self.level() >= Level::V0_8 && access.is_some_and(|it| it[LEAST_PRIVILEGE] == false) {
+            return Err(invalid(InvalidConfiguration::Setting {
+                key: format!("{}.{LEAST_PRIVILEGE}", AccessSettings::NAME),
+                problem: "is always true since release 0.8: give the policy the permission that it lacks instead".to_owned(),
+            }));
+        }
         let (_, read) = self.configuration()?;
         check_precondition(precondition, Some(self.settings()?.1), "the configuration")?;
         let precondition = match precondition {

@@ -96,7 +96,7 @@ impl Dialer {
                 confinement
                     .violate(&format!(
                         "{address} is an address of a node, which only the first hub may reach \
-                 (under least privilege, only its owner) \
+                 (for import and export jobs, only its owner) \
                  unless the operator changes routing.denied_networks"
                     ))
                     .map_err(|failure| SinkError::from(failure).with_cause(Cause::DeniedNetwork))

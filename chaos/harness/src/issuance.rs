@@ -22,8 +22,11 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// A request about one device.
 #[derive(Debug, Clone)]
 pub enum Request {
-    /// Creates or replaces its individual enrollment, with this key as both its keys.
-    PutEnrollment(SymmetricKey),
+    /// Creates its individual enrollment, with `key` as both its keys, or replaces it if `replaces`.
+    PutEnrollment {
+        key: SymmetricKey,
+        replaces: bool,
+    },
     /// Sends `csr` over EST, with this value of `Authorization`.
     Enroll {
         authorization: String,
@@ -141,8 +144,11 @@ impl<H: Hub> Workload<H> {
     async fn enroll(&mut self, device: &str, key: SymmetricKey) -> anyhow::Result<Certificate> {
         let password = format!("{device}:{}", key.to_base64());
         let authorization = format!("Basic {}", STANDARD.encode(password));
-        self.expect(device, Request::PutEnrollment(key), &[200])
-            .await?;
+        for (replaces, statuses) in [(false, &[200, 409][..]), (true, &[200])] {
+            let key = key.clone();
+            self.expect(device, Request::PutEnrollment { key, replaces }, statuses)
+                .await?;
+        }
         self.obtain(device, |csr| Request::Enroll { authorization, csr })
             .await
     }

@@ -75,9 +75,16 @@ fn to_https(
         request.header("Host", node.hub().as_str()).body(csr)
     };
     Ok(match request {
-        Request::PutEnrollment(key) => node
-            .authorized(Method::PUT, &format!("/enrollments/{device}"))
-            .json(&enrollment(&key)),
+        Request::PutEnrollment { key, replaces } => {
+            let request = node
+                .authorized(Method::PUT, &format!("/enrollments/{device}"))
+                .json(&enrollment(&key));
+            if replaces {
+                request.header("If-Match", "*")
+            } else {
+                request
+            }
+        }
         Request::Enroll { authorization, csr } => {
             est(node, csr).header("Authorization", authorization)
         }

@@ -19,6 +19,6 @@ mod source;
 
 pub(crate) use enrollments::{export_enrollments, import_enrollments};
 pub(crate) use export::{export, export_identities_to_temporary, export_to_temporary};
-pub(crate) use import::{Generations, Import};
+pub(crate) use import::{Generations, Import, Tags};
 pub(crate) use imported::Imported;
 pub(crate) use preview::Preview;

@@ -105,6 +105,27 @@ pub fn write(path: &Path, content: &str, access: Access) -> Result<(), FileError
     replace().map_err(write_error)
 }
 
+/// Checks that writing `kind`, such as "a backup", to `path` would replace nothing but an earlier one.
+///
+/// # Errors
+/// `path` is a file with content that `is_same_kind` does not accept.
+pub fn check_replaceable(
+    path: &Path,
+    kind: &str,
+    is_same_kind: impl FnOnce(&Path) -> bool,
+) -> Result<(), FileError> {
+    let is_file = matches!(target(path), Ok(Target::File(_)));
+    let has_content = is_file && fs::metadata(path).is_ok_and(|file| file.len() > 0);
+    if has_content && !is_same_kind(path) {
+        return Err(FileError::new(
+            "write",
+            path,
+            format!("it exists and is not {kind}; choose another name, or delete it"),
+        ));
+    }
+    Ok(())
+}
+
 /// Returns the path with a suffix after its name.
 pub fn beside(path: &Path, suffix: &str) -> PathBuf {
     let mut beside = path.as_os_str().to_owned();

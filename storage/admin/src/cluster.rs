@@ -53,6 +53,17 @@ pub struct ClusterLevel {
     pub level: u8,
 }
 
+/// Something whose behaviour changes when the upgrade is finished.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+pub struct UpgradeChange {
+    /// The name of its hub.
+    pub hub: String,
+    /// What it is, such as `policy service`.
+    pub subject: String,
+    /// How it behaves afterwards.
+    pub change: String,
+}
+
 /// The setting for self-healing.
 #[derive(
     Debug,

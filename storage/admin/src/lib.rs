@@ -44,7 +44,8 @@ pub use address::{AddressMove, AddressStatus};
 pub use certificate::{CertificateAuthority, HubCertificate, NewHubCertificate, RevocationList};
 pub use cluster::NodeDrain;
 pub use cluster::{
-    ClusterKey, ClusterLevel, Healing, HealingChange, JoinNode, ReplicaChecksums, Verification,
+    ClusterKey, ClusterLevel, Healing, HealingChange, JoinNode, ReplicaChecksums, UpgradeChange,
+    Verification,
 };
 pub use connection_info::{ClientPorts, ConnectionInfo};
 pub use endpoint_test::{CheckOutcome, EndpointCheck, EndpointTestResult};

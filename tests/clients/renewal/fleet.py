@@ -37,11 +37,14 @@ class Fleet:
         # On a busy machine, more threads would starve this process, which also links the sites.
         self.turns = threading.Semaphore(16)
         self.scope = site.rest("GET", "/admin/provisioning")["idScope"]
+        self.etag = None
         self.enroll("first")
         self.devices, self.renewed_at, self.waits, self.retries, self.tasks = {}, {}, [], [], []
 
     def enroll(self, ca):
-        group = self.site.rest("PUT", "/enrollmentGroups/line?api-version=2026-11-01", {"certificateAuthorityName": ca})
+        fields = {"certificateAuthorityName": ca, "etag": self.etag}
+        group = self.site.rest("PUT", "/enrollmentGroups/line?api-version=2026-11-01", fields)
+        self.etag = group["etag"]
         self.key = group["attestation"]["symmetricKey"]["primaryKey"]
 
     def member(self, name, site):

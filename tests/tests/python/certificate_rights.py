@@ -1,7 +1,6 @@
 """Who can obtain a certificate from the hub, and what ends it."""
 
 import contextlib
-import json
 from dataclasses import replace
 
 from certificate_client import Device, csr, encode, refused
@@ -41,10 +40,10 @@ class Story(IssuingHub):
         created = self.roost("policy", "create", name, *access)
         return Hub(next(word for word in created.split() if "SharedAccessKey=" in word), self.hub.via)
 
-    def export_job(self, hub, folder):
+    def export_job(self, hub, folder, status="completed"):
         url = f"https://{self.hub.name}/files/{folder}"
         job = hub.call("POST", "/jobs/create", {"type": "export", "outputBlobContainerUri": url})
-        until("the export", lambda: hub.call("GET", f"/jobs/{job['jobId']}")["status"] == "completed")
+        until("the export", lambda: hub.call("GET", f"/jobs/{job['jobId']}")["status"] == status)
         return f"/files/{folder}/devices.txt"
 
     def test_a_right_to_read_reveals_no_key_that_can_obtain_a_certificate(self):
@@ -52,10 +51,13 @@ class Story(IssuingHub):
             listed = hub.call("GET", "/devices")
             equal(without_keys(listed), expected)
             equal(without_keys(hub.call("GET", f"/devices/{one['deviceId']}") for one in listed), expected)
-            equal(without_keys(map(json.loads, hub.request("GET", "/admin/export").text.splitlines())), expected)
+            equal(hub.request("GET", "/admin/export").status_code, 401 if expected else 200)
+            assert hub.request("GET", "/admin/export?excludeKeys=true").ok
 
         reader = self.policy("reading", "--rights", "RegistryRead,ServiceConnect")
         self.hub.call("PUT", "/devices/manual", {"deviceId": "manual"})
+        check_hidden(reader, set())
+        assert reader.request("GET", self.export_job(reader, "of-reader")).ok
         for device in [
             self.member("of-group"),
             self.member("Recased"),
@@ -66,8 +68,6 @@ class Story(IssuingHub):
             self.group("plain", ca=None)("without-ca"),
         ]:
             device.register(None)
-        check_hidden(reader, set())
-        self.roost("hub", "set", "access.least_privilege=true")
         hidden = {"of-group", "Recased", "single", "renamed"}
         check_hidden(reader, hidden)
         self.enroll("/enrollments/serial-2", deviceId="later")
@@ -75,14 +75,11 @@ class Story(IssuingHub):
         check_hidden(reader, hidden)
         check_hidden(self.policy("writing", "--rights", "RegistryWrite"), set())
         check_hidden(self.policy("contributing", "--role", "registry-contributor"), set())
-        exported = reader.request("GET", self.export_job(reader, "of-reader"))
-        equal(without_keys(map(json.loads, exported.text.splitlines())), hidden)
+        equal(reader.request("GET", self.export_job(reader, "incomplete", "failed")).status_code, 404)
         complete = self.export_job(self.hub, "of-owner")
         equal([hub.request("GET", complete).ok for hub in (reader, self.hub)], [False, True])
         for path in ["/enrollments/single/attestationmechanism", "/enrollmentGroups/query?includeKeys=true"]:
             equal(reader.request("POST", path, {"query": "*"}).status_code, 401)
-        self.roost("hub", "set", "access.least_privilege=false")
-        assert reader.request("GET", complete).ok
 
     def test_certificates_end_with_their_identity(self):
         self.roost("enrollment", "create", "certified", "--group", "--ca", "factory", "--issuing-ca", "fleet")
@@ -177,13 +174,12 @@ class Story(IssuingHub):
         self.roost("provisioning", "link", "north.local", "--target-connection-string", owner)
         north = Hub(owner, self.hub.via, self.cluster.binary)
         north.roost("ca", "create", "fleet")
-        north.roost("hub", "set", "access.least_privilege=true")
         self.group("north", iotHubs=["north.local"])("north-1").register(None)
         shown = north.roost("policy", "create", "reading", "--rights", "RegistryRead")
         reader = Hub(next(word for word in shown.split() if "SharedAccessKey=" in word), self.hub.via)
         equal(without_keys(reader.call("GET", "/devices")), {"north-1"})
         for host in ("north.local", self.hub.name):
-            self.hub.call("PUT", "/enrollmentGroups/issued", {"iotHubs": [host]})
+            self.hub.call("PUT", "/enrollmentGroups/issued", {"iotHubs": [host]}, If_Match="*")
             moving.register(None)
             replace(moving, host=host).check_connects()
         held = [

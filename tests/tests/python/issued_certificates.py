@@ -146,20 +146,18 @@ class Story(IssuingHub):
         owner.check_connects()
         self.member("owned").obtain(Device.register)
 
-    def test_least_privilege_keeps_an_enrollment_key_from_taking_over_a_login(self):
+    def test_an_enrollment_key_cannot_take_over_a_login(self):
         member, without_login = self.member("backend"), self.member("no-login")
         for one in (member, without_login):
             one.obtain(Device.est)
-        self.roost("device", "set-profile", "backend", "backend")
         device = member.obtain(Device.est)
-        self.roost("hub", "set", "access.least_privilege=true")
+        self.roost("device", "set-profile", "backend", "backend")
         for code, protocol in [(409000, member.register), (403, member.est)]:
-            assert "least_privilege" in refused(code, protocol, csr("backend")).text
+            assert "has an MQTT login" in refused(code, protocol, csr("backend")).text
             equal(protocol(csr("backend", device.key))[0], device.certificate)
         equal(len(self.issued("backend")), 2)
         device.obtain(Device.renew).obtain(Device.est).check_connects()
         without_login.obtain(Device.est).check_connects()
-        self.roost("hub", "set", "access.least_privilege=false")
 
     def test_only_an_active_ca_signs(self):
         def activate(root, key, fails=True, **options):

@@ -41,7 +41,7 @@ class IssuingHub:
         return Device(self.hub.via, self.cluster.ca, self.hub.name, self.scope, name, **credential)
 
     def enroll(self, path, ca="fleet", **fields):
-        stored = self.hub.call("PUT", f"{path}?api-version=2026-11-01", {"certificateAuthorityName": ca, **fields})
+        stored = self.hub.put(f"{path}?api-version=2026-11-01", {"certificateAuthorityName": ca, **fields})
         return stored["attestation"]["symmetricKey"]["primaryKey"]
 
     def group(self, group, **fields):

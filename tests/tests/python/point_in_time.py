@@ -352,7 +352,7 @@ def every_kind_of_restore_goes_back_and_a_trial_changes_nothing(cluster):
     temporary = hub.folder / "temporary"
     temporary.mkdir()
     restore = ["restore", follower.target, "--at", at, "--temp-dir", temporary]
-    hub.run(*restore, "--cluster", "--name", "trial.local", "--pause-routes")
+    hub.run(*restore, "--cluster", "--name", "trial.local")
     trial = copy.copy(hub)
     trial.owner = hub.owner.replace("source.local", "trial.local")
     check_state(*options_of(trial))

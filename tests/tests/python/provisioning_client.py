@@ -45,6 +45,11 @@ class Hub:
         assert answer.ok, (method, path, answer.status_code, answer.text)
         return answer.json() if answer.content else None
 
+    def put(self, path, body):
+        """Creates or replaces an enrollment or a group."""
+        replace = {"If_Match": "*"} if self.request("GET", path).ok else {}
+        return self.call("PUT", path, body, **replace)
+
     def refusal(self, method, path, body=None, **headers):
         answer = self.request(method, path, body, **headers)
         assert not answer.ok, (method, path, answer.text)

@@ -61,24 +61,20 @@ class Story:
     def replacement(self):
         disabled = {"provisioningStatus": "disabled"}
         for kind in ["enrollments", "enrollmentGroups"]:
-            known, path = f"/{kind}/known-{kind}", f"/{kind}/unknown-{kind}"
-            self.hub.call("PUT", known, {}, If_Match=self.hub.call("PUT", known, disabled)["etag"])
-            self.hub.call("PUT", path, disabled)
-            assert self.hub.call("PUT", path, {})["provisioningStatus"] == "enabled"
-            until("the warning", lambda kind=kind: self.logged("is enabled again", f'"unknown-{kind}"'))
-            assert not self.logged("is enabled again", f'"known-{kind}"')
-
-            assert json.loads(self.hub.roost("provisioning", "set", "--require-if-match", "--json"))["requireIfMatch"]
-            stored = self.hub.call("PUT", path, disabled, If_Match="*")
+            path = f"/{kind}/unknown-{kind}"
+            stored = self.hub.call("PUT", path, disabled)
             code, message = self.hub.refusal("PUT", path, {})
             assert code == 409000 and "If-Match" in message, message
             assert self.hub.call("GET", path)["provisioningStatus"] == "disabled"
             self.hub.call("PUT", path, {}, If_Match=stored["etag"])
             assert self.hub.refusal("PUT", path, {}, If_Match=stored["etag"])[0] == 412001
+            assert self.hub.refusal("PUT", path, stored)[0] == 409000
+            self.hub.call("PUT", path, self.hub.call("GET", path))
             self.hub.call("PUT", f"/{kind}/new", {})
             self.hub.roost("enrollment", "disable", f"unknown-{kind}")
             self.hub.roost("enrollment", "import", "-", text=json.dumps(stored))
-            self.hub.roost("provisioning", "set", "--require-if-match", "false")
+        assert json.loads(self.hub.roost("provisioning", "set", "--require-if-match", "--json"))["requireIfMatch"]
+        assert self.hub.refusal("PATCH", "/admin/provisioning", {"requireIfMatch": False})[0] == 400004
 
     def fields(self):
         for url, shown in [("https://hook.invalid", None), ("https://Hook.invalid?a=b", "https://Hook.invalid?****")]:
@@ -87,6 +83,7 @@ class Story:
             assert stored["customAllocationDefinition"]["webhookUrl"] == (shown or url), stored
             self.hub.call("PUT", "/enrollments/url", stored)
             assert url in self.hub.roost("enrollment", "export", "-")
+            self.hub.call("DELETE", "/enrollments/url")
         self.hub.call("PUT", "/enrollments/policy", {"a": 1, "credentialPolicyName": "default"})
         until("the warning", lambda: self.logged("`credentialPolicyName` is not supported"))
 

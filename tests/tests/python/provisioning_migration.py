@@ -71,11 +71,11 @@ class Migration(Story):
         until(path, lambda: self.hub.request("DELETE", path, If_Match="*").status_code in (204, 404))
 
     def write_back(self, path, fields):
-        checked(self.hub.call("PUT", path, fields))
+        checked(self.hub.put(path, fields))
         credentials = checked(self.hub.call("POST", f"{path}/attestationmechanism"))
         read = checked(self.hub.call("GET", path))
         for change in [{}, {"provisioningStatus": "disabled"}, {"capabilities": {"iotEdge": True}}]:
-            self.hub.call("PUT", path, {**read, **change})
+            self.hub.call("PUT", path, {**read, **change}, If_Match="*")
             assert content(self.hub.call("GET", path)) == content({**read, **change}), (path, change)
         assert self.hub.call("POST", f"{path}/attestationmechanism") == credentials, path
         query = {"query": "{'additional_properties': {}, 'query': 'SELECT *'}"}

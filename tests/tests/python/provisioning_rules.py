@@ -47,7 +47,7 @@ class Story:
         )
 
     def enroll(self, suffix, **fields):
-        self.hub.call("PUT", f"/enrollments/{self.name}-{suffix}", {"attestation": with_key(KEY), **fields})
+        self.hub.put(f"/enrollments/{self.name}-{suffix}", {"attestation": with_key(KEY), **fields})
         return self.device(suffix, KEY)
 
     def strangers(self):
@@ -174,8 +174,9 @@ class Story:
         member, other = (self.device("member", sign(key, f"{self.name}-member")) for key in [good, leaked])
         operation = member.begin()
         state = member.finish(operation)
-        assert other.request("POST", "").status_code == 404
-        assert other.request("GET", f"/operations/{operation}").status_code == 404
+        for seen in [other.request("POST", "").json(), other.register()]:
+            assert seen.get("errorCode") == 409000 and "assignedHub" not in seen, seen
+        assert "assignedHub" not in other.request("GET", f"/operations/{operation}").text
         self.hub.roost("enrollment", "disable", groups[1])
         disabled = {"registrationId": member.name, "status": "disabled"}
         assert other.register() == other.request("POST", "").json() == disabled
@@ -191,6 +192,10 @@ class Story:
         assert [self.hub.call("GET", path) for path in paths] == before
         self.hub.call("DELETE", paths[0], If_Match="*")
         assert single.register()["status"] == "assigned"
+
+        self.hub.roost("enrollment", "enable", groups[1])
+        self.hub.roost("enrollment", "disable", groups[0])
+        assert other.register()["status"] == "assigned"
         for group in groups:
             self.hub.call("DELETE", f"/enrollmentGroups/{group}")
 

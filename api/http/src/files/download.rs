@@ -25,7 +25,7 @@ pub(crate) async fn download(call: &Call, file: &StoredFile) -> Result<HttpRespo
     {
         call.require(action)?;
         if file.may_have_enrollment_keys()
-            && call.edge().access().least_privilege
+            && call.hub().is_least_privilege()
             && call.hub().has_issuing_authority()
         {
             call.require(Action::WriteEnrollments)?;

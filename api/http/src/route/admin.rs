@@ -11,6 +11,7 @@ mod hub_share;
 mod hubs;
 mod standby;
 mod standby_copy;
+mod upgrade;
 
 use super::row::routes;
 
@@ -29,7 +30,9 @@ routes! {
         {extension, audit("drain node"), bounds(Buffered, Unthrottled, NoGrowth)},
     DELETE "/admin/cluster/nodes/{id}/drain"           Operator       => drain::delete
         {extension, audit("resume node"), bounds(NoBody, Unthrottled, NoGrowth)},
-    POST   "/admin/cluster/upgrade"                    Operator       => cluster::upgrade
+    GET    "/admin/cluster/upgrade"                    Operator       => upgrade::changes
+        {extension, bounds(NoBody, Unthrottled, NoGrowth)},
+    POST   "/admin/cluster/upgrade"                    Operator       => upgrade::finish
         {extension, audit("finish upgrade"), bounds(Buffered, Unthrottled, NoGrowth)},
     POST   "/admin/cluster/key"                        Operator       => cluster::replace_key
         {extension, audit("replace cluster key"), bounds(Buffered, Unthrottled, NoGrowth)},

@@ -41,6 +41,9 @@ pub(crate) async fn export(call: Call) -> HandlerResult {
     let details = format!("keys={}; twins={}", contents.keys, contents.twins);
     Record::set_details(&call.request, &details);
     let guard = KeyGuard::for_call(&call);
+    if contents.keys {
+        guard.check_registry().await?;
+    }
     let stream = export::start(call.hub(), call.caller(), contents, guard)?;
     let mut response = HttpResponse::Ok();
     response.insert_header((CONTENT_TYPE, NDJSON));

@@ -104,15 +104,18 @@ impl Plain {
     }
 
     /// Returns whether the connection stays open after a refused publish. MQTT 3.1.1 can refuse QoS 1 and 2 only by
-    /// closing, unless the profile is set to drop them. A throttled message is never dropped, because a retry succeeds.
+    /// closing, unless the profile is set to drop those on forbidden topics.
     pub(super) fn stays_open_after(&self, link: &Link, refusal: &Refusal, qos: u8) -> bool {
         let is_v5 = link.packets.codec.is_v5();
-        let drops = qos == 0 || self.connection.drops_refused();
+        let drops = qos == 0 || self.connection.drops_past_limits();
         match (refusal.code(), disconnect_code(refusal)) {
             (ErrorCode::ThrottlingException | ErrorCode::DeviceThrottlingLimitExceeded, _) => {
                 is_v5 || qos == 0
             }
-            (ErrorCode::IotHubUnauthorizedAccess, _) | (_, Code::QuotaExceeded) => is_v5 || drops,
+            (ErrorCode::IotHubUnauthorizedAccess, _) => {
+                is_v5 || qos == 0 || self.connection.drops_denied()
+            }
+            (_, Code::QuotaExceeded) => is_v5 || drops,
             (_, Code::PacketTooLarge) => !is_v5 && drops,
             _ => false,
         }

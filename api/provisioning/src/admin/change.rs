@@ -26,7 +26,7 @@ const TRANSACTION_BYTES: usize = 512 * 1024;
 pub(super) enum Mode {
     Create,
     Put,
-    /// A `PUT` without `If-Match`, at a hub that requires that header for replacements.
+    /// A `PUT` without `If-Match`, which replaces only the version that its body has the ETag of.
     PutNew,
     Delete,
 }
@@ -43,6 +43,11 @@ pub(super) struct Change {
 type Outcome = Result<Option<Enrollment>, Error>;
 
 impl Change {
+    fn was_read_from(&self, stored: &Enrollment) -> bool {
+        let etag = self.document.etag.as_deref();
+        matches!(Precondition::from_if_match(etag), Precondition::Matches(etag) if etag == stored.etag())
+    }
+
     fn evaluate(&self, parser: &Parser<'_>, stored: Option<&Enrollment>) -> Outcome {
         let name = parser.kind.name();
         let id = self.id.as_str();
@@ -52,7 +57,7 @@ impl Change {
                 ErrorCode::GenericConflict,
                 format!("the {name} {id:?} exists already"),
             )),
-            (Mode::PutNew, Some(_)) => Err(Error::new(
+            (Mode::PutNew, Some(stored)) if !self.was_read_from(stored) => Err(Error::new(
                 ErrorCode::GenericConflict,
                 format!(
                     "the {name} {id:?} exists already: to replace it, send If-Match with its ETag or *"
@@ -66,17 +71,6 @@ impl Change {
                 .parse(&self.id, self.document.clone(), stored)
                 .map(Some),
         }
-    }
-
-    /// Returns whether the change enables a disabled enrollment that its sender may not know to exist.
-    fn enables_unconditionally(
-        &self,
-        stored: Option<&Enrollment>,
-        after: Option<&Enrollment>,
-    ) -> bool {
-        self.precondition == Precondition::None
-            && stored.is_some_and(|stored| !stored.is_enabled)
-            && after.is_some_and(|after| after.is_enabled)
     }
 }
 
@@ -118,7 +112,7 @@ impl Administration {
         {
             // Otherwise the caller could bypass the webhook by deleting the enrollment and recreating it without one.
             return Err(Error::not_permitted(
-                "under least privilege only an owner can delete an enrollment with a webhook: disable it instead",
+                "only an owner can delete an enrollment with a webhook: disable it instead",
             ));
         }
         Ok(after)
@@ -198,7 +192,6 @@ impl Administration {
         let rows = store.rows::<Enrollment>(partition, keys.clone()).await?;
         let mut transaction = Transaction::default();
         let mut outcomes = Vec::new();
-        let mut enabled = Vec::new();
         let mut bytes = 0;
         let mut changes_cached_keys = false;
         for ((change, key), row) in changes.iter().zip(keys).zip(rows) {
@@ -208,9 +201,6 @@ impl Administration {
             let stored = row.as_ref().map(|row| &row.value);
             let outcome = self.authorize_change(parser, change, stored).await;
             if let Ok(after) = &outcome {
-                if change.enables_unconditionally(stored, after.as_ref()) {
-                    enabled.push(&change.id);
-                }
                 changes_cached_keys |=
                     stored.and_then(cached_keys_of) != after.as_ref().and_then(cached_keys_of);
                 let value = after.as_ref().map(Enrollment::to_bytes);
@@ -229,9 +219,6 @@ impl Administration {
         if !transaction.writes.is_empty() {
             store.commit(partition, transaction).await?;
         }
-        for id in enabled {
-            self.warn_of_enabling(parser.kind, id);
-        }
         Ok(outcomes)
     }
 
@@ -246,22 +233,9 @@ impl Administration {
                 check_group_conflicts(&*Catalog::of(&self.edge)?, group)?;
             }
             if self.swap_document(&id, etag, after.as_ref()).await? {
-                if change.enables_unconditionally(stored.as_ref(), after.as_ref()) {
-                    self.warn_of_enabling(parser.kind, &change.id);
-                }
                 return Ok(after);
             }
         }
-    }
-
-    fn warn_of_enabling(&self, kind: EnrollmentKind, id: &Id) {
-        tracing::warn!(
-            hub = self.edge.hub_label(),
-            id = id.as_str(),
-            "a disabled {} was replaced without an ETag, and is enabled again; \
-             `roost provisioning set --require-if-match` refuses a PUT that would do so",
-            kind.name()
-        );
     }
 }
 

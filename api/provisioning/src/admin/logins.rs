@@ -156,8 +156,8 @@ fn protected_devices(
 
 fn refusal(device: &DeviceId) -> Error {
     let cause = format!(
-        "the certificate could register as {device}, whose profile reaches other devices' topics, so under \
-         least privilege it needs the role contributor or the right ServiceConnect, and a token for the whole hub"
+        "the certificate could register as {device}, whose profile reaches other devices' topics, so it \
+         needs the role contributor or the right ServiceConnect, and a token for the whole hub"
     );
     Error::new(ErrorCode::IotHubUnauthorizedAccess, cause)
 }

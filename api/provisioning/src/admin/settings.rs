@@ -5,7 +5,7 @@ use roost_admin::provisioning::{
     ProvisioningStatus,
 };
 use roost_model::kv::Keyspace;
-use roost_model::{ConnectionString, ConnectionSubject, ErrorCode};
+use roost_model::{ConnectionString, ConnectionSubject, ErrorCode, Level};
 
 use super::Administration;
 use crate::catalog::{Catalog, hub_of_scope};
@@ -63,10 +63,12 @@ impl Administration {
         Ok(report)
     }
 
-    /// Returns whether a `PUT` without `If-Match` may only create an enrollment.
+    /// Returns whether a `PUT` without `If-Match` may only create an enrollment. The setting decides only until
+    /// the upgrade from 0.7 is finished.
     pub(super) fn requires_if_match(&self) -> Result<bool, Error> {
         let stored = self.edge.client().document::<Settings>("")?;
-        Ok(stored.is_some_and(|(settings, _)| settings.requires_if_match))
+        Ok(self.edge.client().level() >= Level::V0_8
+            || stored.is_some_and(|(settings, _)| settings.requires_if_match))
     }
 
     /// Changes the settings, including the group options.
@@ -74,6 +76,10 @@ impl Administration {
     /// # Errors
     /// 400004 for a malformed scope, 409000 for the scope or name of another hub.
     pub async fn configure(&self, change: ProvisioningChange) -> Result<(), Error> {
+        if change.require_if_match == Some(false) && self.edge.client().level() >= Level::V0_8 {
+            let problem = "it is always true since release 0.8: replace an enrollment with If-Match, which may be *";
+            return Err(Error::field("requireIfMatch", problem));
+        }
         let current = Catalog::of(&self.edge)?.uses_thumbprints;
         let uses_thumbprints = change
             .group_authentication

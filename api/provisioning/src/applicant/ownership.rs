@@ -1,7 +1,7 @@
 //! Protects a registration from the credentials of other enrollments.
 
 use roost_edge::Edge;
-use roost_model::{Authentication, ErrorCode, Identity};
+use roost_model::{Authentication, ErrorCode, Identity, Level};
 
 use super::AuthenticatedDevice;
 use crate::error::Error;
@@ -21,8 +21,8 @@ impl AuthenticatedDevice {
     }
 
     /// Returns an error (409000) if registering through a group would take over an identity that an individual
-    /// enrollment assigned, or another group's identity by means of issued certificates. The error is never stored,
-    /// because the registration would then belong to the group.
+    /// enrollment assigned, an enabled group's identity, or any group's by means of issued certificates. The error is
+    /// never stored, because the registration would then belong to the group.
     pub(super) async fn takeover_refusal(&self, own_hub: &Edge) -> Result<Option<Error>, Error> {
         let enrollment = &self.attested.enrollment;
         let row = self.row.as_ref();
@@ -49,8 +49,14 @@ impl AuthenticatedDevice {
         // A CA identity would accept the caller's new certificate beside its own.
         let would_share = enrollment.issuing_ca().is_some()
             && record.authentication == Authentication::CertificateAuthority;
-        let is_protected =
-            !is_of_group || would_share || issued_registrant(&hub, &record).await?.is_some();
+        let former_group =
+            row.and_then(|row| self.catalog.groups.get(&row.value.group.as_ref()?.key()));
+        let is_of_enabled_group = own_hub.client().level() >= Level::V0_8
+            && former_group.is_some_and(|group| group.is_enabled);
+        let is_protected = !is_of_group
+            || is_of_enabled_group
+            || would_share
+            || issued_registrant(&hub, &record).await?.is_some();
         if !is_protected || accepts_proof(&hub, &record, &self.attested.proof).await? {
             return Ok(None);
         }
@@ -59,8 +65,13 @@ impl AuthenticatedDevice {
         } else {
             "an individual enrollment"
         };
+        let disable = if is_of_enabled_group {
+            "disable that group, "
+        } else {
+            ""
+        };
         let cause = format!(
-            "{owner} has registered this id with another credential: delete its device, or set provisioning's `overwrite`"
+            "{owner} has registered this id with another credential: {disable}delete its device, or set provisioning's `overwrite`"
         );
         Ok(Some(Error::new(ErrorCode::GenericConflict, cause)))
     }

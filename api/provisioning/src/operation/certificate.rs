@@ -160,8 +160,8 @@ impl Placement<'_> {
         Ok(record)
     }
 
-    /// A certificate gives access to a device's plain MQTT login, and a key does not. Under `access.least_privilege`, a
-    /// key therefore obtains a certificate for such a device only with the public key of the previous one.
+    /// A certificate gives access to a device's plain MQTT login, and a key does not. A key therefore obtains a
+    /// certificate for such a device only with the public key of the previous one.
     async fn check_login_access(
         &self,
         hub: &Edge,
@@ -169,7 +169,7 @@ impl Placement<'_> {
         stored: &StoredCertificates,
     ) -> Result<(), Error> {
         let proof = &self.operation.proof;
-        if !matches!(proof, Proof::Key { .. }) || !hub.access().least_privilege {
+        if !matches!(proof, Proof::Key { .. }) || !hub.client().is_least_privilege() {
             return Ok(());
         }
         let device = &record.identity.device;
@@ -181,7 +181,7 @@ impl Placement<'_> {
             return Ok(());
         }
         let cause = format!(
-            "{device} has an MQTT login, so access.least_privilege allows an enrollment's key no certificate for a new private key: renew the certificate instead"
+            "{device} has an MQTT login, so an enrollment's key obtains no certificate for a new private key: renew the certificate instead"
         );
         Err(Error::new(ErrorCode::GenericConflict, cause))
     }

@@ -99,12 +99,11 @@ impl Placement<'_> {
         Err(Error::new(ErrorCode::GenericConflict, cause))
     }
 
-    /// Under `access.least_privilege`, refuses to overwrite a plain MQTT device with a certificate, which would grant
-    /// access to its login.
+    /// Refuses to overwrite a plain MQTT device with a certificate, which would grant access to its login.
     async fn protect_login(&self, hub: &Edge, record: &IdentityRecord) -> Result<(), Error> {
         let is_certificate = matches!(self.operation.proof, Proof::Certificate { .. });
         if !is_certificate
-            || !hub.access().least_privilege
+            || !hub.client().is_least_privilege()
             || accepts_proof(hub, record, &self.operation.proof).await?
         {
             return Ok(());
@@ -115,7 +114,7 @@ impl Placement<'_> {
             return Ok(());
         }
         let cause = format!(
-            "{device} has an MQTT login, so access.least_privilege forbids overwriting its credential"
+            "{device} has an MQTT login, so provisioning does not overwrite its credential"
         );
         Err(Error::new(ErrorCode::GenericConflict, cause))
     }

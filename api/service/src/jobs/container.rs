@@ -76,7 +76,7 @@ pub impl HubClient {
             chunk
         });
         let headers = match job.spec.kind {
-            TransferKind::Export if self.export_omits_enrollment_keys(job) => {
+            TransferKind::Export if self.export_forbids_enrollment_keys(job) => {
                 FileHeaders::of_export(!job.spec.exclude_keys).without_enrollment_keys()
             }
             TransferKind::Export => FileHeaders::of_export(!job.spec.exclude_keys),
@@ -85,10 +85,10 @@ pub impl HubClient {
         store_output(self, url, name, bytes.boxed(), headers, is_confined).await
     }
 
-    /// Returns whether an export must leave out the keys that could obtain a certificate.
-    fn export_omits_enrollment_keys(&self, job: &TransferJob) -> bool {
+    /// Returns whether an export may not contain the keys that could obtain a certificate.
+    fn export_forbids_enrollment_keys(&self, job: &TransferJob) -> bool {
         let needed = Action::WriteEnrollments.into();
-        self.context.access().least_privilege
+        self.is_least_privilege()
             && job.origin().unwrap_or_default().is_some_and(|origin| {
                 self.revalidate_credential(&origin.credential, needed)
                     .is_err()

@@ -183,9 +183,9 @@ async fn find_files(hub: &HubClient, template: &str) -> Result<Vec<JobFile>, Hub
         let is_export = found
             .as_ref()
             .is_some_and(|file| file.export_action().is_some());
-        if is_export && hub.context.access().least_privilege {
+        if is_export && hub.is_least_privilege() {
             return Err(invalid(format!(
-                "{name} is an export of the registry: access.least_privilege forbids links to exports"
+                "{name} is an export of the registry, and a job cannot link to an export"
             )));
         }
         let found = found.and_then(|file| Some((file.content, file.headers.sha256?)));

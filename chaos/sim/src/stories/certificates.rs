@@ -73,13 +73,18 @@ async fn serve(
         Request::Renew { held, csr } => {
             return Ok((200, enroll(Some(chain(held.der)), None, csr).await?));
         }
-        Request::PutEnrollment(key) => {
+        Request::PutEnrollment { key, replaces } => {
+            let precondition = if replaces {
+                Precondition::Any
+            } else {
+                Precondition::None
+            };
             let document = issuance::enrollment(&key);
             let service =
                 service.with_issuer(id, serde_json::from_value(document.clone()).unwrap());
             let document = serde_json::from_value(document).unwrap();
             service
-                .put_enrollment(EnrollmentKind::Individual, id, document, Precondition::None)
+                .put_enrollment(EnrollmentKind::Individual, id, document, precondition)
                 .await?;
             Ok(200)
         }

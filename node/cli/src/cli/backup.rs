@@ -55,10 +55,14 @@ pub(super) struct BackupArgs {
     #[command(subcommand)]
     command: Option<Box<BackupCommand>>,
 
-    /// A file, which is replaced once the backup is complete; a folder; or `-` for standard output. With --follow:
+    /// A file, where an earlier backup is replaced once the new one is complete; a folder; or `-` for standard output. With --follow:
     /// a folder, s3://BUCKET/FOLDER, gs://BUCKET/FOLDER or azure://CONTAINER/FOLDER
     #[arg(value_name = "TARGET", required = true)]
     to: Option<PathBuf>,
+
+    /// Replace TARGET even if it is not a backup
+    #[arg(long)]
+    force: bool,
 
     /// Leave the events and their index out
     #[arg(long)]
@@ -139,6 +143,9 @@ impl BackupArgs {
         }
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let file = output_path(to, client.host())?;
+        if !self.force {
+            files::check_replaceable(&file, "a backup", backup::is_backup)?;
+        }
         let options = Options {
             events: !self.no_events,
             files: !self.no_files,

@@ -1,6 +1,8 @@
 //! `roost export`
 
-use std::path::PathBuf;
+use std::fs::File;
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use roost::files::{self, Target};
@@ -23,7 +25,7 @@ all devices unless they are excluded, so it is readable by its owner only.";
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct ExportArgs {
-    /// The output file, which is replaced if it exists; `-` is standard output
+    /// The output file, which may be an earlier export; `-` is standard output
     #[arg(value_name = "FILE")]
     file: PathBuf,
 
@@ -31,12 +33,19 @@ pub(super) struct ExportArgs {
     #[arg(long)]
     exclude_keys: bool,
 
+    /// Replace FILE even if it is not an export
+    #[arg(long)]
+    force: bool,
+
     #[command(flatten)]
     target: TargetArgs,
 }
 
 impl ExportArgs {
     pub(super) async fn execute(self) -> anyhow::Result<()> {
+        if !self.force {
+            files::check_replaceable(&self.file, "an export", is_export)?;
+        }
         let client = ServiceClient::new(&self.target.resolve()?)?;
         let exported = transfer::export(&client, &self.file, self.exclude_keys).await?;
         let lines = style::count(exported.lines, "device", "devices and modules");
@@ -53,4 +62,10 @@ impl ExportArgs {
         }
         Ok(())
     }
+}
+
+fn is_export(path: &Path) -> bool {
+    let mut start = [0; 6];
+    let read = File::open(path).and_then(|mut file| file.read_exact(&mut start));
+    read.is_ok() && start == *br#"{"id":"#
 }

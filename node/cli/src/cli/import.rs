@@ -10,7 +10,7 @@ use roost::output::{Paint, one_line, outln};
 use roost::{backup, files};
 
 use crate::service::{ServiceClient, TargetArgs};
-use crate::transfer::{Generations, Import, Imported};
+use crate::transfer::{Generations, Import, Imported, Tags};
 
 /// The error file to use when the input is not a regular file.
 const DEFAULT_ERROR_FILE: &str = "roost-import.errors";
@@ -22,7 +22,7 @@ Examples:
   roost import devices.txt --errors failed.txt
   roost import devices.txt --first-line 250001     resume an interrupted import
   roost import devices.txt --keep-generations      keep IoT Edge modules working
-  roost import sites.csv --merge-tags              keep the tags that the file omits
+  roost import sites.csv --replace-tags            remove the tags that the file omits
   roost import sensors.csv --id-column Sensor_ID
   roost import - < devices.txt
   roost import --mosquitto-passwords /etc/mosquitto/passwd --profile unrestricted
@@ -34,8 +34,8 @@ line, each a device or a module, with an optional importMode (createOrUpdate by 
 accepted: multi-line documents, a JSON array of documents, the output of `az iot hub state export`,
 and CSV whose first line names the columns: id, status, …, and tags such as site or tags.room.floor.
 
-An existing device keeps the fields that its line omits. Tags and properties that a line gives
-replace the old ones.";
+An existing device keeps the fields that its line omits. The tags of CSV are merged into the old
+ones. Tags and properties in JSON replace the old ones.";
 
 /// Create, change or delete the devices listed in a file
 #[derive(Debug, Args)]
@@ -77,9 +77,13 @@ pub(super) struct ImportArgs {
     #[arg(long)]
     keep_generations: bool,
 
-    /// Keep the tags that a line does not name, instead of replacing all tags of its device
+    /// Keep the tags that a line does not name, as is the default for CSV
     #[arg(long, conflicts_with_all = ["mosquitto_passwords", "mosquitto_acl"])]
     merge_tags: bool,
+
+    /// Replace all tags of a device by those of its line, as is the default for JSON
+    #[arg(long, conflicts_with_all = ["merge_tags", "mosquitto_passwords", "mosquitto_acl"])]
+    replace_tags: bool,
 
     /// The column of a CSV file that holds the device ids [default: id or deviceId]
     #[arg(long, value_name = "NAME", conflicts_with_all = ["mosquitto_passwords", "mosquitto_acl"])]
@@ -126,9 +130,12 @@ impl ImportArgs {
         } else {
             Generations::New
         };
-        let import = import
-            .with_generations(generations)
-            .with_merge_tags(self.merge_tags);
+        let tags = match (self.merge_tags, self.replace_tags) {
+            (true, _) => Tags::Merge,
+            (_, true) => Tags::Replace,
+            _ => Tags::ByFormat,
+        };
+        let import = import.with_generations(generations).with_tags(tags);
         let imported = import.run().await?;
         for warning in &imported.warnings {
             eprintln!("warning: {}", one_line(warning));

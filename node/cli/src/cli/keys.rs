@@ -6,7 +6,7 @@ use serde_json::Value;
 /// The option `--no-keys` of a command that shows identities or a policy.
 #[derive(Debug, Clone, Copy, Args)]
 pub(super) struct KeyFilter {
-    /// Never print keys, not even in piped output or JSON
+    /// Never print keys, not even in JSON
     #[arg(long)]
     pub(super) no_keys: bool,
 }

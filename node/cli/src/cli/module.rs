@@ -199,8 +199,7 @@ async fn update(
 
 async fn list(device: &DeviceId, keys: KeyFilter, common: &CommonArgs) -> anyhow::Result<()> {
     let client = ServiceClient::new(&common.target.resolve()?)?;
-    let path = ["devices", device.as_str(), "modules"];
-    let modules: Vec<Device> = client.get(&path, &[]).await?.json().await?;
+    let modules = client.modules(device).await?;
     if common.json {
         for mut module in modules {
             keys.apply(&mut module.document);

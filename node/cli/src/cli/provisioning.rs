@@ -50,7 +50,7 @@ enum ProvisioningCommand {
             ignore_case = true
         )]
         group_authentication: Option<AuthenticationType>,
-        /// Refuse a PUT without If-Match for an enrollment or group that exists, as Azure does
+        /// Refuse a PUT without If-Match for an enrollment or group that exists; always true once the upgrade to 0.8 is finished
         #[arg(long, value_name = "true|false", group = "change", num_args = 0..=1, default_missing_value = "true")]
         require_if_match: Option<bool>,
         #[command(flatten)]
@@ -195,9 +195,6 @@ fn show(report: &ProvisioningReport, as_json: bool) -> anyhow::Result<()> {
     outln!("registrations      {}", status.registrations);
     if report.group_authentication == GroupAuthentication::SelfSigned {
         outln!("X.509 groups       selfSigned");
-    }
-    if report.require_if_match {
-        outln!("If-Match           required to replace an enrollment");
     }
     if !status.linked_hubs.is_empty() {
         let mut table = Table::new(["linked hub", "policy", "link"]);

@@ -19,7 +19,7 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::Once;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use clap::{ArgGroup, Args};
 use roost::archive::RestorePlan;
 use roost::backup::{
@@ -58,7 +58,7 @@ Examples:
   roost restore /srv/archive --before-job rollout-7 --where '*' --only twins
   roost restore hub.backup --partitions 16 --config node.toml
   roost restore a.backup b.backup --config node.toml --homes --addresses
-  roost restore b.backup --cluster --name copy.example.com --pause-routes
+  roost restore b.backup --cluster --name copy.example.com
 
 With --trial, the copy runs like `roost dev` until Ctrl-C, and cannot connect to any server.
 
@@ -70,6 +70,7 @@ With --cluster, the hub is added to a running cluster, which needs the cluster k
 be free.
 
 With --config or --cluster, routes send to their endpoints at once, unless --pause-routes is given.
+A hub that --name renames always starts paused, until `roost endpoint resume --all`.
 
 For 24 hours a restored hub deletes no events, files or job history by age. Unfinished jobs are
 paused, and `roost job resume` gives them the time that they had left.
@@ -121,7 +122,7 @@ pub(super) struct RestoreArgs {
     #[arg(conflicts_with_all = ["selection", "config", "cluster", "out"])]
     first_address: Option<Ipv4Addr>,
 
-    /// Restore the hub under this name, without its aliases
+    /// Restore the hub under this name, without its aliases; under a new name, its endpoints start paused
     #[arg(long, value_name = "HOST", conflicts_with_all = ["selection", "further", "addresses"])]
     name: Option<HubName>,
 
@@ -414,11 +415,7 @@ fn warn_of_origin(backup: &Backup) {
 
 /// Checks the file of `--out`. The replay creates it before it reads anything.
 fn check_out(out: &Path, space: Space) -> anyhow::Result<()> {
-    ensure!(
-        !out.is_file() || is_backup(out),
-        "{} exists and is not a backup; give --out another name",
-        out.display()
-    );
+    files::check_replaceable(out, "a backup", is_backup)?;
     match files::target(out) {
         Ok(Target::File(file)) => space.check_path(&file, "free some, or give --out another place"),
         Ok(Target::Stream) | Err(_) => Ok(()),

@@ -132,6 +132,15 @@ impl ServiceClient {
             .await
     }
 
+    /// # Errors
+    /// There is no such device, or the hub returns another error.
+    pub(crate) async fn modules(&self, device: &DeviceId) -> Result<Vec<Device>, ServiceError> {
+        self.get(&["devices", device.as_str(), "modules"], &[])
+            .await?
+            .json()
+            .await
+    }
+
     /// Writes back an identity that was read and changed.
     ///
     /// # Errors

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
@@ -37,8 +37,18 @@ pub(crate) struct Import {
     /// Whether the user can resume it with `--first-line`.
     is_resumable: bool,
     generations: Generations,
-    /// Whether tags are merged, if the user has the choice. `Some(false)` warns of removed tags.
-    merge_tags: Option<bool>,
+    is_table: Arc<AtomicBool>,
+    /// `None` if the user has no choice. Tags are then replaced without a warning.
+    tags: Option<Tags>,
+}
+
+/// What a line's tags do to the stored ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Tags {
+    /// A table's are merged, because it has only some columns. Those of JSON replace, as at IoT Hub.
+    ByFormat,
+    Merge,
+    Replace,
 }
 
 /// Where the outcome of each line goes.
@@ -145,12 +155,13 @@ impl Import {
             client,
             file: PathBuf::from("-"),
             read: source.progress(),
+            is_table: source.is_table(),
             feed: Arc::new(Feed::new(source, 1)),
             output: Output::Errors(Journal::new(errors, earlier_lines + 1)?),
             imported: Imported::default(),
             is_resumable: false,
             generations: Generations::New,
-            merge_tags: None,
+            tags: None,
         })
     }
 
@@ -165,12 +176,13 @@ impl Import {
             client,
             file: file.to_owned(),
             read: source.progress(),
+            is_table: source.is_table(),
             feed: Arc::new(Feed::new(source, first_line)),
             is_resumable: matches!(output, Output::Errors(_)),
             output,
             imported: Imported::default(),
             generations: Generations::New,
-            merge_tags: None,
+            tags: None,
         }
     }
 
@@ -185,8 +197,8 @@ impl Import {
         }
     }
 
-    pub(crate) fn with_merge_tags(mut self, merge_tags: bool) -> Self {
-        self.merge_tags = Some(merge_tags);
+    pub(crate) fn with_tags(mut self, tags: Tags) -> Self {
+        self.tags = Some(tags);
         self
     }
 
@@ -272,7 +284,11 @@ impl Import {
             first,
             keep_generations,
             self.is_dry_run(),
-            self.merge_tags,
+            self.tags.map(|tags| match tags {
+                Tags::ByFormat => self.is_table.load(Ordering::Relaxed),
+                Tags::Merge => true,
+                Tags::Replace => false,
+            }),
             Body::wrap_stream(body),
         );
         let mut response = match request.await {

@@ -3,7 +3,7 @@
 use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use roost::files::{self, FileError};
 use roost_model::text::{Decoder, Documents, Found, IdWarnings, InvalidDocument};
@@ -46,6 +46,7 @@ pub(super) enum Piece {
 pub(super) struct Source {
     pieces: mpsc::Receiver<Piece>,
     read: Arc<AtomicU64>,
+    is_table: Arc<AtomicBool>,
 }
 
 impl Source {
@@ -81,7 +82,9 @@ impl Source {
     fn start(input: Box<dyn Read + Send>, documents: Documents, first_line: u64) -> Self {
         let (send, pieces) = mpsc::channel(READ_AHEAD_PIECES);
         let read = Arc::<AtomicU64>::default();
+        let is_table = Arc::<AtomicBool>::default();
         let reader = Reader {
+            is_table: Arc::clone(&is_table),
             documents,
             warnings: IdWarnings::default(),
             first_line,
@@ -89,7 +92,11 @@ impl Source {
             read: Arc::clone(&read),
         };
         tokio::task::spawn_blocking(move || reader.run(input));
-        Self { pieces, read }
+        Self {
+            pieces,
+            read,
+            is_table,
+        }
     }
 
     /// Returns the next devices, or the end. Cancel-safe.
@@ -102,6 +109,11 @@ impl Source {
             })
         };
         self.pieces.recv().await.unwrap_or_else(ended)
+    }
+
+    /// Returns a shared flag that is set, before the first item is returned, if the input is a table.
+    pub(super) fn is_table(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.is_table)
     }
 
     /// Returns the shared counter of bytes read.
@@ -141,6 +153,7 @@ struct Reader {
     first_line: u64,
     send: mpsc::Sender<Piece>,
     read: Arc<AtomicU64>,
+    is_table: Arc<AtomicBool>,
 }
 
 impl Reader {
@@ -213,6 +226,8 @@ impl Reader {
         if items.is_empty() {
             return Ok(());
         }
+        self.is_table
+            .store(self.documents.is_table(), Ordering::Relaxed);
         let sent = self.send.blocking_send(Piece::Items(items));
         sent.map_err(|_| "the import has stopped".to_owned())
     }

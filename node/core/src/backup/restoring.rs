@@ -16,11 +16,16 @@ use super::Backup;
 use crate::clock::to_the_second;
 
 /// Applies `options` to the hub record. The hub's home (the nodes to which it is confined) and its floating IPs are
-/// restored only on request, because the original hub may still hold the IPs and the nodes may differ.
+/// restored only on request, because the original hub may still hold the IPs and the nodes may differ. A copy under
+/// another name starts with its endpoints paused, because they belong to the original.
 pub fn adjust(hub: &mut HubRecord, options: &RestoreOptions) {
     let configuration = &mut hub.definition.settings.configuration;
+    let is_renamed = options
+        .name
+        .as_ref()
+        .is_some_and(|name| *name != configuration.name);
     if let Some(name) = &options.name {
-        hub.certificate.take_if(|_| *name != configuration.name);
+        hub.certificate.take_if(|_| is_renamed);
         configuration.name = name.clone();
         configuration.aliases.clear();
     }
@@ -30,7 +35,11 @@ pub fn adjust(hub: &mut HubRecord, options: &RestoreOptions) {
     if !options.addresses {
         hub.addresses.clear();
     }
-    if let Some(routing) = hub.routing.as_mut().filter(|_| options.pause_routes) {
+    if let Some(routing) = hub
+        .routing
+        .as_mut()
+        .filter(|_| options.pause_routes || is_renamed)
+    {
         Arc::make_mut(routing).document.pause_all();
     }
 }

@@ -192,10 +192,11 @@ async fn apply_reset(node: &Edge, hub: Option<HubName>, uid: Option<u32>) -> any
         Some(name) => node.named(name.as_str())?,
         None => node.pinned(),
     };
-    let changes = Map::from_iter([(
-        AccessSettings::NAME.to_owned(),
-        json!(AccessSettings::default()),
-    )]);
+    let defaults = AccessSettings {
+        least_privilege: edge.client().is_least_privilege(),
+        ..AccessSettings::default()
+    };
+    let changes = Map::from_iter([(AccessSettings::NAME.to_owned(), json!(defaults))]);
     // Spawned, so that the audit line is written even if the request times out.
     let reset = tokio::spawn(async move {
         let changed = Box::pin(edge.client().change_settings(changes, Precondition::None)).await;

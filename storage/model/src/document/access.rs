@@ -19,7 +19,8 @@ const MAX_CLOCK_SKEW_SECONDS: u32 = 3600;
 pub struct AccessSettings {
     /// How long after its expiry a shared access signature is still accepted, for clients with slow clocks.
     pub token_clock_skew_seconds: u32,
-    /// Whether policies lose the indirect access that their permissions would otherwise give them.
+    /// Whether policies lose the indirect access that their permissions would otherwise give them. Always
+    /// true once the upgrade to 0.8 is finished.
     pub least_privilege: bool,
     /// The policies that may use the service API. Does not affect devices' tokens or provisioning links.
     pub service_policies: PolicyList,

@@ -191,6 +191,11 @@ impl Documents {
         Ok(found)
     }
 
+    /// Returns whether the documents are the rows of a table.
+    pub fn is_table(&self) -> bool {
+        matches!(self.mode, Mode::Table(_))
+    }
+
     /// Returns whether every document so far was on its own line.
     pub fn one_a_line(&self) -> bool {
         !self.is_free_form

@@ -28,6 +28,8 @@ async fn an_unreachable_node_cannot_join() {
 
 #[tokio::test]
 async fn a_new_cluster_has_no_upgrade_to_finish() {
+    let output = roost(&["cluster", "upgrade", "--dry-run"]).await;
+    assert!(output.contains("changes no policy"), "{output}");
     let output = roost(&["cluster", "upgrade"]).await;
     assert!(output.starts_with("the upgrade is finished: "), "{output}");
     let help = command(&["cluster", "upgrade", "--help"]).output().await;

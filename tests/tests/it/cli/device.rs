@@ -17,7 +17,7 @@ async fn devices_are_created_shown_rekeyed_and_deleted() {
     );
     assert!(own.contains(";DeviceId=cli-one;SharedAccessKey="), "{own}");
 
-    let shown = roost(&["device", "show", "cli-one"]).await;
+    let shown = roost(&["device", "show", "cli-one", "--keys"]).await;
     for part in ["enabled", "a trial", "Disconnected", own.trim()] {
         assert!(shown.contains(part), "{part}: {shown}");
     }

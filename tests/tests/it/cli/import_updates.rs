@@ -218,7 +218,7 @@ async fn a_dry_run_of_mosquitto_files_creates_neither_devices_nor_profiles() {
 }
 
 #[tokio::test]
-async fn an_import_names_the_tags_that_it_removes_unless_it_merges() {
+async fn a_table_merges_its_tags_and_an_import_that_replaces_names_those_it_removes() {
     let stderr = async |arguments: &[&str], table: &str| {
         let output = run(arguments, table.as_bytes()).await;
         String::from_utf8(output.stderr).unwrap()
@@ -226,7 +226,7 @@ async fn an_import_names_the_tags_that_it_removes_unless_it_merges() {
     let device = json!({"id": "retag", "tags": {"kind": "fridge", "room": {"floor": 2}}});
     import(&owner(0), &[device]).await;
 
-    let merge = ["import", "-", "--merge-tags", "--id-column", "Sensor"];
+    let merge = ["import", "-", "--id-column", "Sensor"];
     let text = stderr(&merge, "Sensor;room.door\nretag;6\nretag;7\nretag-new;8").await;
     assert!(
         text.contains("duplicates the id of line 2") && !text.contains("removed"),
@@ -236,7 +236,7 @@ async fn an_import_names_the_tags_that_it_removes_unless_it_merges() {
     assert_eq!(get("/twins/retag").await["tags"], merged);
     assert_eq!(get("/twins/retag-new").await["tags"]["room"]["door"], "8");
 
-    let text = stderr(&["import", "-"], "id,room.door\nretag,8").await;
+    let text = stderr(&["import", "-", "--replace-tags"], "id,room.door\nretag,8").await;
     assert!(text.contains("omits: kind, room.floor;"), "{text}");
     let text = stderr(&["import", "-"], "id,room.door\nretag,9").await;
     assert!(!text.contains("warning"), "{text}");
@@ -244,4 +244,11 @@ async fn an_import_names_the_tags_that_it_removes_unless_it_merges() {
         get("/twins/retag").await["tags"],
         json!({"room": {"door": "9"}})
     );
+    stderr(
+        &["import", "-", "--merge-tags"],
+        r#"{"id":"retag","tags":{"a":1}}"#,
+    )
+    .await;
+    let text = stderr(&["import", "-"], r#"{"id":"retag","tags":{"b":1}}"#).await;
+    assert!(text.contains("omits: a, room"), "{text}");
 }

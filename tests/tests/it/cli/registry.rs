@@ -125,7 +125,18 @@ async fn modules_are_created_changed_and_deleted() {
             .contains("ModuleId=camera")
     );
     refused("module create cli-host camera", "(409)").await;
+    for (change, is_replaced) in [
+        ("update cli-host --generate-keys", true),
+        ("regenerate-key cli-host --key both", true),
+        ("regenerate-key cli-host --key secondary", false),
+    ] {
+        let keys = async || document("module show cli-host camera").await["authentication"].take();
+        let before = keys().await;
+        piped(&format!("device {change}")).await;
+        assert_eq!(keys().await != before, is_replaced, "{change}");
+    }
     piped("module update cli-host camera --x509-ca").await;
+    piped("device update cli-host --generate-keys").await;
     for line in ["module list cli-host", "module show cli-host camera"] {
         assert!(piped(line).await.contains("certificateAuthority"), "{line}");
     }
@@ -145,7 +156,7 @@ async fn consumer_groups_are_created_listed_and_deleted() {
 }
 
 #[tokio::test]
-async fn no_keys_removes_keys_from_piped_output_and_json() {
+async fn text_has_no_keys_of_identities_and_no_keys_removes_all() {
     let _guard = POLICIES.lock().await;
     piped("device create cli-no-keys").await;
     piped("module create cli-no-keys m").await;
@@ -159,9 +170,7 @@ async fn no_keys_removes_keys_from_piped_output_and_json() {
     let module = key(document("module show cli-no-keys m").await, pointer);
     let policy = key(document("policy show cli-no-keys").await, "/secondaryKey");
     for (line, key) in [
-        ("device show cli-no-keys", &device),
         ("device show cli-no-keys --json", &device),
-        ("module show cli-no-keys m", &module),
         ("module list cli-no-keys --json", &module),
         ("policy show cli-no-keys", &policy),
         ("policy show cli-no-keys --json", &policy),
@@ -171,6 +180,16 @@ async fn no_keys_removes_keys_from_piped_output_and_json() {
         assert!(
             shown.contains("cli-no-keys") && !shown.contains(key),
             "{shown}"
+        );
+    }
+    for (line, key) in [
+        ("device show cli-no-keys", &device),
+        ("module show cli-no-keys m", &module),
+    ] {
+        assert!(!piped(line).await.contains(key), "{line}");
+        assert!(
+            piped(&format!("{line} --keys")).await.contains(key),
+            "{line}"
         );
     }
     let listed = piped("device list --json --no-keys").await;
@@ -214,4 +233,21 @@ async fn devices_are_listed_by_a_condition_in_the_order_of_their_ids() {
 async fn a_header_is_in_lower_case_on_a_terminal_and_as_released_in_a_pipe() {
     assert!(on_terminal("lag").await.starts_with("group unread"));
     assert!(piped("lag").await.starts_with("GROUP"));
+}
+
+#[tokio::test]
+async fn a_backup_or_an_export_replaces_only_its_own_kind() {
+    let folder = crate::fixture::scratch("cli-replaces");
+    std::fs::create_dir_all(&folder).unwrap();
+    let file = folder.join("backup.key");
+    piped("device create cli-replaces").await;
+    for command in ["backup --no-events --no-files", "export"] {
+        std::fs::write(&file, "a secret").unwrap();
+        let line = format!("{command} {}", file.display());
+        refused(&line, "it exists and is not").await;
+        assert_eq!(std::fs::read(&file).unwrap(), b"a secret");
+        piped(&format!("{line} --force")).await;
+        piped(&line).await;
+    }
+    piped("device delete cli-replaces").await;
 }

@@ -61,7 +61,7 @@ async fn data_stored_by_a_release_is_read_unchanged() {
             }
             current.extend(fleet::read(&hub, cluster.file()).await.unwrap());
             roost(&copy.path(), "backup verify ../first-hub.backup");
-            roost(&copy.path(), "cluster upgrade");
+            assert_upgrade_is_announced(&hub, &copy.path()).await;
             jobs::finish_paused_rollout(&hub).await.unwrap();
         }
         let mut lost = Vec::new();
@@ -73,6 +73,26 @@ async fn data_stored_by_a_release_is_read_unchanged() {
         );
         assert!(lost.is_empty(), "of {release}:\n{}", lost.join("\n"));
     }
+}
+
+/// Finishes the upgrade, and checks that least privilege begins only then, as the dry run has said.
+async fn assert_upgrade_is_announced(hub: &ServiceClient, data: &Path) {
+    let is_enforced = async || {
+        let settings = fleet::get(hub, "/admin/hub").await.unwrap();
+        settings["access"]["least_privilege"] == true
+    };
+    let changes = String::from_utf8(roost(data, "cluster upgrade --dry-run")).unwrap();
+    assert!(changes.contains("profile unrestricted: "), "{changes}");
+    let of_first_hub = changes
+        .lines()
+        .skip(1)
+        .take_while(|line| line.starts_with(' '));
+    let is_named = Vec::from_iter(of_first_hub)
+        .concat()
+        .contains("policy service: ");
+    assert_ne!(is_named, is_enforced().await, "{changes}");
+    roost(data, "cluster upgrade");
+    assert!(is_enforced().await);
 }
 
 /// Checks that a device's history includes events that were stored without an index.

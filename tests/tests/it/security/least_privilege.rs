@@ -102,22 +102,16 @@ async fn a_queued_job_is_bound_to_its_policy_and_its_input() {
     let import = Client::owner(&hub, &[]).create_job("import", &folder).await;
     expect(input().body(r#"{"id":"replaced"}"#), 201).await;
 
-    hub.device("copied").await;
-    let copy = format!("{folder}-copy");
-    Client::owner(&hub, &[]).create_job("export", &copy).await;
-    let chained = Client::owner(&hub, &[]).create_job("import", &copy).await;
-
     expect(hub.request(Method::DELETE, "/admin/policies/exporter"), 204).await;
     for job in [running, queued] {
         assert_ends_with(&hub, &job, "the policy exporter was changed or deleted").await;
     }
     assert_ends_with(&hub, &import, "changed since the job was created").await;
     expect(hub.request(Method::GET, "/devices/replaced"), 404).await;
-    assert_ends_with(&hub, &chained, "completed").await;
 }
 
 #[tokio::test]
-async fn least_privilege_removes_the_indirect_access_of_policies() {
+async fn policies_have_no_indirect_access() {
     let hub = TestCluster::start("least-privilege", 1, &[]).await;
     let writer = Client::with_new_policy(&hub, "writer", "RegistryRead, RegistryWrite").await;
     let service = Client::with_new_policy(&hub, "consumer", "ServiceConnect").await;
@@ -127,20 +121,21 @@ async fn least_privilege_removes_the_indirect_access_of_policies() {
     let export = Client::owner(&hub, &[]).create_job("export", &folder).await;
     assert_ends_with(&hub, &export, "completed").await;
 
-    // By default these rights allow indirect access, for backward compatibility.
     let backend = json!({"profile": "backend", "primaryPassword": "secret"});
+    hub.call(Method::PUT, "/devices/app/mqtt", Some(&backend))
+        .await;
     let file = "/admin/files/out/devices.txt";
-    expect(
-        writer
-            .request(Method::PUT, "/devices/app/mqtt")
-            .json(&backend),
-        200,
-    )
-    .await;
-    expect(service.request(Method::GET, file), 200).await;
 
-    let setting = json!({"access": {"least_privilege": true}});
-    hub.call(Method::PATCH, "/admin/hub", Some(&setting)).await;
+    let shown = hub.call(Method::GET, "/admin/hub", None).await;
+    assert_eq!(shown["access"]["least_privilege"], true);
+    for (value, status) in [(json!(true), 200), (json!(false), 400), (Value::Null, 200)] {
+        let setting = json!({"access": {"least_privilege": value}});
+        expect(
+            hub.request(Method::PATCH, "/admin/hub").json(&setting),
+            status,
+        )
+        .await;
+    }
     let (_listener, loopback) = silent_container();
     let export = writer.create_job("export", &loopback).await;
     expect(service.request(Method::GET, file), 401).await;
@@ -184,7 +179,7 @@ async fn check_logins(hub: &TestCluster, writer: &Client<'_>) {
     let line = json!({"id": "imported", "mqtt": {"profile": "backend"}});
     for (path, body, status) in [("/devices", bulk, 400), ("/admin/import", line, 200)] {
         let text = expect(writer.request(Method::POST, path).json(&body), status).await;
-        assert!(text.contains("under least privilege"), "{path}: {text}");
+        assert!(text.contains("so its login needs"), "{path}: {text}");
     }
     expect(hub.request(Method::GET, "/devices/imported"), 404).await;
 }
@@ -202,11 +197,11 @@ async fn check_enrollments(hub: &TestCluster, writer: &Client<'_>, webhook: &str
         let pair = json!({"primary": {"info": {"sha256Thumbprint": digit.repeat(64)}}});
         let body =
             json!({"deviceId": device, "attestation": {"x509": {"clientCertificates": pair}}});
-        expect(
-            client.request(Method::PUT, "/enrollments/one").json(&body),
-            status,
-        )
-        .await;
+        let mut request = client.request(Method::PUT, "/enrollments/one");
+        if device != "lamp" {
+            request = request.header("If-Match", "*");
+        }
+        expect(request.json(&body), status).await;
     }
     expect(writer.request(Method::DELETE, "/enrollments/one"), 204).await;
 

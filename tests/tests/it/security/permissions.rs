@@ -134,6 +134,7 @@ DELETE /admin/cluster/nodes/{id}                                       O
 GET    /admin/cluster/nodes/{id}/drain                                 O
 PUT    /admin/cluster/nodes/{id}/drain                                 O
 DELETE /admin/cluster/nodes/{id}/drain                                 O
+GET    /admin/cluster/upgrade                                          O
 POST   /admin/cluster/upgrade                                          O
 POST   /admin/cluster/key                                              O
 GET    /admin/hubs                                                     O

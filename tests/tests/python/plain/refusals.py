@@ -123,6 +123,7 @@ def a_message_that_is_too_large_is_dropped_or_ends_the_connection(hub):
     assert Raw(hub, name, 3).publish("large/b", 0, large).is_open()
     equal(Raw(hub, name, 3).publish("large/c", 1, large).read(), None)
     hub.trouble(name, "large/c", "2200000 bytes")
+    equal(Raw(hub, hub.device("large-lenient", "unrestricted"), 3).publish("large/d", 1, large).read(), None)
 
 
 def a_filter_is_refused_with_its_code(hub):

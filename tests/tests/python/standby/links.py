@@ -18,7 +18,8 @@ SCOPE = "0neSTANDBY"
 
 def enroll(site, **fields):
     keys = {"type": "symmetricKey", "symmetricKey": {"primaryKey": KEY, "secondaryKey": KEY}}
-    site.rest("PUT", "/enrollmentGroups/line", {"enrollmentGroupId": "line", "attestation": keys, **fields})
+    group = {"enrollmentGroupId": "line", "attestation": keys, **fields}
+    assert site.rest("POST", "/enrollmentGroups", {"mode": "update", "enrollmentGroups": [group]})["isSuccessful"]
 
 
 def start_registration(site, device, status):

@@ -1,8 +1,8 @@
-//! `/admin/cluster`: status, membership, upgrade and the cluster key.
+//! `/admin/cluster`: status, membership and the cluster key.
 
 use roost_admin::{ClusterKey, JoinNode};
 #[cfg(test)]
-use roost_admin::{ClusterLevel, ClusterStatus, Verification};
+use roost_admin::{ClusterStatus, Verification};
 use roost_cluster::new_cluster_key;
 use roost_model::NodeId;
 
@@ -83,15 +83,6 @@ pub(super) fn node_id(call: &Call) -> Result<NodeId, ApiError> {
     let text = call.params.get("id");
     let id = text.parse().map(NodeId);
     id.map_err(|_| ApiError::invalid(format!("{text} is not a valid node id")))
-}
-
-/// Finishes an upgrade; returns the cluster's new level. Roost extension.
-///
-/// Refused with 409 until every node runs the new release. Afterwards no node can roll back.
-#[cfg_attr(test, utoipa::path(post, path = "/admin/cluster/upgrade", operation_id = "finishUpgrade",
-    responses((status = 200, body = ClusterLevel), (status = 409), (status = 503))))]
-pub(crate) async fn upgrade(call: Call) -> HandlerResult {
-    respond::document(&call.admin().upgrade().await?)
 }
 
 /// Creates or replaces the cluster key. Roost extension.

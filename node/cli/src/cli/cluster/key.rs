@@ -1,6 +1,6 @@
 //! `roost cluster key`
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use clap::Args;
@@ -39,6 +39,12 @@ impl KeyArgs {
             self.replace || !exists,
             "the cluster already has a key: --replace generates a new one, and `roost policy recover --cluster` prints it"
         );
+        let is_key = |path: &Path| {
+            files::read(path).is_ok_and(|text| {
+                text.contains(&format!("SharedAccessKeyName={CLUSTER_KEY_NAME};"))
+            })
+        };
+        files::check_replaceable(&self.out, "a cluster key", is_key)?;
         self.check_writable()
             .map_err(|error| FileError::new("write", &self.out, error))?;
         let client = ServiceClient::new(&target)?;

@@ -1,11 +1,11 @@
 //! `roost cluster upgrade`
 
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use clap::Args;
 use reqwest::Method;
-use roost::output::{Paint, outln};
+use roost::output::{Paint, one_line, outln};
 use roost_admin::standby::SiteRole;
-use roost_admin::{ClusterLevel, ClusterStatus, NodeStatus};
+use roost_admin::{ClusterLevel, ClusterStatus, NodeStatus, UpgradeChange};
 use roost_model::{HubName, Level};
 use serde_json::json;
 
@@ -21,6 +21,10 @@ use crate::service::{ServiceClient, TargetArgs};
 /// If a hub has a standby site, finish the upgrade there first. Otherwise the command warns, and asks on a terminal.
 #[derive(Debug, Args)]
 pub(super) struct UpgradeArgs {
+    /// Name the policies, profiles and settings whose behaviour would change, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+
     #[command(flatten)]
     confirm: Confirm,
 
@@ -36,10 +40,13 @@ impl UpgradeArgs {
         for warning in &warnings {
             input::warn(warning);
         }
+        let path = ["admin", "cluster", "upgrade"];
+        if self.dry_run {
+            return print_changes(&client, &path).await;
+        }
         if !warnings.is_empty() {
             self.confirm.ask("Finish the upgrade here first?")?;
         }
-        let path = ["admin", "cluster", "upgrade"];
         let response = client.send_json(Method::POST, &path, &json!({})).await?;
         let ClusterLevel { level } = response.json().await?;
         // A node reports success if the cluster is at the level of its own release, even if other nodes are newer.
@@ -58,6 +65,26 @@ impl UpgradeArgs {
         }
         Ok(())
     }
+}
+
+async fn print_changes(client: &ServiceClient, path: &[&str]) -> anyhow::Result<()> {
+    let response = client.get(path, &[]).await;
+    let response =
+        response.context("cannot list the changes; the node must run the new release")?;
+    let changes: Vec<UpgradeChange> = response.json().await?;
+    if changes.is_empty() {
+        outln!("finishing the upgrade changes no policy, profile or setting");
+    }
+    for of_hub in changes.chunk_by(|one, other| one.hub == other.hub) {
+        outln!("{}", Paint::stdout().strong(one_line(&of_hub[0].hub)));
+        for UpgradeChange {
+            subject, change, ..
+        } in of_hub
+        {
+            outln!("  {}: {}", one_line(subject), one_line(change));
+        }
+    }
+    Ok(())
 }
 
 async fn cluster_status(client: &ServiceClient) -> anyhow::Result<ClusterStatus> {

@@ -36,7 +36,7 @@ impl ConnectionStringArgs {
             .connection_string(host, &identity, self.key)
             .context("the hub's response contains an invalid key")?
             .ok_or_else(|| match device.authentication() {
-                "sas" => anyhow!("reading keys needs {}; under access.least_privilege, a key that can obtain a certificate needs RegistryWrite", Action::ReadKeys.requirement()),
+                "sas" => anyhow!("reading keys needs {}; a key that can obtain a certificate needs RegistryWrite", Action::ReadKeys.requirement()),
                 other => anyhow!("{identity} has no key: it uses {other}"),
             })?;
         outln!("{connection_string}");

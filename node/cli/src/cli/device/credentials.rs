@@ -46,7 +46,7 @@ pub(in crate::cli) struct CredentialChangeArgs {
     #[arg(long, conflicts_with_all = ["primary_key", "secondary_key", "secondary_thumbprint", "x509_ca"])]
     no_secondary_thumbprint: bool,
 
-    /// Authenticate with two new random keys
+    /// Authenticate with two new random keys; a device's modules get new keys too
     #[arg(long, conflicts_with_all = ["primary_key", "secondary_key", "thumbprint", "secondary_thumbprint", "no_secondary_thumbprint", "x509_ca"])]
     generate_keys: bool,
 }

@@ -2,8 +2,8 @@
 
 use anyhow::{Context, bail};
 use clap::{Args, ValueEnum};
-use roost::output::{Paint, outln, pretty_json};
-use roost_model::SymmetricKey;
+use roost::output::{Paint, one_line, outln, pretty_json};
+use roost_model::{DeviceId, Identity, SymmetricKey};
 use serde_json::{Value, json};
 
 use crate::cli::confirm::Confirm;
@@ -35,6 +35,7 @@ pub(super) struct RegenerateKeyArgs {
 enum KeySelection {
     Primary,
     Secondary,
+    /// Both keys, and those of a device's modules
     Both,
     /// Exchange the primary and secondary keys
     Swap,
@@ -51,6 +52,9 @@ impl RegenerateKeyArgs {
             ))?;
         }
         let keys = client.regenerate_keys(&identity, self.key.policy()).await?;
+        if matches!(self.key, KeySelection::Both) && !identity.is_module() {
+            regenerate_module_keys(&client, &identity.device).await?;
+        }
         if self.json {
             outln!("{}", pretty_json(&keys)?);
             return Ok(());
@@ -72,6 +76,31 @@ impl RegenerateKeyArgs {
         }
         Ok(())
     }
+}
+
+/// Replaces both keys of each module that has keys, because whoever had the device's key could read or create them.
+pub(super) async fn regenerate_module_keys(
+    client: &ServiceClient,
+    device: &DeviceId,
+) -> anyhow::Result<()> {
+    let replace = async {
+        for module in client.modules(device).await? {
+            if module.document["authentication"]["type"] == "sas" {
+                let identity = Identity::module(device.clone(), module.text("moduleId").parse()?);
+                client
+                    .regenerate_keys(&identity, KeySelection::Both.policy())
+                    .await?;
+                eprintln!(
+                    "replaced the keys of the module {}",
+                    one_line(&identity.to_string())
+                );
+            }
+        }
+        anyhow::Ok(())
+    };
+    replace.await.with_context(|| {
+        format!("the old keys of {device}'s modules may still work; run the command again")
+    })
 }
 
 impl KeySelection {

@@ -28,7 +28,7 @@ pub(super) struct ShowArgs {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ShowOptions {
-    /// Show its connection strings on a terminal too; piped output and --json have the keys by default
+    /// Show its connection strings; --json has the keys by default
     #[arg(long, conflicts_with = "no_keys")]
     keys: bool,
 
@@ -77,11 +77,7 @@ impl ShowOptions {
         let errors = Vec::from_iter(connection.trouble.iter().map(error_line));
         let profile = login.as_ref().and_then(|login| login.profile.as_deref());
         let last_activity = style::time(device.text("lastActivityTime"));
-        let details = if style::is_terminal() || self.filter.no_keys {
-            details::read(&client, &identity, &device).await
-        } else {
-            Vec::new()
-        };
+        let details = details::read(&client, &identity, &device).await;
         let paint = Paint::stdout();
         outln!("{}", paint.strong(&identity));
         let mut lines = vec![
@@ -115,7 +111,7 @@ impl ShowOptions {
             if let Some(connection_string) =
                 device.connection_string(client.host(), &identity, kind)?
             {
-                if self.keys || !style::is_terminal() {
+                if self.keys {
                     outln!("  {label:<16}{connection_string}");
                 } else {
                     outln!("  {label:<16}{}", paint.faint("hidden; --keys shows it"));

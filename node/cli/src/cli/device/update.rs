@@ -7,7 +7,8 @@ use roost_model::{DeviceId, Identity};
 use serde_json::{Value, json};
 
 use super::create::scope_of;
-use super::credentials::CredentialChangeArgs;
+use super::credentials::{CredentialChange, CredentialChangeArgs};
+use super::regenerate_key::regenerate_module_keys;
 use crate::cli::input::device_id;
 use crate::service::{ServiceClient, TargetArgs};
 
@@ -89,6 +90,9 @@ impl UpdateArgs {
                 outln!("{}", output::json(&updated.document)?);
             } else {
                 outln!("{} {}", paint.good("updated"), paint.name(id));
+            }
+            if matches!(credentials, CredentialChange::GenerateKeys) {
+                regenerate_module_keys(&client, id).await?;
             }
         }
         Ok(())

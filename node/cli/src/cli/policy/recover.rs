@@ -33,9 +33,7 @@ impl RecoverArgs {
         let config = NodeConfig::load(&self.config)?;
         if self.reset_access {
             reset_access(&config.storage.dir, self.hub.clone())?;
-            eprintln!(
-                "All access settings have their defaults again, including access.least_privilege=false."
-            );
+            eprintln!("All access settings have their defaults again.");
         }
         let request = if self.cluster {
             KeyRequest::cluster_key()

@@ -68,6 +68,14 @@ function node({ host, id, hasCa, secrets }: Target): Snippet {
       `const { Client, Message, ${provider} } = require("azure-iot-device");`,
       'const { Amqp } = require("azure-iot-device-amqp");',
       "",
+      /^[\d.]+$|:/.test(host) &&
+        lines(
+          "// The SDK passes the hub's IP address as the TLS server name, which Node.js refuses.",
+          'const tls = require("node:tls");',
+          "const { connect } = tls;",
+          "tls.connect = (port, host, options, done) => connect(port, host, { ...options, servername: undefined }, done);",
+          "",
+        ),
       "async function main() {",
       `  const credentials = new ${provider}({`,
       `    host: ${literal(host)},`,

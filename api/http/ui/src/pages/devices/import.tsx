@@ -142,7 +142,8 @@ const report = ({ succeeded, failed, reports: errors, warnings, removedTags, int
 );
 
 function command({ file = "", encoding, mergeTags, idColumn }: Fields): string {
-  const line = roost("import", [encoding ? "-" : file], { "merge-tags": Boolean(mergeTags), "id-column": idColumn });
+  const options = { [mergeTags ? "merge-tags" : "replace-tags"]: true, "id-column": idColumn };
+  const line = roost("import", [encoding ? "-" : file], options);
   return encoding ? `iconv -f ${encoding} -t UTF-8 < ${shellWord(file)} | ${line}` : line;
 }
 
