@@ -165,7 +165,7 @@ test("a missing audience is named by `roost login`, the dashboard and the test, 
   assert.match(await commands.refusalOf(token), /;the credentials were not accepted"/);
 
   const options = { host: HOST, hostname: HOST, port: 5671, transport: "tls", ca: hub.ca, reconnect: false };
-  const connection = rhea.create_container().connect(options);
+  const connection = rhea.create_container().connect({ ...options, servername: "" });
   context.after(() => connection.close());
   const responses = connection.open_receiver("$cbs");
   const properties = { operation: "put-token", type: "jwt", name: HOST };

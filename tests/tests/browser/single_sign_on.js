@@ -226,7 +226,7 @@ test("an open AMQP link continues with the newest token, and ends when its user 
   await hub.register("crane");
   await asOwner("role", "grant", "contributor", ...STAFF, "--subject", "shipping");
   const options = { host: HOST, hostname: HOST, port: 5671, transport: "tls", ca: hub.ca, reconnect: false };
-  const connection = rhea.create_container().connect(options);
+  const connection = rhea.create_container().connect({ ...options, servername: "" });
   context.after(() => connection.close());
   const requests = connection.open_sender("$cbs");
   const responses = connection.open_receiver("$cbs");

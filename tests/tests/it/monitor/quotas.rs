@@ -93,6 +93,10 @@ async fn above_the_rate_limit_logins_and_enrollments_can_only_be_revoked() {
     assert_eq!(put(&hub, login, &profile).await, 200);
     assert_eq!(enroll(&hub, 0).await, 200);
     roost(&hub, "hub set throttle.registry_per_second=1").await;
+    let put = async |hub: &TestCluster, path: &str, body: &Value| {
+        let request = hub.request(Method::PUT, path).header("If-Match", "*");
+        request.json(body).send().await.unwrap().status().as_u16()
+    };
     let disabled = json!({"provisioningStatus": "disabled"});
     let keys = json!({"primaryKey": "A".repeat(32), "secondaryKey": "B".repeat(32)});
     let rekeyed = json!({"attestation": {"type": "symmetricKey", "symmetricKey": keys}});
