@@ -45,6 +45,7 @@ pub use client::*;
 pub use edge::*;
 pub use hubs::Hubs;
 pub use node::files::FileStorage;
+pub use node::loss::{Loss, Recipient};
 pub use node::settings::Settings;
 pub use node::timings::Timings;
 pub use node::{auth, describe, sink};

@@ -16,6 +16,7 @@ mod history;
 pub(crate) mod identity_quota;
 pub mod jobs;
 pub(crate) mod link;
+pub mod loss;
 pub(crate) mod method;
 pub(crate) mod metrics;
 pub(crate) mod offload;

@@ -7,6 +7,7 @@ use roost_model::feed::{FeedPage, FeedPosition, Operation};
 
 use super::HubClient;
 use crate::ask;
+use crate::node::loss::Loss;
 use crate::wire::error::HubError;
 use crate::wire::feed::ReadFeed;
 
@@ -21,6 +22,11 @@ impl HubClient {
     /// Adds an operation to this node's feed, stamped with the node's id and time. Does not block.
     pub fn record(&self, operation: Operation) {
         self.context.record(operation);
+    }
+
+    /// Counts messages that will never reach their recipient, and says why in this node's feed. Does not block.
+    pub fn record_loss(&self, loss: Loss<'_>) {
+        self.context.record_loss(loss);
     }
 
     /// Returns the next records of a node's feed. If there are none, waits up to `wait`, capped at one minute.

@@ -94,6 +94,11 @@ pub(super) fn describe_metrics() {
 
 fn describe_retention() {
     describe_counter!(
+        "roost_messages_lost_total",
+        Unit::Count,
+        "acknowledged messages that will never reach an endpoint or kept session, by recipient and cause"
+    );
+    describe_counter!(
         "roost_early_trims_total",
         Unit::Count,
         "times that a partition's oldest events were deleted for disk space"
