@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use bincode::{Decode, Encode};
 use roost_actors::HubClient;
 use roost_edge::Refusal;
-use roost_model::kv::{ForkPoint, Key, Keyspace, Transaction};
+use roost_model::kv::{Entry, ForkPoint, Key, Keyspace, Transaction};
 use roost_model::{ETag, ErrorCode, Identity, PartitionId, codec};
 
 /// The format version of the values that this crate stores, unless a type defines its own version.
 const VERSION: u8 = 1;
 /// Maximum number of compare-and-set attempts. Each conflict means that another writer made progress.
 const MAX_CONFLICTS: usize = 100;
-const PAGE_ENTRIES: usize = 1000;
+const PAGE_ENTRIES: usize = 256;
 
 /// The outcome of an update closure: the new value (`None` deletes the entry) and a result to return to the caller.
 type Change<R> = Result<(Option<Vec<u8>>, R), Refusal>;
@@ -156,6 +156,49 @@ pub(crate) async fn read_many<T>(
     Ok(found)
 }
 
+/// Lists a partition's entries whose keys start with a prefix, page by page.
+pub(crate) struct Pages<'a> {
+    client: &'a HubClient,
+    partition: PartitionId,
+    keyspace: Keyspace,
+    prefix: &'a [u8],
+    after: Option<Vec<u8>>,
+}
+
+impl<'a> Pages<'a> {
+    pub(crate) fn new(
+        client: &'a HubClient,
+        partition: PartitionId,
+        keyspace: Keyspace,
+        prefix: &'a [u8],
+    ) -> Self {
+        Self {
+            client,
+            partition,
+            keyspace,
+            prefix,
+            after: None,
+        }
+    }
+
+    /// Returns the next page, or `None` after the last.
+    pub(crate) async fn next(&mut self) -> Result<Option<Vec<Entry>>, Refusal> {
+        let listed = self.client.list_entries(
+            self.partition,
+            self.keyspace,
+            self.prefix,
+            self.after.as_deref(),
+            PAGE_ENTRIES,
+        );
+        let page = listed.await?;
+        let Some(last) = page.last() else {
+            return Ok(None);
+        };
+        self.after = Some(last.key.bytes.clone());
+        Ok(Some(page))
+    }
+}
+
 /// Returns the entries whose keys start with `prefix`, as pairs of key suffix and value.
 pub(crate) async fn list_all(
     client: &HubClient,
@@ -164,26 +207,14 @@ pub(crate) async fn list_all(
     prefix: &str,
 ) -> Result<Vec<(String, Vec<u8>)>, Refusal> {
     let mut all = Vec::new();
-    let mut after = None::<Vec<u8>>;
-    loop {
-        let page = client
-            .list_entries(
-                partition,
-                keyspace,
-                prefix.as_bytes(),
-                after.as_deref(),
-                PAGE_ENTRIES,
-            )
-            .await?;
-        if page.is_empty() {
-            return Ok(all);
-        }
+    let mut pages = Pages::new(client, partition, keyspace, prefix.as_bytes());
+    while let Some(page) = pages.next().await? {
         for entry in page {
             let name = entry.key.bytes.get(prefix.len()..).unwrap_or_default();
             all.push((String::from_utf8_lossy(name).into_owned(), entry.value));
-            after = Some(entry.key.bytes);
         }
     }
+    Ok(all)
 }
 
 pub(crate) fn encode(value: &impl Encode) -> Vec<u8> {

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 
 pub use self::list::{SessionSummary, list_sessions};
 pub(crate) use self::rights::KeptRights;
-pub(crate) use self::rows::ReceiptRow;
+pub(crate) use self::rows::{ReceiptRow, read_sessions};
 use self::stored::{Extension, Fence};
 pub(crate) use self::stored::{
     KeptDelivery, KeptReplay, KeptSubscription, Location, Progress, StoredSession,
@@ -130,11 +130,7 @@ impl KeptSession {
         if let Some(id) = before.id() {
             self.id = id;
             let entry = rows::progress_entry(self.edge.client(), &self.identity, id);
-            if let Some(progress) = entry.read::<Progress>().await?
-                && progress.fence > before.progress.fence
-            {
-                before.progress = progress;
-            }
+            before.update_progress(entry.read().await?);
         }
         Ok(Some(before))
     }

@@ -23,6 +23,7 @@
 //! | `retained` | the newest retained message of each topic |
 //! | `kept`, `shared` | sessions that outlive their connection; shared subscriptions |
 //! | `command` | commands in the cloud-to-device queue |
+//! | `unread` | the events that retention must keep for sessions and shared subscriptions |
 //! | `sweep` | removes expired and superseded rows |
 
 mod broker;
@@ -46,6 +47,7 @@ mod tail;
 mod task;
 mod template;
 mod trie;
+mod unread;
 mod user_name;
 
 pub use self::broker::Broker;
@@ -65,5 +67,6 @@ pub use self::profile::{
 };
 pub use self::retained::{RetainedMessage, RetainedScan, delete_retained};
 pub use self::subscription::{RetainHandling, SubscriptionOptions};
+pub use self::unread::first_unread;
 pub use self::user_name::device_of_user;
 pub use self::user_name::user_of_device;

@@ -196,6 +196,11 @@ pub(crate) fn is_expired(value: &[u8], now: Timestamp) -> bool {
     entry::decode::<Group>(value).is_ok_and(|group| group.is_expired(now))
 }
 
+/// Returns the cursors of the group that `value` encodes.
+pub(crate) fn cursors(value: &[u8]) -> Vec<u64> {
+    entry::decode::<Group>(value).map_or_default(|group| group.cursors())
+}
+
 fn group_entry(edge: &Edge, name: &str) -> StoredEntry {
     // A filter can be longer than a key.
     let digest = ring::digest::digest(&ring::digest::SHA256, name.as_bytes());

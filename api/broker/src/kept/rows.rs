@@ -5,14 +5,12 @@ use std::num::NonZeroU16;
 
 use roost_actors::HubClient;
 use roost_edge::Refusal;
-use roost_model::kv::{Key, Keyspace, Transaction};
+use roost_model::kv::{Entry, Key, Keyspace, Transaction};
 use roost_model::plain::PublishDigest;
 use roost_model::{Identity, PartitionId};
 
-use super::stored::StoredSession;
-use crate::entry::{StoredEntry, decode, list_all, read_many};
-
-const SWEEP_ENTRIES: usize = 256;
+use super::stored::{Progress, StoredSession};
+use crate::entry::{Pages, StoredEntry, decode, list_all, read_many};
 
 /// The entry which records that a QoS 2 publish is stored. It is in the partition of the event. Keys are never reused,
 /// so a late deletion cannot affect a later publish with the same packet identifier.
@@ -78,6 +76,42 @@ pub(super) fn progress_entry(client: &HubClient, identity: &Identity, session: u
     StoredEntry::partitioned_by(client, identity.device.as_str(), key)
 }
 
+/// Decodes the sessions among entries of [`Keyspace::KeptSession`], each with its latest progress.
+pub(crate) async fn read_sessions(
+    client: &HubClient,
+    entries: &[Entry],
+) -> Result<Vec<(Identity, StoredSession)>, Refusal> {
+    let decoded = entries.iter().filter_map(|entry| {
+        let stored = StoredSession::from_bytes(&entry.value).ok()?;
+        Some((identity_of(&entry.key)?, stored))
+    });
+    let mut sessions = Vec::from_iter(decoded);
+    // A disconnect saves the progress in the main entry.
+    let mut connected = Vec::new();
+    let mut progress_entries = Vec::new();
+    for (identity, stored) in &mut sessions {
+        if let Some(id) = stored.id().filter(|_| stored.is_connected()) {
+            progress_entries.push(progress_entry(client, identity, id));
+            connected.push(stored);
+        }
+    }
+    let found = read_many(progress_entries, decode::<Progress>).await?;
+    for (stored, progress) in connected.into_iter().zip(found) {
+        stored.update_progress(progress);
+    }
+    Ok(sessions)
+}
+
+/// The inverse of [`StoredEntry::of_session`].
+fn identity_of(key: &Key) -> Option<Identity> {
+    let (device, module) = std::str::from_utf8(&key.bytes).ok()?.split_once('\0')?;
+    let mut identity = Identity::device(device.parse().ok()?);
+    if !module.is_empty() {
+        identity.module = Some(module.parse().ok()?);
+    }
+    Some(identity)
+}
+
 fn owner_of(key: &Key) -> Option<(Identity, u64)> {
     let mut parts = std::str::from_utf8(&key.bytes).ok()?.split('\0');
     Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
@@ -85,21 +119,8 @@ fn owner_of(key: &Key) -> Option<(Identity, u64)> {
 
 /// Deletes the entries of sessions that no longer exist.
 pub(super) async fn sweep(client: &HubClient, partition: PartitionId) -> Result<(), Refusal> {
-    let mut after = None::<Vec<u8>>;
-    loop {
-        let entries = client
-            .list_entries(
-                partition,
-                Keyspace::SessionProgress,
-                &[],
-                after.as_deref(),
-                SWEEP_ENTRIES,
-            )
-            .await?;
-        let Some(last) = entries.last() else {
-            return Ok(());
-        };
-        after = Some(last.key.bytes.clone());
+    let mut pages = Pages::new(client, partition, Keyspace::SessionProgress, &[]);
+    while let Some(entries) = pages.next().await? {
         let mut owners = Vec::from_iter(entries.iter().filter_map(|entry| owner_of(&entry.key)));
         owners.dedup();
         let sessions = owners.iter();
@@ -119,4 +140,5 @@ pub(super) async fn sweep(client: &HubClient, partition: PartitionId) -> Result<
             client.commit(partition, removal).await?;
         }
     }
+    Ok(())
 }

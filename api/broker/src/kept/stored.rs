@@ -75,6 +75,17 @@ pub(crate) struct Progress {
     pub(crate) earlier_rights: Vec<(KeptRights, Timestamp)>,
 }
 
+impl Progress {
+    /// Returns the events of the deliveries that may have to be sent again.
+    pub(crate) fn undelivered_events(&self) -> impl Iterator<Item = (PartitionId, u64)> {
+        let undelivered = self.deliveries.iter().filter(|kept| !kept.is_received);
+        undelivered.filter_map(|kept| match kept.location {
+            Location::Event(partition, sequence) => Some((partition, sequence)),
+            Location::Retained(..) | Location::Queue(_) => None,
+        })
+    }
+}
+
 /// A message of QoS 1 or 2 whose delivery is not complete.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct KeptDelivery {
@@ -135,6 +146,13 @@ impl StoredSession {
         self.extension
             .as_ref()
             .is_some_and(|extension| extension.is_connected)
+    }
+
+    /// Takes the value of the progress entry, if that was saved after the main entry.
+    pub(super) fn update_progress(&mut self, progress: Option<Progress>) {
+        if let Some(progress) = progress.filter(|progress| progress.fence > self.progress.fence) {
+            self.progress = progress;
+        }
     }
 
     pub(super) fn from_bytes(bytes: &[u8]) -> Result<Self, Refusal> {

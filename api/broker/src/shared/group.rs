@@ -67,6 +67,10 @@ impl Group {
         self.members.values().all(|member| member.kept_until <= now)
     }
 
+    pub(super) fn cursors(&self) -> Vec<u64> {
+        self.leases.iter().map(|lease| lease.cursor).collect()
+    }
+
     pub(super) fn has_no_cursors(&self) -> bool {
         self.leases.is_empty()
     }
