@@ -5,6 +5,7 @@ mod enrollments;
 mod issuance;
 mod issued;
 mod logins;
+mod moved;
 mod registrations;
 mod settings;
 mod typed;

@@ -24,8 +24,8 @@ use roost_model::feed;
 use tokio::time::Instant;
 
 pub(crate) use self::credential::{accepts_proof, issued_registrant};
-pub(crate) use self::identity::Placement;
 pub use self::identity::is_reserved_status_reason;
+pub(crate) use self::identity::{Placement, draft_of, read as read_identity};
 pub use self::resume::resume_registrations;
 use crate::catalog::Catalog;
 use crate::error::Error;

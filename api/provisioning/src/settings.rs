@@ -30,7 +30,8 @@ pub(crate) struct Settings {
     /// Whether the identities of X.509 groups get their certificate's thumbprint even if the hub trusts their CA. If
     /// `None`, [`GroupOptions`] applies. Since version 2.
     pub(crate) uses_thumbprints: Option<bool>,
-    /// Whether a `PUT` without `If-Match` only creates. Since version 2.
+    /// Whether a `PUT` needs an ETag to replace an enrollment. Ignored once the upgrade from 0.7 is finished. Since
+    /// version 2.
     pub(crate) requires_if_match: bool,
 }
 

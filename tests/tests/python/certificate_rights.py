@@ -189,6 +189,26 @@ class Story(IssuingHub):
         check_ended(held[0])
         held[2].check_connects()
 
+        print("a certificate that has moved is revoked by its issuer, which the linked hub names")
+        self.hub.call("PUT", "/enrollmentGroups/issued", {"iotHubs": ["north.local"]}, If_Match="*")
+        moving.register(None)
+        code, message = north.refusal("POST", "/devices/moving/certificates/revoke")
+        assert code == 409000 and "the hub roost.local" in message, message
+        refused(5, replace(moving, host="north.local").connect)
+        moving.register(None)
+        replace(moving, host="north.local").check_connects()
+        self.roost("device", "revoke-certificates", "moving")
+        refused(5, replace(moving, host="north.local").connect)
+        refused(401, moving.register, None)
+        north.roost("device", "revoke-certificates", "moving")
+
+        print("earlier certificates that no longer register are no obstacle")
+        member = self.group("tour", iotHubs=["north.local"])("touring")
+        self.hub.call("DELETE", "/enrollmentGroups/issued", If_Match="*")
+        issued = replace(member.obtain(Device.register), host="north.local")
+        north.roost("device", "revoke-certificates", "touring")
+        refused(5, issued.connect)
+
 
 if __name__ == "__main__":
     Story.main()

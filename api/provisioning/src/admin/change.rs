@@ -26,7 +26,8 @@ const TRANSACTION_BYTES: usize = 512 * 1024;
 pub(super) enum Mode {
     Create,
     Put,
-    /// A `PUT` without `If-Match`, which replaces only the version that its body has the ETag of.
+    /// A `PUT` without `If-Match`. It creates the enrollment, and replaces an existing one only if the body's `etag` is
+    /// that enrollment's current ETag.
     PutNew,
     Delete,
 }

@@ -7,6 +7,7 @@ use roost_model::x509::IssuedCertificate;
 use roost_model::{DeviceId, Identity, Timestamp};
 
 use super::Administration;
+use super::moved::end_moved_certificates;
 use crate::error::Error;
 use crate::issuance::{StoredCertificates, report_revocation};
 use crate::store::{Cursor, Store};
@@ -73,11 +74,11 @@ impl Administration {
     /// Revokes all certificates that the hub has issued to a device so far. The device can still register again.
     ///
     /// # Errors
-    /// 404001 if there is neither a device nor a certificate.
+    /// 404001 if there is neither a device nor a certificate, 409000 if one from another hub still registers.
     pub async fn revoke_certificates(&self, device: &DeviceId) -> Result<(), Error> {
         self.edge.client().revoke_certificates(device).await?;
         report_revocation(&self.edge, &Identity::device(device.clone()), "requested");
-        Ok(())
+        Box::pin(end_moved_certificates(&self.edge, device)).await
     }
 }
 

@@ -63,8 +63,8 @@ impl Administration {
         Ok(report)
     }
 
-    /// Returns whether a `PUT` without `If-Match` may only create an enrollment. The setting decides only until
-    /// the upgrade from 0.7 is finished.
+    /// Returns whether a `PUT` needs `If-Match`, or the current ETag in its body, to replace an enrollment. That is always
+    /// so once the upgrade from 0.7 is finished; until then, the stored setting decides.
     pub(super) fn requires_if_match(&self) -> Result<bool, Error> {
         let stored = self.edge.client().document::<Settings>("")?;
         Ok(self.edge.client().level() >= Level::V0_8

@@ -318,7 +318,7 @@ pub(super) async fn is_locked(hub: &Edge, record: &IdentityRecord) -> Result<boo
     Ok(entry.is_some_and(|entry| entry.value == lock.value))
 }
 
-async fn read(hub: &Edge, identity: &Identity) -> Result<Option<IdentityRecord>, Error> {
+pub(crate) async fn read(hub: &Edge, identity: &Identity) -> Result<Option<IdentityRecord>, Error> {
     match hub.client().identity(identity).await {
         Ok(view) => Ok(Some(view.record)),
         Err(error) if error.code() == ErrorCode::DeviceNotFound => Ok(None),
@@ -358,7 +358,7 @@ pub(super) fn put(
 }
 
 /// Returns a draft with the record's current values.
-pub(super) fn draft_of(record: &IdentityRecord) -> IdentityDraft {
+pub(crate) fn draft_of(record: &IdentityRecord) -> IdentityDraft {
     IdentityDraft {
         identity: record.identity.clone(),
         status: record.status,
