@@ -209,6 +209,16 @@ def a_name_that_was_given_up_after_the_base_is_no_obstacle(hub):
     hub.run("restore", archive, "--at", "latest", "--cluster")
 
 
+def only_events_that_are_overdue_are_said_to_expire(hub):
+    backup = hub.folder / "aged.backup"
+    hub.run("simulate", "--devices", 1, "--rate", 10, "--duration", "1s")
+    for name, age, expires in (("long.local", "800d", False), ("short.local", "1h", True)):
+        hub.run("hub", "set", f"retention.age={age}")
+        hub.run("backup", backup)
+        shown = hub.run("restore", backup, "--cluster", "--name", name)
+        equal("events expire" in shown, expires)
+
+
 def main():
     stories = [
         a_restore_goes_back_to_just_before_a_job_or_a_change,
@@ -217,6 +227,7 @@ def main():
         a_wrong_data_folder_is_refused_before_the_replay,
         a_running_cluster_is_checked_before_the_replay,
         a_name_that_was_given_up_after_the_base_is_no_obstacle,
+        only_events_that_are_overdue_are_said_to_expire,
     ]
     with contextlib.closing(ArchivedHub(*sys.argv[1:4])) as hub, hub.follower:
         hub.rest("PUT", "/devices/lamp", {"deviceId": "lamp"})

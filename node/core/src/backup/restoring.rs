@@ -82,7 +82,7 @@ pub fn shared_key_warning(hub: &HubRecord, options: &RestoreOptions) -> Option<S
     })
 }
 
-/// Describes the restored data that expires, if deletion by age resumes at `until`.
+/// Describes the restored data that is overdue when deletion by age resumes at `until`.
 pub fn expiry_warnings(backup: &Backup, until: Timestamp) -> Vec<String> {
     let hub = &backup.hub;
     let mut counts = BackupCounts::default();
@@ -96,24 +96,37 @@ pub fn expiry_warnings(backup: &Backup, until: Timestamp) -> Vec<String> {
         .and_then(|stored| stored.read::<FileStoreSettings>().ok())
         .map_or(Duration::ZERO, |settings| settings.max_age);
     let mut warnings = Vec::new();
-    let mut warn = |count: u64, kind: &str, setting: &str, age: Duration| {
-        if count == 0 || age.is_zero() {
-            return;
-        }
-        let first = to_the_second(until);
-        let last = hub.at.saturating_add(age);
-        let when = if last <= until {
-            format!("at {first}")
-        } else {
-            format!("between {first} and {}", to_the_second(last))
+    let mut warn =
+        |count: u64, oldest: Option<Timestamp>, kind: &str, setting: &str, age: Duration| {
+            let limit = until.saturating_sub(age);
+            let expiring = if count == 0 || age.is_zero() {
+                return;
+            } else if hub.at <= limit {
+                format!("{count} {kind}")
+            } else if oldest.is_some_and(|oldest| oldest <= limit) {
+                format!("the {kind} from before {}", to_the_second(limit))
+            } else {
+                return;
+            };
+            let (when, age) = (to_the_second(until), format_duration(age));
+            warnings.push(format!(
+                "{expiring} expire at {when}: raise {setting} ({age}) to keep them"
+            ));
         };
-        let age = format_duration(age);
-        warnings.push(format!(
-            "{count} {kind} expire {when}: raise {setting} ({age}) to keep them"
-        ));
-    };
-    warn(counts.events, "events", "retention.age", event_age);
-    warn(backup.count_files().0, "files", "files.max_age", file_age);
+    warn(
+        counts.events,
+        backup.oldest_event(),
+        "events",
+        "retention.age",
+        event_age,
+    );
+    warn(
+        backup.count_files().0,
+        backup.oldest_file,
+        "files",
+        "files.max_age",
+        file_age,
+    );
     if counts.messages > 0 {
         let count = counts.messages;
         warnings.push(format!("{count} queued messages keep their expiry times: overdue ones are dead-lettered at once"));
